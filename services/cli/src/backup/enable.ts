@@ -13,7 +13,13 @@ import { readServiceEnvironment } from "../service-settings.ts";
 import { runOk } from "../shell.ts";
 import { listVolumes } from "../volumes/list.ts";
 import { requestVolumeTask } from "../volumes/request.ts";
-import { PASSWORD, chooseCredentials, patchSettings, readCredentials, writeCredentials } from "./settings.ts";
+import {
+  PASSWORD,
+  chooseCredentials,
+  patchSettings,
+  readCredentials,
+  writeCredentials,
+} from "../volumes/backup-settings.ts";
 import { withRepository } from "./to-repository.ts";
 
 const TIMER = "trireme-backup.timer";

@@ -13,7 +13,7 @@ import {
   patchSettings,
   readBackupSettings,
   readCredentials,
-} from "./settings.ts";
+} from "../volumes/backup-settings.ts";
 
 /** File name of the cluster backup within each repository snapshot. */
 const FILE = "cluster.backup";

@@ -9,9 +9,9 @@ import { CATALOGUE } from "../errors/catalogue.ts";
 import { clusterNames, readCluster } from "../local/state.ts";
 import { findResource, listApplications } from "../objects/resolve.ts";
 import { listIn } from "../objects/scope.ts";
-import { kubeconfigFiles } from "./access-options.ts";
+import { kubeconfigFiles } from "./options/access-options.ts";
 import { commandPath } from "./conventions.ts";
-import { type ScopeOptions, inScope } from "./scope-options.ts";
+import { type ScopeOptions, inScope } from "./options/scope-options.ts";
 
 /** Short, because the shell blocks during a lookup. */
 const LOOKUP_TIMEOUT_MS = 5_000;

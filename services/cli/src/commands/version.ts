@@ -4,7 +4,7 @@ import { stringify } from "yaml";
 import { problemsOf } from "../errors/classify.ts";
 import { parseResponse } from "../local/api.ts";
 import { installedRelease } from "../machine/release.ts";
-import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
+import { type AccessOptions, withAccess, withClient } from "./options/access-options.ts";
 
 const TIMEOUT_MS = 10_000;
 

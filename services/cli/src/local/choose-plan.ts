@@ -3,10 +3,10 @@ import { createCgroup } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { readRoutes } from "../addresses/ranges.ts";
 import { type ClusterPlan, type ClusterShape, type HostPlan, hostOf, planCluster } from "./cluster-plan.ts";
-import { createNetwork } from "./network.ts";
+import { createNetwork } from "./network/network.ts";
 import { recordSharedFolders } from "./shared-folders.ts";
 import { STATE_ROOT, createShape, findCluster, tryLock, writeShape } from "./state.ts";
-import { connectHost } from "./uplink.ts";
+import { connectHost } from "./network/uplink.ts";
 
 /** Options of `tri up`. Server and node counts default to the current counts, or to three for a new cluster. */
 export interface UpOptions {

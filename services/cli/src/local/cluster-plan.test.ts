@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type ClusterShape, hostOf, planCluster } from "./cluster-plan.ts";
-import { fabricScript, linkScript, teardownScript } from "./fabric-script.ts";
+import { fabricScript, linkScript, teardownScript } from "./network/fabric-script.ts";
 import { enterCommand } from "./processes.ts";
 
 const shape: ClusterShape = { name: "local", index: 7, servers: 3, nodes: 2, httpsPort: 6443, grpcPort: 6444 };

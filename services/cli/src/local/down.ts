@@ -4,11 +4,11 @@ import type { Progress } from "../progress.ts";
 import { run, runOk } from "../shell.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { removeCredentials } from "./docker-credentials.ts";
-import { teardownScript } from "./fabric-script.ts";
+import { teardownScript } from "./network/fabric-script.ts";
 import { clearVolatileState, unmountBelow } from "./hosts.ts";
 import { hostPid, localCgroup, stopKeeper } from "./keeper.ts";
 import { removeSharedFolders } from "./shared-folders.ts";
-import { uplinkFile } from "./uplink.ts";
+import { uplinkFile } from "./network/uplink.ts";
 
 /** Time for containers to exit after SIGTERM. */
 const GRACE_MS = 1_000;

@@ -5,12 +5,12 @@ import { mkdirPrivate } from "@trireme/pki";
 import { cancelShutdown } from "../machine/shutdown.ts";
 import { run, runScript } from "../shell.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
-import { hostScript, linkScript } from "./fabric-script.ts";
+import { hostScript, linkScript } from "./network/fabric-script.ts";
 import { hasProcesses, hostPid, keeperPid } from "./keeper.ts";
-import { existingNetwork } from "./network.ts";
+import { existingNetwork } from "./network/network.ts";
 import { holdFileOf } from "./processes.ts";
 import { removeCniResults, removeDeadShimSockets } from "./runtime-leftovers.ts";
-import { connectHost } from "./uplink.ts";
+import { connectHost } from "./network/uplink.ts";
 
 /** Startup timeout for a host's supervisor, which usually starts within 100 ms. */
 const START_MS = 30_000;

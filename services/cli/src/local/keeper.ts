@@ -19,7 +19,7 @@ import {
 import { mkdirPrivate } from "@trireme/pki";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { balancerChild, balancerConfigOf, enterCommand, supervisorChild } from "./processes.ts";
-import { hasStaleProxies, readUplink, uplinkChild } from "./uplink.ts";
+import { hasStaleProxies, readUplink, uplinkChild } from "./network/uplink.ts";
 
 /** Startup timeout for the keeper, which usually starts within 100 ms. */
 const KEEPER_START_MS = 30_000;

@@ -6,7 +6,7 @@ import { writePrivateFile } from "@trireme/pki";
 import type { Route } from "../addresses/ranges.ts";
 import { cliError } from "../errors/problem.ts";
 import { type ClusterPlan, type ClusterShape, planCluster } from "./cluster-plan.ts";
-import { chooseSubnet } from "./subnet.ts";
+import { chooseSubnet } from "./network/subnet.ts";
 
 /** State directory for all local clusters on this machine. */
 export const STATE_ROOT = "/var/lib/trireme";

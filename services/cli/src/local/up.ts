@@ -15,11 +15,11 @@ import { createIdentities, rejectLegacy } from "./identities.ts";
 import { copyImageStore } from "./image-store.ts";
 import { joinHosts } from "./joining.ts";
 import { hostPid, keeperPid, localCgroup, refreshProxies, startProcesses } from "./keeper.ts";
-import { createNetwork } from "./network.ts";
+import { createNetwork } from "./network/network.ts";
 import { waitForApi, waitForNodes } from "./readiness.ts";
 import { STATE_ROOT, findCluster } from "./state.ts";
-import { overlapWarnings } from "./subnet.ts";
-import { applyUplink, readUplink, requireUplink, waitForUplink } from "./uplink.ts";
+import { overlapWarnings } from "./network/subnet.ts";
+import { applyUplink, readUplink, requireUplink, waitForUplink } from "./network/uplink.ts";
 
 /** Creates and starts the missing parts of a local cluster, and waits until it is ready. */
 export async function up(options: UpOptions, progress: Progress): Promise<ClusterPlan> {

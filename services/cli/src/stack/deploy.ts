@@ -13,24 +13,24 @@ import { projectIdentity } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
 import { type FillOptions, fillVolumes, planFills } from "./fill.ts";
 import { stagesOf } from "./deletions.ts";
-import { type Expectations, expectationsOf } from "./expectations.ts";
+import { type Expectations, expectationsOf } from "./progress/expectations.ts";
 import { markSavedFolders } from "./folder-backups.ts";
-import { type Application, type Revision, recordRevision } from "./history.ts";
-import { withCurrentVolumes } from "./old-revisions.ts";
+import { type Application, type Revision, recordRevision } from "./releases/history.ts";
+import { withCurrentVolumes } from "./releases/old-revisions.ts";
 import { resetOverrides } from "./overrides.ts";
 import { isProjectChange, printChanges, printUrls } from "./plan-output.ts";
 import { checkPodSecurity } from "./host-access.ts";
-import { deletePulled, removeUnusedPins } from "./pins.ts";
+import { deletePulled, removeUnusedPins } from "./releases/pins.ts";
 import { checkPorts } from "./ports.ts";
 import { COMPOSE_MANAGER, listMembers, pruneVersions } from "./prune.ts";
 import { lastGoodRevision, restartEnded, runRelease } from "./release.ts";
-import { checkHostAccess } from "./revision.ts";
-import { checkRecoveryData } from "./rollback-data.ts";
+import { checkHostAccess } from "./releases/revision.ts";
+import { checkRecoveryData } from "./releases/rollback-data.ts";
 import { ownerOf } from "./selection.ts";
 import { manifestsOf } from "./source.ts";
 import { createFolderVolumes } from "./storage.ts";
 import { withRepeatedTasks } from "./tasks.ts";
-import { readStates, waitForServices } from "./wait.ts";
+import { readStates, waitForServices } from "./progress/wait.ts";
 
 /** The desired state: manifests, a compose application, or both. */
 export interface Stack {

@@ -5,7 +5,7 @@ import type { ApiClient } from "@trireme/client";
 import { type Conversion, type ServiceImage, imageInfoOf } from "@trireme/compose";
 import { describe, expect, it } from "vitest";
 import { createProgress } from "../progress.ts";
-import type { Pin } from "./history.ts";
+import type { Pin } from "./releases/history.ts";
 import { resolveImages } from "./images.ts";
 
 const PIN: Pin = {

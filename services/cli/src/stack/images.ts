@@ -16,8 +16,8 @@ import { ImageApi, isOlderRelease } from "../images/image-api.ts";
 import { printable } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { buildForCluster, buildForProject } from "./build.ts";
-import { type Application, type Pin, readHistory } from "./history.ts";
-import { readPulled } from "./pins.ts";
+import { type Application, type Pin, readHistory } from "./releases/history.ts";
+import { readPulled } from "./releases/pins.ts";
 
 export interface ImageOptions {
   /** With false, the images that were last built are used. */

@@ -5,7 +5,7 @@ import type { ComposeOptions } from "../compose/read.ts";
 import { printReportIfNew, reportDigest } from "../compose/report.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { Stack } from "./deploy.ts";
-import { readHistory } from "./history.ts";
+import { readHistory } from "./releases/history.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
 import { warnOfOldNodes } from "./old-nodes.ts";
 import { readStoredSecrets } from "./secrets.ts";

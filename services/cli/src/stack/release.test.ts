@@ -2,10 +2,10 @@ import { type KubeObject, resourceForKind } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import type { Change } from "../manifests/apply.ts";
 import { stagesOf } from "./deletions.ts";
-import { expectationsOf } from "./expectations.ts";
-import { type Revision, previousRevision } from "./history.ts";
-import type { ServiceState } from "./service-state.ts";
-import { type Watched, failedServices, isBusy, timeoutOf } from "./verdict.ts";
+import { expectationsOf } from "./progress/expectations.ts";
+import { type Revision, previousRevision } from "./releases/history.ts";
+import type { ServiceState } from "./progress/service-state.ts";
+import { type Watched, failedServices, isBusy, timeoutOf } from "./progress/verdict.ts";
 
 describe("the deletions that follow a release", () => {
   const workload = (kind: string, name: string, mount?: "ro" | "rw"): KubeObject => {

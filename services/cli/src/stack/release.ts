@@ -9,9 +9,9 @@ import { CliError } from "../errors/problem.ts";
 import type { Change } from "../manifests/apply.ts";
 import { resolveManifests } from "../manifests/resolve.ts";
 import { printLine, printNote } from "../objects/output.ts";
-import { type Application, type Revision, markRevision, readHistory } from "./history.ts";
+import { type Application, type Revision, markRevision, readHistory } from "./releases/history.ts";
 import { manifestsOf } from "./source.ts";
-import { InconclusiveError, readStates } from "./wait.ts";
+import { InconclusiveError, readStates } from "./progress/wait.ts";
 
 /**
  * Returns the last good revision. If nothing waited for the latest one, as with `--detach`, its outcome follows from

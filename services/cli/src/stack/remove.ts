@@ -9,8 +9,8 @@ import { createProgress } from "../progress.ts";
 import { removeCopyPods } from "../volumes/copy-pod.ts";
 import { PROJECT_BINDING } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
-import { type Application, deleteRevisions, imagesOnlyIn, readHistory } from "./history.ts";
-import { deletePulled, removeUnusedPins } from "./pins.ts";
+import { type Application, deleteRevisions, imagesOnlyIn, readHistory } from "./releases/history.ts";
+import { deletePulled, removeUnusedPins } from "./releases/pins.ts";
 import { listMembers } from "./prune.ts";
 import { deleteFolderVolumes, keepClaim } from "./storage.ts";
 

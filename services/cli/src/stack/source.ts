@@ -12,7 +12,7 @@ import { cliError } from "../errors/problem.ts";
 import { imageFolders } from "../local/folder-images.ts";
 import type { ManifestObject } from "../manifests/parse.ts";
 import { readManifests } from "../manifests/read.ts";
-import type { Application } from "./history.ts";
+import type { Application } from "./releases/history.ts";
 
 /** The content of the files that a command names with `-f`. */
 export interface Source {

@@ -4,10 +4,10 @@ import { orphansOf } from "@trireme/compose";
 import { describe, expect, it } from "vitest";
 import type { Target } from "../objects/resolve.ts";
 import { createProgress } from "../progress.ts";
-import { readHistory, recordRevision } from "./history.ts";
+import { readHistory, recordRevision } from "./releases/history.ts";
 import { COMPOSE_MANAGER } from "./prune.ts";
-import { type Dependents, serviceState } from "./service-state.ts";
-import { type Row, createTree } from "./tree.ts";
+import { type Dependents, serviceState } from "./progress/service-state.ts";
+import { type Row, createTree } from "./progress/tree.ts";
 
 describe("serviceState", () => {
   const deployment = {

@@ -1,9 +1,9 @@
 import { DEPENDS_ON, type KubeObject, VOLUME_ANNOTATIONS } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import type { Change } from "../manifests/apply.ts";
-import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
+import { type Dependents, type ServiceState, serviceState } from "./progress/service-state.ts";
 import { isAwaited, withRepeatedTasks } from "./tasks.ts";
-import { type Watched, isSettled, unfinishedTask } from "./verdict.ts";
+import { type Watched, isSettled, unfinishedTask } from "./progress/verdict.ts";
 
 const job = (claimName: string, type?: string) => ({
   kind: "Job",

@@ -19,7 +19,7 @@ import {
 } from "@trireme/api";
 import { TriremeError, hasCode, sleep } from "@trireme/base";
 import type { ApiClient, ResourceClient } from "@trireme/client";
-import { backupsDisabled, readBackupSettings } from "../backup/settings.ts";
+import { backupsDisabled, readBackupSettings } from "./backup-settings.ts";
 import { cliError } from "../errors/problem.ts";
 import { printable } from "../objects/output.ts";
 import { ignoreForbidden } from "../objects/scope.ts";

@@ -1,0 +1,136 @@
+import { type Deployment, rolloutState } from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import { Command, Option } from "commander";
+import { deadlineAfter } from "../../access/duration.ts";
+import { cliError } from "../../errors/problem.ts";
+import { waitFor } from "../../objects/follow.ts";
+import { formatRows, formatYaml, printLine } from "../../objects/output.ts";
+import { type Target, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
+import {
+  findRevision,
+  hasRollouts,
+  restartRollout,
+  revisionsOf,
+  setPaused,
+  undoRollout,
+} from "../../objects/rollout.ts";
+import { isStopped } from "../../stack/stop.ts";
+import { count } from "../options/cluster-option.ts";
+import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+import { startStopped } from "./stop.ts";
+
+interface RolloutOptions extends ScopeOptions {
+  readonly revision?: number;
+  readonly toRevision?: number;
+  readonly watch?: true | string;
+  readonly timeout?: string;
+}
+
+/** Acts on one workload. A returned outcome is printed after its name. */
+type Action = (
+  client: ApiClient,
+  target: Target,
+  options: RolloutOptions,
+  deadline?: AbortSignal,
+) => Promise<string | undefined>;
+
+const NAMES = "applications, KIND [NAME...] or KIND/NAME...";
+const RESTART = "replace the pods of applications with a rolling update";
+
+/** `rollout`, and `restart` as in compose. */
+export function rolloutCommands(): Command[] {
+  const rollout = new Command("rollout").description("watch, pause and undo the updates of an application");
+  const add = (name: string, description: string, action: Action): Command =>
+    withAction(rollout.command(name).description(description).argument("<names...>", NAMES), action, false);
+  add("status", "wait until a rollout is complete", status)
+    .addOption(new Option("-w, --watch [boolean]", "false prints the current state only").choices(["true", "false"]))
+    .option("--timeout <duration>", "maximum time to wait, e.g. 2m");
+  add("history", "list the revisions", history).option(
+    "--revision <number>",
+    "print the pod template of this revision",
+    count(0),
+  );
+  add("undo", "return to an earlier revision", (client, target, { toRevision }) =>
+    undoRollout(client, target, toRevision),
+  ).option("--to-revision <number>", "the revision (default: the previous one)", count(0));
+  add("restart", RESTART, restartRollout);
+  add("pause", "stop rolling out the changes of a Deployment", (client, target) => setPaused(client, target, true));
+  add("resume", "resume a paused Deployment", (client, target) => setPaused(client, target, false));
+  const restart = new Command("restart")
+    .description(RESTART)
+    .argument("[names...]", "applications or KIND/NAME... (default: all of the selected project)");
+  return [rollout, withAction(restart, restartRollout, true)];
+}
+
+/** With `isCompose`, a word never names a whole kind, and stopped services are started afterwards. */
+function withAction(command: Command, action: Action, isCompose: boolean): Command {
+  return withScope(command, { selector: true }).action((words: string[], options: RolloutOptions) =>
+    inScope(options, async (scope) => {
+      const deadline = deadlineAfter(options.timeout);
+      const found =
+        words.length === 0 ? await wholeProject(scope) : await resolveAll(scope, words, { wholeKinds: !isCompose });
+      if (found.length === 0) throw cliError("not-found", "no applications found");
+      // A project may contain Jobs. They are skipped unless they are named.
+      const isNamed = ({ object }: Target): boolean =>
+        words.some((word) => word.split("/").at(-1) === object.metadata.name);
+      const unsupported = found.find((target) => !hasRollouts(target) && (isNamed(target) || !found.some(hasRollouts)));
+      if (unsupported !== undefined) {
+        throw cliError("invalid-request", `${nameOf(unsupported)} has no rollouts`, {
+          fix:
+            unsupported.resource.kind === "Job"
+              ? `\`tri run ${unsupported.object.metadata.name}\` runs a task once more`
+              : "name a Deployment, StatefulSet or DaemonSet",
+        });
+      }
+      for (const target of found.filter(hasRollouts)) {
+        const outcome = await action(scope.client, target, options, deadline);
+        if (outcome !== undefined) printLine(`${nameOf(target)} ${outcome}`);
+      }
+      const stopped = isCompose ? found.filter(({ object }) => isStopped(object)) : [];
+      if (stopped.length > 0) await startStopped(scope, stopped);
+    }),
+  );
+}
+
+async function status(
+  client: ApiClient,
+  target: Target,
+  { watch }: RolloutOptions,
+  deadline?: AbortSignal,
+): Promise<undefined> {
+  const name = `${target.resource.singular} "${target.object.metadata.name}"`;
+  let last = "";
+  const check = (object: Target["object"] | undefined): true | undefined => {
+    if (object === undefined) throw cliError("not-found", `${name} was deleted`);
+    const { metadata, spec, status: { observedGeneration, conditions = [] } = {} } = object as Deployment;
+    if (
+      observedGeneration === metadata.generation &&
+      conditions.some(({ reason }) => reason === "ProgressDeadlineExceeded")
+    ) {
+      throw cliError("not-ready", `${name} exceeded its progress deadline`);
+    }
+    const state = rolloutState(target.resource.kind, object);
+    const line =
+      state === undefined
+        ? `${name} successfully rolled out`
+        : `Waiting for ${name} rollout to finish: ${state}${spec?.paused ? " (paused)" : ""}`;
+    if (line !== last) printLine(line);
+    last = line;
+    return state === undefined || watch === "false" ? true : undefined;
+  };
+  if (check(target.object) === undefined) await waitFor(client, target, check, deadline);
+}
+
+async function history(client: ApiClient, target: Target, { revision }: RolloutOptions): Promise<undefined> {
+  const revisions = await revisionsOf(client, target);
+  const rows = revisions.map(({ number, cause = "<none>", template }) => [
+    `${number}`,
+    cause,
+    (template.spec?.containers ?? []).map(({ image }) => image).join(","),
+  ]);
+  process.stdout.write(
+    revision
+      ? `${nameOf(target)} with revision #${revision}\n${formatYaml(findRevision(target, revisions, revision).template)}`
+      : `${nameOf(target)}\n${formatRows([["REVISION", "CHANGE-CAUSE", "IMAGES"], ...rows])}`,
+  );
+}

@@ -1,0 +1,107 @@
+import {
+  ANONYMOUS_VOLUMES,
+  type Deployment,
+  HORIZONTALPODAUTOSCALERS,
+  type HorizontalPodAutoscaler,
+  type Scale,
+} from "@trireme/api";
+import { Command } from "commander";
+import { ignoreNotFound } from "../../access/access.ts";
+import { cliError } from "../../errors/problem.ts";
+import { printLine, printNote } from "../../objects/output.ts";
+import { type Target, clientFor, nameOf, resolveAll, resolveOne } from "../../objects/resolve.ts";
+import { type Scope, ignoreForbidden } from "../../objects/scope.ts";
+import { count } from "../options/cluster-option.ts";
+import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+
+interface ScaleOptions extends ScopeOptions {
+  readonly replicas?: number;
+  readonly currentReplicas?: number;
+  readonly all?: boolean;
+}
+
+interface Change {
+  readonly target: Target;
+  readonly replicas: number;
+}
+
+export function scaleCommand(): Command {
+  const command = new Command("scale")
+    .description("set the number of replicas")
+    .argument("<names...>", "NAME=COUNT..., or with --replicas: applications, KIND NAME... or KIND/NAME...")
+    .option("--replicas <count>", "the new number of replicas", count(0))
+    .option("--current-replicas <count>", "fail unless this is the current number", count(0))
+    .option("--all", "all objects of the kind in the namespace");
+  return withScope(command, { selector: true }).action((words: string[], options: ScaleOptions) =>
+    inScope(options, async (scope) => {
+      const changes = await changesOf(scope, words, options);
+      if (changes.length === 0) throw cliError("not-found", "no objects to scale");
+      for (const change of changes) checkUnshared(change);
+      const checks = await Promise.all(
+        changes.map(({ target }) => checkScalable(scope, target, options.currentReplicas)),
+      );
+      for (const [i, change] of changes.entries()) await scale(scope, change, checks[i]!);
+    }),
+  );
+}
+
+async function changesOf(
+  scope: Scope,
+  words: readonly string[],
+  { replicas, all, selector }: ScaleOptions,
+): Promise<Change[]> {
+  const invalid = () => cliError("usage", "specify either NAME=COUNT, or a name and --replicas COUNT");
+  if (replicas !== undefined) {
+    if (words.some((word) => word.includes("="))) throw invalid();
+    const targets = await resolveAll(scope, words, { wholeKinds: all === true || selector !== undefined });
+    return targets.map((target) => ({ target, replicas }));
+  }
+  return Promise.all(
+    words.map(async (word) => {
+      const [, name, number] = /^(.+)=(\d+)$/.exec(word) ?? [];
+      if (name === undefined) throw invalid();
+      return { target: await resolveOne(scope, [name]), replicas: Number(number) };
+    }),
+  );
+}
+
+/** Docker gives each replica its own anonymous volumes. Two databases on one would corrupt it. */
+function checkUnshared({ replicas, target }: Change): void {
+  const volumes = (target.object as Partial<Deployment>).spec?.template?.metadata?.annotations?.[ANONYMOUS_VOLUMES];
+  if (replicas < 2 || volumes === undefined) return;
+  throw cliError("conflict", `the replicas of ${nameOf(target)} would share the anonymous volume ${volumes}`, {
+    fix: `set \`scale: ${replicas}\` in the compose file and run \`tri apply\`, which gives each replica its own`,
+  });
+}
+
+/** Returns the JSON patch operations that test the expected number of replicas. */
+async function checkScalable({ client }: Scope, target: Target, expected: number | undefined): Promise<object[]> {
+  const found = await ignoreNotFound(
+    clientFor(client, target).subresource("GET", target.object.metadata.name, "scale"),
+  );
+  if (found === undefined)
+    throw cliError("invalid-request", `${nameOf(target)} cannot be scaled`, {
+      fix: "name a Deployment or StatefulSet",
+    });
+  const current = (found as Scale).spec?.replicas ?? 0;
+  if (current !== (expected ?? current))
+    throw cliError("conflict", `${nameOf(target)}: expected replicas to be ${expected}, was ${current}`);
+  return expected === undefined ? [] : [{ op: "test", path: "/spec", value: (found as Scale).spec }];
+}
+
+async function scale({ client }: Scope, { target, replicas }: Change, precondition: readonly object[]): Promise<void> {
+  const { name, namespace } = target.object.metadata;
+  const body = [...precondition, { op: "add", path: "/spec", value: { replicas } }];
+  await clientFor(client, target).patch(name, { type: "json", subresource: "scale", body });
+  printLine(`${nameOf(target)} scaled`);
+  const autoscalers = await ignoreForbidden(
+    client.resource<HorizontalPodAutoscaler>(HORIZONTALPODAUTOSCALERS, namespace).list(),
+  );
+  for (const { metadata, spec } of autoscalers?.items ?? []) {
+    if (replicas === 0 || spec?.scaleTargetRef.name !== name || spec.scaleTargetRef.kind !== target.resource.kind)
+      continue;
+    printNote(
+      `Warning: horizontalpodautoscaler/${metadata.name} controls the number of replicas and may change it again`,
+    );
+  }
+}

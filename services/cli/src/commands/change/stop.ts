@@ -1,0 +1,97 @@
+import { Command, Option } from "commander";
+import { parseDuration } from "../../access/duration.ts";
+import { cliError } from "../../errors/problem.ts";
+import { printLine, printNote } from "../../objects/output.ts";
+import { type Target, listApplications, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
+import type { Scope } from "../../objects/scope.ts";
+import {
+  isFinished,
+  isStopped,
+  patchWorkload,
+  startPatch,
+  stopOrder,
+  stopPatch,
+  waitUntilStopped,
+  withStoppedDependencies,
+} from "../../stack/stop.ts";
+import { waitForServices } from "../../stack/progress/wait.ts";
+import { collect } from "../options/cluster-option.ts";
+import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
+import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+import { readProject } from "../../compose/read.ts";
+
+interface Options extends ScopeOptions, WaitOptions {
+  readonly file?: string[];
+}
+
+export function stopCommands(): Command[] {
+  const timeout = new Option("--timeout <duration>", "maximum time to wait for the pods to end");
+  return [
+    define("stop", "stop services; their volumes and numbers of replicas are kept", stop).addOption(
+      timeout.argParser(parseDuration).default(parseDuration("5m"), "5m"),
+    ),
+    withWaitOptions(define("start", "start stopped services, and the services that they depend on", start)),
+  ];
+}
+
+function define(name: string, description: string, action: typeof stop): Command {
+  const command = new Command(name)
+    .description(description)
+    .argument("[names...]", "services, projects or KIND/NAME... (default: all of the selected project)")
+    .option("-f, --file <file>", "compose file or folder of the project; repeatable", collect);
+  return withScope(command, { selector: true }).action((words: string[], options: Options) => {
+    const namespace = options.namespace ?? (options.file && readProject(options.file, { secrets: "unknown" }).name);
+    return inScope({ ...options, namespace }, async (scope) =>
+      action(scope, await findWorkloads(scope, words), options, words.length > 0),
+    );
+  });
+}
+
+async function findWorkloads(scope: Scope, words: readonly string[]): Promise<Target[]> {
+  const found = words.length === 0 ? await wholeProject(scope) : await resolveAll(scope, words);
+  if (found.length === 0) throw cliError("not-found", "no applications found", { fix: "start one with `tri up`" });
+  const other = found.find(
+    ({ resource: { kind } }) => !/^(?:Deployment|StatefulSet|DaemonSet|(?:Cron)?Job)$/.test(kind),
+  );
+  if (other === undefined) return found;
+  throw cliError("invalid-request", `${nameOf(other)} cannot be stopped or started`, {
+    fix: "name a service of a project, or a workload; a service with `network_mode: service:NAME` stops and starts with NAME",
+  });
+}
+
+async function stop({ client }: Scope, targets: Target[], { timeout }: Options, _isNamed: boolean): Promise<void> {
+  for (const group of stopOrder(targets)) {
+    const stopping = group.map(async (target) => {
+      await patchWorkload(client, target, stopPatch(target.object));
+      await waitUntilStopped(client, target, timeout);
+      printLine(`${target.object.metadata.name}: ${isFinished(target.object) ? "has already ended" : "stopped"}`);
+    });
+    await Promise.all(stopping);
+  }
+}
+
+/** Starts the stopped ones among workloads and their dependencies. Returns all of them, dependencies first. */
+export async function startStopped(scope: Scope, named: readonly Target[]): Promise<Target[]> {
+  const targets = withStoppedDependencies(named, await listApplications({ ...scope, selectors: {} }));
+  const started = [];
+  for (const target of stopOrder(targets).flat().toReversed()) {
+    const { name } = target.object.metadata;
+    const object = await patchWorkload(scope.client, target, startPatch(target.object));
+    if (isStopped(target.object)) printLine(`${name}: started`);
+    started.push({ ...target, object });
+  }
+  return started;
+}
+
+async function start(scope: Scope, named: Target[], options: Options, isNamed: boolean): Promise<void> {
+  const started = [];
+  for (const target of await startStopped(scope, named)) {
+    const { name } = target.object.metadata;
+    if (!isFinished(target.object)) started.push({ ...target, place: nameOf(target) });
+    else if (isNamed) printNote(`${name} has ended and is not started again; \`tri run ${name}\` runs it once more`);
+  }
+  const timeoutMs = waitTimeout(options);
+  if (timeoutMs === undefined || started.length === 0) return;
+  const outcome = "the services were started";
+  await waitForServices(scope.client, started, { timeoutMs, settleMs: 0, urlsOf: () => [], outcome });
+}

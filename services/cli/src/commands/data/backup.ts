@@ -1,0 +1,253 @@
+import { createReadStream, existsSync, rmSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { TriremeError, hasCode } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { DEFAULT_RANGES, type Machine, PORTS, knownServers, readHostFile } from "@trireme/machine";
+import { sharedFolderOf } from "@trireme/pki";
+import { Command, Option } from "commander";
+import { type BackupSource, createBackup } from "../../backup/create.ts";
+import { type Schedule, backUpVolumes, configureRepository, setTimer } from "../../backup/enable.ts";
+import { readRecoveryPublic, replaceRecoveryKey } from "../../backup/recovery-files.ts";
+import { RECOVERY_FILE, type RecoveryPublic } from "../../backup/recovery-key.ts";
+import { describeSettings, patchSettings, readBackupSettings } from "../../volumes/backup-settings.ts";
+import { type StoreHost, newestServer, withStoreFiles } from "../../backup/store-files.ts";
+import { withSnapshot } from "../../backup/store-snapshot.ts";
+import { type WriteBackup, backUpToRepository } from "../../backup/to-repository.ts";
+import { withPlace } from "../../errors/classify.ts";
+import { cliError } from "../../errors/problem.ts";
+import { findCluster, readCluster } from "../../local/state.ts";
+import { findPrograms } from "../../machine/programs.ts";
+import { createProgress } from "../../progress.ts";
+import { describeVolumes, listVolumes } from "../../volumes/list.ts";
+import { type AccessOptions, asAdministrator, withAccess } from "../options/access-options.ts";
+import { dataDirOption } from "../options/cluster-option.ts";
+
+const BACKUP_HELP = `
+The file contains a snapshot of the store and all keys of the servers, encrypted to the recovery
+key. The first backup creates that key and prints its private half once; the servers store only the
+public half. Write it down and keep it separate from the backups: both together give full access to
+the cluster, and a backup cannot be restored without it.
+
+If the store is stopped or has no quorum, the backup is made from the server's files, with a warning.
+Without FILE, the backup is saved in the repository that \`tri backup enable\` has selected.`;
+
+const ENABLE_HELP = `
+Run it on a server, or for a local cluster. It saves the cluster's state and all volumes now, and
+then every night. Each machine needs restic. The password is that of RESTIC_PASSWORD, or the stored
+one, or a new one that is printed once. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`;
+
+interface ServersOptions {
+  readonly cluster?: string;
+  readonly dataDir: string;
+}
+
+/** The servers of a cluster that are on this machine. */
+interface Servers {
+  readonly cluster: string;
+  readonly hosts: readonly Pick<Machine, "dir" | "name" | "address">[];
+  readonly facts: Readonly<Record<string, unknown>>;
+  /** Undefined for a local cluster. */
+  readonly dataDir?: string;
+}
+
+/** Adds the options that select a local cluster or a server's data directory. */
+export function withServers(command: Command): Command {
+  return command
+    .addOption(dataDirOption())
+    .addOption(new Option("--cluster <name>", "name of a local cluster on this machine").env("TRIREME_CLUSTER"));
+}
+
+/** `backup FILE`, `enable`, `disable`, `status` and `recovery-key`. */
+export function backupCommand(): Command {
+  const command = withServers(
+    new Command("backup")
+      .description("write an encrypted backup of the cluster")
+      .argument("[file]", "a new file (default: the backup repository)")
+      .addHelpText("after", BACKUP_HELP),
+  ).action(async (to: string | undefined, options: ServersOptions) => {
+    const servers = serversOf(options);
+    const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
+    const known = readRecoveryPublic(pkiDirs);
+    if (known !== undefined) {
+      const write = writer(servers, known);
+      return to === undefined
+        ? inCluster(servers, options, (client) => backUpToRepository(client, write))
+        : write(to, to);
+    }
+    if (to === undefined) {
+      // Do not generate a key here: a scheduled backup would leak the private key into its log.
+      throw cliError("not-found", "there is no recovery key yet", {
+        fix: "run `tri backup enable REPOSITORY`, which creates one",
+      });
+    }
+    await replaceRecoveryKey(pkiDirs, async (key) => {
+      const pending = { [RECOVERY_FILE]: Buffer.from(key.file).toString("base64") };
+      const report = await writeBackup(servers, key.public, { file: to, place: to }, pending);
+      await showKey(key, report).catch((thrown: unknown) => {
+        // Delete the backup: it cannot be restored without the key.
+        rmSync(to);
+        throw thrown;
+      });
+    });
+  });
+  command.addCommand(
+    withServers(
+      new Command("recovery-key")
+        .description("show the id of the current recovery key, or create a new key")
+        .option("--new", "create a new key; existing backups still need their old key", false),
+    ).action(async (_: object, sub: Command) => {
+      // The parent command defines the same options and consumes them, so read them from there too.
+      const options = sub.optsWithGlobals<ServersOptions & { new: boolean }>();
+      const { hosts } = serversOf(options);
+      const pkiDirs = hosts.map((host) => `${host.dir}/pki`);
+      if (options.new) {
+        await replaceRecoveryKey(pkiDirs, showKey);
+        return;
+      }
+      const known = readRecoveryPublic(pkiDirs);
+      process.stdout.write(
+        known === undefined
+          ? "there is no recovery key yet; the first tri backup creates one\n"
+          : `backups are encrypted for recovery key ${known.id}\n`,
+      );
+    }),
+  );
+  return command.addCommand(enableCommand()).addCommand(disableCommand()).addCommand(statusCommand());
+}
+
+function enableCommand(): Command {
+  const command = new Command("enable")
+    .description("back up the volumes and the cluster's state, now and every night")
+    .argument("<repository>", "a directory that all machines mount, or s3:https://HOST/BUCKET")
+    .option("--schedule <cron>", 'when volumes are saved, in UTC, or "none" (default: "0 2 * * *")')
+    .option("--keep-days <days>", "days after which backups are deleted, or -1 (default: 30)")
+    .addHelpText("after", ENABLE_HELP);
+  return withServers(command).action(async (given: string) => {
+    const options = command.optsWithGlobals<ServersOptions & Schedule>();
+    const repository = given.includes(":") ? given.replace(/\/+$/, "") : resolve(given);
+    const servers = serversOf(options, `run it on a server: ssh root@SERVER tri backup enable ${given}`);
+    const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
+    const progress = createProgress();
+    await inCluster(servers, options, async (client) => {
+      await configureRepository(client, repository, options);
+      if (readRecoveryPublic(pkiDirs) === undefined) await replaceRecoveryKey(pkiDirs, showKey);
+      await backUpToRepository(client, writer(servers, readRecoveryPublic(pkiDirs)!));
+      if (!(await setTimer(servers.dataDir, "enable"))) {
+        const selection = servers.dataDir ? `--data-dir ${servers.dataDir}` : `--cluster ${servers.cluster}`;
+        progress.note(`warning: no systemd timer saves this cluster's state; run \`tri backup ${selection}\` daily`);
+      }
+      await backUpVolumes(client, progress);
+      process.stdout.write(describeSettings(await readBackupSettings(client), Date.now()));
+    });
+  });
+}
+
+function disableCommand(): Command {
+  const command = new Command("disable").description("stop the nightly backups; the repository is kept");
+  return withServers(command).action(async () => {
+    const options = command.optsWithGlobals<ServersOptions>();
+    const servers = serversOf(
+      options,
+      "run it on the server that has enabled them: ssh root@SERVER tri backup disable",
+    );
+    await inCluster(servers, options, (client) => patchSettings(client, { data: { "backup.repository": null } }));
+    await setTimer(servers.dataDir, "disable");
+    process.stdout.write("Backups are disabled. The repository and its stored password are kept.\n");
+  });
+}
+
+function statusCommand(): Command {
+  const command = new Command("status").description("show the repository and the age of each backup");
+  return withAccess(command).action(() =>
+    asAdministrator(command.optsWithGlobals<AccessOptions>(), async ({ client }) => {
+      process.stdout.write(describeSettings(await readBackupSettings(client), Date.now()));
+      process.stdout.write(`\n${describeVolumes(await listVolumes(client), Date.now())}`);
+    }),
+  );
+}
+
+/** Runs `work` in the cluster of these servers, whatever the current context is. */
+function inCluster(
+  servers: Servers,
+  options: ServersOptions,
+  work: (client: ApiClient) => Promise<void>,
+): Promise<void> {
+  const cluster = servers.dataDir === undefined ? servers.cluster : undefined;
+  return asAdministrator({ ...options, cluster }, ({ client }) => work(client));
+}
+
+function writer(servers: Servers, key: RecoveryPublic): WriteBackup {
+  return async (file, place) => void process.stdout.write(await writeBackup(servers, key, { file, place }));
+}
+
+/** Writes a backup and returns the line that reports it. */
+async function writeBackup(
+  { cluster, hosts, facts }: Servers,
+  key: RecoveryPublic,
+  { file, place }: { readonly file: string; readonly place: string },
+  pending: Readonly<Record<string, string>> = {},
+): Promise<string> {
+  const about = { cluster, createdAt: new Date().toISOString(), facts };
+  const fromMembers = hosts.map(({ dir, address }): BackupSource => {
+    const pkiDir = `${dir}/pki`;
+    return { pkiDir, pending, withSnapshot: (use) => withSnapshot(`${address}:${PORTS.storeClient}`, pkiDir, use) };
+  });
+  const { revision, bytes } = await withPlace(file, () =>
+    createBackup(file, fromMembers, key, about).catch(async (thrown: unknown) => {
+      if (!hasCode(thrown, "ServiceUnavailable")) throw thrown;
+      const host = await newestServer(hosts, findPrograms());
+      if (host === undefined) throw thrown;
+      return createBackup(file, [{ pkiDir: `${host.dir}/pki`, pending, withSnapshot: fromFiles(host) }], key, about);
+    }),
+  );
+  return `backup of cluster ${cluster} at revision ${revision}: ${place} (${bytes} bytes, recovery key ${key.id})\n`;
+}
+
+function fromFiles(host: StoreHost): BackupSource["withSnapshot"] {
+  return (use) =>
+    withStoreFiles(host, findPrograms(), ({ revision, writtenAt }, file) => {
+      createProgress().note(
+        `warning: the store is stopped or has no quorum, so the backup is made from the files of ${host.name}, ` +
+          `last written at ${writtenAt}. It lacks any writes that only other servers have`,
+      );
+      return use({ revision, pieces: createReadStream(file) });
+    });
+}
+
+/** Prints a new key. Fails if stdout is closed or on a full disk. */
+function showKey(key: { readonly typed: string; readonly public: RecoveryPublic }, report = ""): Promise<void> {
+  const advice = "It is shown only this once; write it down and keep it separate from backups";
+  const text = `recovery key ${key.public.id}. ${advice}:\n\n  ${key.typed}\n\n${report}`;
+  return withPlace("stdout", () => writeFileSync(process.stdout.fd, text));
+}
+
+function serversOf({ cluster, dataDir }: ServersOptions, fix?: string): Servers {
+  const isServer = existsSync(sharedFolderOf(`${dataDir}/pki`));
+  if (cluster === undefined && isServer) return serverAt(dataDir);
+  if (cluster === undefined && findCluster("local") === undefined) {
+    throw cliError(
+      "no-cluster",
+      `no server to back up: ${dataDir} is not a server's data directory (--data-dir), and there is no local cluster (--cluster)`,
+      { fix },
+    );
+  }
+  const plan = readCluster(cluster ?? "local");
+  const facts = { servers: addressesOf(plan.servers), ...DEFAULT_RANGES, shape: plan.shape };
+  return { cluster: plan.name, hosts: plan.servers, facts };
+}
+
+function serverAt(dir: string): Servers {
+  const file = readHostFile(dir);
+  if (file === undefined) throw new TriremeError("NotFound", `${dir}/host.json is missing: no server has joined here`);
+  const { cluster, name, address, serviceCidr, podCidr, nodePortRange, withNode } = file;
+  return {
+    cluster,
+    dataDir: dir,
+    hosts: [{ dir, name, address }],
+    facts: { servers: knownServers(dir, file), serviceCidr, podCidr, nodePortRange, withNode },
+  };
+}
+
+function addressesOf(hosts: readonly Pick<Machine, "name" | "address">[]): { name: string; address: string }[] {
+  return hosts.map(({ name, address }) => ({ name, address }));
+}

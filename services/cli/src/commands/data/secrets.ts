@@ -1,0 +1,87 @@
+import { Command } from "commander";
+import { cliError } from "../../errors/problem.ts";
+import { parseResponse } from "../../local/api.ts";
+import { type AccessOptions, withAccess, asAdministrator } from "../options/access-options.ts";
+
+const SEALING = "/trireme/v1/sealing";
+
+/** Rotation timeout, enough for about 10,000 Secrets on a busy cluster. An interrupted rotation can be resumed. */
+const ROTATE_WITHIN_MS = 600_000;
+
+interface Rotated {
+  readonly key: string;
+  readonly resumed: boolean;
+  readonly rewritten: number;
+  readonly dropped: readonly string[];
+  readonly stillHeldBy: readonly string[];
+}
+
+interface Sealing {
+  readonly writer: string;
+  readonly servers: readonly { readonly address: string; readonly keys: readonly string[]; readonly error?: string }[];
+  readonly values: Readonly<Record<string, number>>;
+}
+
+const ROTATE_HELP = `
+The new key is distributed to all servers, which then encrypt with it. After that every Secret is
+re-encrypted, including those stored unencrypted, and the old key is dropped. Secrets stay available.
+An interrupted rotation is resumed by running the command again. Existing backups contain the old
+key.`;
+
+/** `secrets`: shows or rotates the Secret encryption key. */
+export function secretsCommand(): Command {
+  const command = new Command("secrets").description(
+    "show or rotate the key that encrypts Secrets; for a project's values see secret",
+  );
+  command.on("command:*", ([word = ""]: string[]) => {
+    const fix = /^(?:set|list|ls|remove|rm)$/.test(word)
+      ? `for a project's values, run \`tri secret ${word}\``
+      : "use status or rotate-key";
+    throw cliError("usage", `unknown command '${word}'`, { place: "tri secrets", fix });
+  });
+  command.addCommand(
+    withAccess(
+      new Command("rotate-key")
+        .description("encrypt all Secrets with a new key and drop the old one")
+        .addHelpText("after", ROTATE_HELP),
+    ).action(async (options: AccessOptions) => {
+      const rotated = await request<Rotated>(options, "POST", `${SEALING}/rotate`);
+      process.stdout.write(describeRotation(rotated));
+      if (rotated.stillHeldBy.length > 0) process.exitCode = 1;
+    }),
+  );
+  command.addCommand(
+    withAccess(
+      new Command("status").description("show the keys of each server and the number of Secrets per key"),
+    ).action(async (options: AccessOptions) => {
+      process.stdout.write(describeSealing(await request<Sealing>(options, "GET", SEALING)));
+    }),
+  );
+  return command;
+}
+
+function request<T>(options: AccessOptions, method: string, path: string): Promise<T> {
+  return asAdministrator(options, async ({ client }) =>
+    parseResponse<T>(await client.raw(method, path, { timeoutMs: ROTATE_WITHIN_MS })),
+  );
+}
+
+function describeRotation({ key, resumed, rewritten, dropped, stillHeldBy }: Rotated): string {
+  const what = resumed ? "completed an interrupted rotation" : "created a new key";
+  const lines = [
+    `${what}: Secrets are encrypted with key ${key}; ${rewritten} re-encrypted`,
+    stillHeldBy.length === 0
+      ? `dropped: ${dropped.join(", ") || "none"}`
+      : `the old keys (${dropped.join(", ")}) are still on ${stillHeldBy.join(", ")}: run this command again when they respond`,
+  ];
+  return `${lines.join("\n")}\n`;
+}
+
+function describeSealing({ writer, servers, values }: Sealing): string {
+  const lines = [
+    `write key  ${writer}`,
+    ...servers.map((one) => `${one.address.padEnd(22)} ${one.error ?? one.keys.join(", ")}`),
+    ...Object.entries(values).map(([id, count]) => `${(id === "" ? "not encrypted" : id).padEnd(22)} ${count} Secrets`),
+  ];
+  return `${lines.join("\n")}\n`;
+}

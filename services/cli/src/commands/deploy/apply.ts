@@ -1,0 +1,76 @@
+import { Command } from "commander";
+import type { Access } from "../../access/access.ts";
+import { requireProjectFiles } from "../../compose/read.ts";
+import { buildImages, permittedFolders } from "../../local/folder-images.ts";
+import type { Change } from "../../manifests/apply.ts";
+import { createProgress } from "../../progress.ts";
+import { planStack, pushArchives } from "../../stack/deploy.ts";
+import { describeFills, planFills } from "../../stack/fill.ts";
+import { prepareStack } from "../../stack/prepare.ts";
+import { type Source, readSource } from "../../stack/source.ts";
+import { printPlan } from "../../stack/plan-output.ts";
+import { withClient } from "../options/access-options.ts";
+import {
+  type ApplyOptions,
+  type FileOptions,
+  deployFiles,
+  printDryRun,
+  withApplyOptions,
+  withFileOptions,
+} from "../options/deploy-options.ts";
+import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+
+export function applyCommands(): Command[] {
+  return [applyCommand(), planCommand()];
+}
+
+function applyCommand(): Command {
+  const command = new Command("apply").description("create or update an application from compose files or manifests");
+  return withScope(withApplyOptions(command)).action((services: string[], options: ApplyOptions & ScopeOptions) =>
+    applyFiles({ ...options, services }),
+  );
+}
+
+export async function applyFiles(options: ApplyOptions & ScopeOptions): Promise<void> {
+  const source = readFiles(options);
+  if (options.dryRun) return printDryRun(source, source.convert("trireme"), options);
+  await withClient(options, async (access) => {
+    const progress = createProgress();
+    const archives = await buildImages(permittedFolders(source.imageFolders, options, progress), progress);
+    await pushArchives(access, archives, progress);
+    await deployFiles(access, source, { ...options, progress, waitsForManifests: false });
+  });
+}
+
+function planCommand(): Command {
+  const command = new Command("plan").description("show what apply would create, change and delete");
+  withFileOptions(command).option("--diff", "show the changes to a compose project as differences of its manifests");
+  command.option("--no-import", "plan to start new volumes empty");
+  return withScope(command).action(
+    async (services: string[], options: FileOptions & ScopeOptions & { diff?: boolean }) => {
+      const source = readFiles({ ...options, services });
+      await withClient(options, async (access) => {
+        await printPlan(access.client, await planFiles(access, source, options), options.diff);
+      });
+    },
+  );
+}
+
+/** Returns the changes that applying the files would make. */
+export async function planFiles(
+  access: Access,
+  source: Source,
+  options: FileOptions & ScopeOptions,
+): Promise<Change[]> {
+  const progress = createProgress();
+  const stack = await prepareStack(access, source, { ...options, progress, isPlan: true });
+  const changes = await planStack(access, stack, { ...options, progress });
+  const { name } = stack.application ?? {};
+  const fills = name ? await planFills(access.client, name, { ...stack, changes }, { ...options, progress }) : [];
+  for (const line of describeFills(fills)) progress.note(line);
+  return changes;
+}
+
+export function readFiles(options: FileOptions): Source {
+  return readSource(options.file ?? requireProjectFiles(), options);
+}

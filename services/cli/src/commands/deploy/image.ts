@@ -1,0 +1,180 @@
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+import { isImageName, projectImageName, projectOfImage } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { type Machine, isNode, readHostFile } from "@trireme/machine";
+import { Command } from "commander";
+import type { Access } from "../../access/access.ts";
+import { currentProject } from "../../compose/read.ts";
+import { requireRootFor } from "../../doctor/root.ts";
+import { ImageApi } from "../../images/image-api.ts";
+import {
+  defaultTarget,
+  isImageAdministrator,
+  namesInArchive,
+  projectTarget,
+  pushArchive,
+} from "../../images/push-archive.ts";
+import { type PushResult, megabytes } from "../../images/push.ts";
+import { listPushedImages, removePushedImage } from "../../images/pushed-list.ts";
+import { type Source, withSource } from "../../images/sources.ts";
+import { buildImages, imageFolders } from "../../local/folder-images.ts";
+import { holdFileOf } from "../../local/processes.ts";
+import { readCluster } from "../../local/state.ts";
+import { importImages } from "../../machine/images.ts";
+import { type Progress, createProgress } from "../../progress.ts";
+import { withClient } from "../options/access-options.ts";
+import { type ClusterOption, dataDirOption, withCluster } from "../options/cluster-option.ts";
+import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+
+const PUSH_HELP = `
+Sends only the layers that no node has; the nodes copy them from each other. Pods use a pushed image
+without a registry, whatever their imagePullPolicy, even on nodes that join later.
+
+Examples:
+  tri image push shop:1                      an image of docker or podman
+  tri image push shop.tar                    an archive (OCI, docker save), also compressed with gzip
+  docker save shop:1 | tri image push -
+  tri image push build.tar --name shop:1     for archives without a name
+  tri image push deploy/examples/shop        runs the folder's images.ts, which builds its images
+
+With -n, only that project can use the image. Without it, an administrator pushes for all projects,
+and other users push for their own.`;
+
+/** `image push`, `ls`, `rm` and `load`. */
+export function imageCommand(): Command {
+  return new Command("image")
+    .description("manage container images")
+    .addCommand(pushCommand())
+    .addCommand(listCommand())
+    .addCommand(removeCommand())
+    .addCommand(loadCommand());
+}
+
+interface PushCommandOptions extends ScopeOptions {
+  readonly name?: string;
+}
+
+function pushCommand(): Command {
+  const command = new Command("push")
+    .description("push images to all nodes of a cluster, without a registry")
+    .argument("<image...>", "docker or podman image, archive, folder, or - for an archive on stdin")
+    .option("--name <name>", "name of the image in the cluster (default: its own name)")
+    .addHelpText("after", PUSH_HELP);
+  return withScope(command).action(async (sources: string[], options: PushCommandOptions) => {
+    const { name, namespace } = options;
+    if (name !== undefined && !isImageName(name)) throw new TriremeError("BadRequest", `--name "${name}" is invalid`);
+    await withClient(options, async (access) => {
+      const { client } = access;
+      const progress = createProgress();
+      const target = await (namespace === undefined
+        ? defaultTarget(client, () => projectOf(access), progress)
+        : projectTarget(client, namespace, progress));
+      const pushed: string[] = [];
+      const push = (source: Source): Promise<void> =>
+        pushArchive(source.path, name ?? source.name, target, (own, result) => {
+          pushed.push(own);
+          process.stdout.write(describe(target.namespace ? `${own} for ${target.namespace}` : own, result));
+        });
+      for (const source of sources) {
+        const built = await buildImages(imageFolders([source]), progress);
+        for (const { archive } of built) await push({ path: archive });
+        if (built.length === 0) await withSource(source, push);
+      }
+      if (target.namespace === undefined) await noteOverrides(client, pushed, progress);
+    });
+  });
+}
+
+/** Returns the project of a user without administrator rights. */
+function projectOf({ namespace }: Access): string {
+  return namespace === "default" ? (currentProject() ?? namespace) : namespace;
+}
+
+/** Returns the images of the selected project, or undefined if an administrator selects none. */
+async function projectImages(access: Access, { namespace }: ScopeOptions): Promise<ImageApi | undefined> {
+  if (namespace === undefined && (await isImageAdministrator(access.client))) return undefined;
+  return new ImageApi(access.client, namespace ?? projectOf(access));
+}
+
+/** Names the projects whose own images take precedence over those that were just pushed. */
+async function noteOverrides(client: ApiClient, images: readonly string[], progress: Progress): Promise<void> {
+  for (const name of (await listPushedImages(client)).keys()) {
+    const project = projectOfImage(name);
+    const image = images.find((one) => project && !projectOfImage(one) && projectImageName(project, one) === name);
+    if (image !== undefined) progress.note(`${project} keeps its own ${image}; to replace it, push with -n ${project}`);
+  }
+}
+
+function describe(name: string, { failures, layers, nodes, sentBytes, sentLayers }: PushResult): string {
+  const count = `${nodes} ${nodes === 1 ? "node" : "nodes"}`;
+  const lines = failures.map(({ node, reason }) => `  ${node} will copy it when a pod needs it (${reason})\n`);
+  return `pushed ${name} (${sentLayers} of ${layers} layers, ${megabytes(sentBytes)}) to ${count}\n${lines.join("")}`;
+}
+
+function listCommand(): Command {
+  const command = new Command("ls").description("list pushed images, with the digests of their manifests");
+  return withScope(command).action(async (options: ScopeOptions) => {
+    const images = await withClient(options, async (access) => {
+      const own = await (await projectImages(access, options))?.list();
+      return own ? new Map(own.images.map(({ digest, name }) => [name, digest])) : listPushedImages(access.client);
+    });
+    for (const [name, digest] of [...images].toSorted()) process.stdout.write(`${name}  ${digest}\n`);
+  });
+}
+
+function removeCommand(): Command {
+  const command = new Command("rm")
+    .description("remove pushed images from each node once no container uses them")
+    .argument("<image...>", "as listed by `image ls`");
+  return withScope(command).action(async (images: string[], options: ScopeOptions) => {
+    await withClient(options, async (access) => {
+      const project = await projectImages(access, options);
+      for (const image of images) {
+        await (project?.remove(image) ?? removePushedImage(access.client, image));
+        process.stdout.write(`removed ${image} from the list; each node deletes it once no container uses it\n`);
+      }
+    });
+  });
+}
+
+const LOAD_HELP = `
+Needs no API server. With --cluster, or if --data-dir contains no node, the images are loaded onto
+every node of the local cluster. Use tri image push to reach all nodes of any cluster.`;
+
+interface LoadOptions extends ClusterOption {
+  readonly dataDir: string;
+}
+
+function loadCommand(): Command {
+  const load = new Command("load")
+    .description("load image archives (OCI or docker) onto the nodes on this machine")
+    .argument("<file...>", "as written by docker save, skopeo copy, buildah push, ...")
+    .addOption(dataDirOption())
+    .addHelpText("after", LOAD_HELP);
+  return withCluster(load).action(async (files: string[], options: LoadOptions) => {
+    requireRootFor("loading images");
+    const missing = files.filter((file) => !existsSync(file));
+    if (missing.length > 0) throw new TriremeError("NotFound", `no such file: ${missing.join(", ")}`);
+    const nodes = nodesOnMachine(options, load.getOptionValueSource("cluster") === "cli");
+    const progress = createProgress();
+    for (const file of files) {
+      await withSource(file, async ({ path }) => {
+        const names = await namesInArchive(path);
+        await Promise.all(nodes.map((node) => progress.step(node.name, () => importImages(node, resolve(path)))));
+        for (const name of names) {
+          process.stdout.write(`${name}: loaded onto ${nodes.map((node) => node.name).join(", ")}\n`);
+        }
+      });
+    }
+  });
+}
+
+/** Returns the node of this machine, or the running nodes of a local cluster. */
+function nodesOnMachine({ cluster, dataDir }: LoadOptions, isLocal: boolean): Pick<Machine, "name" | "dir">[] {
+  const file = isLocal ? undefined : readHostFile(dataDir);
+  if (file === undefined) return readCluster(cluster).nodes.filter((node) => !existsSync(holdFileOf(node)));
+  if (isNode(file)) return [{ name: file.name, dir: resolve(dataDir) }];
+  throw new TriremeError("BadRequest", `server "${file.name}" runs no pods; use tri image push`);
+}

@@ -1,0 +1,70 @@
+import { isBuiltInImage } from "@trireme/api";
+import { Command } from "commander";
+import { withComposeOptions } from "../../compose/read.ts";
+import { cliError } from "../../errors/problem.ts";
+import { ImageApi, isOlderRelease } from "../../images/image-api.ts";
+import { printLine } from "../../objects/output.ts";
+import { createProgress } from "../../progress.ts";
+import { type Pin, readHistory } from "../../stack/releases/history.ts";
+import { inspectImages, knownPins } from "../../stack/images.ts";
+import { writePulled } from "../../stack/releases/pins.ts";
+import { withClient } from "../options/access-options.ts";
+import { readFiles } from "./apply.ts";
+import { collect } from "../options/cluster-option.ts";
+import type { FileOptions } from "../options/deploy-options.ts";
+import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+
+const HELP = `
+A project keeps the version that each tag had when it was first applied. This command queries the
+registries for the current versions, and the next \`tri apply\` rolls them out. \`tri apply --pull\`
+does both. Images that are built, pushed or part of Trireme have no registry, and are skipped.`;
+
+export function pullCommand(): Command {
+  const command = new Command("pull")
+    .description("pull the current images of a compose project, for the next apply")
+    .argument("[service...]", "default: all services")
+    .option("-f, --file <file>", "compose file or folder of the project; repeatable", collect)
+    .addHelpText("after", HELP);
+  return withScope(withComposeOptions(command)).action(async (names: string[], options: FileOptions & ScopeOptions) => {
+    const project = readFiles(options).convert("trireme");
+    if (project === undefined) throw cliError("usage", "no compose file is given", { fix: "name one with -f" });
+    const keys = project.images.map(({ key }) => key);
+    const unknown = names.find((name) => !keys.includes(name));
+    if (unknown !== undefined) {
+      throw cliError("not-found", `${project.name} has no service "${unknown}"`, {
+        fix: `use one of ${keys.join(", ")}`,
+      });
+    }
+    const selected = project.images.filter(({ key }) => names.length === 0 || names.includes(key));
+    const wanted = selected.filter(
+      ({ image, pull }) => pull !== "never" && !project.builds.some((one) => one.image === image),
+    );
+    await withClient(options, async ({ client }) => {
+      const progress = createProgress();
+      const applications = (await readHistory(client, project.name)).map(({ application }) => application);
+      const known = await knownPins(client, project.name, applications);
+      const request = { known, progress, pull: "always", isPlan: true } as const;
+      const pins = await inspectImages(new ImageApi(client, project.name), wanted, request).catch((thrown: unknown) => {
+        if (!isOlderRelease(thrown)) throw thrown;
+        throw cliError("not-ready", "the cluster runs an older release, which cannot pull images", {
+          fix: "run `tri upgrade`",
+        });
+      });
+      const pulled = [...pins.values()].filter(isFromRegistry);
+      if (pulled.length > 0) await writePulled(client, project.name, pulled);
+      for (const service of selected) {
+        const running = applications.at(-1)?.pins?.[service.service];
+        printLine(`${service.key}: ${service.image} ${describe(pins.get(service), running)}`);
+      }
+    });
+  });
+}
+
+const isFromRegistry = ({ reference }: Pin): boolean => reference.includes("@");
+
+function describe(pin: Pin | undefined, running: Pin | undefined): string {
+  if (pin === undefined || isBuiltInImage(pin.reference)) return "is not pulled from a registry";
+  if (!isFromRegistry(pin)) return "was pushed, so it is not pulled; `tri image rm` makes it refer to its registry";
+  if (pin.reference === running?.reference) return "is up to date";
+  return `is now ${pin.reference.split("@")[1]!.slice(0, 19)}; \`tri apply\` rolls it out`;
+}

@@ -1,0 +1,66 @@
+import { Command, Option } from "commander";
+import { printReport } from "../../compose/report.ts";
+import { apiAddressOf, kubeconfigPath } from "../../local/cluster-plan.ts";
+import { buildImages, loadEverywhere, permittedFolders } from "../../local/folder-images.ts";
+import { requireRoot, withClusterLock } from "../../local/guards.ts";
+import { up } from "../../local/up.ts";
+import { createProgress } from "../../progress.ts";
+import { defaultDataDir } from "../../service-settings.ts";
+import { pushArchives } from "../../stack/deploy.ts";
+import { readSource } from "../../stack/source.ts";
+import { withClient } from "../options/access-options.ts";
+import { applyFiles } from "./apply.ts";
+import { type ClusterOption, DATA_DIR, count, withCluster } from "../options/cluster-option.ts";
+import { type ApplyOptions, deployFiles, printDryRun, withApplyOptions } from "../options/deploy-options.ts";
+import { implicitProject } from "../options/implicit-project.ts";
+
+export function upCommand(): Command {
+  const command = new Command("up")
+    .description(
+      "start the local cluster, and the project of this folder or the given files; wait until they are available",
+    )
+    .option("--small", "create one host that is both server and node; more can be added later")
+    .option("--servers <n>", "number of servers in a new cluster (default 3)", count(1))
+    .option("--nodes <n>", "number of nodes (default 3); more can be added later", count(0))
+    .option("--offline", "let no packet leave the cluster, until --online (env: TRIREME_OFFLINE=1)")
+    .addOption(
+      new Option("--online", "let the cluster reach what this machine reaches (default)").conflicts("offline"),
+    );
+  command.addOption(new Option("--as-compose").hideHelp());
+  return withCluster(withApplyOptions(command)).action(
+    async (services: string[], given: ClusterOption & ApplyOptions) => {
+      const options = { ...given, services };
+      const project = options.file === undefined ? implicitProject(command) : undefined;
+      if (project === undefined) return run(options);
+      const { file, cluster } = project;
+      if (cluster !== undefined) return run({ ...options, file, cluster });
+      createProgress().note("this machine is a server, so the project runs on its cluster");
+      return applyFiles({ ...options, file, cluster, dataDir: process.env.TRIREME_DATA_DIR ?? defaultDataDir() });
+    },
+  );
+}
+
+async function run(options: ClusterOption & ApplyOptions & { servers?: number; nodes?: number }): Promise<void> {
+  const progress = createProgress();
+  // Report invalid files before starting a cluster.
+  const source = readSource(options.file ?? [], options);
+  const conversion = source.convert("local");
+  if (options.dryRun) return printDryRun(source, conversion, options);
+  if (options.strict && conversion?.report.some(({ outcome }) => outcome === "ignored"))
+    printReport(conversion, options);
+  requireRoot();
+  const archives = await withClusterLock(options.cluster, async () => {
+    const folders = permittedFolders(source.imageFolders, options, progress);
+    const [plan, built] = await Promise.all([up(options, progress), buildImages(folders, progress)]);
+    await loadEverywhere(plan, built, progress);
+    process.stdout.write(`cluster ${plan.name} is ready at ${apiAddressOf(plan)}\n`);
+    process.stdout.write(`export KUBECONFIG=${kubeconfigPath(plan)}\n`);
+    return built;
+  });
+  if (options.file === undefined) return;
+  await withClient({ cluster: options.cluster, dataDir: DATA_DIR }, async (access) => {
+    // The nodes already have the images. Push anyway, to register them for nodes that join later.
+    await pushArchives(access, archives, progress);
+    await deployFiles(access, source, { ...options, progress, waitsForManifests: true });
+  });
+}

@@ -1,0 +1,41 @@
+import { spawnSync } from "node:child_process";
+import { join, resolve } from "node:path";
+import { VERSION } from "@trireme/base";
+import { Command, InvalidArgumentError, Option } from "commander";
+import { renderManPage } from "../../completion/man-page.ts";
+import { cliError } from "../../errors/problem.ts";
+import { repoRoot } from "../../machine/programs.ts";
+
+const ARCHITECTURES = ["amd64", "arm64"];
+
+function versionOption(): Option {
+  return new Option("--as <version>", "the version of the files, for tests of upgrades")
+    .default(VERSION)
+    .argParser((text) => {
+      if (/^\d+\.\d+\.\d+(?:-[a-z0-9.]+)?$/.test(text)) return text;
+      throw new InvalidArgumentError("must be a version such as 1.2.3 or 1.2.3-rc.1");
+    });
+}
+
+/** `dev release`: runs deploy/release. */
+export function releaseCommand(): Command {
+  return new Command("release")
+    .description("build archives, .deb packages, the npm client, install.sh, checksums and the bill of materials")
+    .addOption(new Option("--arch <arch...>", "architectures (default: all)").choices(ARCHITECTURES))
+    .option("--out <dir>", "the folder for the files (default: .build/release)")
+    .addOption(versionOption())
+    .action(({ arch = ARCHITECTURES, out, as }: { arch?: string[]; out?: string; as: string }) => {
+      const dir = resolve(out ?? join(repoRoot(), ".build/release"));
+      const builder = join(repoRoot(), "deploy/release/build.ts");
+      const args = [builder, dir, as, ...ARCHITECTURES.filter((one) => arch.includes(one))];
+      if (spawnSync(process.execPath, args, { stdio: "inherit" }).status === 0) return;
+      throw cliError("setup-failed", "failed to build the release; see above", { place: builder });
+    });
+}
+
+export function manCommand(createProgram: () => Promise<Command>): Command {
+  return new Command("man")
+    .description("print the man page")
+    .addOption(versionOption())
+    .action(async ({ as }: { as: string }) => void process.stdout.write(renderManPage(await createProgram(), as)));
+}

@@ -1,0 +1,38 @@
+import { Command } from "commander";
+import { resolveOne } from "../../objects/resolve.ts";
+import { type ContainerOptions, chooseContainer } from "../../pods/containers.ts";
+import { exec, standardStreams } from "../../pods/exec.ts";
+import {
+  type ProcessOptions,
+  commandLineOf,
+  interactionOf,
+  variablesOf,
+  withContainer,
+  withProcess,
+} from "../options/container-options.ts";
+import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+
+const HELP = `
+Examples:
+  tri exec db psql -U app          as in compose: input and terminal are connected
+  tri exec -it deploy/web -- sh    as in kubectl: with "--", only -i and -t connect them`;
+
+export function execCommand(): Command {
+  const command = new Command("exec")
+    .description("run a command in a running container")
+    .argument("<name>", "application, pod or KIND/NAME")
+    .argument("<command...>", "the command and its arguments")
+    .addHelpText("after", HELP);
+  return withScope(withContainer(withProcess(command))).action(async (name: string, words: string[]) => {
+    const { line, hasSeparator } = commandLineOf(command, words);
+    if (line.length === 0) command.error("error: missing required argument 'command'");
+    const options = command.opts<ScopeOptions & ContainerOptions & ProcessOptions>();
+    // The API has no parameters for the environment and the working directory.
+    if (options.env !== undefined) line.unshift("env", ...variablesOf(options).map((it) => `${it.name}=${it.value}`));
+    if (options.workdir !== undefined) line.unshift("sh", "-c", 'cd "$0" && exec "$@"', options.workdir);
+    process.exitCode = await inScope(options, async (scope) => {
+      const ref = await chooseContainer(scope.client, await resolveOne(scope, [name]), options);
+      return exec(scope.client, ref, line, standardStreams(interactionOf(options, !hasSeparator)));
+    });
+  });
+}

@@ -1,0 +1,192 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { errorFrom } from "@trireme/base";
+import { type Change, type Send, type UndoPlan, describeObject, planUndo, readChange, runUndo } from "@trireme/history";
+import { Command, Option } from "commander";
+import { parseMoment } from "../../access/duration.ts";
+import { painter } from "../../colour.ts";
+import { problemsOf } from "../../errors/classify.ts";
+import { CliError, cliError } from "../../errors/problem.ts";
+import {
+  type DiffStyle,
+  changeRows,
+  describeChange,
+  formatDifference,
+  formatUndo,
+  shownUser,
+} from "../../history/format.ts";
+import { byObject, changesOf, isChangeId, searchedNamespace, sender } from "../../history/query.ts";
+import { selectChange } from "../../history/select.ts";
+import { formatRows, printLine, printNote } from "../../objects/output.ts";
+import type { Scope } from "../../objects/scope.ts";
+import { count } from "../options/cluster-option.ts";
+import { confirm } from "../options/confirm.ts";
+import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+
+interface HistoryOptions extends ScopeOptions {
+  readonly since?: number;
+  readonly system?: boolean;
+  readonly showSecrets?: boolean;
+  readonly limit?: number;
+  readonly output?: "json";
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+}
+
+const DEFAULT_LIMIT = 50;
+/** How many changes are searched for the last one of the caller. */
+const UNDO_CANDIDATES = 5000;
+/** How long an undo waits for a deletion to finish. Pods have 30 s to terminate by default. */
+const TERMINATION_TIMEOUT_MS = 120_000;
+const TERMINATION_POLL_MS = 2000;
+
+const UNDO_HELP = `
+An undo reverts one write, or one deletion with its dependents. It is refused if the object has changed
+since. For a whole release of a compose project, use tri rollback.
+
+Examples:
+  tri undo                    your last change
+  tri undo deployment/web     the last change of an object, by any user
+  tri undo namespace/shop     a deleted namespace, with its content and its volumes
+  tri undo 4711 --dry-run     a change that tri history lists`;
+
+export function historyCommands(): Command[] {
+  const since = (): Option =>
+    new Option("--since <time>", "only changes after a time, such as 2h or 2026-01-31T12:00:00Z").argParser(
+      parseMoment,
+    );
+  const system = "also changes by controllers and other components of the cluster";
+  const historyCommand = new Command("history")
+    .description("list who changed what, oldest first, or show one change")
+    .argument("[objects...]", "NAME, KIND [NAME] or KIND/NAME, also of deleted objects; or the ID of a change")
+    .addOption(since())
+    .option("--system", system)
+    .option(
+      "--limit <count>",
+      `number of changes, of which the newest are printed (default: ${DEFAULT_LIMIT})`,
+      count(1),
+    )
+    .addOption(new Option("-o, --output <format>", "print json instead of a table or a difference").choices(["json"]));
+  const diffCommand = new Command("diff")
+    .description("show how objects have changed since a time")
+    .argument("[objects...]", "NAME, KIND [NAME] or KIND/NAME, also of deleted objects")
+    .addOption(since().makeOptionMandatory())
+    .option("--system", system);
+  const undoCommand = new Command("undo")
+    .description("revert a change or a deletion")
+    .argument("[objects...]", "ID of a change, or NAME or KIND/NAME for its last change (default: your last change)")
+    .option("--dry-run", "only show what would be changed")
+    .option("-y, --yes", "do not prompt for confirmation")
+    .addHelpText("after", UNDO_HELP);
+  const commands = [
+    [historyCommand, history],
+    [diffCommand, diff],
+    [undoCommand, undo],
+  ] as const;
+  return commands.map(([command, run]) =>
+    withScope(command.option("--show-secrets", "show the values of Secrets in differences"), { all: true }).action(
+      (words: string[], options: HistoryOptions) => inScope(options, (scope) => run(scope, words, options)),
+    ),
+  );
+}
+
+function styleOf({ showSecrets }: HistoryOptions): DiffStyle {
+  return { paint: painter(process.stdout), showSecrets };
+}
+
+async function history(scope: Scope, words: readonly string[], options: HistoryOptions): Promise<void> {
+  if (isChangeId(words)) return showChange(sender(scope.client), words[0]!, options);
+  const { since, system = false, limit = DEFAULT_LIMIT } = options;
+  const found = await changesOf(scope, words, { since, system, limit: limit + 1 });
+  const changes = found.slice(0, limit).toReversed();
+  if (options.output === "json") printJson(changes);
+  else if (changes.length === 0)
+    printNote(`No changes found.${system ? "" : " For those of controllers, add --system."}`);
+  else process.stdout.write(formatRows(changeRows(changes, Date.now(), !(await searchedNamespace(scope)))));
+  if (found.length > limit) printNote("Older changes also match: use --limit.");
+}
+
+async function showChange(send: Send, id: string, options: HistoryOptions): Promise<void> {
+  const { change, before, after } = await readChange(send, id);
+  if (options.output === "json") {
+    const isMasked = change.object.kind === "Secret" && !options.showSecrets;
+    if (isMasked) printNote("The Secret is left out: add --show-secrets.");
+    return printJson(isMasked ? { change } : { change, before, after });
+  }
+  const heading = describeChange(change, Date.now());
+  const text = formatDifference(heading, before, after, styleOf(options));
+  if (text === "") printLine(heading);
+  else process.stdout.write(text);
+}
+
+function printJson(value: unknown): void {
+  process.stdout.write(`${JSON.stringify(value, null, 2)}\n`);
+}
+
+async function diff(scope: Scope, words: readonly string[], options: HistoryOptions): Promise<void> {
+  const send = sender(scope.client);
+  const changes = await changesOf(scope, words, { since: options.since, system: options.system ?? false });
+  let printed = 0;
+  for (const group of byObject(changes.toReversed())) {
+    const first = await readChange(send, group[0]!.id);
+    const { after } = group.length === 1 ? first : await readChange(send, group.at(-1)!.id);
+    const verb = first.before === undefined ? "created" : after === undefined ? "deleted" : "changed";
+    const users = [...new Set(group.map(({ user }) => shownUser(user)))].join(", ");
+    const heading = `${describeObject(first.change.object)} ${verb} by ${users}`;
+    const text = formatDifference(heading, first.before, after, styleOf(options));
+    if (text !== "") process.stdout.write(printed++ === 0 ? text : `\n${text}`);
+  }
+  if (printed === 0) printNote("No differences found.");
+}
+
+async function undo(scope: Scope, words: readonly string[], options: HistoryOptions): Promise<void> {
+  const send = sender(scope.client);
+  const id = isChangeId(words) ? words[0]! : (await lastChange(scope, words)).id;
+  const plan = await planWhenTerminated(send, id);
+  if (plan.conflicts.length > 0) throw cliError("undo-refused", plan.conflicts.join(" "), { place: `change ${id}` });
+  process.stdout.write(formatUndo(plan, Date.now(), styleOf(options)));
+  if (options.dryRun) return;
+  if (!options.yes) await confirm(`This reverts change ${id}.`);
+  printLine("");
+  let done = 0;
+  const report = ({ verb, object }: UndoPlan["steps"][number]): void => {
+    done++;
+    printLine(`${describeObject(object)} ${verb}d`);
+  };
+  try {
+    for (const loss of await runUndo(send, plan, report, sleep)) printNote(loss);
+  } catch (cause) {
+    if (done === 0) throw cause;
+    const outcome = `${done} of ${plan.steps.length} steps are done; \`tri undo ${id}\` runs the others`;
+    throw new CliError(problemsOf(errorFrom(cause)), { outcome, cause });
+  }
+}
+
+async function planWhenTerminated(send: Send, id: string): Promise<UndoPlan> {
+  const deadline = performance.now() + TERMINATION_TIMEOUT_MS;
+  let plan = await planUndo(send, id);
+  if (plan.isWaiting) printNote(`${plan.conflicts[0]} Waiting for the deletion to finish.`);
+  while (plan.isWaiting && performance.now() < deadline) {
+    await sleep(TERMINATION_POLL_MS);
+    plan = await planUndo(send, id);
+  }
+  return plan;
+}
+
+/** Returns the last change of an object, or without arguments that of the caller. */
+async function lastChange(scope: Scope, words: readonly string[]): Promise<Change> {
+  const fix = "`tri history` lists the changes that are kept";
+  if (words.length === 0) {
+    const body = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };
+    const review = await sender(scope.client)("POST", `/apis/${body.apiVersion}/selfsubjectreviews`, body);
+    const { username } = (review as { status: { userInfo: { username: string } } }).status.userInfo;
+    const everywhere = scope.isExplicit ? scope : { ...scope, namespace: undefined };
+    const query = { system: false, limit: UNDO_CANDIDATES };
+    const own = (await changesOf(everywhere, [], query)).find(({ user }) => user === username);
+    if (own === undefined) throw cliError("not-found", `the history has no recent change by ${username}`, { fix });
+    return own;
+  }
+  const name = words.join(" ");
+  const change = selectChange(await changesOf(scope, words, {}), name, scope.namespace);
+  if (change === undefined) throw cliError("not-found", `the history has no change of ${name}`, { fix });
+  return change;
+}

@@ -1,0 +1,107 @@
+import { type KubeObject, PODS, type Pod } from "@trireme/api";
+import { Command } from "commander";
+import { podUrls } from "../../manifests/pod-urls.ts";
+import {
+  type OutputOptions,
+  formatObjects,
+  formatRows,
+  isTable,
+  outputOption,
+  printLine,
+  printNote,
+} from "../../objects/output.ts";
+import { listApplications, selectPods } from "../../objects/resolve.ts";
+import { type Scope, needsNamespaceColumn } from "../../objects/scope.ts";
+import { rowsOf } from "../../objects/tables.ts";
+import { isRunning } from "../../pods/containers.ts";
+import { isStopped } from "../../stack/stop.ts";
+import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+
+interface PsOptions extends ScopeOptions, OutputOptions {
+  readonly all?: boolean;
+  readonly quiet?: boolean;
+  readonly services?: boolean;
+}
+
+/** The columns of `get pods -o wide` that are rarely set. */
+const OMITTED = new Set(["NOMINATED NODE", "READINESS GATES"]);
+
+export function psCommand(): Command {
+  const command = new Command("ps")
+    .description("list the pods of applications, with their state and URLs")
+    .argument("[names...]", "applications (default: all)")
+    .option("-a, --all", "include completed pods")
+    .option("-q, --quiet", "only the names of the pods")
+    .option("--services", "only the names of the applications")
+    .option("--no-headers", "omit the header of the table")
+    .addOption(outputOption());
+  return withScope(command, { all: true, selector: true }).action((words: string[], options: PsOptions) =>
+    inScope(options, (scope) => ps(scope, words, options)),
+  );
+}
+
+async function ps(scope: Scope, words: readonly string[], options: PsOptions): Promise<void> {
+  const { pods: all, targets } = await selectPods(scope, words);
+  const isListing = !options.quiet && !options.services && isTable(options.output);
+  const workloads = !isListing ? [] : words.length > 0 ? targets : await listApplications(scope);
+  const stopped = workloads.map(({ object }) => object).filter(isStopped);
+  const pods = all.filter(({ status }) => options.all || words.length > 0 || status?.phase !== "Succeeded");
+  if (options.services) for (const name of new Set(pods.map(serviceOf))) printLine(name);
+  else if (options.quiet) for (const { metadata } of pods) printLine(metadata.name);
+  else if (!isTable(options.output))
+    process.stdout.write(
+      formatObjects(
+        pods.map((object) => ({ resource: PODS, object })),
+        options.output,
+      ),
+    );
+  else if (pods.length + stopped.length > 0)
+    process.stdout.write(formatRows(await tableOf(scope, pods, stopped, options.output === "wide"), options));
+  else
+    printNote(
+      all.length > 0
+        ? "All pods have completed; -a lists them."
+        : `No pods found${scope.namespace ? "; -A includes all namespaces" : ""}.`,
+    );
+}
+
+async function tableOf(
+  scope: Scope,
+  pods: readonly Pod[],
+  stopped: readonly KubeObject[],
+  wide: boolean,
+): Promise<string[][]> {
+  const urlsOf = await podUrls(scope);
+  const [titles = [], ...cells] =
+    pods.length > 0 ? await rowsOf(scope.client, PODS, pods, { wide }) : [["NAME", "READY", "STATUS"]];
+  const state = (row: readonly string[] = []): string[] => row.filter((_, i) => i > 0 && !OMITTED.has(titles[i] ?? ""));
+  const rows = pods.map((pod, i) => {
+    const { metadata, spec } = pod;
+    const ports = spec.containers
+      .flatMap((one) => one.ports ?? [])
+      .map((port) => `${port.containerPort}/${port.protocol?.toLowerCase()}`);
+    const images = wide ? [spec.containers.map(({ image }) => image).join(",")] : [];
+    return [
+      metadata.namespace ?? "",
+      metadata.name,
+      serviceOf(pod),
+      ...state(cells[i]),
+      ...images,
+      (isRunning(pod) && urlsOf(pod).join(", ")) || ports.join(", "),
+    ];
+  });
+  const header = ["NAMESPACE", "NAME", "SERVICE", ...state(titles), ...(wide ? ["IMAGE"] : []), "PORTS"];
+  const idle = stopped.map(({ metadata: { name, namespace = "" } }) => {
+    const known: Record<string, string> = { NAMESPACE: namespace, SERVICE: name, READY: "0/0", STATUS: "Stopped" };
+    return header.map((title) => known[title] ?? "-");
+  });
+  const skipped = needsNamespaceColumn(scope, [...pods, ...stopped]) ? 0 : 1;
+  return [header, ...rows, ...idle].map((row) => row.slice(skipped));
+}
+
+/** Returns the name of a pod's application, as other commands accept it. */
+function serviceOf({ metadata: { name, labels = {}, ownerReferences } }: Pod): string {
+  const owner = ownerReferences?.find(({ controller }) => controller);
+  if (owner === undefined) return name;
+  return owner.name.replace(owner.kind === "Job" ? /-\d{8,}$/ : `-${labels["pod-template-hash"]}`, "");
+}

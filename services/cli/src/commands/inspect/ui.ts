@@ -1,0 +1,48 @@
+import { LOGIN_CODES_PATH, type LoginCode, UI_PATH } from "@trireme/api";
+import { Command } from "commander";
+import { isTunnel } from "../../access/ssh-tunnel.ts";
+import { plainLine } from "../../colour.ts";
+import { cliError } from "../../errors/problem.ts";
+import { parseResponse } from "../../local/api.ts";
+import { printLine, printNote } from "../../objects/output.ts";
+import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
+import { openBrowser } from "./open.ts";
+
+export function uiCommand(): Command {
+  const command = new Command("ui")
+    .description("open the web interface in the browser, logged in as you")
+    .option("--no-open", "only print the login link");
+  return withAccess(command).action((options: AccessOptions & { readonly open: boolean }) =>
+    withClient(options, async ({ client }) => {
+      const response = await client.raw("POST", `${LOGIN_CODES_PATH}?loopback=${isLoopback(client.currentServer)}`);
+      // Older servers respond with 404 to administrators, and with 403 to others.
+      if (response.status === 404 || (response.status === 403 && response.body.includes(LOGIN_CODES_PATH))) {
+        throw cliError("not-found", `the server at ${client.currentServer} has no web interface`, {
+          fix: "upgrade the cluster to this release",
+        });
+      }
+      const { code, fingerprints, loopback } = parseResponse<LoginCode>(response);
+      const address = client.currentServer;
+      // The balancer of a local cluster leads to a different server, and so certificate, for each connection.
+      const shared = isLoopback(address) && fingerprints.length > 1 ? loopback : undefined;
+      const host = shared === undefined ? address : address.replace(/^[^:]+/, shared.host);
+      const link = `https://${host}${UI_PATH}/login#code=${encodeURIComponent(code)}`;
+      printLine(plainLine(link));
+      printNote("The link works once, within 5 minutes.");
+      printNote("The browser warns about the certificate, because no public authority has signed it.");
+      printNote("Continue only if the certificate's SHA-256 fingerprint is listed here:");
+      for (const { server, sha256 } of shared === undefined ? fingerprints : [{ ...shared, server: "all servers" }]) {
+        printNote(`  ${plainLine(`${sha256}  ${server}`)}`);
+      }
+      if (options.open) await openBrowser(link);
+      if (!isTunnel(address)) return;
+      printNote("Forwarding to the server through ssh. Press Ctrl-C to stop.");
+      // The listener of a tunnel does not keep the process alive.
+      await new Promise(() => setInterval(() => undefined, 2 ** 30));
+    }),
+  );
+}
+
+function isLoopback(address: string): boolean {
+  return /^(?:127\.0\.0\.1|localhost):/.test(address);
+}

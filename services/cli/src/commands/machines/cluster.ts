@@ -1,0 +1,161 @@
+import { readFileSync } from "node:fs";
+import { type Ipv4Cidr, ipv4RangeOf } from "@trireme/api";
+import { DEFAULT_RANGES } from "@trireme/machine";
+import { Command, InvalidArgumentError, Option } from "commander";
+import { newRanges } from "../../addresses/ranges.ts";
+import { type GrowOptions, type Grown, grow } from "../../cluster/grow.ts";
+import { type Target, destinationOf, parseTarget } from "../../cluster/machines.ts";
+import { type ClusterSelection, openCluster } from "../../cluster/open.ts";
+import { type RemoveOptions, remove } from "../../cluster/remove.ts";
+import type { Session } from "../../cluster/session.ts";
+import { withSsh } from "../../cluster/ssh.ts";
+import { upgrade } from "../../cluster/upgrade.ts";
+import { cliError } from "../../errors/problem.ts";
+import { STATE_ROOT } from "../../local/state.ts";
+import { externalNamesOf } from "../../machine/external-names.ts";
+import { type AcmeOptions, acmeSettings } from "../../machine/settings.ts";
+import { createProgress } from "../../progress.ts";
+import { formatTable } from "../../table.ts";
+import { kubeconfigFiles } from "../options/access-options.ts";
+import { collect } from "../options/cluster-option.ts";
+
+type Options = GrowOptions & AcmeOptions & ClusterSelection & RemoveOptions & { node?: string[]; kubeconfig?: string };
+
+const MACHINE_HELP = `
+A machine is a destination for ssh: USER@HOST, ssh://USER@HOST:PORT or an alias of ~/.ssh/config. The
+user is root, or has sudo without a password. NAME=DESTINATION sets a name other than the host name.
+All machines are checked before one is changed. An interrupted command can be repeated.`;
+
+export function clusterCommand(): Command {
+  return new Command("cluster")
+    .description("create, grow and upgrade a cluster on your machines, through ssh")
+    .addCommand(createCommand())
+    .addCommand(addCommand())
+    .addCommand(removeCommand())
+    .addCommand(upgradeCommand());
+}
+
+function createCommand(): Command {
+  const command = new Command("create")
+    .description("install Trireme on machines, join them, and add a context to your kubeconfig")
+    .argument("<machine...>", "servers, which also run pods; three survive the loss of one")
+    .option("--cluster-name <name>", "name of the cluster; its context is trireme-NAME", clusterName, "trireme")
+    .option(
+      "--acme-email <address>",
+      "get certificates for Ingresses from an ACME issuer; accepts its terms of service",
+    )
+    .option("--acme-directory <url>", "the ACME issuer (default: Let's Encrypt)")
+    .option("--acme-ca <file>", "CA certificates of a private issuer's URL")
+    .option("--pod-cidr <cidr>", `addresses of pods (default: ${DEFAULT_RANGES.podCidr})`)
+    .option("--service-cidr <cidr>", `addresses of Services (default: ${DEFAULT_RANGES.serviceCidr})`);
+  return withMachineOptions(command).action((servers: string[], options: Options) => {
+    acmeSettings(options);
+    const acmeCaPem = options.acmeCa === undefined ? undefined : readFileSync(options.acmeCa, "utf8");
+    const targets = targetsOf(servers, options);
+    return inSession(options, async (session) => describe(await grow(session, targets, { ...options, acmeCaPem })));
+  });
+}
+
+function addCommand(): Command {
+  const command = new Command("add")
+    .description("add machines to a cluster")
+    .argument("[machine...]", "servers, which also run pods");
+  return withSelection(withMachineOptions(command)).action((servers: string[], options: Options) => {
+    const targets = targetsOf(servers, options);
+    if (targets.length === 0) throw cliError("usage", "name a machine, or a node with --node");
+    return inSession(options, async (session) =>
+      describe(await grow(session, targets, options, await openCluster(session, options))),
+    );
+  });
+}
+
+function removeCommand(): Command {
+  const command = new Command("remove")
+    .description("drain machines, remove them from a cluster, and uninstall Trireme from them")
+    .argument("<machine...>", "names in the cluster, or destinations for ssh")
+    .option("--force", "do not drain, and also remove a machine that is not reachable")
+    .option("--purge", "also delete the machine's data, with its volumes")
+    .addOption(kubeconfigOption());
+  return withSelection(command).action((machines: string[], options: Options) =>
+    inSession(options, async (session) => {
+      const lines = await remove(session, await openCluster(session, options, machines), machines, options);
+      return lines.join("\n");
+    }),
+  );
+}
+
+function upgradeCommand(): Command {
+  const command = new Command("upgrade")
+    .description("upgrade all machines of a cluster, one at a time; containers keep running")
+    .addOption(releaseOption())
+    .addOption(kubeconfigOption());
+  return withSelection(command).action((options: Options) =>
+    inSession(options, async (session) => {
+      const cluster = await openCluster(session, options);
+      const { version, upgraded } = await upgrade(session, cluster, options.release);
+      return `cluster "${cluster.name}" runs ${version}; upgraded: ${upgraded.join(", ") || "nothing"}`;
+    }),
+  );
+}
+
+function withMachineOptions(command: Command): Command {
+  return command
+    .option("--node <machine>", "a machine that only runs pods; repeatable", collect)
+    .addOption(releaseOption())
+    .option(
+      "--network <cidr>",
+      "the network that connects the machines (default: the one that ssh arrives at)",
+      network,
+    )
+    .option("--tls-san <name>", "additional name or address in the certificate of the API; repeatable", collect)
+    .addOption(kubeconfigOption())
+    .addHelpText("after", MACHINE_HELP);
+}
+
+function withSelection(command: Command): Command {
+  return command
+    .option("--context <name>", "context of the cluster (default: the current one)")
+    .addOption(new Option("--via <machine>", "a server of the cluster, if you have no context").conflicts("context"));
+}
+
+function releaseOption(): Option {
+  return new Option("--release <file>", "release file, or folder of them (default: this checkout or installation)");
+}
+
+function kubeconfigOption(): Option {
+  return new Option("--kubeconfig <file>", "kubeconfig (default: the files in KUBECONFIG, or ~/.kube/config)");
+}
+
+/** Validates the arguments of `create` and `add`, and returns their machines. */
+function targetsOf(servers: readonly string[], { node = [], ...options }: Options): Target[] {
+  externalNamesOf(options);
+  newRanges(options);
+  return [...servers.map((text) => parseTarget(text, "server")), ...node.map((text) => parseTarget(text, "node"))];
+}
+
+/** Runs `work` and prints its result. */
+async function inSession({ kubeconfig }: Options, work: (session: Session) => Promise<string>): Promise<void> {
+  const progress = createProgress();
+  const files = kubeconfig === undefined ? kubeconfigFiles((path) => !path.startsWith(`${STATE_ROOT}/`)) : [kubeconfig];
+  const result = await withSsh(progress, (connect) => work({ connect, progress, kubeconfigFiles: files }));
+  process.stdout.write(`${result}\n`);
+}
+
+function describe({ members, context }: Grown): string {
+  const rows = members.map((one) => [one.name, one.role, one.address, destinationOf(one)]);
+  const servers = members.filter(({ role }) => role === "server").length;
+  const warning =
+    servers === 2 ? "Two servers do not survive the loss of one. Add a third with `tri cluster add`.\n" : "";
+  return `${formatTable([["NAME", "ROLE", "ADDRESS", "SSH"], ...rows])}${warning}${context}`;
+}
+
+function clusterName(text: string): string {
+  if (/^[a-z0-9][a-z0-9-]{0,62}$/.test(text)) return text;
+  throw new InvalidArgumentError("must consist of lower-case letters, digits and dashes");
+}
+
+function network(text: string): Ipv4Cidr {
+  const cidr = ipv4RangeOf(text);
+  if (cidr === undefined) throw new InvalidArgumentError("must be an IPv4 network, such as 10.0.0.0/24");
+  return cidr;
+}

@@ -1,0 +1,172 @@
+import { NODES, type Node, keyOf } from "@trireme/api";
+import { errorFrom, hasCode, sleep } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { type DrainEvent, type DrainOptions, drainNode, podsToDrain, setUnschedulable } from "@trireme/controller";
+import { Command, InvalidArgumentError, Option } from "commander";
+import { parseDuration } from "../../access/duration.ts";
+import { CliError, cliError } from "../../errors/problem.ts";
+import { formatForecast } from "../../forecast/format.ts";
+import { runForecast } from "../../forecast/run.ts";
+import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
+
+export interface NodeOptions extends AccessOptions {
+  readonly selector?: string;
+}
+
+interface CordonOptions extends NodeOptions {
+  readonly dryRun: string;
+}
+
+interface DrainFlags extends CordonOptions, DrainOptions {
+  readonly timeout?: number;
+  readonly simulate: boolean;
+}
+
+export function drainCommands(): Command[] {
+  return [
+    cordonCommand("cordon").description("mark nodes as unschedulable"),
+    cordonCommand("uncordon").description("mark nodes as schedulable"),
+    withDrainOptions(new Command("drain"))
+      .description("show where the pods of nodes will go, then cordon the nodes and evict the pods")
+      .addOption(dryRunOption())
+      .option("--timeout <duration>", "maximum time to wait; 0 means no limit", (text) =>
+        /^0s?$/.test(text) ? Infinity : parseDuration(text),
+      )
+      .option("--no-simulate", "do not show the simulation first")
+      .action((names: string[], options: DrainFlags) =>
+        onNodes(names, options, (client, nodes) => drain(client, nodes, options)),
+      ),
+  ];
+}
+
+export function withNodes(command: Command): Command {
+  return withAccess(command)
+    .argument("[node...]", "names of nodes")
+    .option("-l, --selector <selector>", "select nodes by label");
+}
+
+export function withDrainOptions(command: Command): Command {
+  const flag = (name: string, help: string): Option[] => [
+    new Option(`--${name}`, help),
+    // Also accept `--flag=true`, as kubectl does.
+    new Option(`--${name}=true`).hideHelp().implies({ [new Option(`--${name}`).attributeName()]: true }),
+  ];
+  withNodes(command);
+  for (const option of [
+    ...flag("ignore-daemonsets", "skip DaemonSet pods instead of failing"),
+    ...flag("delete-emptydir-data", "evict pods with emptyDir volumes, whose data is lost"),
+    ...flag("force", "evict pods without a controller, which are not replaced"),
+    ...flag("disable-eviction", "delete pods regardless of disruption budgets"),
+  ]) {
+    command.addOption(option);
+  }
+  return command
+    .option("--pod-selector <selector>", "evict only the pods with these labels")
+    .option("--grace-period <seconds>", "time for each pod to terminate; if negative, the pod's own", integer)
+    .option(
+      "--skip-wait-for-delete-timeout <seconds>",
+      "do not wait for pods whose deletion is overdue by this time",
+      integer,
+    );
+}
+
+/** Runs `work` with the selected nodes. Throws if one does not exist. */
+export async function onNodes(
+  names: readonly string[],
+  options: NodeOptions,
+  work: (client: ApiClient, nodes: string[]) => Promise<void>,
+): Promise<void> {
+  const { selector } = options;
+  if (names.length > 0 === (selector !== undefined)) throw cliError("usage", "specify either node names or --selector");
+  await withClient(options, async ({ client }) => {
+    const api = client.resource<Node>(NODES);
+    const found = await (selector === undefined
+      ? Promise.all(names.map((name) => api.get(name.replace(/^(?:no|nodes?)\//, ""))))
+      : api.list({ labelSelector: selector }).then(({ items }) => items));
+    if (found.length === 0) throw cliError("not-found", `no node matches ${selector}`);
+    await work(client, [...new Set(found.map(({ metadata }) => metadata.name))]);
+  });
+}
+
+function cordonCommand(verb: "cordon" | "uncordon"): Command {
+  return withNodes(new Command(verb))
+    .addOption(dryRunOption())
+    .action((names: string[], options: CordonOptions) =>
+      onNodes(names, options, (client, nodes) => cordon(client, nodes, verb, options)),
+    );
+}
+
+async function cordon(client: ApiClient, nodes: string[], verb: string, { dryRun }: CordonOptions): Promise<void> {
+  for (const node of nodes) {
+    if (dryRun !== "none") print(`node/${node} ${verb}ed (dry run)`);
+    else if (await setUnschedulable(client, node, verb === "cordon")) print(`node/${node} ${verb}ed`);
+    else print(`node/${node} already ${verb}ed`);
+  }
+}
+
+async function drain(client: ApiClient, nodes: string[], options: DrainFlags): Promise<void> {
+  for (const node of nodes) {
+    const { refusals } = await podsToDrain(client, node, options);
+    const fix = `add the flag; \`tri simulate drain ${node}\` shows the consequences`;
+    const problems = refusals.map((message) => ({
+      id: "invalid-request" as const,
+      message,
+      place: `node/${node}`,
+      fix,
+    }));
+    if (problems.length > 0) throw new CliError(problems, { outcome: "nothing was changed" });
+  }
+  try {
+    if (options.simulate) print(formatForecast(await runForecast(client, { type: "drain", nodes, options })));
+  } catch (thrown) {
+    // Tolerate Forbidden: the simulation lists the whole cluster, which needs more permissions than the drain.
+    if (!hasCode(thrown, "Forbidden")) throw thrown;
+    process.stderr.write(`warning: skipping the simulation: ${errorFrom(thrown).message}\n`);
+  }
+  await cordon(client, nodes, "cordon", options);
+  const isDryRun = options.dryRun !== "none";
+  const deadline = Date.now() + (options.timeout ?? Infinity);
+  const context = { client, now: Date.now, sleep, deadline, report: (event: DrainEvent) => print(describe(event)) };
+  for (const node of nodes) {
+    try {
+      if (!isDryRun) await drainNode(context, node, options);
+    } catch (cause) {
+      if (!hasCode(cause, "Timeout")) throw cause;
+      const fix = `the node stays cordoned; repeat the command to continue, or run \`tri uncordon ${node}\``;
+      throw cliError("not-ready", errorFrom(cause).message, { place: `node/${node}`, fix });
+    }
+    print(`node/${node} drained${isDryRun ? " (dry run)" : ""}`);
+  }
+}
+
+function describe(event: DrainEvent): string {
+  const { name } = event.pod.metadata;
+  switch (event.type) {
+    case "evicting":
+      return `evicting pod ${keyOf(event.pod)}`;
+    case "blocked":
+      return `cannot evict pod ${keyOf(event.pod)} yet, retrying: ${event.reason}`;
+    case "replaced": {
+      const { metadata, spec } = event.replacement;
+      return `pod/${name} replaced by ${metadata.name}${spec.nodeName ? ` on ${spec.nodeName}` : ", which is pending"}`;
+    }
+    case "evicted":
+      return `pod/${name} evicted`;
+  }
+}
+
+function dryRunOption(): Option {
+  return new Option("--dry-run [mode]", "change nothing")
+    .choices(["none", "client", "server"])
+    .preset("client")
+    .default("none");
+}
+
+function integer(text: string): number {
+  if (!/^-?\d{1,9}$/.test(text)) throw new InvalidArgumentError("must be an integer");
+  return Number(text);
+}
+
+function print(line: string): void {
+  process.stdout.write(`${line}\n`);
+}

@@ -1,0 +1,131 @@
+import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
+import {
+  type Machine,
+  isLocalAddress,
+  readHostFile,
+  readLivePid,
+  removedReason,
+  stopProcesses,
+  waitReady,
+} from "@trireme/machine";
+import { Command } from "commander";
+import { describeRecovery, finishRecovery, isRecovered, recoverServer, serversIn } from "../../backup/recover.ts";
+import { newestServer, withStoreFiles } from "../../backup/store-files.ts";
+import { dataDirFlag } from "../../doctor/installation-checks.ts";
+import { isMember, probeMembers } from "../../doctor/quorum.ts";
+import { requireReadableDataDir } from "../../doctor/root.ts";
+import { cliError } from "../../errors/problem.ts";
+import { requireRoot, withClusterLock } from "../../local/guards.ts";
+import { killHost, startHost } from "../../local/hosts.ts";
+import { hostPid, prepareHosts } from "../../local/keeper.ts";
+import { clusterNames, findCluster, readCluster } from "../../local/state.ts";
+import { installedUnit, runningUnit } from "../../machine/install.ts";
+import { findPrograms } from "../../machine/programs.ts";
+import { type Progress, createProgress } from "../../progress.ts";
+import { runOk } from "../../shell.ts";
+import { confirm } from "../options/confirm.ts";
+
+const HELP = `
+Run it on one surviving server, and only if a majority of the servers cannot be started again. It
+shows what may be lost and waits for confirmation. The server then becomes the only one of the cluster.
+Nodes reconnect, and clients list again. The other servers stop when they reach this one; to add
+their machines again, join them with empty data directories. See docs/recovery.md.`;
+
+/** Marks the server of a local cluster that a recovery has stopped and not started yet. */
+const IN_PROGRESS = "recovering";
+
+interface RecoverOptions {
+  readonly dataDir: string;
+  readonly cgroup: string;
+  readonly cluster?: string;
+  readonly yes: boolean;
+}
+
+/** `server recover`. The parent command defines `--data-dir`. */
+export function recoverCommand(): Command {
+  return new Command("recover")
+    .description("continue from this server's data after a majority of the servers is lost")
+    .option("--cluster <name>", "recover a local cluster from its running server with the newest data")
+    .option("-y, --yes", "do not ask for confirmation", false)
+    .addHelpText("after", HELP)
+    .action((_: unknown, self: Command) => {
+      const options = self.optsWithGlobals<RecoverOptions>();
+      const progress = createProgress();
+      if (options.cluster === undefined) return recoverMachine(options, progress);
+      return recoverLocal(options.cluster, options.yes, progress);
+    });
+}
+
+async function recoverMachine({ dataDir, cgroup, yes }: RecoverOptions, progress: Progress): Promise<void> {
+  const dir = resolve(dataDir);
+  requireReadableDataDir(dir);
+  const local = clusterNames().find((name) => findCluster(name)?.managed.some((host) => host.dir === dir));
+  if (local !== undefined) {
+    throw cliError("usage", `${dir} belongs to the local cluster "${local}"`, {
+      fix: `run this outside of its hosts: tri server recover --cluster ${local}`,
+    });
+  }
+  if (!isMember(dir)) {
+    const state = removedReason({ dir }) === undefined ? "is not a server's data directory" : "is of a removed server";
+    throw cliError("no-cluster", `${dir} ${state}`, {
+      fix: "run this on a surviving server, or select one with --data-dir, or a local cluster with --cluster",
+    });
+  }
+  const host: Machine = { ...readHostFile(dir)!, dir, cgroup };
+  const unit = runningUnit(host) ?? installedUnit(host);
+  await recover(host, yes, progress, async () => {
+    // Also without a supervisor, because systemd may be about to restart it.
+    if (unit !== undefined) await runOk(["systemctl", "stop", unit]);
+    await stopProcesses(dir, ["supervisor", "control", "store", "nats"]);
+  });
+  if (!(await isLocalAddress(host.address))) {
+    process.stdout.write(`start it at its new address: tri server --address NEW${dataDirFlag(dir)} --install\n`);
+  } else if (unit !== undefined || readLivePid(`${dir}/run/supervisor.pid`) !== undefined) {
+    if (unit !== undefined) await runOk(["systemctl", "start", unit]);
+    await progress.step(`${host.name} ready`, () => waitReady(host));
+  } else process.stdout.write(`start it: tri server${dataDirFlag(dir)} --install\n`);
+}
+
+async function recoverLocal(cluster: string, yes: boolean, progress: Progress): Promise<void> {
+  requireRoot();
+  await withClusterLock(cluster, async () => {
+    const plan = readCluster(cluster);
+    const programs = findPrograms();
+    // An interrupted recovery has stopped its server.
+    const interrupted = plan.servers.find(({ dir }) => existsSync(`${dir}/${IN_PROGRESS}`));
+    const running = plan.servers.filter((host) => hostPid(host, "supervisor") !== undefined);
+    const host = (await newestServer(running, programs)) ?? interrupted;
+    if (host === undefined) {
+      throw cliError("no-cluster", `cluster "${cluster}" has no running server`, {
+        fix: `start the one to continue from: tri host start NAME --cluster ${cluster}`,
+      });
+    }
+    await recover(host, yes, progress, () => {
+      writeFileSync(`${host.dir}/${IN_PROGRESS}`, "");
+      return killHost(host);
+    });
+    prepareHosts(plan, programs);
+    await startHost(plan, host);
+    rmSync(`${host.dir}/${IN_PROGRESS}`, { force: true });
+    await progress.step(`${host.name} ready`, () => waitReady(host));
+  });
+}
+
+/** Shows what may be lost and, once that is confirmed, calls `stop` and replaces the server's store. Idempotent. */
+async function recover(host: Machine, yes: boolean, progress: Progress, stop: () => Promise<void>): Promise<void> {
+  const { dir, name } = host;
+  const programs = findPrograms();
+  await finishRecovery(host);
+  const files = await withStoreFiles(host, programs, (found) => found);
+  if (isRecovered(dir, files)) return void process.stdout.write(`${name} is already the only server\n`);
+  const servers = serversIn(files);
+  const members = await progress.step("probe servers", () => probeMembers(servers, `${dir}/pki`));
+  process.stdout.write(describeRecovery(name, files, members));
+  const others = servers.flatMap((server) => (server.name === name ? [] : [server.name])).join(", ");
+  if (!yes) await confirm(`This permanently removes ${others} from the cluster.`);
+  await progress.step(`stop ${name}`, stop);
+  const previous = await progress.step("recover store", () => recoverServer(host, programs));
+  process.stdout.write(`${name} is now the only server; the previous files of its store are in ${previous}\n`);
+  if (host.withNode) process.stdout.write("to move the pods of a lost server: tri node remove NAME --force\n");
+}

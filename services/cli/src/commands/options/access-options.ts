@@ -1,0 +1,148 @@
+import { existsSync } from "node:fs";
+import { homedir, networkInterfaces } from "node:os";
+import { delimiter, join } from "node:path";
+import { hasCode } from "@trireme/base";
+import { type Kubeconfig, clusterOfContext, contextSettings, loadKubeconfig } from "@trireme/client";
+import { sharedFolderOf } from "@trireme/pki";
+import { type Command, Option } from "commander";
+import { type Access, createAccess } from "../../access/access.ts";
+import { chooseCluster } from "../../access/choose-cluster.ts";
+import { contextServers, failoverAddresses } from "../../access/context-servers.ts";
+import { requireReadableDataDir } from "../../doctor/root.ts";
+import { problemsOf } from "../../errors/classify.ts";
+import { CliError, cliError } from "../../errors/problem.ts";
+import { adminAccess, localClusterAt } from "../../local/api.ts";
+import { findCluster, readCluster, requireReadable } from "../../local/state.ts";
+import { defaultDataDir } from "../../service-settings.ts";
+import { type DataDirOption, dataDirOption, hasCustomDataDir } from "./cluster-option.ts";
+
+/** Sources of credentials: a kubeconfig, a local cluster or a server's data directory. */
+export interface AccessOptions extends DataDirOption {
+  readonly cluster?: string | undefined;
+  readonly kubeconfig?: string | undefined;
+  readonly context?: string | undefined;
+}
+
+/** Adds the options that select a cluster and credentials. */
+export function withAccess(command: Command): Command {
+  return command
+    .option("--context <name>", "context of the kubeconfig")
+    .option("--kubeconfig <file>", "kubeconfig (default: the files in KUBECONFIG, or ~/.kube/config)")
+    .addOption(new Option("--cluster <name>", "name of a local cluster on this machine").env("TRIREME_CLUSTER"))
+    .addOption(dataDirOption());
+}
+
+/** Runs `work` with access to the selected cluster. */
+export async function withClient<T>(options: AccessOptions, work: (access: Access) => Promise<T>): Promise<T> {
+  return runAndClose(await openAccess(options, false), work);
+}
+
+/** Like {@link withClient}, for commands that change machines or keys. See {@link chooseCluster}. */
+export async function asAdministrator<T>(options: AccessOptions, work: (access: Access) => Promise<T>): Promise<T> {
+  return runAndClose(await openAccess(options, true), work);
+}
+
+/** Returns the paths of the caller's kubeconfig files, which may not exist. */
+export function kubeconfigFiles(accept: (path: string) => boolean = () => true): string[] {
+  const listed = (process.env.KUBECONFIG ?? "").split(delimiter).filter((path) => path !== "" && accept(path));
+  return listed.length > 0 ? listed : [join(homedir(), ".kube/config")];
+}
+
+export function isServer(dataDir: string): boolean {
+  return existsSync(sharedFolderOf(`${dataDir}/pki`));
+}
+
+async function runAndClose<T>(access: Access, work: (access: Access) => Promise<T>): Promise<T> {
+  try {
+    return await work(access);
+  } catch (cause) {
+    if (!hasCode(cause, "Unauthorized")) throw cause;
+    throw new CliError(problemsOf(cause, access.client.currentServer), { cause });
+  } finally {
+    access.client.close();
+  }
+}
+
+async function openAccess(options: AccessOptions, isAdministrative: boolean): Promise<Access> {
+  const { cluster, context, dataDir, kubeconfig } = options;
+  if (context !== undefined || kubeconfig !== undefined) {
+    if (cluster !== undefined && cluster !== process.env.TRIREME_CLUSTER) {
+      throw cliError("usage", "--cluster cannot be combined with --context or --kubeconfig");
+    }
+    const files = kubeconfig === undefined ? kubeconfigFiles().filter(existsSync) : [kubeconfig];
+    return contextAccess(loadKubeconfig(files), context);
+  }
+  if (cluster !== undefined) return adminAccess(readCluster(cluster));
+  // TRIREME_DATA_DIR selects a cluster only on a server. It is also set on nodes, which need a kubeconfig.
+  const isSelected = hasCustomDataDir(options) && (dataDir !== process.env.TRIREME_DATA_DIR || isServer(dataDir));
+  if (isSelected) return ownServerAccess(dataDir);
+  return defaultAccess(dataDir, isAdministrative);
+}
+
+async function defaultAccess(dataDir: string, isAdministrative: boolean): Promise<Access> {
+  const config = loadKubeconfig(kubeconfigFiles().filter(existsSync));
+  const name = config.currentContext;
+  const isFromEnvironment = Boolean(process.env.KUBECONFIG);
+  if (isFromEnvironment && name === undefined && !(isAdministrative && isServer(dataDir))) {
+    const problem = config.files.length === 0 ? "no such file" : "no current context; add --context";
+    throw cliError("invalid-kubeconfig", `KUBECONFIG=${process.env.KUBECONFIG}: ${problem}`, {
+      place: process.env.KUBECONFIG,
+    });
+  }
+  const { address, context } = describeContext(config);
+  const own = isServer(dataDir) ? "server" : findCluster("local") && "local";
+  const chosen = chooseCluster({ own, context }, isAdministrative);
+  if (chosen === "context") return contextAccess(config);
+  if (chosen === undefined) {
+    requireReadable("local");
+    requireReadableDataDir(dataDir);
+    throw cliError(
+      "no-cluster",
+      `no cluster: ${dataDir} is not a server's data directory (--data-dir), KUBECONFIG is not set, and no local cluster exists`,
+    );
+  }
+  const access = chosen === "server" ? await ownServerAccess(dataDir) : adminAccess(readCluster("local"));
+  if (name !== undefined && address !== access.client.currentServer) {
+    process.stderr.write(`Using the cluster of this machine. For the current context, add --context ${name}\n`);
+  }
+  return access;
+}
+
+function describeContext(config: Kubeconfig) {
+  const name = config.currentContext;
+  const cluster = clusterOfContext(config, name ?? "");
+  const address = URL.parse(cluster.server)?.host ?? "";
+  const isTrireme = cluster.name.startsWith("trireme-") || localClusterAt(address) !== undefined;
+  const isFromEnvironment = Boolean(process.env.KUBECONFIG);
+  return { address, context: name === undefined ? undefined : { name, isFromEnvironment, isTrireme } };
+}
+
+/** Returns the cluster that commands use without options, once `tri up` has run. Without `local`, this machine's server. */
+export function usualCluster(): { readonly local: string | undefined } | { readonly context: string } {
+  const { address, context } = describeContext(loadKubeconfig(kubeconfigFiles().filter(existsSync)));
+  const own = isServer(process.env.TRIREME_DATA_DIR ?? defaultDataDir()) ? "server" : "local";
+  const chosen = chooseCluster({ own, context }, false);
+  if (chosen !== "context" || context === undefined) return { local: own === "server" ? undefined : "local" };
+  const local = localClusterAt(address)?.name;
+  if (local !== undefined) return { local };
+  const isOwn = /^(?:127\.0\.0\.1|localhost):/.test(address) || isOwnAddress(address.replace(/:\d+$/, ""));
+  return own === "server" && isOwn ? { local: undefined } : { context: context.name };
+}
+
+function isOwnAddress(host: string): boolean {
+  return Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === host));
+}
+
+/** Loaded on demand, because issuing a certificate needs large packages. */
+async function ownServerAccess(dataDir: string): Promise<Access> {
+  return (await import("../../access/server-access.ts")).serverAccess(dataDir);
+}
+
+async function contextAccess(config: Kubeconfig, context = config.currentContext): Promise<Access> {
+  const settings = contextSettings(config, context);
+  const listed = contextServers(config, context ?? "");
+  const servers = await failoverAddresses(`${settings.host}:${settings.port}`, listed);
+  // Each connection through a tunnel is an ssh login, and concurrent logins time out on a busy machine.
+  const hasTunnel = listed.some(({ tunnel }) => tunnel);
+  return createAccess(servers, settings.tls, hasTunnel ? { ...settings, http2: true } : settings);
+}

@@ -1,0 +1,115 @@
+import { type Command, Option } from "commander";
+import type { Conversion } from "@trireme/compose";
+import type { Access } from "../../access/access.ts";
+import { parseDuration } from "../../access/duration.ts";
+import { announceAccess } from "../../compose/announce.ts";
+import { withComposeOptions } from "../../compose/read.ts";
+import { printReport } from "../../compose/report.ts";
+import { printLine } from "../../objects/output.ts";
+import type { Progress } from "../../progress.ts";
+import { deployStack } from "../../stack/deploy.ts";
+import { prepareStack } from "../../stack/prepare.ts";
+import { skippedServices, withoutSkipped } from "../../stack/selection.ts";
+import type { Source, SourceOptions } from "../../stack/source.ts";
+import { DEFAULT_TIMEOUT_MS } from "../../stack/progress/verdict.ts";
+import type { StorageOptions } from "../../stack/storage.ts";
+import { collect } from "./cluster-option.ts";
+
+export interface FileOptions extends SourceOptions, StorageOptions {
+  readonly file?: string[];
+  readonly volumes?: boolean;
+}
+
+export interface WaitOptions {
+  readonly detach?: boolean;
+  readonly wait?: boolean;
+  /** Timeout in milliseconds. */
+  readonly timeout: number;
+}
+
+export interface ApplyOptions extends FileOptions, WaitOptions {
+  readonly build?: boolean;
+  readonly only?: readonly string[] | undefined;
+  readonly pull?: "always" | "missing" | "never";
+  readonly import?: boolean;
+  readonly rollback?: boolean;
+  readonly runImagesTs?: boolean;
+  readonly dryRun?: true | string;
+}
+
+const FILE_HELP = `
+Several compose files are merged. A folder stands for its compose file or, if it has none, for its
+*.yaml, *.yml and *.json files.`;
+
+export function withFileOptions(command: Command): Command {
+  command
+    .argument("[services...]", "services of the compose file, with their dependencies (default: all)")
+    .option("--no-deps", "leave the dependencies of the named services as they are")
+    .option("-f, --file <file>", "compose file, manifest or folder, - for stdin; repeatable", collect)
+    .option("--volumes", "delete volumes that have left the compose file, with their data")
+    .option(
+      "--reuse-volume <volume>",
+      "keep this volume behind its mount although the file names another; repeatable",
+      collect,
+    )
+    .option(
+      "--switch-volumes <service>",
+      "let this service start without the data that it has now; repeatable",
+      collect,
+    );
+  return withComposeOptions(command);
+}
+
+export function withWaitOptions(command: Command): Command {
+  const timeout = new Option("--timeout <duration>", "maximum time to wait for the services");
+  return command
+    .option("-d, --detach", "do not wait for the services")
+    .option("--wait", "wait for the services; the default, except for manifests in `tri apply`")
+    .addOption(timeout.argParser(parseDuration).default(DEFAULT_TIMEOUT_MS, "5m"));
+}
+
+export function waitTimeout({ detach, wait, timeout }: WaitOptions, waitsByDefault = true): number | undefined {
+  return wait || (waitsByDefault && !detach) ? timeout : undefined;
+}
+
+/** Adds the options that `up` and `apply` share. */
+export function withApplyOptions(command: Command): Command {
+  const dryRun = new Option("--dry-run [mode]", "check the files and list their objects; see also `tri plan`");
+  const pull = new Option("--pull [policy]", "ask the registries for the current version of each tag");
+  return withWaitOptions(withFileOptions(command))
+    .addOption(pull.choices(["always", "missing", "never"]).preset("always"))
+    .option("--build", "build the images of services with a build key (default)")
+    .option("--no-build", "use the images that were last built or pushed")
+    .option("--run-images-ts", "run the folder's images.ts with your permissions, and push the images that it defines")
+    .option("--no-import", "start new volumes empty instead of copying local folders and Docker volumes")
+    .option("--no-rollback", "leave a failed release in place instead of returning to the last good one")
+    .addOption(new Option("--remove-orphans", "remove services that have left the compose file (default)").hideHelp())
+    .addOption(dryRun.choices(["client"]))
+    .addHelpText("after", FILE_HELP);
+}
+
+export function printDryRun(
+  { manifests, selected }: Source,
+  conversion: Conversion | undefined,
+  options: FileOptions,
+): void {
+  if (conversion !== undefined) {
+    announceAccess(conversion);
+    printReport(conversion, options);
+  }
+  const converted = conversion && withoutSkipped(conversion, skippedServices(conversion, selected)).objects;
+  for (const { kind = "", metadata } of [...(converted ?? []), ...manifests.map(({ object }) => object)]) {
+    printLine(`${kind.toLowerCase()}/${metadata.name} (dry run)`);
+  }
+}
+
+/** Builds and applies the files of `up` or `apply`. `waitsForManifests` is the default without a compose file. */
+export async function deployFiles(
+  access: Access,
+  source: Source,
+  options: ApplyOptions & { readonly progress: Progress; readonly waitsForManifests: boolean },
+): Promise<void> {
+  const stack = await prepareStack(access, source, options);
+  const timeoutMs = waitTimeout(options, options.waitsForManifests || stack.application !== undefined);
+  await deployStack(access, stack, { ...options, timeoutMs, cause: "apply" });
+}

@@ -1,0 +1,160 @@
+import { createInterface } from "node:readline/promises";
+import { Writable } from "node:stream";
+import { PART_OF_LABEL, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
+import { SECRET_LABEL, dnsLabel, secretNamesOf } from "@trireme/compose";
+import { Command, InvalidArgumentError } from "commander";
+import { type Access, ignoreNotFound } from "../../access/access.ts";
+import { currentProject } from "../../compose/read.ts";
+import { cliError } from "../../errors/problem.ts";
+import { formatRows, printLine, printNote } from "../../objects/output.ts";
+import { listManagedSecrets } from "../../stack/secrets.ts";
+import { readInput } from "../../stdin.ts";
+import { createNamespace } from "../../users/accounts.ts";
+import { withClient } from "../options/access-options.ts";
+import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+
+interface SecretOptions extends ScopeOptions {
+  readonly fromFile?: string;
+  readonly force?: boolean;
+}
+
+const HELP = `
+The compose file uses a secret as a variable or as a file:
+  environment: { POSTGRES_PASSWORD: "\${DB_PASSWORD}" }
+  secrets: { DB_PASSWORD: { external: true } }
+
+A changed value restarts its services at the next tri apply.
+For the key that encrypts all Secrets of the cluster, see tri secrets.`;
+
+export function secretCommand(): Command {
+  const inProject = (options: SecretOptions, work: (access: Access, project: string) => Promise<void>) =>
+    withClient(options, (access) => work(access, projectOf(access, options)));
+  const set = new Command("set")
+    .description("store a value from a prompt, from stdin (without its last line break) or from a file")
+    .argument("<name>", "name of the variable or of the external secret", secretName)
+    .option("--from-file <file>", "store the exact content of this file, - for stdin")
+    .action((name: string, options: SecretOptions) =>
+      inProject(options, async (access, project) => setSecret(access, project, name, await readValue(name, options))),
+    );
+  const list = new Command("list")
+    .alias("ls")
+    .description("list the names of the project's secrets")
+    .action((options: SecretOptions) => inProject(options, printSecrets));
+  const remove = new Command("remove")
+    .alias("rm")
+    .description("delete a secret")
+    .argument("<name>", "as listed by `secret list`")
+    .option("--force", "even if a pod uses it")
+    .action((name: string, options: SecretOptions) =>
+      inProject(options, (access, project) => removeSecret(access, project, name, options)),
+    );
+  const command = new Command("secret")
+    .description("keep a project's passwords in the cluster, for its compose file to refer to")
+    .addHelpText("after", HELP);
+  for (const one of [set, list, remove]) command.addCommand(withScope(one));
+  return command;
+}
+
+function secretName(text: string): string {
+  if (/^\w[\w.-]{0,200}$/.test(text)) return text;
+  // Commander would quote the argument, which may contain the value.
+  if (text.includes("="))
+    throw cliError("usage", "the value is not an argument", {
+      fix: "give only the name, and enter the value at the prompt or on stdin",
+    });
+  throw new InvalidArgumentError('must consist of letters, digits, "_", "." and "-"');
+}
+
+function projectOf(access: Access, { namespace }: SecretOptions): string {
+  const project = namespace ?? currentProject() ?? (access.namespace === "default" ? undefined : access.namespace);
+  if (project !== undefined) return project;
+  throw cliError("usage", "there is no compose file in this folder", { fix: "name the project with -p" });
+}
+
+async function readValue(name: string, { fromFile }: SecretOptions): Promise<Buffer> {
+  let value: Buffer;
+  if (fromFile !== undefined) value = readInput(fromFile);
+  else if (process.stdin.isTTY) value = Buffer.from(await promptHidden(`Value of ${name}: `));
+  else
+    value = Buffer.from(
+      Buffer.concat(await process.stdin.toArray())
+        .toString("latin1")
+        .replace(/\r?\n$/, ""),
+      "latin1",
+    );
+  if (value.length > 0) return value;
+  throw cliError("usage", `the value of ${name} is empty`, { fix: "pass it on stdin or with --from-file" });
+}
+
+async function promptHidden(question: string): Promise<string> {
+  const output = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const reader = createInterface({ input: process.stdin, output, terminal: true });
+  process.stderr.write(question);
+  // Ctrl-C and Ctrl-D close the reader.
+  const line = await reader[Symbol.asyncIterator]().next();
+  reader.close();
+  process.stderr.write("\n");
+  return line.value ?? "";
+}
+
+async function setSecret({ client }: Access, project: string, name: string, value: Buffer): Promise<void> {
+  await createNamespace(client, project, { [PART_OF_LABEL]: project });
+  const secrets = client.resource<Secret>(SECRETS, project);
+  const metadata = { name: dnsLabel(name), labels: { [SECRET_LABEL]: "true" } };
+  const data = { [name]: value.toString("base64") };
+  const old = await ignoreNotFound(secrets.get(metadata.name));
+  const isManaged = old?.metadata.labels?.[SECRET_LABEL] !== undefined;
+  if (isManaged && old?.data?.[name] === data[name]) return printLine(`secret ${name} unchanged (${project})`);
+  // `secret list` must not present the other keys of a foreign Secret, nor make them variables.
+  const other = isManaged ? undefined : Object.keys(old?.data ?? {}).find((key) => key !== name);
+  if (other !== undefined) {
+    throw cliError("conflict", `the Secret ${metadata.name} already exists, with the key ${other}`, {
+      place: `project ${project}`,
+      fix: "choose another name",
+    });
+  }
+  if (old === undefined) await secrets.create({ metadata, data });
+  else await secrets.patch(metadata.name, { type: "merge", body: { metadata, data } });
+  printLine(
+    `secret ${name} ${old === undefined ? "created" : "changed"} (${project}); \`tri apply\` passes it to the services`,
+  );
+}
+
+async function printSecrets({ client }: Access, project: string): Promise<void> {
+  const rows = (await listManagedSecrets(client, project)).flatMap(({ metadata, data = {} }) => {
+    const times = [metadata.creationTimestamp, ...(metadata.managedFields ?? []).map(({ time }) => time)];
+    const changed =
+      times
+        .map((time) => time ?? "")
+        .toSorted()
+        .at(-1) ?? "";
+    return Object.keys(data).map((name) => [name, changed]);
+  });
+  if (rows.length === 0) printNote(`Project ${project} has no secrets; \`tri secret set NAME\` stores one.`);
+  else process.stdout.write(formatRows([["NAME", "CHANGED"], ...rows]));
+}
+
+async function removeSecret(
+  { client }: Access,
+  project: string,
+  name: string,
+  { force }: SecretOptions,
+): Promise<void> {
+  const found = (await listManagedSecrets(client, project)).find(({ data = {} }) => Object.hasOwn(data, name));
+  const place = `project ${project}`;
+  if (found === undefined)
+    throw cliError("not-found", `there is no secret ${name}`, { place, fix: "see `tri secret list`" });
+  const object = found.metadata.name;
+  const { items } = await client.resource<Pod>(PODS, project).list();
+  const user = items.find(({ metadata, spec }) => !metadata.deletionTimestamp && secretNamesOf(spec).includes(object));
+  if (user !== undefined && !force) {
+    throw cliError("conflict", `pod ${user.metadata.name} uses ${name} and could not start again without it`, {
+      place,
+      fix: "first apply a compose file that does not use it, or add --force",
+    });
+  }
+  const secrets = client.resource<Secret>(SECRETS, project);
+  if (Object.keys(found.data ?? {}).length === 1) await secrets.delete(object);
+  else await secrets.patch(object, { type: "merge", body: { data: { [name]: null } } });
+  printLine(`secret ${name} removed (${project})`);
+}

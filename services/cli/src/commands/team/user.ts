@@ -1,0 +1,159 @@
+import { PART_OF_LABEL } from "@trireme/api";
+import { dnsLabel, isReservedName } from "@trireme/compose";
+import { Command, InvalidArgumentError, Option } from "commander";
+import type { Access } from "../../access/access.ts";
+import { parseDuration } from "../../access/duration.ts";
+import { parseServer } from "../../access/export-kubeconfig.ts";
+import { cliError } from "../../errors/problem.ts";
+import { localClusterOf } from "../../local/api.ts";
+import { formatRows, formatYaml, printLine, printNote } from "../../objects/output.ts";
+import {
+  ROLES,
+  createNamespace,
+  createUser,
+  isBindingOf,
+  isExpired,
+  listBindings,
+  listUsers,
+  removeUser,
+} from "../../users/accounts.ts";
+import { readEndpoint, userKubeconfig } from "../../users/kubeconfig.ts";
+import { enforceBaseline } from "../../users/pod-security.ts";
+import { isProjectBinding } from "../../users/project-identity.ts";
+import { type AccessOptions, asAdministrator, isServer, withAccess } from "../options/access-options.ts";
+
+interface UserOptions extends AccessOptions {
+  readonly project?: string;
+}
+
+interface AddOptions extends UserOptions {
+  readonly project: string;
+  readonly role: string;
+  /** In milliseconds. */
+  readonly expires: number;
+  readonly server?: string;
+  readonly force?: boolean;
+}
+
+const ADD_HELP = `
+Roles:
+  view    ps, logs, events and why; no Secrets
+  edit    also plan, apply, build, rollback, exec and secret
+  admin   also grants access to the project, with RoleBindings
+
+The kubeconfig is printed once and not stored. With edit and admin, the project's pods lose access to
+their nodes (Pod Security "baseline").
+
+Example:
+  tri user add alice --project shop > alice.kubeconfig`;
+
+export function userCommand(): Command {
+  const project = (): Option => new Option("-p, --project <name>", "compose project").argParser(projectName);
+  const expires = new Option("--expires <duration>", "validity, e.g. 12h or 90d").argParser(parseDuration);
+  const add = new Command("add")
+    .description("give a person or a CI job access to one project, and print the kubeconfig")
+    .argument("<name>", "name of the user", userName)
+    .addOption(project().makeOptionMandatory())
+    .addOption(new Option("--role <role>", "what the user may do").choices(ROLES).default("edit"))
+    .addOption(expires.default(parseDuration("365d"), "365d"))
+    .option("--server <host>", "HOST[:PORT] at which the user reaches the API (default: all servers)")
+    .option("--force", "add the user although the project has access to nodes or other namespaces")
+    .addHelpText("after", ADD_HELP)
+    .action((name: string, options: AddOptions) =>
+      asAdministrator(options, (access) => addUser(access, name, options)),
+    );
+  const list = new Command("list")
+    .alias("ls")
+    .description("list the users, with their projects, roles and expiry")
+    .addOption(project())
+    .action((options: UserOptions) => asAdministrator(options, (access) => printUsers(access, options)));
+  const remove = new Command("remove")
+    .alias("rm")
+    .description("revoke a user's kubeconfig at once; without --project, in all projects")
+    .argument("<name>", "name of the user")
+    .addOption(project())
+    .action((name: string, options: UserOptions) =>
+      asAdministrator(options, (access) => revoke(access, name, options)),
+    );
+  const command = new Command("user").description("add, list and remove the users of projects");
+  for (const one of [add, list, remove]) command.addCommand(withAccess(one));
+  return command;
+}
+
+function userName(text: string): string {
+  if (/^[a-z\d](?:[a-z\d-]{0,61}[a-z\d])?$/.test(text)) return text;
+  throw new InvalidArgumentError('must consist of at most 63 lower case letters, digits and "-"');
+}
+
+function projectName(text: string): string {
+  if (!/[a-z\d]/i.test(text)) throw new InvalidArgumentError("must be the name of a project");
+  // `default` contains the Service of the API.
+  if (isReservedName(dnsLabel(text)) || dnsLabel(text) === "default")
+    throw new InvalidArgumentError("this namespace belongs to the cluster");
+  return dnsLabel(text);
+}
+
+async function addUser(access: Access, name: string, options: AddOptions): Promise<void> {
+  const { client } = access;
+  const { project, role, dataDir, server } = options;
+  const previous = (await listUsers(client)).filter((one) => one.name === name && one.project === project);
+  if (previous.some((one) => !isExpired(one, Date.now()))) {
+    throw cliError("conflict", `user ${name} already exists in project ${project}`, {
+      place: `user ${name}`,
+      fix: `to replace the kubeconfig or the role, first run \`tri user remove ${name} --project ${project}\``,
+    });
+  }
+  const endpoint = {
+    ...(await readEndpoint(access, isServer(dataDir) ? dataDir : undefined)),
+    ...(server !== undefined && { servers: [parseServer(server).url.replace("https://", "")] }),
+  };
+  if (await createNamespace(client, project, { [PART_OF_LABEL]: project })) printNote(`Created project ${project}.`);
+  if (role !== "view") await enforceBaseline(client, project, options.force ?? false);
+  for (const expired of previous) await removeUser(client, expired);
+  const { user, token } = await createUser(client, { name, project, role }, options.expires);
+  process.stdout.write(formatYaml(userKubeconfig(user, token, endpoint)));
+  printNote(`Added user ${name} with the role ${role} in project ${project}, until ${user.expires}.`);
+  if (server === undefined && localClusterOf(access) !== undefined) {
+    printNote("This is a local cluster, so the kubeconfig works only on this machine.");
+  }
+}
+
+async function printUsers({ client }: Access, { project }: UserOptions): Promise<void> {
+  const users = (await listUsers(client)).filter((one) => one.project === (project ?? one.project));
+  if (users.length === 0) return printNote("No users found; `tri user add NAME --project PROJECT` adds one.");
+  const bindings = await listBindings(client, project);
+  const rows = users.map((user) => {
+    const binding = bindings.find((one) => isBindingOf(user, one));
+    const state = isExpired(user, Date.now()) ? "expired" : binding ? "active" : "RoleBinding changed or deleted";
+    return [user.name, user.project, binding?.roleRef.name ?? user.role, user.expires, state];
+  });
+  process.stdout.write(formatRows([["NAME", "PROJECT", "ROLE", "EXPIRES", "STATE"], ...rows]));
+}
+
+async function revoke({ client }: Access, name: string, { project }: UserOptions): Promise<void> {
+  const users = await listUsers(client);
+  const removed = users.filter((one) => one.name === name && one.project === (project ?? one.project));
+  if (removed.length === 0) {
+    throw cliError("not-found", `there is no user "${name}"${project === undefined ? "" : ` in project ${project}`}`, {
+      place: `user ${name}`,
+      fix: "see `tri user list`",
+    });
+  }
+  for (const user of removed) {
+    await removeUser(client, user);
+    printLine(`user ${name} removed from project ${user.project}`);
+  }
+  for (const { project: namespace } of removed) {
+    // An admin can create a RoleBinding, and any member can use one that names a ServiceAccount of the project.
+    const others = (await listBindings(client, namespace)).filter(
+      (one) => !isProjectBinding(one) && !users.some((user) => isBindingOf(user, one)),
+    );
+    for (const { metadata, subjects = [] } of others) {
+      const names = subjects.map((one) => `${one.kind} ${one.name}`).join(", ");
+      printNote(
+        `warning: RoleBinding ${metadata.name} still gives ${names} access to ${namespace}; ${name} may be able to use it`,
+      );
+    }
+    if (others.length > 0) printNote(`To delete one, run: tri delete rolebinding NAME -n ${namespace}`);
+  }
+}

@@ -1,0 +1,255 @@
+import {
+  type ContainerStatus,
+  type Deployment,
+  type Job,
+  type KubeObject,
+  type Pod,
+  type ReplicaSet,
+  START_SECONDS,
+  type StatefulSet,
+  WARM_UP_SECONDS,
+  countsOf,
+  isPodCompleted,
+  onSuccessOf,
+  rolloutState,
+} from "@trireme/api";
+import type { ErrorId } from "../../errors/catalogue.ts";
+import { startsFirst, writtenBy } from "../deletions.ts";
+
+/** A service is `waiting` while its dependencies are not up. */
+export type Phase = "ready" | "starting" | "waiting" | "failing";
+
+interface Diagnosis {
+  readonly phase: Phase;
+  readonly status: string;
+  /** Set if the service is unlikely to start. It counts as failed once this state has lasted for `graceMs`. */
+  readonly failure?:
+    | { readonly id: ErrorId; readonly graceMs: number; readonly fix?: string; readonly isCrash?: boolean }
+    | undefined;
+  /** Whether a container runs, but has not passed its probes. */
+  readonly isProbing?: boolean;
+  /** The container that is not ready. */
+  readonly container?: { readonly pod: string; readonly name: string; readonly hasLog: boolean };
+}
+
+export interface ServiceState extends Diagnosis {
+  readonly ready: number;
+  readonly desired: number;
+  /** The time that its health checks allow for a start. Undefined unless it comes from a compose file. */
+  readonly startMs?: number | undefined;
+  /** Whether it writes a volume, and stops before its replacement starts. */
+  readonly writesAlone?: boolean;
+  /** Whether it is a Job that runs, and so has no result yet. */
+  readonly isRunningJob?: boolean;
+}
+
+/** The objects in the namespace of a workload. */
+export interface Dependents {
+  readonly pods: readonly Pod[];
+  readonly replicaSets: readonly ReplicaSet[];
+}
+
+/** Longer than the back-off before the third start, so that a program can succeed once its database is up. */
+const PERSISTENT = { id: "not-ready", graceMs: 25_000 } as const;
+const NO_IMAGE = { id: "image-not-found", graceMs: 3_000 } as const;
+const FINAL = { id: "not-ready", graceMs: 0 } as const;
+const CRASHING = { ...PERSISTENT, isCrash: true } as const;
+/** The grace period covers a container that a probe has stopped, which is about to restart. */
+const ENDED = {
+  id: "not-ready",
+  graceMs: 2_000,
+  fix: "a service with ports or a healthcheck must keep running: start its program in the foreground,\nor declare it as a task with `x-trireme: {kind: Job}`",
+} as const;
+const ENDED_AT_ONCE = {
+  ...FINAL,
+  fix: "its previous version kept running: start its program in the foreground,\nor declare it as a task with `x-trireme: {kind: Job}`",
+} as const;
+/** A container that ends within this time has not replaced a server. The default of `minReadySeconds`. */
+const AT_ONCE_MS = 6_000;
+const RESTARTED = {
+  ...CRASHING,
+  fix: 'its node runs an older release, which restarts a service that has ended: upgrade the cluster, or add `restart: "no"`',
+} as const;
+const NO_NODES = {
+  ...PERSISTENT,
+  fix:
+    "the cluster has no nodes: to run pods on a server, run `tri server --with-node --install` there,\n" +
+    "or join another machine with a token from `tri token create`",
+} as const;
+const IMAGE_REASONS = /^(?:ErrImage|ImagePullBackOff|InvalidImageName)/;
+const WRONG_ARCHITECTURE = /no match for platform|exec format error/;
+/** The layers of the runtime, which precede the cause in its messages. */
+const RUNTIME_PREFIX = /^failed to create containerd task: .*unable to start container process: /;
+const PHASES: readonly Phase[] = ["failing", "starting", "waiting"];
+
+const RUNNING = "Running";
+
+/** Whether a service is ready, and has neither completed nor been stopped. */
+export const isRunning = ({ status }: ServiceState): boolean => status === RUNNING;
+
+export interface Role {
+  /** Whether its previous version was running. */
+  readonly isServer?: boolean;
+  /** Whether another service waits for its completion. */
+  readonly isAwaited?: boolean;
+}
+
+/** Summarizes a Deployment, StatefulSet, DaemonSet or Job. Pure. */
+export function serviceState(
+  workload: KubeObject,
+  dependents: Dependents,
+  { isServer, isAwaited = false }: Role = {},
+): ServiceState {
+  const pods = currentPods(workload, dependents);
+  const [worst] = pods
+    .flatMap((pod) => diagnose(pod) ?? [])
+    .toSorted((a, b) => PHASES.indexOf(a.phase) - PHASES.indexOf(b.phase));
+  if (workload.kind === "Job") return jobState(workload as Job, pods, worst, isAwaited);
+  const { kind = "" } = workload;
+  const { wanted, available = 0 } = countsOf(kind, workload);
+  const counts = { ready: available, desired: wanted, ...traitsOf(workload) };
+  const ended = isServer ? pods.find(hasEndedAtOnce) : undefined;
+  if (ended !== undefined) {
+    const container = { pod: ended.metadata.name, name: ended.status!.containerStatuses![0]!.name, hasLog: true };
+    return { ...counts, container, phase: "failing", status: "Exited with code 0", failure: ENDED_AT_ONCE };
+  }
+  if (wanted > 0 && pods.length === wanted && pods.every(isPodCompleted))
+    return { ...counts, ready: wanted, phase: "ready", status: "Completed" };
+  if ((workload as Deployment).spec.paused === true) return { ...counts, phase: "ready", status: "Paused" };
+  const isDone = rolloutState(kind, workload) === undefined;
+  if (isDone && worst === undefined)
+    return { ...counts, phase: "ready", status: counts.desired === 0 ? "Stopped" : RUNNING };
+  const rejected = trueCondition(workload, "ReplicaFailure");
+  if (rejected !== undefined)
+    return { ...counts, phase: "failing", status: rejected.message ?? "", failure: PERSISTENT };
+  const replaces = ((workload as Deployment).status?.replicas ?? 0) > wanted;
+  const started = replaces ? "Replacing old pods" : "Started";
+  const status = counts.startMs === undefined ? started : "Started, checking that it stays up";
+  return { ...counts, ...(worst ?? { phase: "starting", status: pods.length === 0 ? "Starting" : status }) };
+}
+
+function hasEndedAtOnce(pod: Pod): boolean {
+  const isShort = ({ state }: ContainerStatus): boolean =>
+    Date.parse(state?.terminated?.finishedAt ?? "") - Date.parse(state?.terminated?.startedAt ?? "") < AT_ONCE_MS;
+  return isPodCompleted(pod) && pod.status!.containerStatuses!.every(isShort);
+}
+
+function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesAlone"> {
+  const { metadata, spec } = (workload as Deployment).spec.template ?? {};
+  const annotations = metadata?.annotations ?? {};
+  const hasOwnClaims = ((workload as StatefulSet).spec.volumeClaimTemplates ?? []).length > 0;
+  return {
+    startMs: WARM_UP_SECONDS in annotations ? (Number(annotations[START_SECONDS]) || 0) * 1000 : undefined,
+    writesAlone: spec !== undefined && !startsFirst(workload) && (hasOwnClaims || writtenBy(spec).length > 0),
+  };
+}
+
+/** A running Job counts as ready, because it may run forever, unless another service awaits its completion. */
+function jobState(job: Job, pods: readonly Pod[], worst: Diagnosis | undefined, isAwaited: boolean): ServiceState {
+  const counts = { ready: job.status?.succeeded ?? 0, desired: job.spec.completions ?? 1 };
+  if (trueCondition(job, "Complete")) return { ...counts, phase: "ready", status: "Completed" };
+  if (job.spec.suspend === true) return { ...counts, phase: "ready", status: "Suspended" };
+  const failed = trueCondition(job, "Failed");
+  if (failed) return { ...counts, status: failed.message ?? "Failed", ...worst, phase: "failing", failure: FINAL };
+  const running = pods.filter((pod) => trueCondition(pod, "Ready"));
+  const [pod] = running;
+  if (pod !== undefined && isAwaited) {
+    const container = { pod: pod.metadata.name, name: pod.spec.containers[0]?.name ?? "", hasLog: true };
+    return { ...counts, phase: "waiting", status: "Still running", isRunningJob: true, container };
+  }
+  if (pod !== undefined) {
+    const status = "Still running, and may yet fail; check with `tri ps`";
+    return { ...counts, ready: running.length, phase: "ready", status, isRunningJob: true };
+  }
+  return { ...counts, ...(worst ?? { phase: "starting", status: pods.length > 0 ? "Completing" : "Starting" }) };
+}
+
+/** Returns the pods of the latest template. Older pods are ignored, since the update may fix their failures. */
+function currentPods(workload: KubeObject, { pods, replicaSets }: Dependents): Pod[] {
+  if (workload.kind === "Job") return ownedBy(workload, pods);
+  if (!isObserved(workload)) return [];
+  const active = pods.filter(({ status }) => status?.phase !== "Failed");
+  if (workload.kind === "Deployment") {
+    const revisionOf = ({ metadata }: KubeObject): number =>
+      Number(metadata.annotations?.["deployment.kubernetes.io/revision"]);
+    const [latest] = ownedBy(workload, replicaSets).toSorted((a, b) => revisionOf(b) - revisionOf(a));
+    return latest === undefined ? [] : ownedBy(latest, active);
+  }
+  const revision = (workload as StatefulSet).status?.updateRevision;
+  return ownedBy(workload, active).filter(
+    ({ metadata }) => revision === undefined || metadata.labels?.["controller-revision-hash"] === revision,
+  );
+}
+
+/** Returns why a pod is not ready, or undefined if it is ready or has succeeded. */
+function diagnose(pod: Pod): Diagnosis | undefined {
+  const { conditions = [], initContainerStatuses = [], containerStatuses = [], phase } = pod.status ?? {};
+  if (phase === "Succeeded" || trueCondition(pod, "Ready")) return undefined;
+  const { reason, message } = conditions.find(({ type }) => type === "PodScheduled") ?? {};
+  if ((pod.spec.schedulingGates ?? []).length > 0) return { phase: "waiting", status: message ?? "Waiting" };
+  if (reason === "Unschedulable") {
+    const status = `${reason}: ${message}`;
+    if (message?.startsWith("no nodes available")) return { phase: "failing", status, failure: NO_NODES };
+    // A taint is not a failure: nodes are tainted while they start or recover.
+    const failure = message?.includes("taint") ? undefined : PERSISTENT;
+    return { phase: "failing", status, failure };
+  }
+  const initializing = initContainerStatuses.filter(({ state }) => state?.terminated?.exitCode !== 0);
+  const found = [...initializing, ...containerStatuses]
+    .filter(({ ready }) => !ready)
+    .map((one) => {
+      const hasLog = one.state?.waiting === undefined || one.lastState?.terminated !== undefined;
+      return { ...diagnoseContainer(pod, one), container: { pod: pod.metadata.name, name: one.name, hasLog } };
+    });
+  const starting: Diagnosis = { phase: "starting", status: "Starting", ...found[0] };
+  const isInitializing = initializing.some(({ ready }) => !ready);
+  return (
+    found.find((one) => one.phase === "failing") ??
+    (isInitializing ? { ...starting, status: "Initializing", isProbing: false } : starting)
+  );
+}
+
+function diagnoseContainer(pod: Pod, { name, state, lastState, restartCount }: ContainerStatus): Diagnosis {
+  if (state?.running !== undefined) {
+    const port = pod.spec.containers?.find((one) => one.name === name)?.startupProbe?.tcpSocket?.port;
+    const status = port === undefined ? "Started, not healthy yet" : `Started, not listening on port ${port} yet`;
+    return { phase: "starting", status, isProbing: true };
+  }
+  if (state?.terminated?.exitCode === 0 && onSuccessOf(pod, name) === "stop")
+    return { phase: "failing", status: "Exited with code 0", failure: ENDED };
+  const { reason = "", message = "" } = state?.waiting ?? {};
+  const status = `${reason}: ${message.replace(RUNTIME_PREFIX, "")}`;
+  if (message.endsWith(": no users found"))
+    return { phase: "failing", status: "Its user is not in /etc/passwd of the image", failure: FINAL };
+  if (WRONG_ARCHITECTURE.test(message))
+    return { phase: "failing", status, failure: { ...FINAL, id: "wrong-architecture" } };
+  if (IMAGE_REASONS.test(reason)) return { phase: "failing", status, failure: NO_IMAGE };
+  if (reason.endsWith("Error")) return { phase: "failing", status, failure: PERSISTENT };
+  const exit = state?.terminated ?? (reason === "CrashLoopBackOff" ? lastState?.terminated : undefined);
+  if (exit === undefined) return { phase: "starting", status: message === "" ? "Starting" : `Starting: ${message}` };
+  const cause = exit.reason === "OOMKilled" ? "out of memory" : exit.message?.replace(RUNTIME_PREFIX, "");
+  // Containers that were lost with their node have an unknown reason and do not indicate a crash loop.
+  const isTask = onSuccessOf(pod, name) === "complete";
+  const isLoop = restartCount > 0 && !exit.reason?.endsWith("Unknown");
+  return {
+    phase: "failing",
+    status: `Exited with code ${exit.exitCode}${cause ? `: ${cause}` : ""}`,
+    failure: isLoop ? (exit.exitCode === 0 && isTask ? RESTARTED : CRASHING) : undefined,
+  };
+}
+
+function ownedBy<T extends KubeObject>(owner: KubeObject, objects: readonly T[]): T[] {
+  return objects.filter(
+    ({ metadata }) =>
+      metadata.deletionTimestamp === undefined &&
+      metadata.ownerReferences?.some(({ uid }) => uid === owner.metadata.uid),
+  );
+}
+
+function isObserved(workload: KubeObject): boolean {
+  return ((workload as Deployment).status?.observedGeneration ?? 0) >= (workload.metadata.generation ?? 0);
+}
+
+function trueCondition(object: KubeObject, type: string): { readonly message?: string | undefined } | undefined {
+  return (object as Job).status?.conditions?.find((one) => one.type === type && one.status === "True");
+}
