@@ -14,7 +14,7 @@ import {
   type Resource,
 } from "@trireme/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../fixture.ts";
+import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 import type { NamedTarget, PatchOptions, Written } from "../request/request.ts";
 
 let fixture: Fixture;

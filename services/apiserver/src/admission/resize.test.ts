@@ -1,7 +1,7 @@
 /** Goal: `pods/resize` changes only resources, within quota and limits. Method: a pipeline on an in-memory store. */
 import { type KubeObject, PODS, type Pod, RESOURCEQUOTAS, type Resource } from "@trireme/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { ADMIN, type Fixture, startPipeline } from "../fixture.ts";
+import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 
 let fixture: Fixture;
 const cpu = (amount: string | null) => ({ requests: { cpu: amount }, limits: { cpu: amount } });

@@ -5,7 +5,7 @@ import { AUDIT_PATH, type AuditSearchResult } from "@trireme/api";
 import { readKeyPair } from "@trireme/pki";
 import { ApplyRequest, ManifestServiceClient } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type SendOptions, type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
+import { type SendOptions, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 
 const DEFAULT = "/api/v1/namespaces/default";
 

@@ -17,7 +17,7 @@ import {
   SELFSUBJECTRULESREVIEWS,
   SUBJECTACCESSREVIEWS,
 } from "@trireme/api";
-import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../fixture.ts";
+import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 import { type Attributes, forbiddenMessage } from "../request/policy.ts";
 import { ANONYMOUS } from "../request/user.ts";
 

@@ -1,7 +1,7 @@
 import { APISERVICES, type APIService, type KubeObject, type Resource } from "@trireme/api";
 import { createMemoryStore } from "@trireme/store-client";
 import { expect, it } from "vitest";
-import { ADMIN, startPipeline } from "../fixture.ts";
+import { ADMIN, startPipeline } from "../../testing/fixture.ts";
 
 const target = { resource: APISERVICES as Resource };
 

@@ -4,7 +4,7 @@
  */
 import { CONFIGMAPS, CONTROLLER_ACCOUNTS, type ControllerAccount, type Resource, controllerUser } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Fixture, callerNamed, startPipeline } from "../fixture.ts";
+import { type Fixture, callerNamed, startPipeline } from "../../testing/fixture.ts";
 import { impersonated, impersonationRights } from "../auth/impersonation.ts";
 import type { Attributes } from "../request/policy.ts";
 

@@ -21,7 +21,7 @@ import {
   WatchRequest,
 } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type ServerFixture, startServer } from "../server-fixture.ts";
+import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 const CONFIGMAPS = { group: "", version: "v1", resource: "configmaps" };
 

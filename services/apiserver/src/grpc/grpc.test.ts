@@ -15,7 +15,7 @@ import {
   type WhyResponse,
 } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type ServerFixture, startServer } from "../server-fixture.ts";
+import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 let server: ServerFixture;
 const clients: ManifestServiceClient[] = [];

@@ -10,9 +10,9 @@ import type {
   PortForwardRequest,
   PortForwardResponse,
 } from "@trireme/proto/trireme/api/v1/manifest";
-import { CHANNEL, PodChannels } from "../pipeline/pod-channels.ts";
+import { CHANNEL, PodChannels } from "../egress/pod-channels.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
-import { PORT_FORWARD, REMOTE_COMMAND, type StreamKind } from "../pipeline/pod-streams.ts";
+import { PORT_FORWARD, REMOTE_COMMAND, type StreamKind } from "../egress/pod-streams.ts";
 import { type CallContext, type CallHandler, send } from "./call-handler.ts";
 import { exitCodeOf } from "./exit-code.ts";
 import { required } from "./targets.ts";

@@ -11,7 +11,7 @@ import { type ApiClient, createApiClient } from "@trireme/client";
 import { readKeyPair } from "@trireme/pki";
 import { ManifestServiceClient, WatchRequest, type WatchResponse } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type ServerFixture, startServer } from "../server-fixture.ts";
+import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 const BURSTS = 4;
 const WRITERS = 40;

@@ -3,7 +3,13 @@ import { join } from "node:path";
 import { controllerUser } from "@trireme/api";
 import { CHANGE_PATH, type Change, HISTORY_PATH, type HistoryPage } from "@trireme/history";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Answer, type SendOptions, type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
+import {
+  type Answer,
+  type SendOptions,
+  type ServerFixture,
+  sendTo,
+  startServer,
+} from "../../testing/server-fixture.ts";
 import { RECORDS_PATH } from "./backfill.ts";
 
 let server: ServerFixture;

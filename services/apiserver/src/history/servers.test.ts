@@ -10,7 +10,7 @@ import { type StoreClient, createMemoryStore } from "@trireme/store-client";
 import { createRegistry, silentLogger as log } from "@trireme/telemetry";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { createCore } from "../core.ts";
-import { ADMIN, KEYS, podNamed } from "../fixture.ts";
+import { ADMIN, KEYS, podNamed } from "../../testing/fixture.ts";
 import type { Caller } from "../request/request.ts";
 import { withAppliedOnce } from "../storage/applied-once.ts";
 import { sealedStore } from "../trust/sealing/sealed-store.ts";

@@ -3,7 +3,7 @@ import { CONFIG_CHECKSUM, RESTORED_FROM } from "@trireme/api";
 import { type ErrorCode, TriremeError } from "@trireme/base";
 import { type Change, type Send, type UndoPlan, needsRollback, planUndo, readHistory, runUndo } from "@trireme/history";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { type SendOptions, type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
+import { type SendOptions, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 
 // oxlint-disable-next-line typescript/no-explicit-any -- objects of many kinds
 type Any = any;

@@ -11,8 +11,8 @@ import { type Server, createServer } from "node:net";
 import { join } from "node:path";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { podNamed } from "../fixture.ts";
-import { type ServerFixture, agentAddress, startServer } from "../server-fixture.ts";
+import { podNamed } from "../../testing/fixture.ts";
+import { type ServerFixture, agentAddress, startServer } from "../../testing/server-fixture.ts";
 
 const AGENT_PORT = 10_251;
 

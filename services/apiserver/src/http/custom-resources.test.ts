@@ -4,8 +4,8 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { serviceAt, startAgent } from "../agent-fixture.ts";
-import { type ServerFixture, startServer } from "../server-fixture.ts";
+import { serviceAt, startAgent } from "../../testing/agent-fixture.ts";
+import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 let server: ServerFixture;
 beforeAll(async () => {

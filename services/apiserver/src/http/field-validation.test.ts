@@ -1,6 +1,6 @@
 import { inLinearTime } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Answer, type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
+import { type Answer, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 import { repeatedJsonKeys } from "./json-keys.ts";
 
 const PATH = "/apis/apps/v1/namespaces/default/deployments";

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { connect as connectHttp2, constants } from "node:http2";
 import { connect } from "node:tls";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type ServerFixture, startServer } from "../server-fixture.ts";
+import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 let server: ServerFixture;
 beforeAll(async () => {

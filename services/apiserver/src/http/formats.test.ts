@@ -5,7 +5,13 @@ import { gunzipSync } from "node:zlib";
 import { decodeProtobuf, encodeProtobuf } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
-import { type Answer, type SendOptions, type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
+import {
+  type Answer,
+  type SendOptions,
+  type ServerFixture,
+  sendTo,
+  startServer,
+} from "../../testing/server-fixture.ts";
 import { formatOf, watchFormatOf } from "./negotiation.ts";
 
 const MAPS = "/api/v1/namespaces/default/configmaps";

@@ -3,9 +3,15 @@ import { type ClientHttp2Session, connect } from "node:http2";
 import { join } from "node:path";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { podNamed } from "../fixture.ts";
+import { podNamed } from "../../testing/fixture.ts";
 import { AccessControl } from "../pipeline/access-control.ts";
-import { type Answer, type SendOptions, type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
+import {
+  type Answer,
+  type SendOptions,
+  type ServerFixture,
+  sendTo,
+  startServer,
+} from "../../testing/server-fixture.ts";
 
 let server: ServerFixture;
 let dir: string;

@@ -12,7 +12,7 @@ import { text } from "node:stream/consumers";
 import { type KubeObject, type Resource, SERVED_RESOURCES, apiVersionOf, resourceForKind } from "@trireme/api";
 import { createRequest, createSigningKey, readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { type ServerFixture, startServer } from "../server-fixture.ts";
+import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 let server: ServerFixture;
 let session: ClientHttp2Session;

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { type Resource, SERVED_RESOURCES } from "@trireme/api";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type ServerFixture, startServer } from "../server-fixture.ts";
+import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 /**
  * Goal: every malformed request is rejected with a descriptive Status, and the server keeps running. Method: send

@@ -2,7 +2,7 @@ import { KUBERNETES_VERSION, VERSION, ownValue } from "@trireme/base";
 import { type Resource, groupResource } from "@trireme/api";
 import { Exposition, type Registry } from "@trireme/telemetry";
 import type { PriorityLevel, Seat } from "../request/in-flight-limits.ts";
-import { isLongRunningSubresource } from "../pipeline/pod-streams.ts";
+import { isLongRunningSubresource } from "../egress/pod-streams.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { sendBytes } from "./exchange.ts";
 import { type Authorize, type Route, get } from "./routes.ts";

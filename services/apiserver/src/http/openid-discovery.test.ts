@@ -1,7 +1,7 @@
 /** Goal: external services can verify ServiceAccount tokens. Method: verify one using only the published documents. */
 import { type JsonWebKey, createPublicKey, verify } from "node:crypto";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
+import { type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 
 let server: ServerFixture;
 beforeAll(async () => {

@@ -12,7 +12,7 @@ import { readKeyPair } from "@trireme/pki";
 import { type Attack, type Attacker, attackWithConnections, attackWithStreams } from "@trireme/testkit";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { LEVELS } from "../request/in-flight-limits.ts";
-import { type ServerFixture, startServer } from "../server-fixture.ts";
+import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 import { write } from "./exchange.ts";
 
 const HOST = "127.0.0.1";

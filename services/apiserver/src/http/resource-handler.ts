@@ -6,7 +6,7 @@ import { type AccessControl, isCreateOnly } from "../pipeline/access-control.ts"
 import type { ResourceOperations } from "../pipeline/operations.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { type NamedTarget, type PatchOptions, type Target, type Written, versionsOf } from "../request/request.ts";
-import { isLongRunningSubresource, isStreamKind } from "../pipeline/pod-streams.ts";
+import { isLongRunningSubresource, isStreamKind } from "../egress/pod-streams.ts";
 import { PATCH_MEDIA_TYPES } from "../registry/patching.ts";
 import { parseAnyBody, type ParsedBody } from "./body.ts";
 import { STREAM_STALL_TIMEOUT_MS, flushHead, headerOf, type Exchange, warningHeaders, write } from "./exchange.ts";
@@ -17,7 +17,7 @@ import { type Format, formatOf, watchFormatOf } from "./negotiation.ts";
 import { deletionOptions, listOptions, watchOptions, writeOptions } from "./options.ts";
 import { sendEncoded, sendList, sendObject, sendStored } from "./rendering.ts";
 import type { RequestInfo } from "./request-info.ts";
-import { servePodStream } from "./pod-stream.ts";
+import { servePodStream } from "./streams/pod-stream.ts";
 import { acceptWebSocket, logProtocolOf, sendLog, wantsWebSocket } from "./web-socket.ts";
 import { type WatchSender, sendWatch, streamWatch } from "./watch-stream.ts";
 

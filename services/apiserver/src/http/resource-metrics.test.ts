@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { createMemoryHub, sampleCodec, sampleSubject } from "@trireme/bus";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { podNamed } from "../fixture.ts";
-import { type ServerFixture, startServer } from "../server-fixture.ts";
+import { podNamed } from "../../testing/fixture.ts";
+import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 const METRICS = "/apis/metrics.k8s.io/v1beta1";
 const hub = createMemoryHub();

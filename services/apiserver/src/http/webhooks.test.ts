@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { type AgentFixture, serviceAt, startAgent } from "../agent-fixture.ts";
-import { podNamed } from "../fixture.ts";
-import { type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
+import { type AgentFixture, serviceAt, startAgent } from "../../testing/agent-fixture.ts";
+import { podNamed } from "../../testing/fixture.ts";
+import { type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 
 // Goal: admission webhooks admit and deny writes as in Kubernetes. Method: an HTTPS server behind a Service returns
 // scripted responses.

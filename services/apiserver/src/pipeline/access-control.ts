@@ -7,7 +7,7 @@ import { type Attributes, type Decision, forbiddenMessage, forbiddenPath } from 
 import type { Caller, Target } from "../request/request.ts";
 import type { User } from "../request/user.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
-import { isStreamKind } from "./pod-streams.ts";
+import { isStreamKind } from "../egress/pod-streams.ts";
 
 /**
  * Authorizes requests. A request is denied only after the cache has caught up, since another server may have just

@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import type { KubeObject } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { Convert } from "../storage/conversions.ts";
-import { type WebhookTransport, webhookUrl } from "./webhook-transport.ts";
+import { type WebhookTransport, webhookUrl } from "../egress/webhook-transport.ts";
 
 /** Conversion webhook timeout, as in Kubernetes. */
 const TIMEOUT_MS = 30_000;

@@ -4,9 +4,9 @@
 import { Server, ServerCredentials, credentials } from "@grpc/grpc-js";
 import { NodeServiceClient, NodeServiceService } from "@trireme/proto/trireme/node/v1/node";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { podNamed } from "../fixture.ts";
-import { PodLogs } from "./pod-logs.ts";
-import { PodStreams } from "./pod-streams.ts";
+import { podNamed } from "../../testing/fixture.ts";
+import { PodLogs } from "../egress/pod-logs.ts";
+import { PodStreams } from "../egress/pod-streams.ts";
 
 const PATIENCE_MS = 500;
 

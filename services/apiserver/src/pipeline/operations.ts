@@ -35,8 +35,8 @@ import type { AccessControl } from "./access-control.ts";
 import { bindAll, createBinding } from "./binding-requests.ts";
 import { checkCertificateRequest } from "./certificate-requests.ts";
 import { toDeletionOptions } from "./deletion-options.ts";
-import type { PodLogs } from "./pod-logs.ts";
-import { type PodStreams, type StreamKind, type Tunnel, streamOptionsOf } from "./pod-streams.ts";
+import type { PodLogs } from "../egress/pod-logs.ts";
+import { type PodStreams, type StreamKind, type Tunnel, streamOptionsOf } from "../egress/pod-streams.ts";
 import { answerReview } from "./reviews.ts";
 import { createToken } from "./token-requests.ts";
 

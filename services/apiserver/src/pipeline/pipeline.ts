@@ -19,7 +19,7 @@ import type { User } from "../request/user.ts";
 import type { LiveCatalog } from "../storage/catalog.ts";
 import { AccessControl } from "./access-control.ts";
 import { type OperationParts, ResourceOperations } from "./operations.ts";
-import type { StreamKind, Tunnel } from "./pod-streams.ts";
+import type { StreamKind, Tunnel } from "../egress/pod-streams.ts";
 
 interface Operation {
   readonly verb: string;

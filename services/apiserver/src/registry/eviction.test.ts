@@ -8,7 +8,7 @@ import {
   type Resource,
 } from "@trireme/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { ADMIN, type Fixture, podNamed, startPipeline } from "../fixture.ts";
+import { ADMIN, type Fixture, podNamed, startPipeline } from "../../testing/fixture.ts";
 import type { NamedTarget, PatchOptions } from "../request/request.ts";
 
 let fixture: Fixture;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { callerNamed } from "../fixture.ts";
+import { callerNamed } from "../../testing/fixture.ts";
 import { checkFenceIdentity, electionOfLease, parseFence } from "./fence.ts";
 
 const admin = callerNamed("admin", "system:masters").user;

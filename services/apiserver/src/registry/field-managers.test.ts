@@ -1,6 +1,6 @@
 import { DEPLOYMENTS, type Deployment, type KubeObject, LEASES, PODS, type Resource, SERVICES } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../fixture.ts";
+import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 import type { PatchOptions } from "../request/request.ts";
 
 const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";

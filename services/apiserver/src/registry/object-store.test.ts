@@ -2,7 +2,7 @@ import { TriremeError } from "@trireme/base";
 import { CONFIGMAPS, type ConfigMap, type Resource } from "@trireme/api";
 import { type StoreClient, createMemoryStore } from "@trireme/store-client";
 import { describe, expect, it } from "vitest";
-import { ADMIN, startPipeline } from "../fixture.ts";
+import { ADMIN, startPipeline } from "../../testing/fixture.ts";
 import { withAppliedOnce } from "../storage/applied-once.ts";
 import { ObjectStore } from "./object-store.ts";
 

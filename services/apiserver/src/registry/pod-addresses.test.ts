@@ -1,7 +1,7 @@
 /** Goal: nodes can read only the labels and addresses of other nodes' pods, which NetworkPolicies need. */
 import { type KubeObject, PODS, PODS_WITH_ADDRESS, type Resource } from "@trireme/api";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../fixture.ts";
+import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 
 const target = { resource: PODS as Resource, namespace: undefined };
 const node = callerNamed("system:node:n1", "system:nodes");

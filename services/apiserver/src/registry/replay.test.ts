@@ -7,7 +7,7 @@ import { createPrng, hasCode } from "@trireme/base";
 import { CONFIGMAPS, type Resource } from "@trireme/api";
 import { createMemoryStore } from "@trireme/store-client";
 import { expect, it } from "vitest";
-import { ADMIN, type Fixture, startPipeline } from "../fixture.ts";
+import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 import type { WatchSession } from "./watch-session.ts";
 
 const target = { resource: CONFIGMAPS as Resource, namespace: "default" };

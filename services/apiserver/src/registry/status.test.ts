@@ -1,6 +1,6 @@
 import { type KubeObject, type Resource, resourceForKind } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { ADMIN, type Fixture, podNamed, startPipeline } from "../fixture.ts";
+import { ADMIN, type Fixture, podNamed, startPipeline } from "../../testing/fixture.ts";
 
 let fixture: Fixture;
 beforeAll(async () => {

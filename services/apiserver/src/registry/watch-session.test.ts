@@ -3,7 +3,7 @@ import { ManualClock } from "@trireme/base";
 import { CONFIGMAPS, type KubeObject, PODS, type Resource, statusOf } from "@trireme/api";
 import { type KeyValue, createMemoryStore } from "@trireme/store-client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { ADMIN, type Fixture, podNamed, startPipeline } from "../fixture.ts";
+import { ADMIN, type Fixture, podNamed, startPipeline } from "../../testing/fixture.ts";
 import type { ListOptions, WatchOptions } from "../request/request.ts";
 import { encodeObject } from "../storage/codec.ts";
 import { frameOf } from "../request/stored-object.ts";

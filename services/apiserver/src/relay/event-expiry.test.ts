@@ -3,7 +3,7 @@ import { EVENTS, type KubeObject, type Resource } from "@trireme/api";
 import { silentLogger } from "@trireme/telemetry";
 import { createMemoryStore } from "@trireme/store-client";
 import { expect, it, vi } from "vitest";
-import { ADMIN, startPipeline } from "../fixture.ts";
+import { ADMIN, startPipeline } from "../../testing/fixture.ts";
 import { EventExpiry } from "./event-expiry.ts";
 
 const MINUTE = 60_000;

@@ -11,7 +11,7 @@ import {
 } from "@trireme/bus";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { ADMIN, type Fixture, podNamed, startPipeline } from "../fixture.ts";
+import { ADMIN, type Fixture, podNamed, startPipeline } from "../../testing/fixture.ts";
 import { Relay } from "./relay.ts";
 
 const hub = createMemoryHub();

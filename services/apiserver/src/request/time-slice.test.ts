@@ -2,7 +2,7 @@ import { setImmediate } from "node:timers/promises";
 import { CONFIGMAPS, type Resource } from "@trireme/api";
 import { type Clock, ManualClock, systemClock } from "@trireme/base";
 import { expect, it } from "vitest";
-import { ADMIN, startPipeline } from "../fixture.ts";
+import { ADMIN, startPipeline } from "../../testing/fixture.ts";
 import { TimeSlice } from "./time-slice.ts";
 
 /** A clock that advances on every read. Its timers fire in the next event loop iteration. */

@@ -11,7 +11,13 @@ import { createCa, issue } from "@trireme/pki";
 import { SignJWT, exportJWK, generateKeyPair } from "jose";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { WebSocket } from "ws";
-import { type Answer, type SendOptions, type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
+import {
+  type Answer,
+  type SendOptions,
+  type ServerFixture,
+  sendTo,
+  startServer,
+} from "../../testing/server-fixture.ts";
 
 let server: ServerFixture;
 const WAIT = { timeout: 10_000 };

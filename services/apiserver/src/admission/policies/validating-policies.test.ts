@@ -1,7 +1,7 @@
 /** Goal: ValidatingAdmissionPolicies admit and deny requests as in Kubernetes. */
 import { type KubeObject, type Resource, resourceForKind } from "@trireme/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../fixture.ts";
+import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../../testing/fixture.ts";
 
 const GROUP = "admissionregistration.k8s.io/v1";
 const POLICY = resourceForKind(GROUP, "ValidatingAdmissionPolicy")!;

@@ -14,7 +14,7 @@ import {
 } from "@trireme/api";
 import { createMemoryStore } from "@trireme/store-client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { ADMIN, type Fixture, KEYS, callerNamed, podNamed, startPipeline } from "../../fixture.ts";
+import { ADMIN, type Fixture, KEYS, callerNamed, podNamed, startPipeline } from "../../../testing/fixture.ts";
 import { signToken, tokenKeyFromPem } from "./jwt.ts";
 import { ISSUER } from "./token-authority.ts";
 

@@ -6,8 +6,14 @@ import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { type AgentFixture, serviceAt, startAgent } from "../../agent-fixture.ts";
-import { type Answer, type SendOptions, type ServerFixture, sendTo, startServer } from "../../server-fixture.ts";
+import { type AgentFixture, serviceAt, startAgent } from "../../../testing/agent-fixture.ts";
+import {
+  type Answer,
+  type SendOptions,
+  type ServerFixture,
+  sendTo,
+  startServer,
+} from "../../../testing/server-fixture.ts";
 
 // Goal: an APIService with a Service works as in Kubernetes. Method: an HTTPS server behind a Service, which trusts the
 // user identity that the apiserver forwards.

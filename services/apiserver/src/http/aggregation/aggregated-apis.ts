@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { AccessControl } from "../../pipeline/access-control.ts";
-import type { WebhookTransport } from "../../pipeline/webhook-transport.ts";
+import type { WebhookTransport } from "../../egress/webhook-transport.ts";
 import type { User } from "../../request/user.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 import type { Exchange } from "../exchange.ts";

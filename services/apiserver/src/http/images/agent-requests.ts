@@ -4,9 +4,9 @@ import type { Duplex } from "node:stream";
 import type { Node } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { errorFromResponse } from "@trireme/client";
-import type { Agents } from "../../pipeline/agents.ts";
-import { type Dialer, secure } from "../../pipeline/dialer.ts";
-import type { Endpoints } from "../../pipeline/endpoints.ts";
+import type { Agents } from "../../egress/agents.ts";
+import { type Dialer, secure } from "../../egress/dialer.ts";
+import type { Endpoints } from "../../egress/endpoints.ts";
 import { readBody } from "../body.ts";
 import { AGENT_HTTPS_PORT } from "../proxy/resource-proxy.ts";
 

@@ -15,9 +15,9 @@ import { buffer, text } from "node:stream/consumers";
 import { brotliCompressSync, gzipSync, zstdCompressSync } from "node:zlib";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type AgentFixture, startAgent } from "../../agent-fixture.ts";
-import { podNamed } from "../../fixture.ts";
-import { type ServerFixture, startServer } from "../../server-fixture.ts";
+import { type AgentFixture, startAgent } from "../../../testing/agent-fixture.ts";
+import { podNamed } from "../../../testing/fixture.ts";
+import { type ServerFixture, startServer } from "../../../testing/server-fixture.ts";
 
 // Goal: the apiserver proxies requests to pods and Services as in Kubernetes, without the caller's credentials. Method:
 // a fake agent connects to in-process HTTP servers that listen on the pods' ports.

@@ -5,7 +5,7 @@ import { LOGS_PATH, type NodeQuery, POST_MORTEMS_PATH, USAGE_PATH } from "@trire
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it } from "vitest";
 import type { Attributes } from "../../request/policy.ts";
-import { sendTo, startServer } from "../../server-fixture.ts";
+import { sendTo, startServer } from "../../../testing/server-fixture.ts";
 import type { Exchange } from "../exchange.ts";
 import { gridOf } from "./parse-query.ts";
 import { type RecordRoutesParts, recordRoutes } from "./record-routes.ts";

@@ -4,7 +4,7 @@
 import { X509Certificate } from "node:crypto";
 import { createRequest, createSigningKey, writeKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { type ServerFixture, sendTo, startServer } from "../../server-fixture.ts";
+import { type ServerFixture, sendTo, startServer } from "../../../testing/server-fixture.ts";
 
 const PATH = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
 

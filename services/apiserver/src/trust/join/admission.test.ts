@@ -3,7 +3,7 @@ import { systemClock } from "@trireme/base";
 import { TOKEN_SECRET_TYPE, type TokenData, joinSecretHash, tokenSecretName } from "@trireme/pki";
 import { createMemoryStore } from "@trireme/store-client";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type Fixture, startPipeline } from "../../fixture.ts";
+import { type Fixture, startPipeline } from "../../../testing/fixture.ts";
 import { ObjectStore } from "../../registry/object-store.ts";
 import { ConsistentReads } from "../../storage/consistent-reads.ts";
 import { JoinAdmission } from "./admission.ts";

@@ -13,7 +13,7 @@ import { type StoreClient, createMemoryStore } from "@trireme/store-client";
 import { silentLogger } from "@trireme/telemetry";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { ADMIN, startPipeline } from "../../fixture.ts";
+import { ADMIN, startPipeline } from "../../../testing/fixture.ts";
 import { SEALING_OVERHEAD, sealValue, sealingKeyOf, wrapDataKey } from "./envelope.ts";
 import type { RingChange, SealingPeers } from "./peers.ts";
 import { parseChange, renderChange } from "./peers.ts";

@@ -1,0 +1,125 @@
+import { type KubeObject, LEASES, NODES, PERSISTENTVOLUMES, PODS, type Resource, WIREGUARD_KEY } from "@trireme/api";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { type Fixture, callerNamed, podNamed, startPipeline } from "../../../testing/fixture.ts";
+import { restrictNode } from "./node-restriction.ts";
+
+const admin = callerNamed("admin", "system:masters").user;
+const node = callerNamed("system:node:n1", "system:nodes").user;
+
+let fixture: Fixture;
+beforeAll(async () => {
+  fixture = await startPipeline();
+  await fixture.create(podNamed("p1", { nodeName: "n1" }));
+  await fixture.create(podNamed("p2", { nodeName: "n2" }));
+});
+afterAll(() => fixture.stop());
+
+describe("a node may write", () => {
+  const asNode = { user: node };
+  const nodes = { apiVersion: "v1", kind: "Node" };
+  const own = { resource: { ...PODS } as Resource };
+
+  it("itself, with its own labels", async () => {
+    const create = (metadata: object, more: object = {}): Promise<KubeObject> =>
+      fixture.create({ ...nodes, metadata, ...more } as KubeObject, asNode);
+    await expect(create({ name: "n2" })).rejects.toThrow(
+      'nodes "n2" is forbidden: node "n1" is not allowed to modify node "n2"',
+    );
+    await expect(create({ name: "n1", labels: { "node-restriction.kubernetes.io/zone": "a" } })).rejects.toThrow(
+      'nodes "n1" is forbidden: is not allowed to set the following labels: node-restriction.kubernetes.io/zone',
+    );
+    const status = { addresses: [{ type: "InternalIP", address: "127.0.0.1" }] };
+    await expect(create({ name: "n1" }, { status })).rejects.toMatchObject({ code: "Forbidden" });
+    await create({ name: "n1", labels: { "kubernetes.io/hostname": "n1" } });
+  });
+
+  it("no taints, owners or restricted labels", async () => {
+    const change = (body: object): Promise<unknown> =>
+      fixture.pipeline.patch(asNode, { resource: NODES as Resource, name: "n1" }, { type: "merge", body });
+    const taint = { key: "a", effect: "NoSchedule" };
+    await expect(change({ spec: { taints: [taint] } })).rejects.toThrow('node "n1" is not allowed to modify taints');
+    const owner = { apiVersion: "v1", kind: "Node", name: "n1", uid: "u" };
+    await expect(change({ metadata: { ownerReferences: [owner] } })).rejects.toThrow("to modify ownerReferences");
+    for (const label of ["node-role.kubernetes.io/control-plane", "node-restriction.kubernetes.io/a"]) {
+      await expect(change({ metadata: { labels: { [label]: "x" } } })).rejects.toThrow(`modify labels: ${label}`);
+    }
+    await change({ metadata: { labels: { "example.com/rack": "7", "kubernetes.io/os": "linux" } } });
+  });
+
+  it("its WireGuard key, which other users cannot change", async () => {
+    const setKey = (user: typeof admin, key: string): Promise<unknown> => {
+      const body = { metadata: { annotations: { [WIREGUARD_KEY]: key } } };
+      return fixture.pipeline.patch({ user }, { resource: NODES as Resource, name: "n1" }, { type: "merge", body });
+    };
+    await setKey(node, "a");
+    await setKey(admin, "a");
+    await expect(setKey(admin, "b")).rejects.toThrow("only the node itself can change its annotation");
+  });
+
+  it("its own pods", async () => {
+    const target = { ...own, namespace: "default", name: "p2" };
+    await expect(fixture.pipeline.delete(asNode, target, {})).rejects.toThrow(
+      'pods "p2" is forbidden: node "n1" can only delete pods with spec.nodeName set to itself',
+    );
+    const status = { type: "merge", body: { status: { phase: "Running" } } } as const;
+    await expect(fixture.pipeline.patch(asNode, { ...target, subresource: "status" }, status)).rejects.toThrow(
+      'pods "p2" is forbidden: node "n1" can only update pod status for pods with spec.nodeName set to itself',
+    );
+    // An error of the patch or of validation would reveal the pod's content.
+    for (const operation of [
+      { op: "test", path: "/spec/containers/0/image", value: "guess" },
+      { op: "copy", from: "/spec/containers/0/image", path: "/status/podIP" },
+    ]) {
+      const patch = { type: "json", body: [operation] } as const;
+      await expect(fixture.pipeline.patch(asNode, { ...target, subresource: "status" }, patch)).rejects.toThrow(
+        "can only update pod status for pods with spec.nodeName set to itself",
+      );
+    }
+    const pod = { ...target, name: "p1", subresource: "status" };
+    await fixture.pipeline.patch(asNode, pod, status);
+    for (const field of ["labels", "annotations"]) {
+      const body = { metadata: { [field]: { app: "other" } } };
+      await expect(fixture.pipeline.patch(asNode, pod, { type: "merge", body })).rejects.toThrow(
+        `node "n1" cannot update ${field} through pod status`,
+      );
+    }
+  });
+
+  it("may only remove its finalizer from its own volumes and report backups", () => {
+    const volume = (finalizers: string[], more: object = {}, annotations: Record<string, string> = {}): KubeObject =>
+      ({
+        metadata: { name: "v", labels: { "kubernetes.io/hostname": "n1" }, annotations, finalizers },
+        spec: { local: { path: "/x" }, ...more },
+      }) as KubeObject;
+    const [ours, theirs] = ["trireme.dev/local-path", "kubernetes.io/pv-protection"];
+    const before = volume([theirs, ours]);
+    const change =
+      (next: KubeObject, user = node) =>
+      () =>
+        restrictNode(user, PERSISTENTVOLUMES as Resource, next, before);
+    expect(change(volume([theirs]))).not.toThrow();
+    const message =
+      'persistentvolumes "v" is forbidden: node "n1" can only remove its finalizer from its own volumes and report backups';
+    expect(change(volume([]))).toThrow(message);
+    expect(change(volume([theirs], { claimRef: { name: "mine" } }))).toThrow(message);
+    expect(change(volume([theirs, ours], {}, { "backup.trireme.dev/snapshots": "1" }))).not.toThrow();
+    expect(change(volume([theirs, ours], {}, { "backup.trireme.dev/restore-source": "a/b" }))).toThrow(message);
+    const ownerReferences = [{ apiVersion: "v1", kind: "Node", name: "gone", uid: "1" }];
+    expect(change({ ...before, metadata: { ...before.metadata, ownerReferences } })).toThrow(message);
+    const other = callerNamed("system:node:n2", "system:nodes").user;
+    expect(change(volume([theirs]), other)).toThrow('node "n2" can only remove');
+    expect(change(volume([]), admin)).not.toThrow();
+  });
+
+  it("its own Lease", async () => {
+    const create = (name: string): Promise<unknown> =>
+      fixture.pipeline.create(
+        asNode,
+        { resource: LEASES as Resource, namespace: "kube-node-lease" },
+        { metadata: { name }, spec: { holderIdentity: name } },
+        {},
+      );
+    await expect(create("n2")).rejects.toThrow("can only access node lease with the same name");
+    await create("n1");
+  });
+});

@@ -1,0 +1,172 @@
+import {
+  AGENT_VOLUME_ANNOTATIONS,
+  HOSTNAME_LABEL,
+  type KubeObject,
+  LOCAL_PATH_FINALIZER,
+  type Node,
+  type PersistentVolume,
+  type Pod,
+  type Resource,
+  WIREGUARD_KEY,
+  groupResource,
+} from "@trireme/api";
+import { deepEqual } from "../../registry/equality.ts";
+import { forbidden } from "../../registry/errors.ts";
+import { type User, nodeOf } from "../../request/user.ts";
+import type { AdmissionPlugin } from "../plugin.ts";
+
+/** Labels under kubernetes.io that a node may set on itself. */
+const OWN_LABELS: ReadonlySet<string> = new Set([
+  "beta.kubernetes.io/arch",
+  "beta.kubernetes.io/instance-type",
+  "beta.kubernetes.io/os",
+  "failure-domain.beta.kubernetes.io/region",
+  "failure-domain.beta.kubernetes.io/zone",
+  "kubernetes.io/arch",
+  "kubernetes.io/hostname",
+  "kubernetes.io/os",
+  "node.kubernetes.io/instance-type",
+  "topology.kubernetes.io/region",
+  "topology.kubernetes.io/zone",
+]);
+const OWN_DOMAINS = ["kubelet.kubernetes.io", "node.kubernetes.io"];
+
+/** Label prefix reserved for workload isolation. A node that could set these labels could steer pods to itself. */
+const RESTRICTED_DOMAIN = "node-restriction.kubernetes.io";
+
+/**
+ * Restricts an agent to modifying its own Node, pods, volumes and Lease. Other users cannot change a node's WireGuard
+ * key, which would let them read the traffic of its pods.
+ */
+export const nodeRestriction: AdmissionPlugin = {
+  name: "NodeRestriction",
+  appliesTo: ({ resource, user }) => nodeOf(user) !== undefined || groupResource(resource) === "nodes",
+  checkAccess(user, resource, stored) {
+    if (nodeOf(user) !== undefined && groupResource(resource) === "pods") restrictNode(user, resource, stored, stored);
+  },
+  validate({ user, resource, object, old }) {
+    restrictNode(user, resource, object, old);
+    return [];
+  },
+  validateDeletion: ({ user, resource, object }) => restrictNode(user, resource, undefined, object),
+};
+
+/** Throws Forbidden if the write violates NodeRestriction. `next` is undefined on delete, `current` on create. */
+export function restrictNode(
+  user: User,
+  resource: Resource,
+  next: KubeObject | undefined,
+  current: KubeObject | undefined,
+): undefined {
+  const node = nodeOf(user);
+  const reason = node === undefined ? keyRefusal(resource, next, current) : refusalOf(node, resource, next, current);
+  if (reason !== undefined) throw forbidden(resource, (next ?? current)!.metadata.name, reason);
+}
+
+function keyRefusal(
+  resource: Resource,
+  next: KubeObject | undefined,
+  current: KubeObject | undefined,
+): string | undefined {
+  if (next === undefined || groupResource(resource) !== "nodes") return undefined;
+  const isSame = next.metadata.annotations?.[WIREGUARD_KEY] === current?.metadata.annotations?.[WIREGUARD_KEY];
+  return isSame ? undefined : `only the node itself can change its annotation ${WIREGUARD_KEY}`;
+}
+
+function refusalOf(
+  node: string,
+  resource: Resource,
+  next: KubeObject | undefined,
+  current: KubeObject | undefined,
+): string | undefined {
+  switch (groupResource(resource)) {
+    case "pods":
+      return podRefusal(node, next as Pod | undefined, current as Pod | undefined);
+    case "nodes":
+      return nodeRefusal(node, next as Node | undefined, current as Node | undefined);
+    case "persistentvolumes":
+      if (mayUpdateVolume(node, next as PersistentVolume, current as PersistentVolume)) return undefined;
+      return `node "${node}" can only remove its finalizer from its own volumes and report backups`;
+    case "leases.coordination.k8s.io":
+      if ((next ?? current)!.metadata.name === node) return undefined;
+      return "can only access node lease with the same name as the requesting node";
+    default:
+      return undefined;
+  }
+}
+
+function podRefusal(node: string, next: Pod | undefined, current: Pod | undefined): string | undefined {
+  if (current === undefined) return `node "${node}" can only create mirror pods, which are not supported`;
+  if (current.spec?.nodeName === node) {
+    const changed = (["labels", "annotations", "finalizers", "ownerReferences"] as const).find((name) => {
+      return next !== undefined && !deepEqual(next.metadata[name] ?? {}, current.metadata[name] ?? {});
+    });
+    return changed === undefined ? undefined : `node "${node}" cannot update ${changed} through pod status`;
+  }
+  const deletes = next === undefined || next.metadata.deletionTimestamp !== current.metadata.deletionTimestamp;
+  return deletes
+    ? `node "${node}" can only delete pods with spec.nodeName set to itself`
+    : `node "${node}" can only update pod status for pods with spec.nodeName set to itself`;
+}
+
+function nodeRefusal(node: string, next: Node | undefined, current: Node | undefined): string | undefined {
+  const name = (next ?? current)!.metadata.name;
+  if (name !== node) return `node "${node}" is not allowed to modify node "${name}"`;
+  if (next === undefined) return `node "${node}" is not allowed to delete itself`;
+  const labels = changedLabels(next, current).filter((label) => !mayLabel(label));
+  if (labels.length > 0) {
+    const verb = current === undefined ? "set the following labels" : "modify labels";
+    return `is not allowed to ${verb}: ${labels.join(", ")}`;
+  }
+  if (!deepEqual(next.spec?.taints ?? [], current?.spec?.taints ?? []) && current !== undefined) {
+    return `node "${node}" is not allowed to modify taints`;
+  }
+  if (!deepEqual(next.metadata.ownerReferences ?? [], current?.metadata.ownerReferences ?? [])) {
+    return `node "${node}" is not allowed to modify ownerReferences`;
+  }
+  const local = (next.status?.addresses ?? []).find((one) => one.type !== "Hostname" && isUnreachable(one.address));
+  if (local !== undefined) return `node "${node}" cannot use the address ${local.address}: other nodes cannot reach it`;
+  return undefined;
+}
+
+function changedLabels(next: Node, current: Node | undefined): string[] {
+  const [now, before] = [next.metadata.labels ?? {}, current?.metadata.labels ?? {}];
+  return [...new Set([...Object.keys(now), ...Object.keys(before)])]
+    .filter((key) => now[key] !== before[key])
+    .toSorted();
+}
+
+function mayLabel(label: string): boolean {
+  const slash = label.indexOf("/");
+  if (slash === -1) return true;
+  const domain = label.slice(0, slash);
+  const isOf = (suffix: string): boolean => domain === suffix || domain.endsWith(`.${suffix}`);
+  if (isOf(RESTRICTED_DOMAIN)) return false;
+  if (OWN_LABELS.has(label) || OWN_DOMAINS.some(isOf)) return true;
+  return !isOf("kubernetes.io") && !isOf("k8s.io");
+}
+
+/** Whether an address is loopback, link-local or unspecified. */
+function isUnreachable(address: string): boolean {
+  return /^(127\.|169\.254\.|0\.0\.0\.0$)/.test(address) || ["::", "::1"].includes(address) || /^fe80:/i.test(address);
+}
+
+/** On its own volumes, a node may only remove the local-path finalizer and set the backup annotations. */
+function mayUpdateVolume(
+  node: string,
+  next: PersistentVolume | undefined,
+  current: PersistentVolume | undefined,
+): boolean {
+  if (next === undefined || current?.metadata.labels?.[HOSTNAME_LABEL] !== node) return false;
+  const finalizers = (current.metadata.finalizers ?? []).filter(
+    (one) => one !== LOCAL_PATH_FINALIZER || next.metadata.finalizers?.includes(one),
+  );
+  const of = ({ metadata, spec, status }: PersistentVolume, kept: readonly string[]): object => {
+    const annotations = Object.entries(metadata.annotations ?? {}).filter(
+      ([key]) => !AGENT_VOLUME_ANNOTATIONS.includes(key),
+    );
+    const { labels, ownerReferences } = metadata;
+    return { labels, ownerReferences, annotations: Object.fromEntries(annotations), kept, spec, status };
+  };
+  return deepEqual(of(next, next.metadata.finalizers ?? []), of(current, finalizers));
+}

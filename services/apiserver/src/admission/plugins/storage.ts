@@ -1,0 +1,54 @@
+import {
+  type KubeObject,
+  type PersistentVolumeClaim,
+  type Resource,
+  STORAGECLASSES,
+  type StorageClass,
+  defaultClassOf,
+  parseQuantity,
+} from "@trireme/api";
+import { forbidden } from "../../registry/errors.ts";
+import { type AdmissionPlugin, isCore, isCreateOf } from "../plugin.ts";
+
+/** Adds the finalizers that block deletion of a PVC that is in use and of a PV that is bound. */
+export const storageObjectInUseProtection: AdmissionPlugin = {
+  name: "StorageObjectInUseProtection",
+  appliesTo: (request) => isCreateOf("persistentvolumeclaims")(request) || isCreateOf("persistentvolumes")(request),
+  mutate({ resource, object }) {
+    const kind = resource.resource === "persistentvolumes" ? "pv" : "pvc";
+    const finalizers = new Set([...(object.metadata.finalizers ?? []), `kubernetes.io/${kind}-protection`]);
+    return { ...object, metadata: { ...object.metadata, finalizers: [...finalizers] } };
+  },
+};
+
+/** Assigns the default StorageClass to a PVC without `storageClassName`. An empty string means no class. */
+export const defaultStorageClass: AdmissionPlugin = {
+  name: "DefaultStorageClass",
+  appliesTo: isCreateOf("persistentvolumeclaims"),
+  mutate({ object, cluster }) {
+    const claim = object as PersistentVolumeClaim;
+    if (claim.spec?.storageClassName !== undefined) return object;
+    const classes = [...cluster.list(STORAGECLASSES as Resource)] as StorageClass[];
+    const name = defaultClassOf(classes)?.metadata.name;
+    if (name === undefined) return object;
+    return { ...claim, spec: { ...claim.spec, storageClassName: name } } as KubeObject;
+  },
+};
+
+/** Rejects a larger request of a PVC unless its StorageClass has `allowVolumeExpansion`. */
+export const persistentVolumeClaimResize: AdmissionPlugin = {
+  name: "PersistentVolumeClaimResize",
+  appliesTo: ({ resource, subresource, old }) =>
+    isCore(resource, "persistentvolumeclaims") && subresource === undefined && old !== undefined,
+  validate({ cluster, object, old, resource }) {
+    const { spec } = object as PersistentVolumeClaim;
+    const sizeOf = (of: PersistentVolumeClaim["spec"]): bigint =>
+      parseQuantity(of?.resources?.requests?.["storage"] ?? "0").nanos;
+    if (sizeOf(spec) <= sizeOf((old as PersistentVolumeClaim).spec)) return [];
+    const classes = [...cluster.list(STORAGECLASSES as Resource)] as StorageClass[];
+    if (classes.find(({ metadata }) => metadata.name === spec.storageClassName)?.allowVolumeExpansion) return [];
+    const reason =
+      "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize";
+    throw forbidden(resource, object.metadata.name, reason);
+  },
+};

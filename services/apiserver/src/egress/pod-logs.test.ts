@@ -1,0 +1,144 @@
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import type { IncomingMessage } from "node:http";
+import { request as httpsRequest } from "node:https";
+import { join } from "node:path";
+import { Server, ServerCredentials, type ServerWritableStream, status } from "@grpc/grpc-js";
+import { type LogsRequest, type LogsResponse, NodeServiceService } from "@trireme/proto/trireme/node/v1/node";
+import { readKeyPair } from "@trireme/pki";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { WebSocket } from "ws";
+import { podNamed } from "../../testing/fixture.ts";
+import { AGENT_ADDRESS, type ServerFixture, startServer } from "../../testing/server-fixture.ts";
+
+let server: ServerFixture;
+let agent: Server;
+let requests: LogsRequest[] = [];
+
+beforeAll(async () => {
+  server = await startServer();
+  agent = new Server();
+  agent.addService(NodeServiceService, {
+    logs: (call: ServerWritableStream<LogsRequest, LogsResponse>) => {
+      const { request } = call;
+      requests.push(request);
+      if (request.previous) {
+        call.emit("error", { code: status.NOT_FOUND, details: `previous terminated container "c" not found` });
+        return;
+      }
+      call.write({ data: Buffer.from("one\n") });
+      if (!request.follow) call.end();
+      else setTimeout(() => call.write({ data: Buffer.from("two\n") }), 50);
+    },
+  });
+  const read = (file: string): Buffer => readFileSync(join(server.dir, file));
+  const pairs = [{ cert_chain: read("node.crt"), private_key: read("node.key") }];
+  const credentials = ServerCredentials.createSsl(read("ca.crt"), pairs, true);
+  await new Promise<void>((resolve, reject) => {
+    agent.bindAsync(`${AGENT_ADDRESS}:10251`, credentials, (error) => (error === null ? resolve() : reject(error)));
+  });
+  const addressed = (name: string, address: string) => ({
+    apiVersion: "v1",
+    kind: "Node",
+    metadata: { name },
+    status: { addresses: [{ type: "InternalIP", address }] },
+  });
+  await send("POST", "/api/v1/nodes", addressed("node1", AGENT_ADDRESS));
+  await send("POST", "/api/v1/nodes", addressed("node2", "127.23.0.11"));
+  await send("POST", "/api/v1/namespaces/default/pods", podNamed("bound", { nodeName: "node1" }));
+  await send("POST", "/api/v1/namespaces/default/pods", podNamed("lost", { nodeName: "node2" }));
+  await send("POST", "/api/v1/namespaces/default/pods", podNamed("free"));
+});
+afterAll(async () => {
+  agent.forceShutdown();
+  await server.stop();
+});
+
+function open(method: string, path: string, body?: unknown): Promise<IncomingMessage> {
+  const payload = body === undefined ? undefined : JSON.stringify(body);
+  const headers = payload === undefined ? {} : { "content-type": "application/json" };
+  const ca = readFileSync(join(server.dir, "ca.crt"));
+  const to = {
+    host: "127.0.0.1",
+    port: server.ports.rest,
+    path,
+    method,
+    agent: false,
+    ca,
+    ...readKeyPair(server.dir, "admin"),
+    headers,
+  };
+  return new Promise((resolve, reject) => {
+    httpsRequest(to, resolve).on("error", reject).end(payload);
+  });
+}
+
+async function send(method: string, path: string, body?: unknown): Promise<{ status: number; text: string }> {
+  const response = await open(method, path, body);
+  let text = "";
+  for await (const chunk of response) text += String(chunk);
+  return { status: response.statusCode ?? 0, text };
+}
+
+const logs = (pod: string, query = "") => send("GET", `/api/v1/namespaces/default/pods/${pod}/log${query}`);
+
+describe("pod logs", () => {
+  it("are read from the agent of the pod's node", async () => {
+    requests = [];
+    expect(await logs("bound", "?tailLines=5&timestamps=true&limitBytes=100")).toEqual({ status: 200, text: "one\n" });
+    expect(requests[0]).toMatchObject({
+      pod: "bound",
+      container: "c",
+      tailLines: 5n,
+      timestamps: true,
+      limitBytes: 100n,
+    });
+    expect(requests[0]!.podUid).toMatch(/^[0-9a-f-]{36}$/);
+  });
+
+  it("are streamed until the client disconnects", async () => {
+    const response = await open("GET", "/api/v1/namespaces/default/pods/bound/log?follow=True");
+    let text = "";
+    for await (const chunk of response) {
+      text += String(chunk);
+      if (text.includes("two")) break;
+    }
+    expect(text).toBe("one\ntwo\n");
+    response.destroy();
+  });
+
+  it("are available over WebSocket", async () => {
+    const read = async (protocol: string): Promise<string> => {
+      const ca = readFileSync(join(server.dir, "ca.crt"));
+      const url = `wss://127.0.0.1:${server.ports.rest}/api/v1/namespaces/default/pods/bound/log`;
+      const options = { ca, ...readKeyPair(server.dir, "admin"), servername: "" };
+      const socket = new WebSocket(url, protocol, options);
+      const messages: string[] = [];
+      socket.on("message", (data: Buffer, isBinary) =>
+        messages.push(`${isBinary ? "binary" : "text"} ${String(data)}`),
+      );
+      const [code] = (await once(socket, "close")) as [number];
+      return [...messages, code].join(" ");
+    };
+    expect(await read("binary.k8s.io")).toBe("binary one\n 1000");
+    expect(await read("base64.binary.k8s.io")).toBe("text b25lCg== 1000");
+    await expect(read("v5.channel.k8s.io")).rejects.toThrow("400");
+  });
+
+  it("report the reason if there are none", async () => {
+    const errorOf = async (pod: string, query = ""): Promise<string> => {
+      const { status: code, text } = await logs(pod, query);
+      return `${code} ${(JSON.parse(text) as { message: string }).message}`;
+    };
+    expect(await errorOf("no")).toBe('404 pods "no" not found');
+    expect(await errorOf("bound", "?container=x")).toBe(
+      "400 container x is not valid for pod bound, choose one of: [c]",
+    );
+    expect(await errorOf("bound", "?tailLines=-1")).toContain("422 PodLogOptions");
+    expect(await errorOf("bound", "?sinceSeconds=1&sinceTime=2026-01-01T00:00:00Z")).toContain("at most one of");
+    expect(await errorOf("bound", "?tailLines=x")).toContain("400 tailLines");
+    expect(await errorOf("bound", "?previous=true")).toBe('404 previous terminated container "c" not found');
+    expect(await errorOf("free")).toContain('400 container "c" in pod "free" is waiting to start');
+    expect(await errorOf("lost")).toBe('503 the agent of node "node2" is unreachable; is the node Ready?');
+  });
+});

@@ -1,0 +1,96 @@
+/** Test fixture: a request pipeline over an in-memory store, without servers. */
+import { generateKeyPairSync } from "node:crypto";
+import { type Clock, systemClock } from "@trireme/base";
+import { type KubeObject, type Resource, resourceForKind } from "@trireme/api";
+import { type StoreClient, createMemoryStore } from "@trireme/store-client";
+import { silentLogger } from "@trireme/telemetry";
+import { tokenKeyFromPem } from "../src/auth/tokens/jwt.ts";
+import type { SigningKeys } from "../src/auth/tokens/signing-keys.ts";
+import { bootstrap } from "../src/bootstrap/bootstrap.ts";
+import { createCore } from "../src/core.ts";
+import type { RequestPipeline } from "../src/pipeline/pipeline.ts";
+import type { Caller } from "../src/request/request.ts";
+import type { WatchCache } from "../src/storage/watch-cache.ts";
+
+export const ADMIN: Caller = { user: { name: "admin", groups: ["system:masters"] }, userAgent: "test/1" };
+
+export function callerNamed(name: string, ...groups: string[]): Caller {
+  return { user: { name, groups: [...groups, "system:authenticated"] }, userAgent: "test/1" };
+}
+
+export interface Fixture {
+  readonly store: StoreClient;
+  readonly cache: WatchCache;
+  readonly pipeline: RequestPipeline;
+  /** Creates an object in `metadata.namespace`, or in `default` if that is unset. */
+  create(object: KubeObject, caller?: Caller): Promise<KubeObject>;
+  stop(): Promise<void>;
+}
+
+const KEY = tokenKeyFromPem(
+  generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ type: "pkcs8", format: "pem" }) as string,
+  "the fixture",
+);
+/** Token signing keys shared by all test pipelines in this process. */
+export const KEYS: SigningKeys = { signing: KEY, verifying: new Map([[KEY.id, KEY]]) };
+
+/** Starts a pipeline. Pass the same store to several pipelines to simulate multiple servers. */
+export async function startPipeline(
+  store = createMemoryStore(),
+  clock: Clock = systemClock,
+  rootCa?: string,
+): Promise<Fixture> {
+  const log = silentLogger;
+  const config = {
+    pkiDir: "/nonexistent",
+    serviceCidr: "10.96.0.0/16",
+    podCidr: "10.244.0.0/16",
+    nodePortRange: "30000-32767",
+  };
+  const { authorizer, cache, pipeline, reads } = createCore({
+    config,
+    store,
+    tokenKeys: KEYS,
+    rootCa: () => rootCa,
+    clock,
+    log,
+  });
+  await cache.start();
+  const signal = new AbortController().signal;
+  await bootstrap({
+    pipeline,
+    cache,
+    reads,
+    serviceCidr: config.serviceCidr,
+    apiServers: ["10.0.0.1:6443"],
+    self: undefined,
+    log,
+    signal,
+  });
+  authorizer.begin();
+  return {
+    store,
+    cache,
+    pipeline,
+    async create(object, caller = ADMIN) {
+      const resource = resourceForKind(object.apiVersion!, object.kind!) as Resource;
+      const namespace = resource.namespaced ? (object.metadata.namespace ?? "default") : undefined;
+      return (await pipeline.create(caller, { resource, namespace }, object, { fieldValidation: "Strict" })).object;
+    },
+    async stop() {
+      cache.stop();
+      await store.close();
+    },
+  };
+}
+
+/** Returns a valid pod. */
+export function podNamed(name: string, extra: { nodeName?: string; labels?: Record<string, string> } = {}): KubeObject {
+  const { nodeName, labels } = extra;
+  return {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name, ...(labels === undefined ? {} : { labels }) },
+    spec: { containers: [{ name: "c", image: "x:1" }], ...(nodeName === undefined ? {} : { nodeName }) },
+  } as KubeObject;
+}
