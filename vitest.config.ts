@@ -61,7 +61,7 @@ export default defineConfig({
           name: "unit",
           include: [
             "libs/*/{src,testing}/**/*.test.ts",
-            "services/*/src/**/*.test.ts",
+            "services/*/{src,testing}/**/*.test.ts",
             "deploy/**/*.test.ts",
             "test/{guarantees,sim}/**/*.test.ts",
           ],

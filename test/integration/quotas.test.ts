@@ -5,7 +5,7 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { limitSize } from "../../services/node-agent/src/volumes/quotas.ts";
+import { limitSize } from "../../services/node-agent/src/storage/volumes/quotas.ts";
 import { must, run } from "../e2e/process.ts";
 
 it("limits a directory, also the files that it had before", async ({ skip }) => {

@@ -29,6 +29,20 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["addresses"],
     ["errors", "colour.ts", "progress.ts", "service-settings.ts", "shell.ts", "stdin.ts", "table.ts"],
   ],
+  "libs/compose": [
+    ["convert", "deployed"],
+    ["load"],
+    ["conversion.ts", "error.ts", "files.ts", "names.ts", "value.ts"],
+  ],
+  "services/controllers": [["workloads", "network", "storage", "cluster"], ["shared"]],
+  "services/node-agent": [
+    ["node"],
+    ["pods"],
+    ["storage", "traffic"],
+    ["metrics.ts"],
+    ["runtime", "cluster"],
+    ["model", "config.ts"],
+  ],
   "services/ui": [["pages"], ["components"], ["api"], ["model"]],
   "services/state-store": [
     ["grpc"],
@@ -46,6 +60,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["grpc", "trust", "relay", "web"],
     ["http"],
     ["pipeline"],
+    ["egress"],
     ["auth", "admission", "audit"],
     ["registry"],
     ["storage"],
@@ -53,6 +68,48 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["request", "config.ts"],
   ],
 };
+
+/** A package with more source lines than this needs layers. */
+const MAX_LINES_WITHOUT_LAYERS = 5000;
+const MAX_FILES_IN_FOLDER = 25;
+
+/** Returns the files of packages that ship, without tests. */
+function productFiles(files: readonly RepoFile[]): RepoFile[] {
+  return files.filter(({ path }) => /^(?:libs|services)\/[^/]+\/src\//.test(path) && !path.endsWith(".test.ts"));
+}
+
+const packageOf = ({ path }: RepoFile): string => path.split("/").slice(0, 2).join("/");
+
+/** Reports folders with too many files, and large packages without layers. */
+export function checkSizes(files: readonly RepoFile[]): Violation[] {
+  const folders = [...Map.groupBy(productFiles(files), ({ path }) => dirname(path))]
+    .filter(([, inside]) => inside.length > MAX_FILES_IN_FOLDER)
+    .map(([path, { length }]) => ({ path, rule: "folder size", message: `${length} files; group them by subject` }));
+  const packages = [...Map.groupBy(productFiles(files), packageOf)]
+    .filter(([path]) => FOLDER_LAYERS[path] === undefined)
+    .filter(([, inside]) => inside.flatMap(({ text }) => text.split("\n")).length > MAX_LINES_WITHOUT_LAYERS)
+    .map(([path]) => ({ path, rule: "folder layers", message: "add its layers to test/tidy/folders.ts" }));
+  return [...folders, ...packages];
+}
+
+/** Finds sibling folders, at any depth, that import each other. */
+export function findMutualFolders(files: readonly RepoFile[]): Violation[] {
+  const edges = new Set<string>();
+  const out: Violation[] = [];
+  for (const file of productFiles(files)) {
+    for (const target of importedFiles(file)) {
+      const [own, other] = [dirname(file.path).split("/"), dirname(target).split("/")];
+      const depth = own.findIndex((name, index) => name !== other[index]);
+      if (depth === -1 || depth >= other.length) continue;
+      const [from, to] = [own, other].map((names) => names.slice(0, depth + 1).join("/"));
+      if (edges.has(`${to} ${from}`) && !edges.has(`${from} ${to}`)) {
+        out.push({ path: file.path, rule: "mutual folders", message: `${from} and ${to} import each other` });
+      }
+      edges.add(`${from} ${to}`);
+    }
+  }
+  return out;
+}
 
 /** Returns the files that a source file imports by relative path. */
 function importedFiles(file: RepoFile): string[] {
@@ -63,9 +120,9 @@ function importedFiles(file: RepoFile): string[] {
 
 /** Checks that a file imports no higher layer of its package. Tests are exempt. */
 export function checkFolderLayers(file: RepoFile): Violation[] {
-  const home = file.path.split("/").slice(0, 2).join("/");
+  const home = packageOf(file);
   const layers = FOLDER_LAYERS[home];
-  if (layers === undefined || /\.test\.ts$/.test(file.path)) return [];
+  if (layers === undefined || productFiles([file]).length === 0) return [];
   const layerOf = (path: string): number => {
     const [name = ""] = path.slice(`${home}/src/`.length).split("/");
     return layers.findIndex((layer) => layer.includes(name));

@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { checkFolderLayers, findCycles } from "./folders.ts";
+import { checkFolderLayers, checkSizes, findCycles, findMutualFolders } from "./folders.ts";
 import { checkLinks, checkName, checkTopLevel, checkVersions, dependenciesOf } from "./house.ts";
 import { LABELS_PATH, checkLabels, definedLabels } from "./labels.ts";
 import { checkLayers, importsOf } from "./layers.ts";
@@ -37,7 +37,7 @@ describe("layers", () => {
     ["libs/raft/src/x.ts", `import { readFile } from "node:fs";`, "purity"],
     ["libs/mvcc/src/x.ts", `const t = Date.now();`, "purity"],
     ["libs/scheduling/src/x.ts", `const r = Math.random();`, "purity"],
-    ["services/controllers/src/deployment/decide.ts", `setTimeout(f, 1);`, "purity"],
+    ["services/controllers/src/workloads/deployment/decide.ts", `setTimeout(f, 1);`, "purity"],
     ["libs/api/src/x.ts", `import { X } from "@trireme/client";`, "layers"],
     ["libs/client/src/x.ts", `import { X } from "@trireme/apiserver";`, "layers"],
     ["libs/pki/src/x.ts", `import { X } from "@trireme/machine";`, "layers"],
@@ -125,8 +125,38 @@ describe("folder layers", () => {
     ["apiserver/src/registry/x.ts", `import type { X } from "../auth/x.ts";`, 1],
     ["apiserver/src/http/x.ts", `import { X } from "../trust/sealing/x.ts";`, 1],
     ["apiserver/src/trust/join/x.ts", `import { X } from "../../http/x.ts";`, 0],
+    ["apiserver/src/egress/x.ts", `import { X } from "../pipeline/x.ts";`, 1],
+    ["node-agent/src/model/x.ts", `import { X } from "../runtime/x.ts";`, 1],
+    ["node-agent/src/traffic/proxy/x.ts", `import { X } from "../../pods/x.ts";`, 1],
+    ["controllers/src/shared/x.ts", `import { X } from "../workloads/job/x.ts";`, 1],
+    ["cli/src/machine/x.ts", `import { X } from "../local/x.ts";`, 1],
+    ["ui/src/components/x.tsx", `import { X } from "../pages/x.tsx";`, 1],
+    ["../libs/compose/src/load/x.ts", `import { X } from "../convert/x.ts";`, 1],
   ])("detect upward imports in %s: %s", (path, text, violations) => {
-    expect(checkFolderLayers({ path: `services/${path}`, text })).toHaveLength(violations);
+    expect(checkFolderLayers({ path: join("services", path), text })).toHaveLength(violations);
+  });
+});
+
+describe("folders", () => {
+  it("are small, and do not import each other", () => {
+    const pending = /^(libs\/api\b|services\/apiserver\/src\/registry)/;
+    const checked = sources.filter(({ path }) => !pending.test(path));
+    expect(describeAll([...checkSizes(checked), ...findMutualFolders(checked)])).toEqual([]);
+  });
+
+  it("are reported if they are too large, or their package has no layers", () => {
+    const planted = Array.from({ length: 26 }, (_, i) => ({ path: `libs/x/src/a/${i}.ts`, text: "\n".repeat(200) }));
+    expect(checkSizes(planted).map(({ path }) => path)).toEqual(["libs/x/src/a", "libs/x"]);
+    expect(checkSizes(planted.slice(2))).toEqual([]);
+  });
+
+  it("are reported if they import each other, also through subfolders", () => {
+    const planted = [
+      { path: "libs/x/src/a/deep/one.ts", text: `import { Y } from "../../b/two.ts";\nimport { Z } from "../up.ts";` },
+      { path: "libs/x/src/a/up.ts", text: `import { X } from "./deep/other.ts";` },
+      { path: "libs/x/src/b/three.ts", text: `import type { X } from "../a/four.ts";` },
+    ];
+    expect(findMutualFolders(planted).map(({ path }) => path)).toEqual(["libs/x/src/b/three.ts"]);
   });
 });
 

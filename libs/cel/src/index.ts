@@ -10,6 +10,6 @@ export { type FunctionTable, type Overload, define, delayed, method } from "./ch
 export * from "./check/types.ts";
 export { Pattern, compilePattern } from "./pattern.ts";
 export { type Environment, type Evaluation, type Program, compile, evaluate, functionsWith } from "./program.ts";
-export { EvaluationError, Lazy, Opaque, Optional } from "./run/values.ts";
+export { EvaluationError, Lazy, Opaque, Optional } from "./values/values.ts";
 export { parseUrl } from "./url.ts";
-export { parseDuration } from "./run/time.ts";
+export { parseDuration } from "./values/time.ts";

@@ -9,8 +9,8 @@ import { OPERATORS } from "./library/operators.ts";
 import { SEMVERS } from "./library/semver.ts";
 import { STANDARD } from "./library/standard.ts";
 import { STRINGS } from "./library/strings.ts";
-import { BUDGET_EXCEEDED, Evaluator } from "./run/evaluator.ts";
-import { EvaluationError, type Value } from "./run/values.ts";
+import { BUDGET_EXCEEDED, Evaluator } from "./evaluator.ts";
+import { EvaluationError, type Value } from "./values/values.ts";
 import { SourceError, describeSourceError } from "./syntax/problem.ts";
 import { parse } from "./syntax/parser.ts";
 

@@ -5,7 +5,7 @@
  * they apply the objects. Both functions throw a {@link ComposeError} for a mistake in the project.
  */
 export type * from "./conversion.ts";
-export { localBindsOf } from "./convert/bind-sources.ts";
+export { localBindsOf } from "./convert/storage/bind-sources.ts";
 export { convert } from "./convert/convert.ts";
 export { secretNamesOf } from "./convert/stored-secrets.ts";
 export { edgesOf } from "./convert/dependencies.ts";

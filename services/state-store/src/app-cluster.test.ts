@@ -20,7 +20,7 @@ import {
 import { rangeOp } from "@trireme/mvcc";
 import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Clients, StoreHarness, call } from "./app-harness.ts";
+import { type Clients, StoreHarness, call } from "../testing/app-harness.ts";
 import type { StoreConfig } from "./config.ts";
 
 /**

@@ -18,7 +18,7 @@ import {
 } from "@trireme/proto/trireme/store/v1/session";
 import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Clients, StoreHarness, call } from "./app-harness.ts";
+import { type Clients, StoreHarness, call } from "../testing/app-harness.ts";
 import type { StoreApp } from "./app.ts";
 import type { StoreConfig } from "./config.ts";
 

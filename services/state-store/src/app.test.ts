@@ -23,7 +23,7 @@ import { type AddressInfo, connect as connectTcp, createServer } from "node:net"
 import { pipeline } from "node:stream";
 import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Clients, StoreHarness, call } from "./app-harness.ts";
+import { type Clients, StoreHarness, call } from "../testing/app-harness.ts";
 import type { StoreApp } from "./app.ts";
 import type { StoreConfig } from "./config.ts";
 import { SnapshotParser } from "./snapshot/snapshot-file.ts";

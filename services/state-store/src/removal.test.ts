@@ -1,6 +1,6 @@
 import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
 import { expect, it, onTestFinished } from "vitest";
-import { StoreHarness } from "./app-harness.ts";
+import { StoreHarness } from "../testing/app-harness.ts";
 
 // Regression tests for bug B24: the remaining voter of two may need the vote of the removed one.
 

@@ -16,7 +16,7 @@ import { silentLogger } from "@trireme/telemetry";
 import { RESTORE_REVISION_BUMP } from "@trireme/mvcc";
 import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Clients, StoreHarness, call } from "./app-harness.ts";
+import { type Clients, StoreHarness, call } from "../testing/app-harness.ts";
 import type { StoreConfig } from "./config.ts";
 import { exportStore, restoreStore } from "./restore.ts";
 

@@ -1,15 +1,15 @@
 import { type Node, type Pod, isPodReady } from "@trireme/api";
 import { type Clock, sleep } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
-import type { ClusterConnection } from "../../../services/node-agent/src/cluster-connection.ts";
-import type { Drainer } from "../../../services/node-agent/src/drain/drainer.ts";
-import type { NodeIdentity, PodFacts } from "../../../services/node-agent/src/pods/facts.ts";
-import { podBehaviour } from "../../../services/node-agent/src/pods/pod-behaviour.ts";
-import { podStatus } from "../../../services/node-agent/src/status/pod-status.ts";
-import { StatusWriter } from "../../../services/node-agent/src/status/status-writer.ts";
-import type { ConfigWatcher, WatchedConfig } from "../../../services/node-agent/src/volumes/config-watch.ts";
-import { configRefs, tokenProjections } from "../../../services/node-agent/src/volumes/payload.ts";
-import { ApiTokenSource } from "../../../services/node-agent/src/volumes/tokens.ts";
+import type { ClusterConnection } from "../../../services/node-agent/src/cluster/cluster-connection.ts";
+import type { Drainer } from "../../../services/node-agent/src/traffic/drain/drainer.ts";
+import type { NodeIdentity, PodFacts } from "../../../services/node-agent/src/model/facts.ts";
+import { podBehaviour } from "../../../services/node-agent/src/model/lifecycle/pod-behaviour.ts";
+import { podStatus } from "../../../services/node-agent/src/model/lifecycle/pod-status.ts";
+import { StatusWriter } from "../../../services/node-agent/src/pods/status/status-writer.ts";
+import type { ConfigWatcher, WatchedConfig } from "../../../services/node-agent/src/cluster/config-watch.ts";
+import { configRefs, tokenProjections } from "../../../services/node-agent/src/storage/volumes/payload.ts";
+import { ApiTokenSource } from "../../../services/node-agent/src/storage/volumes/tokens.ts";
 
 /** Like the agent, a hollow node repeats a step that failed. */
 const MAX_ATTEMPTS = 30;

@@ -1,7 +1,7 @@
 import type { Entry, Expression } from "../syntax/expression.ts";
 import { SourceError } from "../syntax/problem.ts";
-import { identityOperator } from "../library/identity.ts";
-import { EvaluationError, TypeValue, type Value, typeNameOf } from "../run/values.ts";
+import { identityOperator } from "./identity.ts";
+import { EvaluationError, TypeValue, type Value, typeNameOf } from "../values/values.ts";
 import type { FunctionTable, Overload } from "./functions.ts";
 import { type ExpressionChecker, checkMacro } from "./macros.ts";
 import type { Node } from "./node.ts";

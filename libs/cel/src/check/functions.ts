@@ -1,4 +1,4 @@
-import type { Value } from "../run/values.ts";
+import type { Value } from "../values/values.ts";
 import type { Type } from "./types.ts";
 
 /** Charges `cost` against the evaluation's budget. Throws once the budget is exceeded. */

@@ -1,5 +1,5 @@
-import { Duration, Timestamp, type Value } from "../run/values.ts";
-import { parseDuration, parseTimestamp } from "../run/time.ts";
+import { Duration, Timestamp, type Value } from "../values/values.ts";
+import { parseDuration, parseTimestamp } from "../values/time.ts";
 
 /**
  * A CEL type. `maxSize` bounds the size of its values for cost estimation: characters in a string, items in a list or

@@ -14,9 +14,9 @@ import {
   optionalOf,
   parameter,
 } from "../check/types.ts";
-import { sorted } from "../run/evaluator.ts";
-import { duration } from "../run/time.ts";
-import { Duration, EvaluationError, Optional, Uint, type Value, compare, equal } from "../run/values.ts";
+import { sorted } from "../evaluator.ts";
+import { duration } from "../values/time.ts";
+import { Duration, EvaluationError, Optional, Uint, type Value, compare, equal } from "../values/values.ts";
 import { int, uint } from "./operators.ts";
 
 type Spend = (cost: number) => void;

@@ -1,7 +1,7 @@
 import ipaddr from "ipaddr.js";
 import { type Overload, READS_TEXT, define, delayed, method, readText } from "../check/functions.ts";
 import { BOOL, INT, STRING, listOf, mapOf, opaque } from "../check/types.ts";
-import { EvaluationError, Opaque } from "../run/values.ts";
+import { EvaluationError, Opaque } from "../values/values.ts";
 import { type Url, parseUrl, queryParameters } from "../url.ts";
 
 type Address = ipaddr.IPv4 | ipaddr.IPv6;

@@ -15,7 +15,7 @@ import {
   optionalOf,
   parameter,
 } from "../check/types.ts";
-import { duration, timestamp } from "../run/time.ts";
+import { duration, timestamp } from "../values/time.ts";
 import {
   type Duration,
   EvaluationError,
@@ -26,7 +26,7 @@ import {
   compare,
   equal,
   lookUp,
-} from "../run/values.ts";
+} from "../values/values.ts";
 
 const A = parameter("A");
 const B = parameter("B");

@@ -1,6 +1,6 @@
 import { type Overload, READS_TEXT, define, delayed, method } from "../check/functions.ts";
 import { BOOL, INT, STRING, opaque } from "../check/types.ts";
-import { EvaluationError, Opaque } from "../run/values.ts";
+import { EvaluationError, Opaque } from "../values/values.ts";
 
 interface Version {
   readonly numbers: readonly [bigint, bigint, bigint];

@@ -23,7 +23,7 @@ import {
   parseTimestamp,
   duration,
   timestamp,
-} from "../run/time.ts";
+} from "../values/time.ts";
 import {
   Duration,
   EvaluationError,
@@ -34,7 +34,7 @@ import {
   type Value,
   sizeOf,
   typeNameOf,
-} from "../run/values.ts";
+} from "../values/values.ts";
 import { int, uint } from "./operators.ts";
 
 const A = parameter("A");

@@ -1,7 +1,7 @@
 import { MATCHES_TEXT, type Overload, READS_TEXT, define, method, readText } from "../check/functions.ts";
 import { DYN, INT, STRING, listOf } from "../check/types.ts";
-import { formatDuration, formatTimestamp } from "../run/time.ts";
-import { Duration, EvaluationError, Timestamp, TypeValue, Uint, entriesOf, typeNameOf } from "../run/values.ts";
+import { formatDuration, formatTimestamp } from "../values/time.ts";
+import { Duration, EvaluationError, Timestamp, TypeValue, Uint, entriesOf, typeNameOf } from "../values/values.ts";
 import { formatDouble, patternOf } from "./standard.ts";
 
 type Spend = (cost: number) => void;

@@ -1,4 +1,4 @@
-import { Uint } from "../run/values.ts";
+import { Uint } from "../values/values.ts";
 import { SourceError } from "./problem.ts";
 
 export interface Token {

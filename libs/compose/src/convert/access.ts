@@ -3,7 +3,7 @@ import { formatUlimits, raisesHardLimit } from "@trireme/api";
 import type { HostAccess } from "../conversion.ts";
 import { isWithin, resolvePath } from "../files.ts";
 import type { Value } from "../value.ts";
-import { boundPath, isIgnoredSocket } from "./bind-sources.ts";
+import { boundPath, isIgnoredSocket } from "./storage/bind-sources.ts";
 import type { Context } from "./context.ts";
 import { SAFE_SYSCTLS, ulimitsOf } from "./host.ts";
 import { buildContext } from "./images.ts";

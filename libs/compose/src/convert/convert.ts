@@ -3,10 +3,10 @@ import type { Project } from "../load/load.ts";
 import { serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
 import { accessOf } from "./access.ts";
-import { addClaims, colocate } from "./claims.ts";
+import { addClaims, colocate } from "./storage/claims.ts";
 import { convertContainer } from "./container.ts";
 import { Context, type Draft, type Service } from "./context.ts";
-import { checkData } from "./data-checks.ts";
+import { checkData } from "./storage/data-checks.ts";
 import { convertDependencies, isReplicated, networkOwner, startOrder } from "./dependencies.ts";
 import { addServices, convertResolver } from "./discovery.ts";
 import { convertEnvironment } from "./environment.ts";
@@ -22,7 +22,7 @@ import { convertHealthcheck, probePorts } from "./readiness.ts";
 import { convertSecurity } from "./security.ts";
 import { needsServerSideApply } from "./stored-files.ts";
 import { withStoredSecrets } from "./stored-secrets.ts";
-import { convertVolumes } from "./volumes.ts";
+import { convertVolumes } from "./storage/volumes.ts";
 import { addWorkload, convertRestart, kindOf, reportSharedPod, writesAlone } from "./workload.ts";
 
 /** Converts a project to valid objects. Equal projects give equal results. Throws a ComposeError. */

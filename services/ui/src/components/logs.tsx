@@ -23,7 +23,7 @@ function useLog(query: LogQuery, period: Period, enabled: boolean) {
       const known = queries.getQueryData<LogPage>(queryKey);
       const since = resumeTime(known?.lines ?? []) ?? Date.now() - PERIODS[period];
       const page = await request<LogPage>(LOGS_PATH, { query: { ...query, since, limit: PAGE_LINES }, signal });
-      // If more than a page was written since the last request, starting anew leaves no hidden gap.
+      // If more than a page was written since the last request, starting again leaves no hidden gap.
       if (known === undefined || page.truncated) return page;
       return { ...page, lines: withLines(known.lines, page.lines), truncated: known.truncated };
     },

@@ -1,7 +1,7 @@
 import { useScope } from "../api/access.ts";
 import { Select } from "./page.tsx";
 
-/** Undefined stands for all namespaces. Shows nothing to a user who has only one. */
+/** Undefined stands for all namespaces. Shows nothing to a user with only one. */
 export function NamespaceSelect({
   value,
   onChange,

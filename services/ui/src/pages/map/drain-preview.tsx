@@ -51,7 +51,7 @@ export function DrainPreview({ node }: { node: Node }) {
           ))}
         </ul>
         <p className="muted">
-          Nothing has changed yet. This command also checks disruption budgets, asks, and then moves one pod after
+          Nothing has changed yet. This command also checks disruption budgets, prompts, and then moves one pod after
           another:
         </p>
       </div>

@@ -1,11 +1,11 @@
 /** The claims of a project. Annotations record what each one holds, so that a later conversion finds it again. */
 import { HOSTNAME_LABEL, type PersistentVolumeClaim, VOLUME_ANNOTATIONS } from "@trireme/api";
-import type { ProjectVolume } from "../conversion.ts";
-import { checksum, dnsLabel } from "../names.ts";
-import type { Value } from "../value.ts";
-import { type Claim, type Context, type Draft, quantityOf } from "./context.ts";
-import { type ExistingClaim, type MountPoint, formatMount, isReplacedBy } from "./existing.ts";
-import { isExternal, objectName } from "./stored-files.ts";
+import type { ProjectVolume } from "../../conversion.ts";
+import { checksum, dnsLabel } from "../../names.ts";
+import type { Value } from "../../value.ts";
+import { type Claim, type Context, type Draft, quantityOf } from "../context.ts";
+import { type ExistingClaim, type MountPoint, formatMount, isReplacedBy } from "../existing.ts";
+import { isExternal, objectName } from "../stored-files.ts";
 
 const DEFAULT_SIZE = "10Gi";
 const VOLUME_GROUP_LABEL = "trireme.dev/volume-group";

@@ -1,17 +1,24 @@
 /** Bind mounts: the folder itself where the project and the node share a machine, and a copy elsewhere. */
-import type { Outcome } from "../conversion.ts";
-import { baseName, isWithin } from "../files.ts";
-import { checksum, dnsLabel } from "../names.ts";
-import type { Value } from "../value.ts";
+import type { Outcome } from "../../conversion.ts";
+import { baseName, isWithin } from "../../files.ts";
+import { checksum, dnsLabel } from "../../names.ts";
+import type { Value } from "../../value.ts";
 import { checksumOfFiles, isConfigurationFile, isState } from "./bind-content.ts";
 import { Bind, bindsOf, boundPath, isIgnoredSocket, isNodePath, targetOf } from "./bind-sources.ts";
 import { claimFor, describeClaim, nameFor } from "./claims.ts";
-import { type Claim, type Context, type Service, hasHostAccess } from "./context.ts";
-import { isReplicated } from "./dependencies.ts";
-import { type ExistingClaim, isHere, isSameMount, liveMounts } from "./existing.ts";
-import { buildContext } from "./images.ts";
+import { type Claim, type Context, type Service, hasHostAccess } from "../context.ts";
+import { isReplicated } from "../dependencies.ts";
+import { type ExistingClaim, isHere, isSameMount, liveMounts } from "../existing.ts";
+import { buildContext } from "../images.ts";
 import { SEED_FOLDER, type Seed, userOf } from "./populate.ts";
-import { type StoredFile, addFileVolume, addVersion, addVolume, dataOf, needsServerSideApply } from "./stored-files.ts";
+import {
+  type StoredFile,
+  addFileVolume,
+  addVersion,
+  addVolume,
+  dataOf,
+  needsServerSideApply,
+} from "../stored-files.ts";
 
 /** The volume of a mount: a claim, or the name of a volume of the pod. */
 export interface Mounted {

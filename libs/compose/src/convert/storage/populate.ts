@@ -3,9 +3,9 @@
  * container emulates this. It runs the service's image with a static busybox, because the image may have no shell.
  */
 import { BUSYBOX_IMAGE, type Container } from "@trireme/api";
-import { type Service, assign } from "./context.ts";
-import { literal } from "./environment.ts";
-import { addVolume } from "./stored-files.ts";
+import { type Service, assign } from "../context.ts";
+import { literal } from "../environment.ts";
+import { addVolume } from "../stored-files.ts";
 
 /** The initial content of a volume. Without a source, only its owner is set. */
 export interface Seed {

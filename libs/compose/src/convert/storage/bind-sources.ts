@@ -1,11 +1,11 @@
 /** The files and folders that a project mounts, and the claims that hold them already. */
-import { type FileInfo, baseName, isWithin, parentOf, resolvePath } from "../files.ts";
-import { checksum, dnsLabel } from "../names.ts";
-import type { Value } from "../value.ts";
+import { type FileInfo, baseName, isWithin, parentOf, resolvePath } from "../../files.ts";
+import { checksum, dnsLabel } from "../../names.ts";
+import type { Value } from "../../value.ts";
 import { isConfiguration, mayHoldConfiguration } from "./bind-content.ts";
-import type { Context, Service } from "./context.ts";
-import { type ExistingClaim, type MountPoint, isHere, isSameMount } from "./existing.ts";
-import { type StoredFile, readFiles } from "./stored-files.ts";
+import type { Context, Service } from "../context.ts";
+import { type ExistingClaim, type MountPoint, isHere, isSameMount } from "../existing.ts";
+import { type StoredFile, readFiles } from "../stored-files.ts";
 
 const SYSTEM_PATH =
   /^\/(?:$|(?:etc|usr|var|tmp|home)$|(?:boot|dev|proc|run|sys|lib\/modules|usr\/src|var\/(?:run|log|lib\/docker))(?:\/|$))/;

@@ -1,10 +1,10 @@
 /** The checks that stop an apply before a service would start without its data. */
 import { type Deployment, ORPHANED_VOLUME, WARM_UP_SECONDS } from "@trireme/api";
-import { serviceName } from "../names.ts";
-import type { Value } from "../value.ts";
-import type { Claim, Context, Service } from "./context.ts";
-import { type ExistingClaim, type MountPoint, isHere, isReplacedBy, isSameMount, liveMounts } from "./existing.ts";
-import { isExternal } from "./stored-files.ts";
+import { serviceName } from "../../names.ts";
+import type { Value } from "../../value.ts";
+import type { Claim, Context, Service } from "../context.ts";
+import { type ExistingClaim, type MountPoint, isHere, isReplacedBy, isSameMount, liveMounts } from "../existing.ts";
+import { isExternal } from "../stored-files.ts";
 
 /** Throws a ComposeError of the kind `data`. Does nothing if no cluster was consulted. */
 export function checkData(context: Context): void {

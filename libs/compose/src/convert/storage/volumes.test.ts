@@ -6,9 +6,9 @@ import {
   VOLUME_ANNOTATIONS,
 } from "@trireme/api";
 import { describe, expect, it } from "vitest";
-import { projectOf } from "../../testing/project.ts";
-import { type ComposeError, type Conversion, type ImageInfo, type Storage, convert } from "../index.ts";
-import { checksum } from "../names.ts";
+import { projectOf } from "../../../testing/project.ts";
+import { type ComposeError, type Conversion, type ImageInfo, type Storage, convert } from "../../index.ts";
+import { checksum } from "../../names.ts";
 
 const HERE = { node: "one", canShare: true };
 const ROWS = { "data/rows": "1" };

@@ -1,7 +1,7 @@
 /** Guesses from names whether a bind mount holds configuration, which the user edits, or data, which a service writes. */
-import { type FileInfo, type Files, baseName, resolvePath } from "../files.ts";
-import { checksum } from "../names.ts";
-import { MAX_BYTES, type StoredFile } from "./stored-files.ts";
+import { type FileInfo, type Files, baseName, resolvePath } from "../../files.ts";
+import { checksum } from "../../names.ts";
+import { MAX_BYTES, type StoredFile } from "../stored-files.ts";
 
 const CONFIGURATION_FILE =
   /\.(?:co?nf|config|cfg|ini|ya?ml|toml|xml|hcl|vcl|properties|env|template|tmpl|rules|sh|lua|sql|py|rb|php|[cm]?js|html?|css)$|[a-z]file$|(?:conf|setting)[^/]*\.json$|(?:^|\/)sites-\w+\/[^/]+$/i;

@@ -1,17 +1,17 @@
 import { ANONYMOUS_VOLUMES, PART_OF_LABEL, VOLUME_ANNOTATIONS, type VolumeMount, repositoryOf } from "@trireme/api";
 import { ownValue } from "@trireme/base";
-import { baseName, isWithin } from "../files.ts";
-import { checksum, dnsLabel, sortedByKey } from "../names.ts";
-import { type Value, definitionOf } from "../value.ts";
+import { baseName, isWithin } from "../../files.ts";
+import { checksum, dnsLabel, sortedByKey } from "../../names.ts";
+import { type Value, definitionOf } from "../../value.ts";
 import { boundPath, targetOf } from "./bind-sources.ts";
 import { type Mounted, bindMount } from "./binds.ts";
 import { claimFor, claimSpec, describeClaim, nameFor } from "./claims.ts";
-import { type Claim, type Context, type Service, annotationsOf, assign, quantityOf } from "./context.ts";
-import { awaitedConditions, isReplicated, replicasOf } from "./dependencies.ts";
-import type { MountPoint } from "./existing.ts";
-import { deviceMounts } from "./host.ts";
+import { type Claim, type Context, type Service, annotationsOf, assign, quantityOf } from "../context.ts";
+import { awaitedConditions, isReplicated, replicasOf } from "../dependencies.ts";
+import type { MountPoint } from "../existing.ts";
+import { deviceMounts } from "../host.ts";
 import { type Seed, populateVolumes } from "./populate.ts";
-import { addVolume, fileMounts, isExternal, objectName } from "./stored-files.ts";
+import { addVolume, fileMounts, isExternal, objectName } from "../stored-files.ts";
 
 /** An item of `volumes`, and the service that lists it. */
 interface Listed {

@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import type { Deployment } from "@trireme/api";
 import { expect, it, onTestFinished } from "vitest";
-import { projectOf } from "../../testing/project.ts";
-import { convert } from "../index.ts";
+import { projectOf } from "../../../testing/project.ts";
+import { convert } from "../../index.ts";
 
 it("completes an interrupted copy, and then leaves the volume unchanged", () => {
   const { objects } = convert(projectOf("services: {web: {image: app, volumes: [/a]}}"), { target: "trireme" });

@@ -1,6 +1,6 @@
-import { type Overload, define, readText } from "../check/functions.ts";
-import { BOOL, type Type } from "../check/types.ts";
-import { type Value, entriesOf, equal, lookUp, typeNameOf } from "../run/values.ts";
+import { type Overload, define, readText } from "./functions.ts";
+import { BOOL, type Type } from "./types.ts";
+import { type Value, entriesOf, equal, lookUp, typeNameOf } from "../values/values.ts";
 
 type Spend = (cost: number) => void;
 type List = readonly unknown[];

@@ -1,5 +1,5 @@
-import type { CheckedEntry, Node } from "../check/node.ts";
-import { type Type, convert, hasType } from "../check/types.ts";
+import type { CheckedEntry, Node } from "./check/node.ts";
+import { type Type, convert, hasType } from "./check/types.ts";
 import {
   EvaluationError,
   Lazy,
@@ -10,7 +10,7 @@ import {
   lookUp,
   sizeOf,
   typeNameOf,
-} from "./values.ts";
+} from "./values/values.ts";
 
 /** Thrown once an evaluation has spent its budget. */
 export const BUDGET_EXCEEDED = new EvaluationError("operation cancelled: actual cost limit exceeded");

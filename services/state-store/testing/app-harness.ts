@@ -7,9 +7,9 @@ import type { Clock } from "@trireme/base";
 import { type Ca, type KeyPair, createCa, issue } from "@trireme/pki";
 import { ClusterClient, KVClient, LeaseClient, MaintenanceClient, WatchClient } from "@trireme/proto/etcdserverpb/rpc";
 import { createRegistry, silentLogger } from "@trireme/telemetry";
-import { StoreApp } from "./app.ts";
-import type { StoreConfig } from "./config.ts";
-import type { TlsFiles } from "./tls.ts";
+import { StoreApp } from "../src/app.ts";
+import type { StoreConfig } from "../src/config.ts";
+import type { TlsFiles } from "../src/tls.ts";
 
 /** Converts a unary call to a promise: `call<PutResponse>((done) => kv.put(request, done))`. */
 export function call<A>(run: (done: (error: ServiceError | null, response: A) => void) => unknown): Promise<A> {
