@@ -152,7 +152,7 @@ function Values({ values }: { values: readonly (readonly [key: string, text: str
   );
 }
 
-/** Reads a Secret once the user prompts for it, with a `get` that the audit log records. */
+/** Reads a Secret once the user requests it, with a `get` that the audit log records. */
 export function Revealed({ secret, children }: { secret: KubeObject; children: (secret: KubeObject) => ReactNode }) {
   const { namespace, name, resourceVersion } = secret.metadata;
   const [isWanted, setWanted] = useState(false);
