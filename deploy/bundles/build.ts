@@ -11,7 +11,7 @@ const PROGRAMS = {
   // The apiserver's worker thread for YAML.
   yaml: "services/apiserver/src/yaml/main.ts",
   // The worker thread of `tri simulate`.
-  simulate: "services/control/src/simulation/main.ts",
+  simulate: "services/simulator/src/main.ts",
 };
 
 /**

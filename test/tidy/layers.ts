@@ -33,7 +33,10 @@ const ISOLATED: Readonly<Record<string, string>> = {
 const PURE_PACKAGES = new Set(["ipaddr.js", "re2js", "yaml"]);
 
 /** Exceptions that allow one service to import another. */
-const COMPOSITION: Readonly<Record<string, readonly string[]>> = { control: ["apiserver", "controllers", "scheduler"] };
+const COMPOSITION: Readonly<Record<string, readonly string[]>> = {
+  control: ["apiserver"],
+  simulator: ["apiserver", "controllers", "scheduler"],
+};
 
 /** Functions that pure packages must not call: I/O, clocks and randomness. */
 const IMPURE =

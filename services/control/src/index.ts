@@ -5,7 +5,3 @@
 export { type Control, createControl, workerSpec } from "./app.ts";
 export { type ControlConfig, controlFlags } from "./config.ts";
 export { SupervisedWorker, type WorkerSpec } from "./worker.ts";
-export type { MemoryRequest, ObjectChange } from "@trireme/apiserver";
-export { type Component, SimulatedCluster } from "./simulation/cluster.ts";
-export type { Network } from "./simulation/network.ts";
-export { VirtualProcess, VirtualTime } from "./simulation/virtual-time.ts";

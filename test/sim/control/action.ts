@@ -1,5 +1,5 @@
 import type { ApiClient } from "@trireme/client";
-import type { SimulatedCluster } from "@trireme/control";
+import type { SimulatedCluster } from "@trireme/simulator";
 import type { Counted } from "./profiles.ts";
 import type { State } from "./state.ts";
 

@@ -9,7 +9,7 @@ import type {
   SimulatedCluster,
   VirtualProcess,
   VirtualTime,
-} from "@trireme/control";
+} from "@trireme/simulator";
 import { isDeletion } from "./invariants.ts";
 import { type Counted, NO_FAULTS, type Profile } from "./profiles.ts";
 

@@ -1,5 +1,5 @@
 import { type KubeObject, type Pod, controllerOf, isPodTerminal } from "@trireme/api";
-import type { ObjectChange } from "@trireme/control";
+import type { ObjectChange } from "@trireme/simulator";
 import { type State, appOf, imageOf, isActive, isServing } from "./state.ts";
 
 /** A committed change and the states that preceded it. */

@@ -2,7 +2,7 @@ import crypto from "node:crypto";
 import { syncBuiltinESMExports } from "node:module";
 import { type KubeObject, LEASES, RESOURCES, type Resource } from "@trireme/api";
 import { type Prng, createPrng, sleepOn } from "@trireme/base";
-import { type ObjectChange, SimulatedCluster, VirtualTime } from "@trireme/control";
+import { type ObjectChange, SimulatedCluster, VirtualTime } from "@trireme/simulator";
 import type { LogKeys, Logger } from "@trireme/telemetry";
 import { Faults } from "./faults.ts";
 import { INVARIANTS, isDeletion } from "./invariants.ts";

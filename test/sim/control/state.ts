@@ -1,6 +1,6 @@
 import * as api from "@trireme/api";
 import { type KubeObject, type Pod, controllerOf, isPodReady, isPodTerminal } from "@trireme/api";
-import type { SimulatedCluster } from "@trireme/control";
+import type { SimulatedCluster } from "@trireme/simulator";
 
 export const NAMESPACE = "app";
 
