@@ -63,7 +63,7 @@ export default defineConfig({
             "libs/*/{src,testing}/**/*.test.ts",
             "services/*/{src,testing}/**/*.test.ts",
             "deploy/**/*.test.ts",
-            "test/{guarantees,sim}/**/*.test.ts",
+            "test/{faults,guarantees,runner,sim}/**/*.test.ts",
           ],
           exclude: [...PURE, "**/node_modules/**"],
           ...unit,

@@ -20,7 +20,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["commands"],
     ["watch"],
     ["history", "stack", "uninstall"],
-    ["backup", "cluster", "forecast", "images", "manifests", "testing", "trace", "users", "volumes"],
+    ["backup", "cluster", "forecast", "images", "manifests", "trace", "users", "volumes"],
     ["pods"],
     ["objects"],
     ["local"],

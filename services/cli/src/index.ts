@@ -1,2 +1,3 @@
-/** The `tri` CLI, including local cluster management. Not imported by other packages; `src/main.ts` runs it. */
+/** The `tri` CLI, including local cluster management. `src/main.ts` runs it; only tests import it. */
 export { createProgram } from "./commands/program.ts";
+export { builderOf } from "./local/folder-images.ts";

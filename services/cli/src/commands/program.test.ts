@@ -17,7 +17,7 @@ it("loads the requested command, or all commands", async () => {
   for (const word of ["help", "--help", "statsu", undefined]) expect((await named(word)).toSorted()).toEqual(all);
 });
 
-it.each(["test", "bench"])("the tri script prints the current help of %s", async (word) => {
+it.each(["bench"])("the tri script prints the current help of %s", async (word) => {
   vi.stubEnv("TRIREME_ROOT", join(import.meta.dirname, "../../../.."));
   let help = "";
   const command = (await createProgram(word)).commands.find((one) => one.name() === word)!;

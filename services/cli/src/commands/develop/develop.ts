@@ -1,11 +1,13 @@
+import { spawnSync } from "node:child_process";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { Command } from "commander";
 import { repoRoot } from "../../machine/programs.ts";
-import { type SuiteResult, summary } from "../../testing/results.ts";
-import { SUITES, benchmarks, runBenchmark, runSuites, startDownloads, suiteOf } from "../../testing/suites.ts";
-import { selectSuites } from "../../testing/tiers.ts";
 import { profileCommand } from "./profile.ts";
 import { manCommand, releaseCommand } from "./release.ts";
+
+const RUNNER = "test/runner/main.ts";
 
 /** Returns the commands for Trireme developers: `test`, `bench` and `dev`. */
 export function developCommands(createProgram: () => Promise<Command>): Command[] {
@@ -16,22 +18,24 @@ export function developCommands(createProgram: () => Promise<Command>): Command[
   ];
 }
 
+/** Runs a program of the checkout. If it fails, this command exits with its code. */
+function runScript(path: string, args: readonly string[], cwd = process.cwd()): void {
+  const { status } = spawnSync(process.execPath, [join(repoRoot(), path), ...args], { cwd, stdio: "inherit" });
+  if (status !== 0) process.exitCode = status ?? 1;
+}
+
 function testCommand(): Command {
-  const names = SUITES.map((suite) => `  ${suite.name.padEnd(12)} ${suite.help}`).join("\n");
   return new Command("test")
     .description("run the tests of CI (about 12 minutes), all tests, or one suite")
-    .argument("[suite]", 'a suite, or "full" for all tests')
-    .argument("[args...]", "arguments for the suite, e.g. a file name")
+    .argument("[args...]", 'a suite with its arguments, or "full"; tri test --help lists the suites')
+    .helpOption(false)
     .allowUnknownOption()
-    .addHelpText("after", `\nSuites:\n${names}`)
-    .action(async (suite: string | undefined, extra: string[]) => {
-      const root = repoRoot();
-      const selected = selectSuites(suite, extra);
-      if (selected.length > 1) startDownloads(root, selected);
-      const results = await runSuites(root, selected);
-      process.stdout.write(`\n${summary(results)}`);
-      if (results.some((result) => result.failed > 0)) process.exitCode = 1;
-    });
+    .action((args: string[]) => runScript(RUNNER, args));
+}
+
+function benchmarks(): string[] {
+  const files = readdirSync(join(repoRoot(), "test/bench"));
+  return files.flatMap((file) => /^([^.]+)\.ts$/.exec(file)?.[1] ?? []);
 }
 
 function benchCommand(): Command {
@@ -39,15 +43,13 @@ function benchCommand(): Command {
     .description("run benchmarks; prints JSON lines")
     .argument("[name]", "benchmark to run (default: all)")
     .argument("[parts...]", "arguments for the benchmark, described at the top of its file")
-    .addHelpText("after", () => `\nBenchmarks, in test/bench: ${benchmarks(repoRoot()).join(", ")}`)
-    .action(async (name: string | undefined, parts: string[]) => {
-      const existing = benchmarks(repoRoot());
+    .addHelpText("after", () => `\nBenchmarks, in test/bench: ${benchmarks().join(", ")}`)
+    .action((name: string | undefined, parts: string[]) => {
+      const existing = benchmarks();
       if (name !== undefined && !existing.includes(name)) {
         throw new TriremeError("NotFound", `no benchmark "${name}"; benchmarks: ${existing.join(", ")}`);
       }
-      for (const one of name === undefined ? existing : [name]) {
-        if ((await runBenchmark(repoRoot(), one, parts)) !== 0) process.exitCode = 1;
-      }
+      for (const one of name === undefined ? existing : [name]) runScript(`test/bench/${one}.ts`, parts, repoRoot());
     });
 }
 
@@ -62,14 +64,9 @@ function devCommand(): Command {
       }),
   );
   command.addCommand(
-    new Command("check")
-      .description("proto lint, types, lint, format, unused code, and the tidy tests")
-      .action(async () => {
-        const results: SuiteResult[] = [];
-        for (const name of ["check", "tidy"]) results.push(await suiteOf(name).run(repoRoot(), []));
-        process.stdout.write(`\n${summary(results)}`);
-        if (results.some((result) => result.failed > 0)) process.exitCode = 1;
-      }),
+    new Command("check").description("proto lint, types, lint, format, unused code, and the tidy tests").action(() => {
+      for (const suite of ["check", "tidy"]) runScript(RUNNER, [suite]);
+    }),
   );
   return command;
 }

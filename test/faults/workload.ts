@@ -1,6 +1,6 @@
 import { sleep } from "@trireme/base";
-import { type CallError, isDefinite } from "../../guarantees/outcome.ts";
-import { compareAndSetRequest } from "../../guarantees/requests.ts";
+import { type CallError, isDefinite } from "../guarantees/outcome.ts";
+import { compareAndSetRequest } from "../guarantees/requests.ts";
 import type { Op, Outcome } from "./history.ts";
 import type { Member } from "./member.ts";
 

@@ -1,5 +1,5 @@
 import { sleep } from "@trireme/base";
-import { LeasePromises } from "../../guarantees/lease-promises.ts";
+import { LeasePromises } from "../guarantees/lease-promises.ts";
 import type { Member } from "./member.ts";
 
 /** Shorter than most faults, longer than a leader election usually takes. */

@@ -8,7 +8,7 @@ import { Connection, type Identity } from "./connection.ts";
 import type { Host } from "./network.ts";
 
 /** The folder with the bundles that ./tri builds. */
-export const BUNDLES = fileURLToPath(new URL("../../../.build", import.meta.url));
+export const BUNDLES = fileURLToPath(new URL("../../.build", import.meta.url));
 
 /** A parsed line from a member's log. */
 export interface LogLine {

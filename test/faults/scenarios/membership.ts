@@ -1,4 +1,4 @@
-import { must } from "../../../guarantees/violation.ts";
+import { must } from "../../guarantees/violation.ts";
 import type { Scenario } from "../scenario.ts";
 import { Trace } from "../trace.ts";
 import type { Trial } from "../trial.ts";

@@ -1,6 +1,6 @@
 import { type Ca, createCa, issue, writeKeyPair, writePrivateFile } from "@trireme/pki";
 import { join } from "node:path";
-import { must } from "../../guarantees/violation.ts";
+import { must } from "../guarantees/violation.ts";
 import type { Identity } from "./connection.ts";
 import { Member } from "./member.ts";
 import type { Network } from "./network.ts";

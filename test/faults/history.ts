@@ -1,4 +1,4 @@
-import { type RegisterOp, checkRegister } from "../../guarantees/linearizability.ts";
+import { type RegisterOp, checkRegister } from "../guarantees/linearizability.ts";
 
 /** A client request and its outcome. Times are in milliseconds, all from the same monotonic clock. */
 export interface Op {

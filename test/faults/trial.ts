@@ -1,4 +1,4 @@
-import { Violation, must } from "../../guarantees/violation.ts";
+import { Violation, must } from "../guarantees/violation.ts";
 import type { Cluster } from "./cluster.ts";
 import { History, type HistoryResult, checkHistory } from "./history.ts";
 import { LeaseHolders } from "./lease-holders.ts";

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { createWriteStream, statSync } from "node:fs";
 import { join } from "node:path";
 import { once } from "node:events";
-import { must } from "../../../guarantees/violation.ts";
+import { must } from "../../guarantees/violation.ts";
 import type { Cluster } from "../cluster.ts";
 import { type Member, BUNDLES } from "../member.ts";
 import { olderRelease } from "../older-release.ts";

@@ -1,5 +1,5 @@
 import { TriremeError } from "@trireme/base";
-import { type Selected, suiteOf } from "./suites.ts";
+import { SUITES, type Selected, suiteOf } from "./suites.ts";
 
 /** The suites of a tier in their order, each with its arguments. */
 type Tier = Readonly<Record<string, readonly string[]>>;
@@ -39,6 +39,13 @@ export const FULL: Tier = {
   faults: ["--ci"],
   ...SIMULATIONS,
 };
+
+export const HELP = `Usage: tri test [suite] [args...]
+
+Runs the tests of CI (about 12 minutes), all tests ("full"), or one suite. Arguments go to the suite, such as a file name.
+
+Suites:
+${SUITES.map(({ name, help }) => `  ${name.padEnd(12)} ${help}\n`).join("")}`;
 
 /** Returns the suites that `tri test [NAME] [ARGS...]` runs. Throws NotFound for an unknown name. */
 export function selectSuites(name: string | undefined, args: readonly string[]): Selected[] {

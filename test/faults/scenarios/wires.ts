@@ -1,6 +1,6 @@
 import { sleep } from "@trireme/base";
 import { startTickingClock } from "@trireme/testkit";
-import { must } from "../../../guarantees/violation.ts";
+import { must } from "../../guarantees/violation.ts";
 import type { Member } from "../member.ts";
 import type { Scenario } from "../scenario.ts";
 import type { Trial } from "../trial.ts";

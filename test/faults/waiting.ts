@@ -1,5 +1,5 @@
 import { sleep } from "@trireme/base";
-import { Violation } from "../../guarantees/violation.ts";
+import { Violation } from "../guarantees/violation.ts";
 
 /** Generous, since the machine may be busy. */
 const TIMEOUT_MS = 40_000;

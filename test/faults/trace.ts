@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync, readdirSync } from "node:fs";
-import { must } from "../../guarantees/violation.ts";
+import { must } from "../guarantees/violation.ts";
 import type { Member } from "./member.ts";
 import { until } from "./waiting.ts";
 

@@ -1,9 +1,9 @@
 import { spawn } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
-import { builderOf } from "../local/folder-images.ts";
+import { builderOf } from "@trireme/cli";
 import { type SuiteResult, type VitestReport, countLines, countReport } from "./results.ts";
 
 /** One suite of `tri test`. */
@@ -80,7 +80,7 @@ export const SUITES: readonly Suite[] = [
   {
     name: "faults",
     help: "the store's processes under faults F1-F26: [F1 F7 ...] [--rounds N]",
-    run: (root, extra) => runScript("faults", [process.execPath, "test/chaos/store/main.ts"], root, extra),
+    run: (root, extra) => runScript("faults", [process.execPath, "test/faults/main.ts"], root, extra),
   },
   simulationSuite("sim", "the store", "test/sim/main.ts"),
   simulationSuite("sim-control", "the control plane", "test/sim/control/main.ts"),
@@ -233,19 +233,4 @@ function runVisibly(
 
 function secondsSince(start: number): number {
   return (performance.now() - start) / 1000;
-}
-
-/** Returns the names of the benchmarks in test/bench. */
-export function benchmarks(root: string): string[] {
-  const dir = join(root, "test", "bench");
-  if (!existsSync(dir)) return [];
-  return readdirSync(dir).flatMap((file) =>
-    file.endsWith(".ts") && !file.includes(".test.") ? [file.slice(0, -3)] : [],
-  );
-}
-
-/** Runs a benchmark, which prints JSON lines. Returns its exit code. */
-export async function runBenchmark(root: string, name: string, parts: readonly string[]): Promise<number> {
-  const { code } = await runVisibly([process.execPath, `test/bench/${name}.ts`, ...parts], root);
-  return code;
 }

@@ -1,7 +1,7 @@
 /**
  * Checks the store's guarantees with real processes under faults. See DESIGN.md.
  *
- *   node test/chaos/store/main.ts [F1 F7 ...] [--rounds N] [--ci]
+ *   node test/faults/main.ts [F1 F7 ...] [--rounds N] [--ci]
  */
 import { copyFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";

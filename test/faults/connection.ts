@@ -1,6 +1,6 @@
 import { type ChannelCredentials, Metadata, type ServiceError, credentials } from "@grpc/grpc-js";
 import * as rpc from "@trireme/proto/etcdserverpb/rpc";
-import { putRequest, rangeRequest } from "../../guarantees/requests.ts";
+import { putRequest, rangeRequest } from "../guarantees/requests.ts";
 
 /** Short backoff, to reconnect quickly to a restarted member. */
 const CHANNEL_OPTIONS = {

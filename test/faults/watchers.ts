@@ -1,8 +1,8 @@
 import * as rpc from "@trireme/proto/etcdserverpb/rpc";
 import { Event_EventType } from "@trireme/proto/mvccpb/kv";
 import { sleep } from "@trireme/base";
-import { Violation, must } from "../../guarantees/violation.ts";
-import { WatchChecker } from "../../guarantees/watch-events.ts";
+import { Violation, must } from "../guarantees/violation.ts";
+import { WatchChecker } from "../guarantees/watch-events.ts";
 import type { Change } from "./history.ts";
 import type { Member } from "./member.ts";
 

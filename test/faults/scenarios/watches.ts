@@ -1,6 +1,6 @@
 import { sleep } from "@trireme/base";
 import type * as rpc from "@trireme/proto/etcdserverpb/rpc";
-import { must } from "../../../guarantees/violation.ts";
+import { must } from "../../guarantees/violation.ts";
 import type { Member } from "../member.ts";
 import type { Scenario } from "../scenario.ts";
 import type { Trial } from "../trial.ts";
