@@ -6,15 +6,21 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 process.env.TRIREME_OFFLINE = "1";
 
 /**
- * Runs files in the order of their names: the end-to-end tests share one cluster, which the last file removes. Projects
- * are not interleaved, since a worker is reused only if the next file belongs to its project.
+ * Runs files in the order of their names. Any order is correct, but this one is the fastest: `operations` has clusters of
+ * its own and runs before the shared one starts, which `purge` removes. Projects are not interleaved, since a worker is
+ * reused only if the next file belongs to its project.
  */
 class ByName extends BaseSequencer {
   override sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const key = ({ moduleId, project }: TestSpecification): string => `${project.name} ${moduleId}`;
+    const rank = (path: string): number =>
+      path.includes("/e2e/operations/") ? 0 : path.endsWith("/purge.test.ts") ? 2 : 1;
+    const key = ({ moduleId, project }: TestSpecification): string => `${project.name} ${rank(moduleId)} ${moduleId}`;
     return Promise.resolve(files.toSorted((a, b) => (key(a) < key(b) ? -1 : 1)));
   }
 }
+
+/** A sequencer overrides vitest's own shuffling. */
+const isShuffled = process.argv.includes("--sequence.shuffle.files");
 
 /** Tests that can run without isolation, because they use no servers, module mocks or memory measurements. */
 const PURE = globSync(
@@ -53,7 +59,7 @@ const machines = { testTimeout: 900_000, hookTimeout: 1_800_000 };
 
 export default defineConfig({
   test: {
-    sequence: { sequencer: ByName },
+    sequence: isShuffled ? {} : { sequencer: ByName },
     projects: [
       { test: { name: "unit-pure", include: PURE, isolate: false, ...unit } },
       {

@@ -87,7 +87,7 @@ export function sumOf(reports: readonly GeneratorReport[]): LoadReport {
 
 /**
  * Asserts that at least `least` requests were sent and that all of them succeeded. The injected faults in
- * 83-rollouts-under-load prove that this check can fail.
+ * network/rollouts-under-load prove that this check can fail.
  */
 export function expectNoneFailed(total: LoadReport, least: number): void {
   const { sent, ok, failed, errors } = total;

@@ -16,9 +16,15 @@ export const SHORT: Tier = {
   unit: [],
   tidy: [],
   integration: ["control-plane", "proxy", "store-etcdctl"].map((name) => `test/integration/${name}.test.ts`),
-  e2e: ["03-up", "10-kubectl", "13-tri-commands", "15-grpc", "30-raft", "75-prometheus", "99-purge"].map(
-    (name) => `test/e2e/${name}.test.ts`,
-  ),
+  e2e: [
+    "clients/grpc",
+    "clients/kubectl",
+    "clients/tri-commands",
+    "control-plane/raft",
+    "local-cluster/purge",
+    "local-cluster/up",
+    "observability/prometheus",
+  ].map((name) => `test/e2e/${name}.test.ts`),
   chaos: [],
   ...SIMULATIONS,
   // As many seeds as fit into the idle time of the other suites. The full tier runs all.

@@ -1,0 +1,232 @@
+/**
+ * Goal: a project runs the versions of its images that it has pinned, and its pushed images are its own. Method: two
+ * versions of an image under one tag, pushed, loaded, or in Debian's docker-registry; and two users with the role `edit`.
+ */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { IMAGE_API_PATH } from "@trireme/api";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { helloImages } from "../../../deploy/images/hello.ts";
+import { type Image, digestOf, imageDigest, layerOf, packImages } from "../../../deploy/images/image.ts";
+import { PrivateRegistry, hasRegistry } from "../../integration/registry.ts";
+import {
+  type NodeStatus,
+  ROOT,
+  applyText,
+  ensureCluster,
+  freshNamespace,
+  getJson,
+  kubeconfig,
+  kubectl,
+  leaveNamespace,
+  livePods,
+  tri,
+  triOk,
+  tryKubectl,
+} from "../cluster.ts";
+import { eventually, must, run } from "../process.ts";
+
+const [OWN, OTHER] = ["pinned", "pinned-other"];
+
+let dir: string;
+let node: NodeStatus;
+
+const ctr = (...args: string[]): Promise<string> => must("ctr", ["-a", node.criSocket, "-n", "k8s.io", ...args]);
+
+function write(name: string, content: string | Buffer): string {
+  writeFileSync(join(dir, name), content);
+  return join(dir, name);
+}
+
+function imageOf(name: string, version: string): Image {
+  const [hello] = helloImages();
+  const own = layerOf([{ type: "file", path: "version", content: Buffer.from(version) }]);
+  return { name, layers: [...hello!.layers, own], config: { ...hello!.config, user: "0:0" } };
+}
+
+const archiveOf = (name: string, version: string, arch: string = process.arch): string =>
+  write("image.tar", packImages([imageOf(name, version)], arch));
+
+/** Returns the options that select a project with one service. */
+function project(image: string): string[] {
+  const web = { image, restart: "always", stop_grace_period: "0s" };
+  return ["-p", OWN, "-f", write("compose.yaml", JSON.stringify({ services: { web } }))];
+}
+
+const deployed = async (): Promise<string> =>
+  (await getJson("deployment", "web", "-n", OWN)).spec.template.spec.containers[0].image;
+
+const runs = (version: string): Promise<void> =>
+  eventually(`version ${version}`, async () => {
+    expect(await kubectl("exec", "-n", OWN, "deploy/web", "--", "cat", "/version")).toBe(version);
+  });
+
+/** Creates a user with the role `edit` in a namespace, and returns the path of its kubeconfig. */
+async function userOf(namespace: string): Promise<string> {
+  await kubectl("create", "serviceaccount", "dev", "-n", namespace);
+  await kubectl(
+    "create",
+    "rolebinding",
+    "dev",
+    "-n",
+    namespace,
+    "--clusterrole=edit",
+    `--serviceaccount=${namespace}:dev`,
+  );
+  const token = (await kubectl("create", "token", "dev", "-n", namespace)).trim();
+  const path = write(namespace, readFileSync(await kubeconfig()));
+  await kubectl("--kubeconfig", path, "config", "set-credentials", "dev", `--token=${token}`);
+  await kubectl("--kubeconfig", path, "config", "set-context", "--current", "--user=dev", `--namespace=${namespace}`);
+  return path;
+}
+
+beforeAll(async () => {
+  dir = mkdtempSync("/tmp/trireme-pins-");
+  node = (await ensureCluster()).nodes[0]!;
+  await Promise.all([OWN, OTHER].map(freshNamespace));
+}, 300_000);
+
+afterAll(async () => {
+  await Promise.all([OWN, OTHER].map(leaveNamespace));
+  rmSync(dir, { recursive: true, force: true });
+});
+
+describe("images without a registry", () => {
+  let [own, other] = ["", ""];
+  const as = (user: string, ...args: string[]) => run(`${ROOT}/tri`, [...args, "--kubeconfig", user]);
+
+  beforeAll(async () => {
+    [own, other] = await Promise.all([userOf(OWN), userOf(OTHER)]);
+  });
+
+  it("rolls out new content under the same tag, and returns to the old one", async () => {
+    expect((await as(own, "image", "push", archiveOf("app:1", "a"))).stdout).toContain(`pushed app:1 for ${OWN}`);
+    await triOk("apply", "-d", ...project("app:1"));
+    await runs("a");
+    expect((await as(own, "image", "push", archiveOf("app:1", "b"))).stdout).toContain("(1 of 2 layers");
+    await triOk("apply", "-d", ...project("app:1"));
+    await runs("b");
+    await triOk("rollback", "-d", OWN);
+    await runs("a");
+  });
+
+  it("lets another namespace neither list, inspect, remove nor replace them", async () => {
+    const name = await deployed();
+    expect(await as(other, "image", "ls")).toMatchObject({ code: 0, stdout: "" });
+    for (const command of [["ls"], ["rm", "app:1"], ["push", archiveOf("app:1", "c")]]) {
+      expect((await as(other, "image", ...command, "-n", OWN)).stderr).toContain("forbidden");
+    }
+    expect((await as(other, "image", "rm", name)).stderr).toContain("was not pushed");
+    const post = (operation: string, body: unknown) =>
+      tryKubectl(
+        ["--kubeconfig", other, "create", "--raw", `${IMAGE_API_PATH}/${operation}&namespace=${OTHER}`, "-f", "-"],
+        {
+          input: JSON.stringify(body),
+        },
+      );
+    expect((await post("inspect?", { image: name, pull: "never" })).stdout).toContain('"missing"');
+    // The digest of a manifest or a layer is not enough to obtain it.
+    const digest = imageDigest(imageOf("app:1", "a"), process.arch);
+    expect((await post(`commit?name=stolen&digest=${digest}`, {})).stderr).toContain("has not received");
+    const layer = { digest: imageOf("app:1", "a").layers.at(-1)!.digest, size: 2 };
+    expect((await post(`begin?lease=${digestOf(Buffer.from("any"))}`, [layer])).stdout).toContain(layer.digest);
+    expect((await post(`upload?digest=${layer.digest}&offset=0`, {})).stderr).toContain("does not match");
+    expect((await as(other, "image", "push", archiveOf("app:1", "b"), "--name", name)).stdout).toContain(
+      "(2 of 2 layers",
+    );
+    expect((await as(own, "image", "ls")).stdout).toContain(`${name}  ${digest}`);
+  });
+
+  it("lets no other namespace run them, by name or by ID", async () => {
+    const [pod] = await eventually("one pod", async () => {
+      const pods = await livePods("app.kubernetes.io/name=web", OWN);
+      expect(pods).toHaveLength(1);
+      return pods;
+    });
+    const id: string = pod.status.containerStatuses[0].imageID;
+    const images = [await deployed(), id, id.slice("sha256:".length, 20)];
+    const containers = images.map((image, i) => ({ name: `c${i}`, image, imagePullPolicy: "Never" }));
+    const spec = { nodeName: pod.spec.nodeName, containers, terminationGracePeriodSeconds: 0 };
+    await applyText(
+      JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "thief", namespace: OTHER }, spec }),
+    );
+    await eventually("all containers fail", async () => {
+      const { status } = await getJson("pod", "thief", "-n", OTHER);
+      expect(JSON.stringify(status.containerStatuses).match(/"reason":"(?:ErrImage|ImagePull)/g)).toHaveLength(3);
+    });
+  });
+
+  it("stops before it changes anything if an image is missing or for another architecture", async () => {
+    const before = await deployed();
+    const missing = await tri(["apply", "--pull=never", ...project("app:2")]);
+    expect(missing).toMatchObject({ code: 1, stderr: expect.stringContaining("error[image-not-found]") });
+    const services = { web: { image: "app:1", platform: "linux/s390x" } };
+    const foreign = await tri(["apply", "-p", OWN, "-f", write("compose.yaml", JSON.stringify({ services }))]);
+    expect(foreign).toMatchObject({ code: 1, stderr: expect.stringContaining("error[wrong-architecture]") });
+    expect(await deployed()).toBe(before);
+  });
+
+  it("runs an image that was loaded onto one node, but a plan does not pin it", async () => {
+    await ctr("images", "import", archiveOf("trireme.local/loaded:1", "loaded"));
+    await triOk("plan", ...project("trireme.local/loaded:1"));
+    expect(await triOk("image", "ls", "-n", OWN)).not.toContain("loaded");
+    await triOk("apply", "-d", ...project("trireme.local/loaded:1"));
+    await ctr("images", "rm", "trireme.local/loaded:1");
+    await runs("loaded");
+  });
+});
+
+describe.runIf(hasRegistry)("images in a private registry", () => {
+  const settings = ["configmap", "trireme-settings", "-n", "kube-system"];
+  let registry: PrivateRegistry;
+
+  const publish = async (version: string): Promise<string> => {
+    await ctr("images", "import", archiveOf("trireme.local/upload:1", version));
+    const name = await registry.push(ctr, "trireme.local/upload:1", "team/app:latest");
+    await ctr("images", "rm", "trireme.local/upload:1");
+    return name;
+  };
+
+  beforeAll(async () => {
+    registry = await PrivateRegistry.start(node.address, 5444, node.netns);
+    const data = { "images.registries": `${registry.address}\n${registry.ca}` };
+    await kubectl("patch", ...settings, "--type=merge", "-p", JSON.stringify({ data }));
+    const config = `--from-literal=.dockerconfigjson=${registry.dockerConfig()}`;
+    await kubectl("create", "secret", "generic", "login", "-n", OWN, "--type=kubernetes.io/dockerconfigjson", config);
+    await kubectl("patch", "serviceaccount", "default", "-n", OWN, "-p", '{"imagePullSecrets":[{"name":"login"}]}');
+  });
+
+  afterAll(async () => {
+    await kubectl("patch", ...settings, "--type=merge", "-p", '{"data":{"images.registries":null}}');
+    await registry?.stop();
+  });
+
+  it("keeps a tag's digest until it is pulled, and returns to the old one without the registry", async () => {
+    const image = await publish("1");
+    const digestOfVersion = (version: string): string => imageDigest(imageOf(image, version), process.arch);
+    await triOk("apply", "-d", ...project(image));
+    expect(await deployed()).toBe(`${image}@${digestOfVersion("1")}`);
+    await runs("1");
+    const unauthorized = await tri(["plan", ...project(image).with(1, OTHER)]);
+    expect(unauthorized).toMatchObject({ code: 1, stderr: expect.stringContaining("requires credentials") });
+
+    await publish("2");
+    expect(await triOk("apply", "-d", ...project(image))).toContain("unchanged");
+    await triOk("apply", "-d", "--pull", ...project(image));
+    expect(await deployed()).toBe(`${image}@${digestOfVersion("2")}`);
+
+    await publish("3");
+    expect(await triOk("pull", ...project(image))).toContain(`is now ${digestOfVersion("3").slice(0, 19)}`);
+    await registry.stop();
+    await triOk("apply", "-d", ...project(image));
+    expect(await deployed()).toBe(`${image}@${digestOfVersion("3")}`);
+    await triOk("rollback", "-d", OWN);
+    await triOk("apply", "-d", ...project(image));
+    expect(await deployed()).toBe(`${image}@${digestOfVersion("2")}`);
+  }, 180_000);
+});
+
+it("removes the images of a project with its namespace", async () => {
+  await kubectl("delete", "namespace", OWN, OTHER, "--wait=false");
+  await eventually("no image of the projects", async () => expect(await triOk("image", "ls")).not.toContain(OWN));
+});

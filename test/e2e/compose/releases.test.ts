@@ -1,0 +1,150 @@
+/**
+ * Goal: a bad release never replaces a good one. Method: a site receives 100 requests per second while releases that
+ * fail in different ways are applied. Each apply must exit with 1, and no request may fail.
+ */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { BUSYBOX_IMAGE } from "@trireme/api";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { type Any, ensureCluster, getJson, leaveNamespace, livePods, tri, triOk } from "../cluster.ts";
+import { fetchText } from "../http.ts";
+import { expectNoneFailed, startLoad, sumOf } from "../load.ts";
+import { type Finished, eventually } from "../process.ts";
+
+const HOME = mkdtempSync(join(tmpdir(), "trireme-releases-"));
+const TIMEOUT_MS = 400_000;
+const GOOD_CONFIG = { "app.conf": "PORT=8080\n", "index.html": "good" };
+const projects = new Set<string>();
+let address = "";
+
+const shell = (script: string): string[] => ["sh", "-c", script];
+const busybox = (keys: object): object => ({ image: BUSYBOX_IMAGE, stop_grace_period: "1s", ...keys });
+
+/** A web server that reads its port from a mounted file. Its page is a secret, which a node could update in place. */
+const site = (port: number, change: object = {}): object =>
+  busybox({
+    command: shell("set -e; . /etc/app.conf; exec httpd -f -p $$PORT -h /run/secrets"),
+    ports: [`${port}:8080`],
+    volumes: ["./app.conf:/etc/app.conf:ro"],
+    secrets: ["index.html"],
+    ...change,
+  });
+
+function apply(name: string, project: object, files: object = GOOD_CONFIG, ...services: string[]): Promise<Finished> {
+  const folder = join(HOME, name);
+  projects.add(name);
+  mkdirSync(folder, { recursive: true });
+  for (const [file, text] of Object.entries(files)) writeFileSync(join(folder, file), text);
+  writeFileSync(
+    join(folder, "compose.yaml"),
+    JSON.stringify({ ...project, secrets: { "index.html": { file: "index.html" } } }),
+  );
+  return tri(["apply", "-f", folder, ...services], { timeoutMs: TIMEOUT_MS });
+}
+
+async function expectExit(code: number, applying: Promise<Finished>): Promise<string> {
+  const done = await applying;
+  expect(done.code, done.stdout + done.stderr).toBe(code);
+  return done.stdout + done.stderr;
+}
+
+const podsOf = (name: string, service: string): Promise<Any[]> => livePods(`app.kubernetes.io/name=${service}`, name);
+
+/** Deploys the good site, and runs `releases` under load. The site's pod must come through untouched. */
+async function underLoad(name: string, port: number, releases: () => Promise<void>): Promise<void> {
+  await expectExit(0, apply(name, { services: { web: site(port) } }));
+  const url = `http://${address}:${port}/`;
+  await eventually("the site responds", () => fetchText(url));
+  const [before] = await podsOf(name, "web");
+  const load = startLoad(url, { fresh: 100, kept: 0 });
+  await releases();
+  expectNoneFailed(sumOf([await load.stop()]), 100);
+  const after = await podsOf(name, "web");
+  expect(after.map(({ metadata }) => metadata.uid)).toEqual([before.metadata.uid]);
+  expect(after[0].status.containerStatuses[0].restartCount).toBe(0);
+}
+
+beforeAll(async () => {
+  address = (await ensureCluster()).nodes[0]!.address;
+});
+
+afterAll(async () => {
+  for (const name of projects) await leaveNamespace(name);
+  rmSync(HOME, { recursive: true });
+});
+
+describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
+  it("loses no request to a crash, an early exit, a missing image or a typo in the configuration", () =>
+    underLoad("releases-crash", 8_611, async () => {
+      const fails = (change: object, files?: object): Promise<string> =>
+        expectExit(1, apply("releases-crash", { services: { web: site(8_611, change) } }, files));
+      expect(await fails({ command: 'sh -c "sleep 3; exit 1"' })).toContain("rolled back to revision 1");
+      // This one listens, and would respond with 404.
+      expect(await fails({ command: shell("httpd -p 8080 -h /tmp; echo one; echo two; sleep 3; exit 1") })).toMatch(
+        /last log lines:\s+one\s+two/,
+      );
+      expect(await fails({ command: "true" })).toContain("Exited with code 0");
+      expect(await fails({ image: "trireme.local/missing:1" })).toContain("trireme.local/missing:1");
+      const typo = fails({}, { "app.conf": "PORT 8080\n", "index.html": "bad" });
+      while (!(await Promise.race([typo, sleep(100)]))) expect(await fetchText(`http://${address}:8611/`)).toBe("good");
+      expect(await typo).toContain("PORT: not found");
+      const { data } = await getJson("secret", "index-html", "-n", "releases-crash");
+      expect(Object.values<string>(data).map(atob)).toEqual(["good"]);
+    }));
+
+  it("loses no request to a release that never listens", () =>
+    underLoad("releases-silent", 8_613, async () => {
+      // The Service changes as well, to a port on which the old pod does not listen.
+      const services = { web: site(8_613, { command: "sleep 1000", ports: ["8613:9999"] }) };
+      expect(await expectExit(1, apply("releases-silent", { services }))).toMatch(/not listening[^]*rolled back/);
+    }));
+
+  it("loses no request when a StatefulSet becomes a Deployment that has a port that never opens", async () => {
+    const name = "releases-kinds";
+    await expectExit(0, apply(name, { services: { web: site(8_615, { "x-trireme": { kind: "StatefulSet" } }) } }));
+    const url = `http://${address}:8615/`;
+    await eventually("the site responds", () => fetchText(url));
+    const load = startLoad(url, { fresh: 100, kept: 0 });
+    await expectExit(0, apply(name, { services: { web: site(8_615, { ports: ["8616:9229", "8615:8080"] }) } }));
+    expectNoneFailed(sumOf([await load.stop()]), 100);
+    const { items } = await getJson("deployments,statefulsets", "-n", name);
+    expect(items.map(({ spec }: Any) => spec.strategy?.type)).toEqual(["RollingUpdate"]);
+  });
+
+  it("runs a task once, keeps a worker running, and returns a service with a volume to its good version", async () => {
+    const name = "releases-tasks";
+    const project = (store: string, seed = "echo seeded"): object => ({
+      services: {
+        seed: busybox({ command: shell(seed) }),
+        worker: busybox({ command: "sleep 1000" }),
+        store: busybox({ command: shell(store), volumes: ["data:/data"] }),
+      },
+      volumes: { data: {} },
+    });
+    const good = "echo started >> /data/log; cat /data/log; sleep 1000";
+    await expectExit(0, apply(name, project(good)));
+    await expectExit(1, apply(name, project("exit 1")));
+    expect(await triOk("ps", "-n", name)).toMatch(/seed .*Completed[^]*store .*Running[^]*worker .*Running/);
+    expect((await podsOf(name, "seed")).map(({ status }) => status.containerStatuses[0].restartCount)).toEqual([0]);
+    expect(await triOk("logs", "-n", name, "store")).toMatch(/started[^]*started/);
+    await expectExit(0, tri(["why", "-n", name]));
+    expect(await triOk("rollback", name, "--history")).toMatch(/apply +good[^]*apply +failed[^]*rollback to 1 +good/);
+    expect(await expectExit(1, apply(name, project(good, "exit 3")))).toContain("Exited with code 3");
+  });
+
+  it("applies only the named services, and does not replace a worker by one that ends at once", async () => {
+    const name = "releases-named";
+    const project = (worker: string, other: string): object => ({
+      services: { worker: busybox({ command: worker }), other: busybox({ command: other }) },
+    });
+    await expectExit(0, apply(name, project("sleep 1000", "sleep 1000")));
+    const [before] = await podsOf(name, "other");
+    await expectExit(0, apply(name, project("sleep 1001", "false"), GOOD_CONFIG, "worker"));
+    expect(await expectExit(1, apply(name, project("true", "sleep 1000")))).toMatch(
+      /Exited with code 0[^]*rolled back to revision 2/,
+    );
+    expect((await podsOf(name, "other")).map(({ metadata }) => metadata.uid)).toEqual([before.metadata.uid]);
+  });
+});

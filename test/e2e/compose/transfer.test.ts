@@ -1,0 +1,168 @@
+/**
+ * Goal: data arrives in a claim as it was, and a copy that fails destroys nothing. Method: a user with the role `edit`
+ * imports and exports under Pod Security `baseline`; a stand-in for `docker` provides the volumes of a stopped project.
+ */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import {
+  ROOT,
+  adminCredentials,
+  applyText,
+  ensureCluster,
+  freshNamespace,
+  getJson,
+  kubectl,
+  leaveNamespace,
+} from "../cluster.ts";
+import { type Finished, eventually, must, run } from "../process.ts";
+
+const NS = "transfer";
+const ANONYMOUS = "a".repeat(64);
+const work = mkdtempSync(join(tmpdir(), "trireme-transfer-"));
+const env = { KUBECONFIG: join(work, "kubeconfig"), PATH: `${work}/bin:${process.env["PATH"]}` };
+
+const sh = (script: string): Promise<string> => must("bash", ["--norc", "-ec", script], { cwd: work });
+const tri = (...args: string[]): Promise<Finished> =>
+  run(join(ROOT, "tri"), args, { cwd: work, env, timeoutMs: 170_000 });
+const listing = (folder: string): Promise<string> =>
+  sh(`cd ${folder}; find . -printf '%p %y %m %U:%G %Ts %n %l\\n' | sort; find . -type f -exec sha256sum {} + | sort`);
+
+async function triOk(...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await tri(...args);
+  expect(code, stderr).toBe(0);
+  return stdout + stderr;
+}
+
+async function triFails(...args: string[]): Promise<string> {
+  const { code, stderr } = await tri(...args);
+  expect(code, stderr).toBe(1);
+  return stderr;
+}
+
+/** Serves the folders in `volumes` as volumes. A container's id is the name of the volume that it mounts. */
+const DOCKER = `#!/bin/bash
+cd ${work}
+case $1 in
+  volume) ls volumes ;;
+  ps | import) echo id ;;
+  container) cat containers.json ;;
+  create) sed 's/.*source=//; s/,.*//' <<<"$3" ;;
+  cp) tar -cf - -C "volumes/\${2%:*}" --transform='flags=rh;s,^[.],volume,' . ;;
+esac
+`;
+
+function setContainer(isRunning: boolean): void {
+  const Labels = { "com.docker.compose.project": NS, "com.docker.compose.service": "db" };
+  const Mounts = [
+    { Type: "volume", Name: `${NS}_pg`, Destination: "/pg", RW: true },
+    { Type: "volume", Name: ANONYMOUS, Destination: "/anonymous", RW: true },
+  ];
+  const container = { Name: `/${NS}-db-1`, State: { Running: isRunning }, Config: { Labels }, Mounts };
+  writeFileSync(join(work, "containers.json"), JSON.stringify([container]));
+}
+
+beforeAll(async () => {
+  await ensureCluster();
+  await freshNamespace(NS);
+  await kubectl("label", "--overwrite", "namespace", NS, "pod-security.kubernetes.io/enforce=baseline");
+  await applyText(`
+apiVersion: v1
+kind: ServiceAccount
+metadata: { name: editor, namespace: ${NS} }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: { name: editor, namespace: ${NS} }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: edit }
+subjects: [{ kind: ServiceAccount, name: editor, namespace: ${NS} }]
+`);
+  const { server, ca } = await adminCredentials();
+  const config = {
+    "current-context": "c",
+    contexts: [{ name: "c", context: { cluster: "c", user: "c" } }],
+    clusters: [{ name: "c", cluster: { server, "certificate-authority-data": ca.toString("base64") } }],
+    users: [{ name: "c", user: { token: (await kubectl("create", "token", "editor", "-n", NS)).trim() } }],
+  };
+  writeFileSync(env.KUBECONFIG, JSON.stringify(config));
+  writeFileSync(
+    join(work, "compose.yaml"),
+    `name: ${NS}
+services:
+  db:
+    image: trireme.local/hello:1
+    stop_grace_period: 0s
+    volumes: [pg:/pg, /anonymous, ./uploads:/uploads, ./site:/site:ro]
+volumes: { pg: }
+`,
+  );
+  await sh(`
+long=${"x".repeat(120)}
+mkdir -p bin volumes/${ANONYMOUS} uploads site old/a/b/folder "source/it's é" source/a source/$long/$long
+echo old > old/a/b/folder/f; echo old > old/big; echo old > old/..gone; ln -s a old/link
+echo anonymous > volumes/${ANONYMOUS}/f
+head -c 3M /dev/urandom | tee uploads/big site/big > source/big
+cd source
+echo text > a/b; ln a/b $long/$long/hard; ln -s /etc/passwd absolute; ln -s ../$long/$long/hard a/relative
+mkdir link; touch empty
+chown -hR 999:998 .; chown 1234567:7654321 big; chmod 0 empty; chmod 2750 a; chmod 700 .
+find . -exec touch -h -d 2020-01-02 {} +
+cp -a . ../volumes/${NS}_pg`);
+  writeFileSync(join(work, "bin/docker"), DOCKER, { mode: 0o755 });
+  setContainer(true);
+});
+
+afterAll(async () => {
+  await leaveNamespace(NS);
+  rmSync(work, { recursive: true });
+});
+
+it("an import replaces data only on request, and only with a complete source", async () => {
+  expect(await triOk("volume", "import", "spare", "old")).toContain("persistentvolumeclaim/spare created");
+  expect(await triFails("volume", "import", "spare", "source")).toMatch(/is not empty[^]*--replace/);
+  await sh("tar -czf source.tar.gz -C source .; tar -cf - -C source ./a/b | head -c 1024 > cut.tar");
+  expect(await triFails("volume", "import", "spare", "cut.tar", "--replace")).toContain("it is truncated");
+  await triOk("volume", "export", "spare", "kept");
+  expect(await sh("diff -r old kept")).toBe("");
+
+  await triOk("volume", "import", "spare", "source.tar.gz", "--replace");
+  await triOk("volume", "export", "spare", "exported");
+  expect(await listing("exported")).toBe(await listing("source"));
+});
+
+it("the first apply waits for Docker's containers to stop, repeats an interrupted copy, and brings all data", async () => {
+  expect(await triFails("apply")).toContain(`docker stop ${NS}-db-1`);
+  expect((await getJson("pvc", "-n", NS)).items).toHaveLength(1);
+  setContainer(false);
+
+  const killed = spawn(join(ROOT, "tri"), ["volume", "import", "pg", "-"], {
+    cwd: work,
+    env: { ...process.env, ...env },
+    stdio: ["pipe", "ignore", "inherit"],
+  });
+  killed.stdin.write(readFileSync(join(work, "source.tar.gz")).subarray(0, 1_000_000));
+  await eventually("a part has arrived", () =>
+    kubectl("exec", "-n", NS, "tri-import-pg", "--", "test", "-s", "/volume/.tri-import/new/data/big"),
+  ).finally(() => killed.kill("SIGKILL"));
+  await once(killed, "close");
+
+  expect(await triOk("apply")).toContain(`from docker:${NS}_pg`);
+  const sum = (await sh("sha256sum < source/big")).trim();
+  const script =
+    "cat /anonymous/f; stat -c '%a %u' /pg; for d in pg uploads site; do sha256sum < /$d/big; done; ls -A /pg";
+  const seen = await triOk("exec", "-T", "db", "sh", "-c", script);
+  expect(seen).toContain(`anonymous\n700 999\n${sum}\n${sum}\n${sum}\n`);
+  expect(seen).not.toContain(".tri-import");
+  expect(await triFails("volume", "import", "db:/pg", "old", "--replace")).toContain(`tri stop db -n ${NS}`);
+});
+
+it("a later apply copies a read-only folder again, and keeps what a service may have written", async () => {
+  await sh("echo new | tee uploads/f site/f; rm site/big");
+  const applied = await triOk("apply");
+  expect(applied).toMatch(/uploads has changed.*tri volume import \S+ .\/uploads .*--replace/);
+  expect(applied.match(/has changed/g)).toHaveLength(1);
+  expect(await triOk("exec", "-T", "db", "sh", "-c", "echo /uploads/* /site/*")).toContain("/uploads/big /site/f\n");
+});

@@ -1,0 +1,177 @@
+/**
+ * Goal: `tri upgrade` upgrades a running cluster from the first release to the current one: no acknowledged write is
+ * lost, no request to a Service fails, no container restarts. Method: that release is checked out of the repository's
+ * history and started by its own `tri`; 50 writes and 200 requests a second run through the upgrade.
+ */
+import { mkdtempSync, readFileSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import {
+  CONFIGMAPS,
+  CUSTOMRESOURCEDEFINITIONS,
+  type ConfigMap,
+  NODES,
+  type Node,
+  PODS,
+  type Pod,
+  SECRETS,
+  type Secret,
+  isAgentRestarting,
+} from "@trireme/api";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { CLUSTER, type ClusterStatus, HELLO, ROOT } from "../cluster.ts";
+import { type FollowingClient, followingClient } from "../following-client.ts";
+import { fetchText } from "../http.ts";
+import { type Load, startLoad, startSteadyWriter, sumOf } from "../load.ts";
+import { adoptOldProject } from "./old-project.ts";
+import { eventually, must } from "../process.ts";
+
+/** The oldest release whose data must survive an upgrade. */
+const FIRST_RELEASE = "1a43320";
+const NAME = `${CLUSTER.slice(0, 14)}-old`;
+const WRITES_PER_SECOND = 50;
+/** Six processes restart (three stores, three apiservers), and each restart may interrupt ten in-flight writes. */
+const MAX_INTERRUPTED = 6 * 10;
+
+let checkout = "";
+/**
+ * A kubeconfig that points directly at the first server, so that the client can discover the other servers. Their port
+ * differs from the load balancer's.
+ */
+let kubeconfig = "";
+let following: FollowingClient | undefined;
+let load: Load | undefined;
+
+interface Stored {
+  readonly kvs: readonly { readonly value: string }[];
+}
+
+interface Status {
+  readonly etcd: ClusterStatus["etcd"];
+  readonly servers: readonly {
+    readonly pids: Readonly<Record<string, number | null>>;
+    readonly endpoints: { readonly https: string };
+  }[];
+  readonly nodes: readonly { readonly address: string; readonly pids: Readonly<Record<string, number | null>> }[];
+}
+
+async function tri(from: string, timeoutMs: number, ...args: string[]): Promise<string> {
+  return must(join(from, "tri"), [...args, "--cluster", NAME], { timeoutMs });
+}
+
+const status = async (): Promise<Status> => JSON.parse(await tri(ROOT, 60_000, "status", "-o", "json")) as Status;
+
+const pidsOf = ({ servers, nodes }: Status): (number | null | undefined)[] => [
+  ...servers.flatMap(({ pids }) => [pids["store"], pids["control"], pids["supervisor"]]),
+  ...nodes.flatMap(({ pids }) => [pids["agent"], pids["dns"], pids["supervisor"]]),
+];
+
+async function containers(): Promise<string[]> {
+  const { items } = await following!.client.resource<Pod>(PODS, "default").list({ labelSelector: "app=hello" });
+  const statuses = items.flatMap((pod) => pod.status?.containerStatuses ?? []);
+  return statuses.map(({ containerID, restartCount }) => `${containerID} ${restartCount}`).toSorted();
+}
+
+beforeAll(async () => {
+  checkout = mkdtempSync(join(tmpdir(), "trireme-first-"));
+  const archive = `git -C ${ROOT} archive ${FIRST_RELEASE} | tar -x -C ${checkout}`;
+  await must("bash", ["-o", "pipefail", "-c", archive]);
+  await tri(checkout, 600_000, "up", "--servers", "3", "--nodes", "2", "-f", HELLO);
+  kubeconfig = join(checkout, "server1.kubeconfig");
+  const admin = readFileSync(`/var/lib/trireme/${NAME}/admin.kubeconfig`, "utf8");
+  const { servers } = await status();
+  writeFileSync(kubeconfig, admin.replace(/127\.0\.0\.1:\d+/, servers[0]!.endpoints.https));
+  following = await followingClient(kubeconfig);
+}, 700_000);
+
+afterAll(async () => {
+  following?.close();
+  await load?.stop();
+  await tri(ROOT, 120_000, "down", "--purge");
+  rmSync(checkout, { recursive: true, force: true });
+});
+
+/** Matches errors from writes whose outcome is unknown because they were in flight when the store leader stopped. */
+const UNKNOWN_OUTCOME = /may have taken effect|may or may not have taken effect/;
+
+/** Runs `tri upgrade` under load. All requests must succeed, except for a few writes with an unknown outcome. */
+async function upgradeUnderLoad(round: string): Promise<void> {
+  const [before, old] = [await containers(), await status()];
+  expect(before).toHaveLength(3);
+  const url = `http://${old.nodes[0]!.address}:30080/`;
+  await eventually("the node has the rules of the Service", () => fetchText(url));
+  load = startLoad(url, { fresh: 100, kept: 100 });
+  const writing = startSteadyWriter(kubeconfig, WRITES_PER_SECOND, round);
+
+  await tri(ROOT, 600_000, "upgrade");
+
+  const written = await writing.stop();
+  const report = sumOf([await load.stop()]);
+  load = undefined;
+  expect(pidsOf(await status()).filter((pid) => !pid || pidsOf(old).includes(pid))).toEqual([]);
+  const { items } = await following!.client.resource<ConfigMap>(CONFIGMAPS, "default").list();
+  const stored = new Set(items.map((one) => one.metadata.name));
+  console.log(`${written.acknowledged.length} writes, ${written.failed} failed; ${report.sent} requests`);
+  expect(written.acknowledged.filter((name) => !stored.has(name))).toEqual([]);
+  expect(written.acknowledged.length).toBeGreaterThan(100);
+  expect([report.errors, report.failed]).toEqual([[], 0]);
+  expect(report.sent).toBeGreaterThan(1000);
+  expect(await containers()).toEqual(before);
+  expect(written.errors.filter((message) => !UNKNOWN_OUTCOME.test(message))).toEqual([]);
+  expect(written.failed).toBeLessThanOrEqual(MAX_INTERRUPTED);
+  const nodes = await following!.client.resource<Node>(NODES).list();
+  expect(nodes.items.filter(isAgentRestarting)).toEqual([]);
+}
+
+it("upgrades a cluster of the first release without a lost write, a failed request or a restarted container", async () => {
+  const secrets = following!.client.resource<Secret>(SECRETS, "default");
+  const data = { password: "c2VjcmV0" };
+  await secrets.create({ metadata: { name: "kept", namespace: "default" }, data } as Secret);
+  await upgradeUnderLoad("first");
+  expect((await secrets.get("kept")).data).toEqual(data);
+}, 600_000);
+
+it("writes a new format only while all servers report that they read it", async () => {
+  const { client } = following!;
+  const { endpoints, cacert, cert, key } = (await status()).etcd;
+  const etcdctl = ["--endpoints", endpoints.join(","), "--cacert", cacert, "--cert", cert, "--key", key];
+  const [group, definitions] = ["upgrade.example.com", client.resource(CUSTOMRESOURCEDEFINITIONS)];
+  const formatOfNew = async (plural: string): Promise<number | undefined> => {
+    const versions = [{ name: "v1", served: true, storage: true, schema: { openAPIV3Schema: { type: "object" } } }];
+    const spec = { group, names: { plural, kind: plural.toUpperCase() + "X" }, scope: "Cluster", versions };
+    const definition = { metadata: { name: `${plural}.${group}` }, spec };
+    await definitions.create(definition);
+    const path = `/registry/apiextensions.k8s.io/customresourcedefinitions/${plural}.${group}`;
+    const { kvs } = JSON.parse(await must("etcdctl", [...etcdctl, "get", path, "-w", "json"])) as Stored;
+    return Buffer.from(kvs[0]!.value, "base64")[0];
+  };
+  const records = client.resource<ConfigMap>(CONFIGMAPS, "kube-system");
+  const report = async (storageFormat: string | null): Promise<void> => {
+    await records.patch("trireme-host-server3", { type: "merge", body: { data: { storageFormat } } });
+    // A consistent read updates the cache of the client's server.
+    await records.list();
+  };
+  expect(await formatOfNew("news")).toBe(2);
+  await report(null);
+  expect(await formatOfNew("olds")).toBe(1);
+  await report("2");
+});
+
+it(
+  "keeps the data of a project of release 0.2.0 through an apply and a rollback",
+  () => adoptOldProject(NAME),
+  600_000,
+);
+
+it("restarts nothing if all programs are up to date", async () => {
+  const before = pidsOf(await status());
+  await tri(ROOT, 120_000, "upgrade");
+  expect(pidsOf(await status())).toEqual(before);
+});
+
+it("upgrades to a newer build in the same way", async () => {
+  const bundles = readdirSync(join(ROOT, ".build")).filter((file) => file.endsWith(".mjs"));
+  const now = new Date();
+  for (const file of bundles) utimesSync(join(ROOT, ".build", file), now, now);
+  await upgradeUnderLoad("second");
+}, 600_000);
