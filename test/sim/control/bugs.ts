@@ -1,10 +1,10 @@
 import type { Bug } from "../bugs.ts";
 import type { ProfileName } from "./profiles.ts";
 
-const PODS = "controllers/src/pod-controller.ts";
-const NODE = "controllers/src/node/decide.ts";
-const FENCING = "controllers/src/node/fencing.ts";
-const GARBAGE = "controllers/src/garbage/controller.ts";
+const PODS = "controllers/src/workloads/pod-controller.ts";
+const NODE = "controllers/src/cluster/node/decide.ts";
+const FENCING = "controllers/src/cluster/node/fencing.ts";
+const GARBAGE = "controllers/src/cluster/garbage/controller.ts";
 
 function bug(name: string, profile: ProfileName, file: string, from: string, to: string): Bug<ProfileName> {
   return { name, profile, changes: [{ file, from, to }] };
@@ -16,7 +16,13 @@ export const BUGS: readonly Bug<ProfileName>[] = [
   bug("assume that a creation without a response failed", "requests", PODS, "this.freshness.require(", "void ("),
   bug("wait for a deletion that never arrived", "requests", PODS, "this.expectations.deletionFailed(key, uid);", ""),
   bug("delete pods on a stale cache", "stalls", PODS, "!this.mayDestroy(owner)", "false"),
-  bug("evict for a stale taint", "stalls", "controllers/src/node/controller.ts", "if (deletes &&", "if (false &&"),
+  bug(
+    "evict for a stale taint",
+    "stalls",
+    "controllers/src/cluster/node/controller.ts",
+    "if (deletes &&",
+    "if (false &&",
+  ),
   bug("replace a pod before it is fenced", "stalls", NODE, "msUntilFenced <= 0", "true"),
   bug("ignore the announced fencing period", "stalls", FENCING, "fencingPeriodOf(node)", "12_000"),
   bug("replace a pod that its agent does not fence", "stalls", NODE, 'announced.includes(metadata.uid ?? "")', "true"),
@@ -39,7 +45,7 @@ export const BUGS: readonly Bug<ProfileName>[] = [
   bug(
     "keep the endpoints of removed pods",
     "mixed",
-    "controllers/src/service-pods.ts",
+    "controllers/src/network/service-pods.ts",
     'type === "modified" && endpointFields',
     "old !== undefined && endpointFields",
   ),
@@ -47,7 +53,7 @@ export const BUGS: readonly Bug<ProfileName>[] = [
   bug(
     "surge by one more pod",
     "mixed",
-    "controllers/src/deployment/rolling.ts",
+    "controllers/src/workloads/deployment/rolling.ts",
     "const surge = desired +",
     "const surge = 1 + desired +",
   ),
