@@ -1,3 +1,4 @@
+import { backoffDelay } from "@trireme/base";
 import type { Directive, SupervisionPolicy } from "./types.ts";
 
 /** A {@link SupervisionPolicy} with all defaults set. */
@@ -43,6 +44,6 @@ export function decideSupervision(
   const directive = isBug ? "escalate" : supervision.decide(error);
   if (directive !== "restart") return { directive, restarts: recent, delayMs: 0 };
   if (recent.length >= supervision.maxRestarts) return { directive: "escalate", restarts: recent, delayMs: 0 };
-  const delayMs = Math.min(MAX_BACKOFF_MS, supervision.backoffMs * 2 ** recent.length);
+  const delayMs = backoffDelay({ baseMs: supervision.backoffMs, maxMs: MAX_BACKOFF_MS }, recent.length);
   return { directive, restarts: [...recent, now], delayMs };
 }

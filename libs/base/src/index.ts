@@ -6,6 +6,7 @@
  * - never catch an AssertionError below main.
  */
 export { AssertionError, assert, assertSafeInteger, unreachable } from "./assert.ts";
+export { type Backoff, backoffDelay } from "./backoff.ts";
 export { BlockAllocator } from "./block-allocator.ts";
 export { BoundedQueue } from "./bounded-queue.ts";
 export {

@@ -1,4 +1,12 @@
-import { PingTimeout, TriremeError, afterIterations, errorFrom, sleepOn, systemClock } from "@trireme/base";
+import {
+  PingTimeout,
+  TriremeError,
+  afterIterations,
+  backoffDelay,
+  errorFrom,
+  sleepOn,
+  systemClock,
+} from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { Events, type NatsConnection, type Subscription as NatsSubscription, connect } from "nats";
 import {
@@ -36,9 +44,8 @@ export interface NatsBusOptions {
   readonly registry?: Registry;
 }
 
-/** Initial backoff after all servers have failed. Doubles with each round, up to the maximum. */
-const RETRY_MS = 250;
-const MAX_RETRY_MS = 2000;
+/** Backoff after each round in which all servers have failed. */
+const RETRY_BACKOFF = { baseMs: 250, maxMs: 2000 };
 
 /** Total timeout for TCP, TLS and CONNECT, which can take hundreds of milliseconds on a loaded machine. */
 const CONNECT_TIMEOUT_MS = 2000;
@@ -210,7 +217,7 @@ class NatsBus implements Bus {
       attempt += 1;
       const allFailed = failures > 0 && failures % servers.length === 0;
       if (allFailed && !this.closed) {
-        const backoff = Math.min(MAX_RETRY_MS, RETRY_MS * 2 ** (failures / servers.length - 1));
+        const backoff = backoffDelay(RETRY_BACKOFF, failures / servers.length - 1);
         // Add jitter, so that nodes do not all reconnect at once.
         await this.pause(backoff * (0.5 + Math.random()));
       }

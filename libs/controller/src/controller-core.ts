@@ -1,5 +1,6 @@
 import type { Behaviour } from "@trireme/actor";
-import { type Backoff, WorkQueue } from "./work-queue.ts";
+import type { Backoff } from "@trireme/base";
+import { WorkQueue } from "./work-queue.ts";
 
 /** Result of one reconciliation. */
 export type Outcome =

@@ -1,11 +1,11 @@
 import { type ActorRef, ActorSystem } from "@trireme/actor";
-import { type Clock, assert, errorFrom, systemClock } from "@trireme/base";
+import { type Backoff, type Clock, assert, errorFrom, systemClock } from "@trireme/base";
 import type { ApiObject } from "@trireme/client";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { type ControllerEffect, type ControllerMessage, type Outcome, controllerBehaviour } from "./controller-core.ts";
 import type { Change, Informer } from "./informer-types.ts";
 import { type ControllerMetrics, controllerMetrics } from "./metrics.ts";
-import { type Backoff, DEFAULT_BACKOFF } from "./work-queue.ts";
+import { DEFAULT_BACKOFF } from "./work-queue.ts";
 
 /** Source of keys to reconcile, created by {@link keysFrom}. */
 export interface KeySource {

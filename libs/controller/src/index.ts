@@ -56,7 +56,7 @@ export {
   openComponentClients,
   runComponent,
 } from "./component-clients.ts";
-export { type Backoff, DEFAULT_BACKOFF, WorkQueue } from "./work-queue.ts";
+export { DEFAULT_BACKOFF, WorkQueue } from "./work-queue.ts";
 export { Leadership, type LeadershipOptions } from "./leadership.ts";
 export { type CachedResource, waitForFreshCaches } from "./fresh-caches.ts";
 export { type DrainEvent, type DrainOptions, drainNode, podsToDrain, setUnschedulable } from "./drain.ts";

@@ -1,3 +1,4 @@
+import { backoffDelay } from "@trireme/base";
 import { type StreamMessage, type StreamPosition, compareStreamMessage } from "@trireme/bus";
 import type { ApiObject, WatchEvent } from "@trireme/client";
 import type { Change } from "./informer-types.ts";
@@ -30,9 +31,7 @@ export const MAX_SILENT_TICKS = 4;
 /** Maximum number of stream messages by which a watch may lag and still switch to the stream. */
 const MAX_BACKLOG = 256;
 
-const MIN_DELAY_MS = 50;
-/** Maximum delay between attempts to list or watch. */
-const MAX_DELAY_MS = 5000;
+const RETRY_BACKOFF = { baseMs: 50, maxMs: 5000 };
 
 /** Maximum number of concurrent GETs. Above this, falling back to a watch is cheaper. */
 const MAX_FETCHES = 32;
@@ -132,7 +131,7 @@ export class InformerCore<T extends ApiObject> {
   onWatchEnded(session: number, outcome: "ended" | "failed" | "expired"): InformerOutput<T> {
     if (session !== this.session || this.mode !== "watch") return NO_OUTPUT;
     if (outcome === "expired") return this.toListing(0);
-    return { changes: [], commands: [this.toWatch(outcome === "ended" ? MIN_DELAY_MS : this.nextDelay())] };
+    return { changes: [], commands: [this.toWatch(outcome === "ended" ? RETRY_BACKOFF.baseMs : this.nextDelay())] };
   }
 
   onStream(message: StreamMessage): InformerOutput<T> {
@@ -279,9 +278,7 @@ export class InformerCore<T extends ApiObject> {
   }
 
   private nextDelay(): number {
-    const delay = Math.min(MAX_DELAY_MS, MIN_DELAY_MS * 2 ** this.failures);
-    this.failures += 1;
-    return delay;
+    return backoffDelay(RETRY_BACKOFF, this.failures++);
   }
 }
 

@@ -1,8 +1,4 @@
-/** Exponential backoff for keys that fail repeatedly. */
-export interface Backoff {
-  readonly baseMs: number;
-  readonly maxMs: number;
-}
+import { type Backoff, backoffDelay } from "@trireme/base";
 
 /** Starts at 10 ms so that conflicts are retried quickly, and is capped at 30 s. */
 export const DEFAULT_BACKOFF: Backoff = { baseMs: 10, maxMs: 30_000 };
@@ -98,7 +94,7 @@ export class WorkQueue {
   failed(key: string, now: number): number {
     const count = this.failures.get(key) ?? 0;
     this.failures.set(key, count + 1);
-    const delay = Math.min(this.backoff.maxMs, this.backoff.baseMs * 2 ** count);
+    const delay = backoffDelay(this.backoff, count);
     const changed = this.dirty.delete(key);
     this.finish(key, now);
     this.delay(key, now + (changed ? Math.min(delay, CHANGED_DELAY_MS) : delay));

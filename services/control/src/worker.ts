@@ -1,10 +1,9 @@
 import { Worker } from "node:worker_threads";
-import { type Clock, TriremeError, assert } from "@trireme/base";
+import { type Clock, TriremeError, assert, backoffDelay } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 
 /** Delay before a crashed worker restarts, doubled for each consecutive crash. */
-const BACKOFF_MIN_MS = 250;
-const BACKOFF_MAX_MS = 10_000;
+const RESTART_BACKOFF = { baseMs: 250, maxMs: 10_000 };
 
 /** The restart backoff resets once a worker has run this long. */
 const HEALTHY_AFTER_MS = 30_000;
@@ -98,7 +97,7 @@ export class SupervisedWorker {
       this.ended?.();
       if (this.stopping) return;
       if (this.clock.monotonic() - startedAt > HEALTHY_AFTER_MS) this.failures = 0;
-      const delayMs = Math.min(BACKOFF_MIN_MS * 2 ** this.failures, BACKOFF_MAX_MS);
+      const delayMs = backoffDelay(RESTART_BACKOFF, this.failures);
       this.failures += 1;
       this.log.warn("worker exited, restarting", { code, delayMs, failures: this.failures });
       this.startAfter(delayMs);

@@ -1,6 +1,6 @@
 import type { Pod } from "@trireme/api";
 import { describe, expect, it } from "vitest";
-import { INITIAL_BACKOFF_MS, SchedulingQueue, UNSCHEDULABLE_RETRY_MS } from "./queue.ts";
+import { RETRY_BACKOFF, SchedulingQueue, UNSCHEDULABLE_RETRY_MS } from "./queue.ts";
 
 const NO_ROOM = new Set(["NodeResourcesFit"] as const);
 
@@ -50,8 +50,8 @@ describe("SchedulingQueue", () => {
     expect(afterEvent.nextReadyAt()).toBe(UNSCHEDULABLE_RETRY_MS);
     afterEvent.notify({ type: "podRemoved" });
     expect(popName(afterEvent, 1)).toBeUndefined();
-    expect(afterEvent.nextReadyAt()).toBe(INITIAL_BACKOFF_MS);
-    expect(popName(afterEvent, INITIAL_BACKOFF_MS)).toBe("a");
+    expect(afterEvent.nextReadyAt()).toBe(RETRY_BACKOFF.baseMs);
+    expect(popName(afterEvent, RETRY_BACKOFF.baseMs)).toBe("a");
     const changed = unschedulable();
     changed.add(pod("a", { nodeSelector: { disk: "ssd" } }));
     expect(popName(changed, 1)).toBe("a");
@@ -67,7 +67,7 @@ describe("SchedulingQueue", () => {
     queue.reject(pod("a"), NO_ROOM);
     queue.notify({ type: "podRemoved" });
     queue.requeue(pod("a"), 0);
-    expect(queue.nextReadyAt()).toBe(INITIAL_BACKOFF_MS);
+    expect(queue.nextReadyAt()).toBe(RETRY_BACKOFF.baseMs);
   });
 
   it("backs off exponentially up to the limit", () => {

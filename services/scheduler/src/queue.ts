@@ -1,10 +1,9 @@
 import { type Pod, keyOf } from "@trireme/api";
+import { backoffDelay } from "@trireme/base";
 import { type ClusterEvent, type FilterName, mayBecomeSchedulable } from "@trireme/scheduling";
 
-/** Backoff after the first failed attempt. Kubernetes uses 1 s; attempts are cheap here. */
-export const INITIAL_BACKOFF_MS = 100;
-/** Maximum backoff, as in Kubernetes. */
-const MAX_BACKOFF_MS = 10_000;
+/** Backoff after a failed attempt. Kubernetes has the same maximum but starts at 1 s; attempts are cheap here. */
+export const RETRY_BACKOFF = { baseMs: 100, maxMs: 10_000 };
 /** Retry interval of unschedulable pods, in case a cluster event was missed. */
 export const UNSCHEDULABLE_RETRY_MS = 60_000;
 
@@ -76,7 +75,7 @@ export class SchedulingQueue {
     this.unlink(entry);
     entry.queue = "inFlight";
     entry.attempts += 1;
-    entry.backoffUntil = now + Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** (entry.attempts - 1));
+    entry.backoffUntil = now + backoffDelay(RETRY_BACKOFF, entry.attempts - 1);
     return entry.pod;
   }
 

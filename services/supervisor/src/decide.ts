@@ -1,3 +1,5 @@
+import { backoffDelay } from "@trireme/base";
+
 /** Restart history of a child. */
 export interface RestartState {
   /** Number of restarts since the child last stayed up for STABLE_MS. */
@@ -5,8 +7,7 @@ export interface RestartState {
 }
 
 /** Restart backoff bounds: recover quickly from a single crash, but keep a crash loop cheap. */
-const FIRST_BACKOFF_MS = 100;
-const MAX_BACKOFF_MS = 5_000;
+const RESTART_BACKOFF = { baseMs: 100, maxMs: 5_000 };
 /** The backoff resets after this uptime. */
 const STABLE_MS = 10_000;
 
@@ -26,6 +27,6 @@ export function decideRestart(
   uptimeMs: number,
 ): { readonly state: RestartState; readonly delayMs: number } {
   const failures = uptimeMs >= STABLE_MS ? 0 : state.failures;
-  const delayMs = failures === 0 ? 0 : Math.min(MAX_BACKOFF_MS, FIRST_BACKOFF_MS * 2 ** Math.min(failures - 1, 10));
+  const delayMs = failures === 0 ? 0 : backoffDelay(RESTART_BACKOFF, failures - 1);
   return { state: { failures: failures + 1 }, delayMs };
 }

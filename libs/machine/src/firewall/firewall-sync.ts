@@ -1,6 +1,6 @@
 import { type FSWatcher, existsSync, readFileSync, watch } from "node:fs";
 import { parseIpv4, parseIpv4Cidr } from "@trireme/api";
-import { type Clock, errorFrom } from "@trireme/base";
+import { type Clock, backoffDelay, errorFrom } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import { knownServers, readHostFile, writeIfChanged } from "../files.ts";
 import { runTool } from "../tool.ts";
@@ -12,8 +12,7 @@ import { type RulesetChange, type RulesetMonitor, isDamaged } from "./ruleset-mo
 
 /** Debounce delay. Firewalls load their rules in several transactions. */
 const SETTLE_MS = 50;
-const RETRY_FIRST_MS = 250;
-const RETRY_LAST_MS = 30_000;
+const RETRY_BACKOFF = { baseMs: 250, maxMs: 30_000 };
 /** Legacy iptables has no events. While it is unused, a check reads two files in /proc and starts no process. */
 const LEGACY_POLL_MS = 2000;
 /** The addresses of all machines, as the apiserver of this machine last reported them. Only servers have this file. */
@@ -151,7 +150,7 @@ export class FirewallSync {
         onFailed?.(errorFrom(error).message);
       }
       if (this.isScheduled || this.stopped) return;
-      const backoffMs = Math.min(RETRY_LAST_MS, RETRY_FIRST_MS * 2 ** (this.failures - 1));
+      const backoffMs = backoffDelay(RETRY_BACKOFF, this.failures - 1);
       this.cancelUpdate = clock.after(backoffMs, () => this.schedule(0));
     }
   }

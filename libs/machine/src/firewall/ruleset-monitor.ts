@@ -1,11 +1,10 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import type { Clock } from "@trireme/base";
+import { type Clock, backoffDelay } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 
 /** Restart backoff. It resets once the monitor has run for the longest delay. */
-const RESTART_FIRST_MS = 100;
-const RESTART_LAST_MS = 30_000;
+const RESTART_BACKOFF = { baseMs: 100, maxMs: 30_000 };
 const EVENT = /^(add|delete) (table|chain|rule) (\S+ \S+)(?: (\S+))?/;
 
 /** The effect of one nftables transaction. Tables are named `FAMILY NAME`, chains `FAMILY TABLE NAME`. */
@@ -51,7 +50,7 @@ export class RulesetMonitor {
   private readonly clock: Clock;
   private readonly log: Logger;
   private readonly listeners: RulesetListener[] = [];
-  private backoffMs = RESTART_FIRST_MS;
+  private restarts = 0;
   private stopped = false;
   private end: () => void = () => undefined;
 
@@ -80,13 +79,12 @@ export class RulesetMonitor {
     child.once("error", (error) => (err = error));
     child.once("close", (code, signal) => {
       if (this.stopped) return;
-      if (clock.monotonic() - startedAt > RESTART_LAST_MS) this.backoffMs = RESTART_FIRST_MS;
+      if (clock.monotonic() - startedAt > RESTART_BACKOFF.maxMs) this.restarts = 0;
       log.warn("ruleset monitor exited, restarting", { err, code, signal });
-      this.end = clock.after(this.backoffMs, () => {
+      this.end = clock.after(backoffDelay(RESTART_BACKOFF, this.restarts++), () => {
         this.start();
         this.notify(undefined);
       });
-      this.backoffMs = Math.min(RESTART_LAST_MS, this.backoffMs * 2);
     });
     this.end = () => void child.kill();
   }

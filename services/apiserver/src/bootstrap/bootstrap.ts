@@ -1,4 +1,4 @@
-import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
+import { TriremeError, backoffDelay, errorFrom, hasCode, sleep } from "@trireme/base";
 import {
   CONFIGMAPS,
   ENDPOINTSLICES,
@@ -40,8 +40,7 @@ import { NEWEST_FORMAT } from "../storage/codec.ts";
 
 const SYSTEM_NAMESPACES = ["default", "kube-system", "kube-public", "kube-node-lease"];
 
-const RETRY_MIN_MS = 200;
-const RETRY_MAX_MS = 5000;
+const RETRY_BACKOFF = { baseMs: 200, maxMs: 5000 };
 
 const CALLER: Caller = { user: APISERVER, userAgent: "trireme-apiserver" };
 
@@ -61,8 +60,8 @@ export interface BootstrapOptions {
 
 /** Creates the default objects of a cluster. Idempotent; runs on every server and retries until it succeeds. */
 export async function bootstrap(options: BootstrapOptions): Promise<void> {
-  let delay = RETRY_MIN_MS;
-  for (;;) {
+  for (let retries = 0; ; retries++) {
+    const delay = backoffDelay(RETRY_BACKOFF, retries);
     try {
       await ensureAll(options);
       return;
@@ -76,7 +75,6 @@ export async function bootstrap(options: BootstrapOptions): Promise<void> {
       options.log.debug("bootstrap stopped", { err: errorFrom(thrown) });
       return;
     }
-    delay = Math.min(delay * 2, RETRY_MAX_MS);
   }
 }
 

@@ -1,4 +1,4 @@
-import { type Clock, errorFrom } from "@trireme/base";
+import { type Clock, backoffDelay, errorFrom } from "@trireme/base";
 import { HISTORY_PATH } from "@trireme/history";
 import type { Logger } from "@trireme/telemetry";
 import type { ServerPeers } from "../trust/server-peers.ts";
@@ -10,8 +10,7 @@ import { SEGMENT_CHARACTERS } from "./segments.ts";
 /** GET with `after`, `until` and `segment` returns a {@link RecordPage} to other servers. */
 export const RECORDS_PATH = `${HISTORY_PATH}/records`;
 
-const RETRY_MIN_MS = 1000;
-const RETRY_MAX_MS = 5 * 60_000;
+const RETRY_BACKOFF = { baseMs: 1000, maxMs: 5 * 60_000 };
 
 /** A page ends with a whole segment, whose last record may have two objects of the maximum size, escaped twice. */
 const PEER_LIMITS = { timeoutMs: 30_000, maxBytes: 64 * 1024 * 1024 };
@@ -53,7 +52,7 @@ export class Backfill {
   private cancelRetry: (() => void) | undefined;
   private isRequested = false;
   private isStopped = false;
-  private delayMs = RETRY_MIN_MS;
+  private retries = 0;
 
   constructor(archive: Archive, peers: Pick<ServerPeers, "others" | "call">, clock: Clock, log: Logger) {
     this.archive = archive;
@@ -84,13 +83,12 @@ export class Backfill {
     const isComplete = await this.copyFromAll().catch((err: unknown) => this.failed(err));
     this.running = undefined;
     this.isPending = this.isRequested || (!isComplete && lacksRevisions(this.archive.coverage));
-    if (!this.isPending) this.delayMs = RETRY_MIN_MS;
+    if (!this.isPending) this.retries = 0;
     if (!this.isPending || this.isStopped) return;
-    this.cancelRetry = this.clock.after(this.delayMs, () => {
+    this.cancelRetry = this.clock.after(backoffDelay(RETRY_BACKOFF, this.retries++), () => {
       this.cancelRetry = undefined;
       this.request();
     });
-    this.delayMs = Math.min(this.delayMs * 2, RETRY_MAX_MS);
   }
 
   private async copyFromAll(): Promise<boolean> {

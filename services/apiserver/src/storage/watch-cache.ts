@@ -1,4 +1,4 @@
-import { type Clock, assert, errorFrom, sleep } from "@trireme/base";
+import { type Clock, assert, backoffDelay, errorFrom, sleep } from "@trireme/base";
 import { CUSTOMRESOURCEDEFINITIONS, type Resource } from "@trireme/api";
 import { type KeyValue, type StoreClient, type Watch, type WatchEvent, prefixEnd } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";
@@ -26,8 +26,7 @@ const EXPIRY_MS = 30_000;
 /** Number of expiry intervals for which events are kept: four minutes, ample time to resume a watch. */
 const EXPIRY_INTERVALS = 8;
 
-const RETRY_MIN_MS = 100;
-const RETRY_MAX_MS = 2000;
+const RETRY_BACKOFF = { baseMs: 100, maxMs: 2000 };
 
 /** Delay before a waiter requests a watch progress notification. The awaited event usually arrives first. */
 const PROGRESS_DELAY_MS = 20;
@@ -137,16 +136,16 @@ export class WatchCache {
   /** Fills the cache and follows the store until `stop`. Resolves when the cache has caught up. */
   async start(): Promise<void> {
     this.cancelExpiry ??= this.clock.after(EXPIRY_MS, () => this.expire());
-    let delay = RETRY_MIN_MS;
+    let retries = 0;
     while (!this.stopped.signal.aborted) {
       try {
         await this.fill();
         return;
       } catch (thrown) {
         if (this.stopped.signal.aborted) return;
+        const delay = backoffDelay(RETRY_BACKOFF, retries++);
         this.log.warn("failed to fill watch cache, retrying", { err: thrown, delayMs: delay });
         await sleep(delay, this.stopped.signal).catch((reason: unknown) => errorFrom(reason));
-        delay = Math.min(delay * 2, RETRY_MAX_MS);
       }
     }
   }

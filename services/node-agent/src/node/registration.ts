@@ -8,7 +8,7 @@ import {
   isAgentRestarting,
   isNodeReady,
 } from "@trireme/api";
-import { type Clock, errorFrom, hasCode, untilNextPeriod } from "@trireme/base";
+import { type Clock, backoffDelay, errorFrom, hasCode, sleepOn, untilNextPeriod } from "@trireme/base";
 import type { Bus } from "@trireme/bus";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
@@ -35,8 +35,7 @@ const STATUS_WRITE_MS = 5 * 60_000;
 const STARTING_CHECK_MS = 100;
 const STARTING_CHECKS = 20;
 const MAX_CONFLICTS = 4;
-const RETRY_FIRST_MS = 100;
-const RETRY_LAST_MS = 2000;
+const RETRY_BACKOFF = { baseMs: 100, maxMs: 2000 };
 
 export interface RegistrationOptions {
   readonly client: ApiClient;
@@ -91,8 +90,7 @@ export class Registration {
         return this.node;
       } catch (error) {
         if (attempt % 20 === 0) log.warn("failed to register node", { err: error });
-        const backoff = Math.min(RETRY_LAST_MS, RETRY_FIRST_MS * 2 ** Math.min(attempt, 10));
-        await new Promise<void>((resolve) => void clock.after(backoff, resolve));
+        await sleepOn(clock, backoffDelay(RETRY_BACKOFF, attempt));
       }
     }
   }

@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import { type Clock, backoffDelay } from "@trireme/base";
 import { controllerUid } from "@trireme/scheduling";
 import type { EndFact, ResizeRefusal } from "../model/facts.ts";
 import type { PodEvents } from "../model/lifecycle/messages.ts";
@@ -11,8 +11,7 @@ import { withReportedResources, withResourcesOf } from "../model/lifecycle/resiz
  * this delay a workload pinned to this node would create pods in a hot loop. The delay doubles with each rejected pod
  * from the same controller that is still on the node.
  */
-const FIRST_WAIT_MS = 10_000;
-const LAST_WAIT_MS = 300_000;
+const REJECTION_BACKOFF = { baseMs: 10_000, maxMs: 300_000 };
 const POLL_MS = 500;
 
 export interface PodAdmissionOptions {
@@ -50,7 +49,7 @@ export class PodAdmission {
       const isWanted = pods().some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp);
       const waited = clock.monotonic() - since;
       const { reason, message } = rejection;
-      if (isWanted && !isReported && waited >= FIRST_WAIT_MS) {
+      if (isWanted && !isReported && waited >= REJECTION_BACKOFF.baseMs) {
         events.warning(pod, reason, message);
         isReported = true;
       }
@@ -98,5 +97,5 @@ function waitOf(pod: Pod, reason: string, pods: readonly Pod[]): number {
   const rejected = pods.filter(
     (other) => other.status?.phase === "Failed" && other.status.reason === reason && controllerUid(other) === owner,
   );
-  return owner === undefined ? FIRST_WAIT_MS : Math.min(LAST_WAIT_MS, FIRST_WAIT_MS * 2 ** rejected.length);
+  return owner === undefined ? REJECTION_BACKOFF.baseMs : backoffDelay(REJECTION_BACKOFF, rejected.length);
 }

@@ -1,5 +1,5 @@
 import type { ClientDuplexStream } from "@grpc/grpc-js";
-import { type Clock, Keepalive, afterIterations, errorFrom } from "@trireme/base";
+import { type Clock, Keepalive, afterIterations, backoffDelay, errorFrom } from "@trireme/base";
 import type { MemberInfo } from "@trireme/mvcc";
 import {
   type ConnectRequest,
@@ -17,8 +17,7 @@ import { bytesOf, toWire } from "./codec.ts";
 import { type PeerRequest, type PeerResponse, sendPeerRequest } from "./requests.ts";
 
 // Backoff between connection attempts. Kept short, to reconnect quickly after a peer restarts.
-const MIN_BACKOFF_MS = 50;
-const MAX_BACKOFF_MS = 500;
+const RECONNECT_BACKOFF = { baseMs: 50, maxMs: 500 };
 
 /**
  * Timeout of a connection attempt, since a packet filter could make it hang for minutes. It doubles with each attempt,
@@ -91,7 +90,7 @@ export class PeerLink {
   private ready = false;
   private blocked = false;
   private queue: Message[] = [];
-  private backoffMs = MIN_BACKOFF_MS;
+  private reconnects = 0;
   private connectTimeoutMs = MIN_CONNECT_TIMEOUT_MS;
   private cancelTimer: (() => void) | undefined;
   private keepalive: Keepalive | undefined;
@@ -197,7 +196,7 @@ export class PeerLink {
       });
       this.pinger = setInterval(() => void this.ping(), PING_EVERY_MS);
       void this.ping();
-      this.backoffMs = MIN_BACKOFF_MS;
+      this.reconnects = 0;
       this.connectTimeoutMs = MIN_CONNECT_TIMEOUT_MS;
       log.info("peer connected", { peer: this.name });
     });
@@ -220,8 +219,9 @@ export class PeerLink {
     onBroken();
     if (reason.includes(REFUSED_TEXT)) onDown();
     if (reason.includes(REMOVED_TEXT)) onRemoved();
-    this.cancelTimer = this.options.clock.after(this.backoffMs, () => this.connect());
-    this.backoffMs = Math.min(MAX_BACKOFF_MS, this.backoffMs * 2);
+    this.cancelTimer = this.options.clock.after(backoffDelay(RECONNECT_BACKOFF, this.reconnects++), () =>
+      this.connect(),
+    );
   }
 
   private get name(): string {

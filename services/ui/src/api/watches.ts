@@ -1,10 +1,11 @@
 import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest } from "@trireme/api";
+import { backoffDelay } from "@trireme/base";
 import { openSocket } from "./session.ts";
 import { Store } from "./store.ts";
 
 /** The server sends a message at least every 5 s. */
 const SILENCE_MS = 12_000;
-const MAX_RETRY_MS = 3000;
+const RECONNECT_BACKOFF = { baseMs: 100, maxMs: 3000 };
 
 export interface Watcher {
   /** Returns the path with the latest resourceVersion. Called again for each new connection. */
@@ -18,7 +19,7 @@ export const connection = new Store<"connecting" | "live" | "lost">("connecting"
 const watchers = new Map<number, Watcher>();
 let lastId = 0;
 let socket: WebSocket | undefined;
-let retryMs = 100;
+let reconnects = 0;
 
 /** Runs a watch on the page's one WebSocket, across reconnections. Returns a function that stops it. */
 export function watch(watcher: Watcher): () => void {
@@ -45,8 +46,7 @@ export function connect(): void {
     own.onopen = own.onmessage = own.onclose = null;
     own.close();
     connection.set("lost");
-    setTimeout(connect, retryMs);
-    retryMs = Math.min(2 * retryMs, MAX_RETRY_MS);
+    setTimeout(connect, backoffDelay(RECONNECT_BACKOFF, reconnects++));
   };
   let silence = setTimeout(reconnect, SILENCE_MS);
   own.onclose = reconnect;
@@ -57,7 +57,7 @@ export function connect(): void {
   own.onmessage = ({ data }: MessageEvent<string>) => {
     clearTimeout(silence);
     silence = setTimeout(reconnect, SILENCE_MS);
-    retryMs = 100;
+    reconnects = 0;
     const message = JSON.parse(data) as WatchMessage;
     const watcher = watchers.get(message.id);
     if (message.type === "END" || message.type === "ERROR") watchers.delete(message.id);

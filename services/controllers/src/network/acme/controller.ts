@@ -16,7 +16,7 @@ import {
   managedIngresses,
   planIngresses,
 } from "@trireme/api";
-import { errorFrom, sleep } from "@trireme/base";
+import { backoffDelay, errorFrom, sleep } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { createRequest, createSigningKey, servingPair } from "@trireme/pki";
 import {
@@ -35,8 +35,7 @@ import { ISSUED, type PresentCertificate, type WantedCertificate, dueAt, wantedC
 const PROXIES_MS = 1_000;
 const PROXY_TIMEOUT_MS = 1_000;
 /** Exponential backoff after a failed order. Issuers allow only a few failures per hour. */
-const MIN_RETRY_MS = 60_000;
-const MAX_RETRY_MS = 6 * 3_600_000;
+const RETRY_BACKOFF = { baseMs: 60_000, maxMs: 6 * 3_600_000 };
 /** Maximum requeue delay. Node's timers overflow after about 25 days. */
 const MAX_DELAY_MS = 24 * 3_600_000;
 
@@ -142,7 +141,7 @@ export class AcmeController implements ReconcilerSpec {
       return { requeueAfterMs: PROXIES_MS };
     } catch (thrown) {
       const count = (this.failures.get(key)?.count ?? 0) + 1;
-      const retryMs = Math.min(MAX_RETRY_MS, MIN_RETRY_MS * 2 ** Math.min(count - 1, 10));
+      const retryMs = backoffDelay(RETRY_BACKOFF, count - 1);
       this.failures.set(key, { count, retryAt: clock.now() + retryMs });
       const message = `failed to obtain a certificate for Secret ${wanted.secret}: ${errorFrom(thrown).message}`;
       this.report(wanted, "warning", "CertificateFailed", `${message}; next attempt in ${retryMs / 60_000} minutes`);

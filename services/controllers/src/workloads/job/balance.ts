@@ -1,4 +1,5 @@
 import { type Job, type Pod, isPodTerminal } from "@trireme/api";
+import { backoffDelay } from "@trireme/base";
 import { isActive, podFinishTime } from "../../shared/ownership.ts";
 import { rankForDeletion } from "../replicaset/rank.ts";
 import { type Attempt, indexOf, isIndexed } from "./indexes.ts";
@@ -7,8 +8,7 @@ import { type Results, waitsForTermination } from "./tracking.ts";
 // Kubernetes' limit on pods created per reconciliation.
 const MAX_CREATES_PER_RECONCILE = 500;
 // Pod failure backoff, as in Kubernetes. Doubles with each failure since the last success.
-const FIRST_BACKOFF_MS = 10_000;
-const MAX_BACKOFF_MS = 600_000;
+const FAILURE_BACKOFF = { baseMs: 10_000, maxMs: 600_000 };
 
 /** A pod to create. `index` is set for Indexed Jobs, and `attempt` for those with `backoffLimitPerIndex`. */
 export interface NewPod {
@@ -86,7 +86,7 @@ function remainingBackoff(pods: readonly Pod[], now: number): number {
   const lastSuccess = latest(ended("Succeeded"));
   const failures = ended("Failed").filter((time) => time > lastSuccess);
   if (failures.length === 0) return 0;
-  return latest(failures) + Math.min(FIRST_BACKOFF_MS * 2 ** (failures.length - 1), MAX_BACKOFF_MS) - now;
+  return latest(failures) + backoffDelay(FAILURE_BACKOFF, failures.length - 1) - now;
 }
 
 function latest(times: readonly number[]): number {

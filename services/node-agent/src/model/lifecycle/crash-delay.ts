@@ -1,16 +1,16 @@
 import type { Container } from "@trireme/api";
+import { backoffDelay } from "@trireme/base";
 import type { ContainerFact, PodFacts } from "../facts.ts";
 import { restartsForResize } from "./resize.ts";
 
 /** Kubernetes' CrashLoopBackOff: none, 10 s, 20 s, 40 s ... 300 s. */
-const FIRST_MS = 10_000;
-const LAST_MS = 300_000;
+const CRASH_BACKOFF = { baseMs: 10_000, maxMs: 300_000 };
 /** The backoff resets once a container has run this long. Twice the maximum delay, as in kubelet. */
 const RESET_AFTER_MS = 600_000;
 
 /** Returns the restart delay for the given CrashLoopBackOff step. Step 0 has no delay. */
 export function crashDelayMs(step: number): number {
-  return step === 0 ? 0 : Math.min(LAST_MS, FIRST_MS * 2 ** Math.min(step - 1, 10));
+  return step === 0 ? 0 : backoffDelay(CRASH_BACKOFF, step - 1);
 }
 
 type Spec = Pick<PodFacts, "pod" | "resize">;

@@ -1,6 +1,6 @@
 import type { Behaviour, Transition } from "@trireme/actor";
 import { type Pod, type PodCondition, type PodStatus, onSuccessOf } from "@trireme/api";
-import { assert } from "@trireme/base";
+import { assert, backoffDelay } from "@trireme/base";
 import { podStatus } from "./pod-status.ts";
 import { statusEvents } from "./status-events.ts";
 import { abnormalEnds } from "../abnormal-ends.ts";
@@ -31,9 +31,8 @@ export interface PodState {
   readonly corrected: string | undefined;
 }
 
-/** Backoff of a failed step: 0.2 s doubling to 10 s. */
-const RETRY_FIRST_MS = 200;
-const RETRY_LAST_MS = 10_000;
+/** Backoff of a failed step. */
+const RETRY_BACKOFF = { baseMs: 200, maxMs: 10_000 };
 const PHASES: readonly (string | undefined)[] = ["Pending", "Running", "Succeeded", "Failed"];
 
 /** The behaviour of one pod's actor. */
@@ -253,7 +252,7 @@ function failed(state: PodState, step: Step, reason: string, message: string, at
   }
   const subject = subjectOf(step);
   const failures = (facts.failures[subject]?.failures ?? 0) + 1;
-  const retryAt = at + Math.min(RETRY_LAST_MS, RETRY_FIRST_MS * 2 ** Math.min(failures - 1, 10));
+  const retryAt = at + backoffDelay(RETRY_BACKOFF, failures - 1);
   const failure = { reason, message, failures, retryAt };
   const images = { ...facts.images };
   // The image may have been removed: check it again.

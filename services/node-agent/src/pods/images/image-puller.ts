@@ -1,5 +1,5 @@
 import { type Pod, type Secret, isImageName, projectImageName, projectOfImage } from "@trireme/api";
-import { type Clock, Semaphore, type TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { type Clock, Semaphore, type TriremeError, backoffDelay, errorFrom, hasCode } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { ContainerFact, ImageFact } from "../../model/facts.ts";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
@@ -12,8 +12,7 @@ import type { PushedImages } from "./pushed-images.ts";
 import { type SecretReader, podCredentials } from "./pull-secrets.ts";
 
 /** Backoff between two pulls of one image, as in kubelet: 10 s doubling to 5 minutes. */
-const FIRST_MS = 10_000;
-const LAST_MS = 300_000;
+const PULL_BACKOFF = { baseMs: 10_000, maxMs: 300_000 };
 /** Maximum number of concurrent image pulls. More would only compete for bandwidth. */
 const MAX_PULLS = 3;
 
@@ -84,7 +83,7 @@ export class ImagePuller {
     // Retry without backoff: the runtime is probably restarting, which takes less than a second.
     if (reason === "ImageInspectError")
       return { ...found, state: "failed", failures, failedAt, retryAt: failedAt + 1000 };
-    const retryAt = failedAt + Math.min(LAST_MS, FIRST_MS * 2 ** Math.min(failures, 10));
+    const retryAt = failedAt + backoffDelay(PULL_BACKOFF, failures);
     return { ...found, state: "failed", failures: failures + 1, failedAt, retryAt };
   }
 

@@ -1,6 +1,6 @@
 import type { Pod, PodStatus } from "@trireme/api";
 import { PODS } from "@trireme/api";
-import { type Clock, Semaphore } from "@trireme/base";
+import { type Clock, Semaphore, backoffDelay, sleepOn } from "@trireme/base";
 import { errorFrom, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Logger } from "@trireme/telemetry";
@@ -10,8 +10,7 @@ import { maxDelayMs } from "./urgency.ts";
 /** Maximum concurrent status writes. Enough for a burst of pod starts without overloading the apiserver. */
 const MAX_WRITES = 16;
 /** Backoff after a failed write. Starts short because most failures are conflicts. */
-const RETRY_FIRST_MS = 20;
-const RETRY_LAST_MS = 5000;
+const RETRY_BACKOFF = { baseMs: 20, maxMs: 5000 };
 
 /** Accepts pod status updates and deletes terminated pods. */
 export interface StatusSink {
@@ -111,8 +110,7 @@ export class StatusWriter implements StatusSink {
           continue;
         }
         slot.failures += 1;
-        const backoff = Math.min(RETRY_LAST_MS, RETRY_FIRST_MS * 2 ** Math.min(slot.failures - 1, 10));
-        await new Promise<void>((resolve) => void this.options.clock.after(backoff, resolve));
+        await sleepOn(this.options.clock, backoffDelay(RETRY_BACKOFF, slot.failures - 1));
       }
     } finally {
       slot.writing = false;

@@ -19,7 +19,7 @@ import {
   parseTime,
   savedFolderOf,
 } from "@trireme/api";
-import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import { Repository, type Snapshot } from "@trireme/machine";
@@ -36,8 +36,7 @@ import type { BackupHooks } from "./hooks.ts";
 /** Interval between checks for scheduled backups that are due. */
 const CHECK_MS = 30_000;
 /** Backoff after a failed task, per volume. */
-const RETRY_FIRST_MS = 1_000;
-const RETRY_LAST_MS = 600_000;
+const RETRY_BACKOFF = { baseMs: 1_000, maxMs: 600_000 };
 /** Retry interval for a task that cannot start yet, and the number of attempts before a warning event is emitted. */
 const START_CHECK_MS = 1_000;
 const CHECKS_BEFORE_EVENT = 30;
@@ -174,7 +173,7 @@ export class VolumeBackups {
       // Conflict: pods still use the volume. Forbidden: the apiserver has not observed the new volume yet and denies
       // access to the backup credentials.
       const isEarly = hasCode(error, "Conflict") || hasCode(error, "Forbidden");
-      const backoff = Math.min(RETRY_LAST_MS, RETRY_FIRST_MS * 2 ** Math.min(failures - 1, 10));
+      const backoff = backoffDelay(RETRY_BACKOFF, failures - 1);
       this.retries.set(name, { failures, notBefore: clock.monotonic() + (isEarly ? START_CHECK_MS : backoff) });
       if (isEarly && failures !== CHECKS_BEFORE_EVENT) return;
       log.warn("volume task failed", { volume: name, task: task.type, err: error });

@@ -10,7 +10,7 @@ import {
   isKeptForUndo,
   volumeBlockedReason,
 } from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import { type Clock, backoffDelay } from "@trireme/base";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
@@ -23,8 +23,7 @@ import type { Volumes } from "./volumes.ts";
 /** Finalizer that blocks deletion of a volume while it is bound. */
 const VOLUME_PROTECTION = "kubernetes.io/pv-protection";
 /** Backoff while a pod uses the volume or the API is unavailable. */
-const RETRY_FIRST_MS = 500;
-const RETRY_LAST_MS = 30_000;
+const RETRY_BACKOFF = { baseMs: 500, maxMs: 30_000 };
 
 export interface ReclaimerOptions {
   readonly client: ApiClient;
@@ -122,7 +121,7 @@ export class Reclaimer {
       .catch((thrown: unknown) => {
         if (failures === 0) log.info("volume not reclaimed yet", { volume: name, err: errorFrom(thrown) });
         if (this.stopped) return;
-        const backoff = Math.min(RETRY_LAST_MS, RETRY_FIRST_MS * 2 ** Math.min(failures, 10));
+        const backoff = backoffDelay(RETRY_BACKOFF, failures);
         this.retries.set(
           name,
           clock.after(backoff, () => this.check(name, failures + 1)),

@@ -17,7 +17,7 @@ import {
   managedIngresses,
   planIngresses,
 } from "@trireme/api";
-import { type Clock, TriremeError } from "@trireme/base";
+import { type Clock, TriremeError, backoffDelay } from "@trireme/base";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import { createCa, writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
@@ -40,9 +40,8 @@ import { type ServerState, assignNamespace, serverCommands } from "./slots.ts";
 const GAP_MS = 500;
 /** Minimum interval between reloads: each starts a worker, and old workers keep their connections. */
 const RELOAD_GAP_MS = 3000;
-/** Initial retry delay. Doubles up to REFRESH_MS. */
-const RETRY_MS = 1000;
 const REFRESH_MS = 30_000;
+const RETRY_BACKOFF = { baseMs: 1000, maxMs: REFRESH_MS };
 /** Timeout for reading Secrets. A Secret that has not synced by then is treated as missing. */
 const SECRETS_MS = 5000;
 const POLL_MS = 50;
@@ -163,7 +162,7 @@ export class IngressProxy {
       this.failures = 0;
     } catch (err) {
       this.options.log.error("failed to configure haproxy", { err });
-      delay = Math.min(REFRESH_MS, RETRY_MS * 2 ** this.failures);
+      delay = backoffDelay(RETRY_BACKOFF, this.failures);
       this.failures += 1;
     } finally {
       this.isSyncing = false;
