@@ -8,6 +8,7 @@
 export { AssertionError, assert, assertSafeInteger, unreachable } from "./assert.ts";
 export { type Backoff, backoffDelay } from "./backoff.ts";
 export { BlockAllocator } from "./block-allocator.ts";
+export { BoundedMap } from "./bounded-map.ts";
 export { BoundedQueue } from "./bounded-queue.ts";
 export {
   type Clock,

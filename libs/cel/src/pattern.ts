@@ -1,3 +1,4 @@
+import { BoundedMap } from "@trireme/base";
 import { RE2JS, RE2JSException } from "re2js";
 
 /** Maximum pattern length before and after expanding repetitions. Compiling takes about 2 µs per character. */
@@ -42,17 +43,14 @@ export class Pattern {
   }
 }
 
-/** LRU cache of compiled patterns, oldest entry first. */
-const cache = new Map<string, Pattern>();
+/** LRU cache of compiled patterns. */
+const cache = new BoundedMap<string, Pattern>(CACHED_PATTERNS);
 
 /** Compiles a regular expression, or returns the reason why it is invalid. Recently used patterns are cached. */
 export function compilePattern(source: string): Pattern | string {
-  const known = cache.get(source);
-  if (known !== undefined) cache.delete(source);
-  const pattern = known ?? parse(source);
+  const pattern = cache.get(source) ?? parse(source);
   if (typeof pattern === "string") return pattern;
   cache.set(source, pattern);
-  if (cache.size > CACHED_PATTERNS) cache.delete(cache.keys().next().value!);
   return pattern;
 }
 

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { TLSSocket } from "node:tls";
-import { TriremeError } from "@trireme/base";
+import { BoundedMap, TriremeError } from "@trireme/base";
 import type { MetricsAuthorizer } from "@trireme/telemetry";
 import type { ApiClient } from "./types.ts";
 
@@ -47,8 +47,8 @@ interface Decision {
  */
 export function delegatedAuthorizer(client: ApiClient, now: () => number, node?: string): MetricsAuthorizer {
   // Separate maps, so that rejected callers cannot evict allowed ones.
-  const allowed = new Map<string, Decision>();
-  const rejected = new Map<string, Decision>();
+  const allowed = new BoundedMap<string, Decision>(MAX_CACHED);
+  const rejected = new BoundedMap<string, Decision>(MAX_CACHED);
   let second = 0;
   /** Number of reviews per source in the current second. */
   const reviews = new Map<string, number>();
@@ -99,7 +99,6 @@ export function delegatedAuthorizer(client: ApiClient, now: () => number, node?:
         for (const decisions of [allowed, rejected]) decisions.delete(key);
         const decisions = decision.error === undefined ? allowed : rejected;
         decisions.set(key, decision);
-        if (decisions.size > MAX_CACHED) decisions.delete(decisions.keys().next().value!);
       } catch (thrown) {
         if (known === undefined || known.error !== undefined || age > STALE_MS) {
           const message = "failed to authorize: no apiserver is reachable; please try again";

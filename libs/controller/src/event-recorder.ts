@@ -1,6 +1,6 @@
 import { EVENTS, type Event, type KubeObject, type ObjectReference, formatTime } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { BoundedQueue, type Clock, errorFrom } from "@trireme/base";
+import { BoundedMap, BoundedQueue, type Clock, errorFrom } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 
 /** Records Events about objects. Best effort: never throws or blocks, and drops events when overloaded. */
@@ -79,8 +79,8 @@ export function createEventRecorder(options: EventRecorderOptions): SharedEventR
 class EventWriter {
   private readonly options: EventRecorderOptions;
   private readonly queue = new BoundedQueue<PendingEvent>(MAX_QUEUED);
-  private readonly written = new Map<string, WrittenEvent>();
-  private readonly buckets = new Map<string, Bucket>();
+  private readonly written = new BoundedMap<string, WrittenEvent>(MAX_CACHED);
+  private readonly buckets = new BoundedMap<string, Bucket>(MAX_CACHED);
   private writers = 0;
   private serial = 0;
   private stopped = false;
@@ -116,7 +116,7 @@ class EventWriter {
     const bucket = this.buckets.get(uid) ?? { tokens: BURST_PER_OBJECT, atMs: now };
     bucket.tokens = Math.min(BURST_PER_OBJECT, bucket.tokens + (now - bucket.atMs) / REFILL_MS);
     bucket.atMs = now;
-    cache(this.buckets, uid, bucket);
+    this.buckets.set(uid, bucket);
     if (bucket.tokens < 1) return false;
     bucket.tokens -= 1;
     return true;
@@ -155,7 +155,7 @@ class EventWriter {
     this.serial += 1;
     const suffix = `${Math.floor(clock.now()).toString(16)}${this.serial.toString(16).padStart(4, "0")}`;
     const name = `${object.metadata.name}.${suffix}`;
-    cache(this.written, key, { name, namespace, count: 1, lastMs: atMs });
+    this.written.set(key, { name, namespace, count: 1, lastMs: atMs });
     await client.resource<Event>(EVENTS, namespace).create({
       apiVersion: "v1",
       kind: "Event",
@@ -189,13 +189,4 @@ export function objectReference(object: KubeObject): ObjectReference {
     ...(uid === undefined ? {} : { uid }),
     ...(resourceVersion === undefined ? {} : { resourceVersion }),
   };
-}
-
-/** Stores an entry, evicting the oldest entry if the cache is full. */
-function cache<V>(map: Map<string, V>, key: string, value: V): void {
-  map.delete(key);
-  map.set(key, value);
-  if (map.size <= MAX_CACHED) return;
-  const [oldest] = map.keys();
-  if (oldest !== undefined) map.delete(oldest);
 }

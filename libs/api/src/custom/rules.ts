@@ -1,3 +1,4 @@
+import { BoundedMap } from "@trireme/base";
 import { type Environment, type Program, type Type, compile, optionalOf } from "@trireme/cel";
 import { RULE_FUNCTIONS } from "../rules/functions.ts";
 import { resolveFieldPath } from "./field-path.ts";
@@ -15,16 +16,13 @@ export interface CompiledRule {
 
 /** Maximum number of schema nodes in the compiled rule cache. Each compiled rule uses about 10 kB. */
 const CACHED_SCHEMAS = 500;
-/** LRU cache of compiled rules, oldest entry first. */
-const cache = new Map<JsonSchema, readonly CompiledRule[]>();
+/** LRU cache of compiled rules. */
+const cache = new BoundedMap<JsonSchema, readonly CompiledRule[]>(CACHED_SCHEMAS);
 
 /** Compiles the rules of one schema node, excluding its subschemas. Results are cached. */
 export function compileRules(schema: JsonSchema, isResource: boolean): readonly CompiledRule[] {
-  const known = cache.get(schema);
-  if (known !== undefined) cache.delete(schema);
-  const compiled = known ?? compileAll(schema, isResource);
+  const compiled = cache.get(schema) ?? compileAll(schema, isResource);
   cache.set(schema, compiled);
-  if (cache.size > CACHED_SCHEMAS) cache.delete(cache.keys().next().value!);
   return compiled;
 }
 

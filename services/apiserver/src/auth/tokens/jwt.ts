@@ -3,7 +3,7 @@
  * confusion attacks that use the public key as an HMAC secret.
  */
 import { type KeyObject, createHash, createPrivateKey, createPublicKey, sign, verify } from "node:crypto";
-import { TriremeError } from "@trireme/base";
+import { BoundedMap, TriremeError } from "@trireme/base";
 
 const ALGORITHM = "ES256";
 /** P-256 signatures in JWTs are two 32-byte numbers, not DER. */
@@ -17,7 +17,7 @@ const MAX_TOKEN_LENGTH = 16 * 1024;
 const MAX_VERIFIED = 4096;
 
 /** Cache of verified tokens: clients send the same token with every request. */
-const verified = new WeakMap<KeyObject, Set<string>>();
+const verified = new WeakMap<KeyObject, BoundedMap<string, true>>();
 
 export interface TokenKey {
   /** Key id in the token header: a digest of the public key, as in Kubernetes. */
@@ -68,12 +68,11 @@ export function verifiedClaims(
   const key = keys.get(header["kid"]);
   const signature = Buffer.from(mark, "base64url");
   if (key === undefined || signature.length !== SIGNATURE_BYTES) return undefined;
-  const known = verified.get(key.publicKey) ?? new Set();
+  const known = verified.get(key.publicKey) ?? new BoundedMap(MAX_VERIFIED);
   if (!known.has(token)) {
     const content = Buffer.from(`${head}.${body}`);
     if (!verify("sha256", content, { key: key.publicKey, dsaEncoding: ENCODING }, signature)) return undefined;
-    if (known.size >= MAX_VERIFIED) known.delete(known.values().next().value!);
-    known.add(token);
+    known.set(token, true);
     verified.set(key.publicKey, known);
   }
   return decode(body);

@@ -1,4 +1,5 @@
 import { type KeyObject, randomBytes } from "node:crypto";
+import { BoundedMap } from "@trireme/base";
 import type { SealingRing } from "@trireme/pki";
 import {
   type DataKey,
@@ -24,7 +25,7 @@ export type Opened = { readonly value: Uint8Array } | { readonly missing: string
 export class Sealer {
   private ring: SealingRing;
   private current: (DataKey & { left: number }) | undefined;
-  private readonly open = new Map<string, KeyObject>();
+  private readonly open = new BoundedMap<string, KeyObject>(MAX_OPEN_KEYS);
   private readonly random: (bytes: number) => Uint8Array;
 
   constructor(ring: SealingRing, random: (bytes: number) => Uint8Array = randomBytes) {
@@ -71,7 +72,6 @@ export class Sealer {
       } catch (thrown) {
         throw damaged(path, `its data key was not wrapped by key ${keyId}`, thrown);
       }
-      if (this.open.size >= MAX_OPEN_KEYS) this.open.delete(this.open.keys().next().value!);
       this.open.set(name, key);
     }
     return { value: openValue(path, value, key) };

@@ -1,5 +1,5 @@
 import { type EndpointSlice, type Node, type Pod, isNodeReady, keyOf } from "@trireme/api";
-import { type Clock, untilNextPeriod } from "@trireme/base";
+import { BoundedMap, type Clock, untilNextPeriod } from "@trireme/base";
 import type { Ack, Bus, Subscription } from "@trireme/bus";
 import { ackCodec, ackSubject, acksOfTopic, listen } from "@trireme/bus";
 import type { Informer } from "@trireme/controller";
@@ -181,14 +181,11 @@ export class Drainer {
   }
 
   private record(node: string, applied: Readonly<Record<string, number>>): void {
-    const proxy = this.proxies.get(node) ?? { lastSeenAt: 0, applied: new Map<string, number>() };
+    const proxy = this.proxies.get(node) ?? { lastSeenAt: 0, applied: new BoundedMap<string, number>(MAX_APPLIED) };
     this.proxies.set(node, proxy);
     proxy.lastSeenAt = this.options.clock.monotonic();
     for (const [key, revision] of Object.entries(applied)) {
-      const newest = Math.max(revision, proxy.applied.get(key) ?? 0);
-      proxy.applied.delete(key);
-      proxy.applied.set(key, newest);
-      if (proxy.applied.size > MAX_APPLIED) proxy.applied.delete(proxy.applied.keys().next().value!);
+      proxy.applied.set(key, Math.max(revision, proxy.applied.get(key) ?? 0));
     }
     this.review(node);
   }
