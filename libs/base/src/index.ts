@@ -27,6 +27,7 @@ export { EXIT_REMOVED } from "./exit-codes.ts";
 export { nextBacklogTurn } from "./backlog-turn.ts";
 export { FairSet, type FairSetBounds } from "./fair-set.ts";
 export { FairStack } from "./fair-stack.ts";
+export { fnv1a } from "./fnv1a.ts";
 export { collectWhenIdle } from "./idle-collection.ts";
 export { Keepalive } from "./keepalive.ts";
 export { ManualClock } from "./manual-clock.ts";

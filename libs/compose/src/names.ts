@@ -1,3 +1,5 @@
+import { fnv1a } from "@trireme/base";
+
 /** Leaves room for the suffixes of controllers: a StatefulSet's revision label has at most 63 characters. */
 const MAX_NAME_LENGTH = 52;
 
@@ -18,10 +20,7 @@ export function serviceName(name: string): string {
 
 /** Returns the 32-bit FNV-1a hash of a value's JSON, for detecting changes. */
 export function checksum(value: unknown): string {
-  const text = JSON.stringify(value);
-  let hash = 0x81_1c_9d_c5;
-  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01_00_01_93);
-  return (hash >>> 0).toString(16).padStart(8, "0");
+  return fnv1a(JSON.stringify(value)).toString(16).padStart(8, "0");
 }
 
 /** Sorts entries by key, independently of the locale. */

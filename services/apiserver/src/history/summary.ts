@@ -1,3 +1,4 @@
+import { fnv1a } from "@trireme/base";
 import { type Row, qualifiedResource } from "./records.ts";
 
 /** With two bits for each of a segment's 256 ids and 256 names, one lookup in 20 is a false positive. */
@@ -26,7 +27,6 @@ export class Summary {
 
 /** Returns two parts of the key's FNV-1a hash. */
 function bitsOf(key: string): readonly number[] {
-  let hash = 0x81_1c_9d_c5;
-  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01_00_01_93);
-  return [(hash >>> 0) % BITS, (hash >>> 16) % BITS];
+  const hash = fnv1a(key);
+  return [hash % BITS, (hash >>> 16) % BITS];
 }

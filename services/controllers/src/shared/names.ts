@@ -1,4 +1,4 @@
-import type { Prng } from "@trireme/base";
+import { type Prng, fnv1a } from "@trireme/base";
 
 /** Kubernetes' alphabet for generated names. Vowels are omitted to avoid forming words. */
 export const SAFE_ALPHABET = "bcdfghjklmnpqrstvwxz2456789";
@@ -22,11 +22,4 @@ export function stableSuffix(text: string): string {
     hash = Math.floor(hash / SAFE_ALPHABET.length);
   }
   return suffix;
-}
-
-/** The 32-bit FNV-1a hash of the text's UTF-16 code units. */
-export function fnv1a(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193) >>> 0;
-  return hash;
 }

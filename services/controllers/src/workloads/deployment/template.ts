@@ -1,5 +1,6 @@
 import type { PodTemplateSpec } from "@trireme/api";
-import { SAFE_ALPHABET, fnv1a } from "../../shared/names.ts";
+import { fnv1a } from "@trireme/base";
+import { SAFE_ALPHABET } from "../../shared/names.ts";
 
 /** Label that holds the pod template hash. */
 export const POD_TEMPLATE_HASH = "pod-template-hash";
