@@ -1,4 +1,5 @@
 import type { Node } from "./kinds.ts";
+import { findCondition } from "./resource.ts";
 
 /**
  * Node annotation with the agent's version, its fencing period in seconds, and the UIDs of the pods that it fences. The
@@ -31,7 +32,7 @@ export function fencedPodsValue({ status }: Node, periodMs: number, uids: readon
 
 /** Returns an identifier of the node's current period of unreachability, or undefined if it is reachable. */
 export function outageOf({ metadata, status }: Node): string | undefined {
-  const ready = status?.conditions?.find(({ type }) => type === "Ready");
+  const ready = findCondition(status, "Ready");
   if (ready?.status !== "Unknown") return undefined;
   return `${metadata.uid} ${ready.lastHeartbeatTime} ${ready.lastTransitionTime}`;
 }

@@ -63,7 +63,7 @@ export { ANNOTATIONS_BYTES } from "./validate/metadata.ts";
 export { validateStatus } from "./validate/status.ts";
 export { MAX_MANAGER_LENGTH } from "./apply/ownership.ts";
 export { customResourcesOf } from "./custom-resources/resources.ts";
-export { CLEANUP_FINALIZER, conditionOf, withDefinitionStatus, withTerminating } from "./custom-resources/status.ts";
+export { CLEANUP_FINALIZER, withDefinitionStatus, withTerminating } from "./custom-resources/status.ts";
 export { allAt, parseJsonPath, valueAt } from "./custom-resources/json-path.ts";
 export { aggregatedDiscovery, apiGroup, apiGroupList, apiResourceList, apiVersions } from "./discovery.ts";
 export { openApiV3, openApiV3Index } from "./openapi/openapi.ts";
@@ -99,6 +99,7 @@ export {
 export { indexRanges } from "./index-ranges.ts";
 export { AGENT_RESTARTING, NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown } from "./node-shutdown.ts";
 export { FENCED_PODS, fencedPodsOf, fencedPodsValue, fencingPeriodOf, outageOf } from "./fencing.ts";
+export { findCondition, isConditionTrue } from "./resource.ts";
 export { controllerOf } from "./controller-of.ts";
 export { isPodReady, isPodTerminal } from "./pod-phase.ts";
 export {
@@ -162,7 +163,7 @@ export { formatMicroTime, formatTime, parseTime } from "./time.ts";
 export { fromBase64, toBase64 } from "./base64.ts";
 export * from "./compose.ts";
 export { parseWarnings } from "./warnings.ts";
-export { STOPPED, claimsOf, isFailedJob, isStopped, podSpecOf } from "./workloads.ts";
+export { STOPPED, claimsOf, finishedCondition, isFailedJob, isStopped, podSpecOf } from "./workloads.ts";
 export { jsonEqual } from "./patch/value.ts";
 export * from "./ulimits.ts";
 export * from "./compose-releases.ts";

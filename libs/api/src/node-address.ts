@@ -1,5 +1,6 @@
 import { type Ipv4, isUnicastIpv4, parseIpv4 } from "./address.ts";
 import type { Node } from "./kinds.ts";
+import { isConditionTrue } from "./resource.ts";
 
 /** Node annotation that holds the node's WireGuard public key. Only the node itself can set it. */
 export const WIREGUARD_KEY = "trireme.dev/wireguard-public-key";
@@ -25,5 +26,5 @@ function addressOf(node: Node, type: string): Ipv4 | undefined {
 }
 
 export function isNodeReady({ status }: Node): boolean {
-  return (status?.conditions ?? []).some((condition) => condition.type === "Ready" && condition.status === "True");
+  return isConditionTrue(status, "Ready");
 }

@@ -1,10 +1,11 @@
 import type { Node } from "./kinds.ts";
+import { findCondition } from "./resource.ts";
 
 /** Message that the kubelet sets on the Ready condition during graceful node shutdown. */
 export const NODE_SHUTTING_DOWN = "node is shutting down";
 
 export function isShuttingDown({ status }: Node): boolean {
-  const ready = status?.conditions?.find(({ type }) => type === "Ready");
+  const ready = findCondition(status, "Ready");
   return ready?.status === "False" && ready.message === NODE_SHUTTING_DOWN;
 }
 

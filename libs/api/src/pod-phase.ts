@@ -1,4 +1,5 @@
 import type { Pod } from "./kinds.ts";
+import { isConditionTrue } from "./resource.ts";
 
 /** Whether a pod is in a terminal phase, so that its containers never run again. */
 export function isPodTerminal({ status }: Pod): boolean {
@@ -7,5 +8,5 @@ export function isPodTerminal({ status }: Pod): boolean {
 
 /** Whether the pod's Ready condition is True. */
 export function isPodReady(pod: Pod): boolean {
-  return pod.status?.conditions?.some((one) => one.type === "Ready" && one.status === "True") ?? false;
+  return isConditionTrue(pod.status, "Ready");
 }

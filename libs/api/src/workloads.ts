@@ -1,5 +1,5 @@
-import type { CronJob, Deployment, Job, Pod, PodSpec } from "./kinds.ts";
-import type { KubeObject } from "./resource.ts";
+import type { CronJob, Deployment, Job, JobCondition, Pod, PodSpec } from "./kinds.ts";
+import { type KubeObject, isConditionTrue } from "./resource.ts";
 
 /** Returns the spec of a pod, or that of a workload's pods. */
 export function podSpecOf(object: KubeObject): PodSpec | undefined {
@@ -11,9 +11,13 @@ export function claimsOf(spec: PodSpec | undefined): string[] {
   return (spec?.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
 }
 
+/** Returns the Complete or Failed condition of a Job that has finished. */
+export function finishedCondition(status: Job["status"]): JobCondition | undefined {
+  return status?.conditions?.find((one) => (one.type === "Complete" || one.type === "Failed") && one.status === "True");
+}
+
 export function isFailedJob(object: KubeObject): boolean {
-  const conditions = object.kind === "Job" ? (object as Job).status?.conditions : undefined;
-  return conditions?.some(({ type, status }) => type === "Failed" && status === "True") ?? false;
+  return object.kind === "Job" && isConditionTrue((object as Job).status, "Failed");
 }
 
 /**

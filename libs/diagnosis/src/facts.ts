@@ -154,10 +154,3 @@ export function lastWarning(facts: Facts, { metadata }: KubeObject, pattern = /.
     .toSorted((a, b) => timeOf(a).localeCompare(timeOf(b)))
     .findLast(({ reason, message }) => pattern.test(`${reason}: ${message}`))?.message;
 }
-
-export function conditionIn<C extends { readonly type?: string | undefined }>(
-  status: { readonly conditions?: readonly C[] | undefined } | undefined,
-  type: string,
-): C | undefined {
-  return status?.conditions?.find((condition) => condition.type === type);
-}

@@ -1,6 +1,5 @@
-import type { Node } from "@trireme/api";
+import { type Node, findCondition } from "@trireme/api";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
-import { conditionIn } from "./facts.ts";
 import { sh } from "./fixes.ts";
 
 export function uncordon(node: string): Fix {
@@ -13,7 +12,7 @@ export function removeNode(node: string): Fix {
 
 export function diagnoseNode(node: Node): Diagnosis {
   const { name } = node.metadata;
-  const ready = conditionIn(node.status, "Ready");
+  const ready = findCondition(node.status, "Ready");
   if (ready?.status !== "True") {
     const message = ready?.status === "False" ? `is not ready: ${ready.message}` : "has stopped sending heartbeats";
     const fixes = [

@@ -5,16 +5,17 @@ import {
   controllerOf,
   fencedPodsOf,
   fencingPeriodOf,
+  findCondition,
   isNodeReady,
-  outageOf,
   isPodCompleted,
   isPodReady,
+  outageOf,
   parseDependencies,
 } from "@trireme/api";
 import { claimNamesOf } from "@trireme/scheduling";
 import { type Subject, diagnoseContainer, diagnoseExit } from "./container.ts";
 import { type Diagnosis, healthy, problem } from "./diagnosis.ts";
-import { type Facts, conditionIn, named } from "./facts.ts";
+import { type Facts, named } from "./facts.ts";
 import { changePod, fixIn, sh } from "./fixes.ts";
 import { lostVolumesOf } from "./lost-volume.ts";
 import { diagnoseNode } from "./node.ts";
@@ -74,7 +75,7 @@ export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): D
   const unready = subjectsOf(facts, pod).find((one) => one.status?.ready !== true && !isDone(one));
   if (unready !== undefined) return diagnoseContainer(unready);
   if (isPodReady(pod)) return crashOf(facts, pod) ?? healthy(pod, `is ready on ${spec.nodeName}`);
-  const gate = spec.readinessGates?.find((one) => conditionIn(status, one.conditionType)?.status !== "True");
+  const gate = spec.readinessGates?.find((one) => findCondition(status, one.conditionType)?.status !== "True");
   if (gate === undefined) return problem(pod, "is about to become ready");
   const description = "Install the controller that sets this condition, or remove the gate";
   return problem(pod, `is not ready: its readiness gate ${gate.conditionType} is not True`, {

@@ -1,4 +1,4 @@
-import type { Pod } from "@trireme/api";
+import { type Pod, findCondition } from "@trireme/api";
 import {
   type NodeExplanation,
   type Remedy,
@@ -8,7 +8,7 @@ import {
 } from "@trireme/scheduling";
 import { diagnoseClaim } from "./claim.ts";
 import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
-import { type Facts, conditionIn, named } from "./facts.ts";
+import { type Facts, named } from "./facts.ts";
 import { fixIn, sh, workloadOf } from "./fixes.ts";
 import { diagnoseNode } from "./node.ts";
 import { ADD_FIRST_NODE, fixOf, isSetByNode, obstacleOf } from "./remedies.ts";
@@ -24,7 +24,7 @@ export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
   if (cluster === undefined) {
     const command = sh`tri why pod/${pod.metadata.name}`;
     const fixes = [fixIn(pod, "For the details of each node, run this as an administrator", command)];
-    const message = conditionIn(pod.status, "PodScheduled")?.message ?? "the scheduler has not reported a reason";
+    const message = findCondition(pod.status, "PodScheduled")?.message ?? "the scheduler has not reported a reason";
     return problem(pod, "is not scheduled", { details: [message], fixes });
   }
   const explanations = explainScheduling(cluster, pod).nodes.toSorted(

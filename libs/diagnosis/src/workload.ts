@@ -4,10 +4,12 @@ import {
   type Job,
   type KubeObject,
   type StatefulSet,
+  findCondition,
+  isConditionTrue,
   isPodCompleted,
 } from "@trireme/api";
 import { type Diagnosis, healthy, problem, referenceTo } from "./diagnosis.ts";
-import { type Facts, conditionIn, lastWarning, ownedBy } from "./facts.ts";
+import { type Facts, lastWarning, ownedBy } from "./facts.ts";
 import { fixIn, fixesForMessage, sh } from "./fixes.ts";
 import { diagnosePods } from "./pod.ts";
 
@@ -61,13 +63,13 @@ export function diagnoseDaemonSet(facts: Facts, set: DaemonSet): Diagnosis {
 }
 
 export function diagnoseJob(facts: Facts, job: Job): Diagnosis {
-  if (conditionIn(job.status, "Complete")?.status === "True") return healthy(job, "has completed");
+  if (isConditionTrue(job.status, "Complete")) return healthy(job, "has completed");
   if (job.spec.suspend) {
     const command = sh`kubectl patch ${referenceTo(job)} -p ${{ spec: { suspend: false } }}`;
     return problem(job, "is suspended", { fixes: [fixIn(job, "Resume it", command)] });
   }
   const causes = podProblems(facts, job, job, 1);
-  const failed = conditionIn(job.status, "Failed");
+  const failed = findCondition(job.status, "Failed");
   if (failed?.status === "True") return problem(job, `has failed: ${failed.message}`, { causes });
   return causes.length > 0 ? problem(job, "has not completed", { causes }) : healthy(job, "is running");
 }

@@ -5,6 +5,7 @@ import {
   type Pod,
   SELECTED_NODE,
   apiVersionOf,
+  findCondition,
   formatTime,
   keyOf,
 } from "@trireme/api";
@@ -92,7 +93,7 @@ export class Writer {
   }
 
   private async report(pod: Pod, message: string, nominatedNodeName: string | undefined): Promise<void> {
-    const before = pod.status?.conditions?.find(({ type, status }) => type === "PodScheduled" && status === "False");
+    const before = findCondition(pod.status, "PodScheduled", "False");
     const observedGeneration = pod.metadata.generation;
     const isReported = before?.message === message && before.observedGeneration === observedGeneration;
     if (isReported && pod.status?.nominatedNodeName === nominatedNodeName) return;

@@ -1,4 +1,14 @@
-import { NODES, type Node, PODS, type Pod, type PodStatus, formatTime, isPodReady, isPodTerminal } from "@trireme/api";
+import {
+  NODES,
+  type Node,
+  PODS,
+  type Pod,
+  type PodStatus,
+  findCondition,
+  formatTime,
+  isPodReady,
+  isPodTerminal,
+} from "@trireme/api";
 import type { MemoryApi } from "@trireme/apiserver";
 import { hasCode, sleepOn } from "@trireme/base";
 import { type Bus, heartbeatCodec, heartbeatSubject } from "@trireme/bus";
@@ -140,5 +150,5 @@ export class Agents {
 }
 
 function readinessOf({ status }: Node): string | undefined {
-  return status?.conditions?.find(({ type }) => type === "Ready")?.status;
+  return findCondition(status, "Ready")?.status;
 }

@@ -1,4 +1,4 @@
-import { type Pod, controllerOf, isPodReady, isPodTerminal } from "@trireme/api";
+import { type Pod, controllerOf, findCondition, isPodReady, isPodTerminal } from "@trireme/api";
 import type { PodModel } from "./agents.ts";
 
 /** Minimum start-up time. Timestamps have a resolution of one second, so shorter ones cannot be measured. */
@@ -70,5 +70,5 @@ function isUnreachable({ status }: Pod): boolean {
 }
 
 function timeOf({ status }: Pod, condition: string): number {
-  return Date.parse(status?.conditions?.find(({ type }) => type === condition)?.lastTransitionTime ?? "");
+  return Date.parse(findCondition(status, condition)?.lastTransitionTime ?? "");
 }

@@ -7,6 +7,7 @@ import {
   REPLICATIONCONTROLLERS,
   STATEFULSETS,
   controllerOf,
+  findCondition,
   isPodReady,
   isPodTerminal,
 } from "@trireme/api";
@@ -155,6 +156,6 @@ function secondsBelow(timeline: Workload["timeline"], count: number): number | n
 }
 
 function whyPending({ spec, status }: Pod): string {
-  const message = status?.conditions?.find(({ type }) => type === "PodScheduled")?.message;
+  const message = findCondition(status, "PodScheduled")?.message;
   return message ?? `waiting for ${spec.schedulingGates?.[0]?.name ?? spec.schedulerName}`;
 }

@@ -16,13 +16,13 @@ import {
   type Resource,
   type Subresource,
   apiVersionOf,
+  isConditionTrue,
 } from "../resource.ts";
 import type { CustomResourceDefinition, CustomResourceDefinitionVersion } from "../schema/apiextensions.ts";
 import { type Message, packageOf, ref } from "../schema/message.ts";
 import { ObjectMeta } from "../schema/meta.ts";
 import { fieldsOfPath, firstAt, parseJsonPath } from "./json-path.ts";
 import { printerOf } from "./printer.ts";
-import { conditionOf } from "./status.ts";
 
 const VERBS = ["delete", "deletecollection", "get", "list", "patch", "create", "update", "watch"];
 const SUBRESOURCE_VERBS = ["get", "patch", "update"];
@@ -43,7 +43,7 @@ export function customResourcesOf(
   schemaOf: (version: string) => unknown,
   convert: Convert,
 ): readonly Resource[] {
-  if (conditionOf(definition.status, "Established")?.status !== "True") return [];
+  if (!isConditionTrue(definition.status, "Established")) return [];
   const { versions } = definition.spec;
   const stored = versions.find(({ storage }) => storage);
   if (stored === undefined) return [];

@@ -1,5 +1,6 @@
+import { findCondition, isConditionTrue } from "../resource.ts";
 import type { CustomResourceDefinition, CustomResourceDefinitionNames } from "../schema/apiextensions.ts";
-import type { CustomResourceDefinitionCondition, CustomResourceDefinitionStatus } from "../schema/apiextensions.ts";
+import type { CustomResourceDefinitionCondition } from "../schema/apiextensions.ts";
 
 /** Finalizer that blocks deletion of a CRD until all of its custom resources are deleted. */
 export const CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io";
@@ -10,13 +11,6 @@ const TERMINATING = {
   reason: "InstanceDeletionInProgress",
   message: "CustomResource deletion is in progress",
 };
-
-export function conditionOf(
-  status: CustomResourceDefinitionStatus | undefined,
-  type: string,
-): CustomResourceDefinitionCondition | undefined {
-  return status?.conditions?.find((condition) => condition.type === type);
-}
 
 /**
  * Returns the CRD with updated accepted names and conditions, preserving conditions set by other writers. Rejects names
@@ -29,7 +23,7 @@ export function withDefinitionStatus(
 ): CustomResourceDefinition {
   const { metadata, spec, status = {} } = definition;
   const { accepted, problem } = acceptNames(definition, others);
-  const wasEstablished = conditionOf(status, "Established")?.status === "True";
+  const wasEstablished = isConditionTrue(status, "Established");
   const named =
     problem === undefined
       ? { type: "NamesAccepted", status: "True", reason: "NoConflicts", message: "no conflicts found" }
@@ -44,7 +38,7 @@ export function withDefinitionStatus(
     ...(metadata.deletionTimestamp === undefined ? [] : [TERMINATING]),
   ];
   const conditions = wanted.map((condition): CustomResourceDefinitionCondition => {
-    const before = conditionOf(status, condition.type);
+    const before = findCondition(status, condition.type);
     const since = before?.status === condition.status ? before.lastTransitionTime : undefined;
     return { ...condition, lastTransitionTime: since ?? now };
   });

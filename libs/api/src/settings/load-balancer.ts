@@ -1,5 +1,6 @@
 import { type Ipv4, formatIpv4, ipv4Bounds, ipv4Number, parseIpv4, parseIpv4Cidr } from "../address.ts";
 import type { Service } from "../kinds.ts";
+import { findCondition } from "../resource.ts";
 import { pattern } from "./setting.ts";
 
 /** An inclusive range of IPv4 addresses, stored as integers. */
@@ -51,7 +52,7 @@ export function announcedBy(node: string): string {
 
 /** Returns the addresses that the node announces for a Service. */
 export function announcedAddresses({ spec, status }: Service, node: string): Ipv4[] {
-  const condition = status?.conditions?.find(({ type }) => type === ANNOUNCED);
+  const condition = findCondition(status, ANNOUNCED);
   if (spec.type !== "LoadBalancer" || condition?.message !== announcedBy(node)) return [];
   return (status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => parseIpv4(ip) ?? []);
 }

@@ -1,12 +1,12 @@
 import type { CronJob, Job } from "../kinds.ts";
+import { findCondition, isConditionTrue } from "../resource.ts";
 import { parseTime } from "../time.ts";
 import { humanAge, humanDuration } from "./age.ts";
 import { AGE, type ColumnOf, NAME, count, flag, printer, text } from "./column.ts";
 import { TEMPLATE } from "./workloads.ts";
 
 function jobState({ metadata, status }: Job): string {
-  const holds = (type: string): boolean =>
-    status?.conditions?.some((one) => one.type === type && one.status === "True") ?? false;
+  const holds = (type: string): boolean => isConditionTrue(status, type);
   if (holds("Complete")) return "Complete";
   if (holds("Failed")) return "Failed";
   if (metadata.deletionTimestamp !== undefined) return "Terminating";
@@ -26,7 +26,7 @@ function completions({ spec, status }: Job): string {
 function duration({ status }: Job, now: number): string {
   const start = status?.startTime === undefined ? undefined : parseTime(status.startTime);
   if (start === undefined) return "";
-  const failed = status?.conditions?.find((one) => one.type === "Failed" && one.status === "True");
+  const failed = findCondition(status, "Failed", "True");
   const ended = status?.completionTime ?? failed?.lastTransitionTime;
   return humanDuration((ended === undefined ? now : (parseTime(ended) ?? now)) - start);
 }

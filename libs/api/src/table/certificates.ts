@@ -1,9 +1,10 @@
 import type { CertificateSigningRequest } from "../kinds.ts";
+import { findCondition } from "../resource.ts";
 import { humanDuration } from "./age.ts";
 import { AGE, NAME, printer, text } from "./column.ts";
 
 function stateOf({ status }: CertificateSigningRequest): string {
-  const has = (type: string): boolean => status?.conditions?.some((condition) => condition.type === type) ?? false;
+  const has = (type: string): boolean => findCondition(status, type) !== undefined;
   const decision = has("Denied") ? "Denied" : has("Approved") ? "Approved" : "Pending";
   return `${decision}${has("Failed") ? ",Failed" : ""}${status?.certificate ? ",Issued" : ""}`;
 }

@@ -9,6 +9,7 @@ import type {
   Secret,
   ServiceAccount,
 } from "../kinds.ts";
+import { findCondition } from "../resource.ts";
 import { humanAge } from "./age.ts";
 import { AGE, NAME, orNone, printer, text, wide } from "./column.ts";
 
@@ -64,7 +65,7 @@ export const leasePrinter = printer<Lease>([
 const ROLE_PREFIX = "node-role.kubernetes.io/";
 
 function nodeStatus({ spec, status }: Node): string {
-  const ready = status?.conditions?.find((c) => c.type === "Ready");
+  const ready = findCondition(status, "Ready");
   const word = ready === undefined ? "Unknown" : ready.status === "True" ? "Ready" : "NotReady";
   return spec?.unschedulable ? `${word},SchedulingDisabled` : word;
 }

@@ -1,4 +1,5 @@
 import type { ContainerStatus, Pod } from "../kinds.ts";
+import { findCondition, isConditionTrue } from "../resource.ts";
 import { parseTime } from "../time.ts";
 import { humanAge, humanDuration } from "./age.ts";
 import { type Printer, headerOf, orNone, text, wide } from "./column.ts";
@@ -22,9 +23,8 @@ interface Restarts {
 /** Summarizes a Pod like kubectl (kubernetes `printers.go` printPod). */
 export function summarizePod(pod: Pod): PodSummary {
   const status = pod.status ?? {};
-  const conditions = status.conditions ?? [];
   let reason = status.reason || status.phase || "Unknown";
-  if (conditions.some((c) => c.type === "PodScheduled" && c.reason === "SchedulingGated")) reason = "SchedulingGated";
+  if (findCondition(status, "PodScheduled")?.reason === "SchedulingGated") reason = "SchedulingGated";
 
   const sidecars = new Set(
     (pod.spec.initContainers ?? []).filter((c) => c.restartPolicy === "Always").map((c) => c.name),
@@ -34,7 +34,7 @@ export function summarizePod(pod: Pod): PodSummary {
   let { ready } = init;
   let restarts = init.restarts;
 
-  const initialized = conditions.some((c) => c.type === "Initialized" && c.status === "True");
+  const initialized = isConditionTrue(status, "Initialized");
   if (init.reason === undefined || initialized) {
     restarts = init.sidecarRestarts;
     let running = false;
@@ -50,7 +50,7 @@ export function summarizePod(pod: Pod): PodSummary {
       }
     }
     if (reason === "Completed" && running) {
-      const isReady = conditions.some((c) => c.type === "Ready" && c.status === "True");
+      const isReady = isConditionTrue(status, "Ready");
       reason = isReady ? "Running" : "NotReady";
     }
   }
@@ -105,9 +105,7 @@ function restartsCell({ restarts, lastRestart }: PodSummary, now: number): strin
 function readinessGates(pod: Pod): string {
   const gates = pod.spec.readinessGates ?? [];
   if (gates.length === 0) return "<none>";
-  const isTrue = (type: string): boolean =>
-    (pod.status?.conditions ?? []).some((c) => c.type === type && c.status === "True");
-  return `${gates.filter((gate) => isTrue(gate.conditionType)).length}/${gates.length}`;
+  return `${gates.filter((gate) => isConditionTrue(pod.status, gate.conditionType)).length}/${gates.length}`;
 }
 
 interface PodView {

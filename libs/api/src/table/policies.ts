@@ -7,6 +7,7 @@ import type {
   ValidatingAdmissionPolicyBinding,
   ValidatingWebhookConfiguration,
 } from "../kinds.ts";
+import { findCondition } from "../resource.ts";
 import { AGE, NAME, count, printer, text } from "./column.ts";
 
 const orNone = (value: number | undefined): string => (value === undefined ? "<none>" : String(value));
@@ -22,7 +23,7 @@ export const flowSchemaPrinter = printer<FlowSchema>([
   }),
   AGE,
   text("MissingPL", "Whether the priority level is missing.", ({ status }: FlowSchema) => {
-    return status?.conditions?.find(({ type }) => type === "Dangling")?.status ?? "?";
+    return findCondition(status, "Dangling")?.status ?? "?";
   }),
 ]);
 
@@ -78,8 +79,7 @@ export const apiServicePrinter = printer<APIService>([
     return service === undefined ? "Local" : `${service.namespace}/${service.name}`;
   }),
   text("Available", "Whether the group is available.", ({ status }: APIService) => {
-    const { status: available = "Unknown", reason } =
-      status?.conditions?.find(({ type }) => type === "Available") ?? {};
+    const { status: available = "Unknown", reason } = findCondition(status, "Available") ?? {};
     return available === "True" || !reason ? available : `${available} (${reason})`;
   }),
   AGE,

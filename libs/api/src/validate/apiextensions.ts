@@ -1,8 +1,8 @@
 import { ownValue } from "@trireme/base";
 import { fieldsOfPath, parseJsonPath } from "../custom-resources/json-path.ts";
 import { schemaProblems } from "../custom/compile.ts";
-import { conditionOf } from "../custom-resources/status.ts";
 import type { JsonSchema } from "../custom/json-schema.ts";
+import { isConditionTrue } from "../resource.ts";
 import { SERVED_RESOURCES } from "../resources.ts";
 import type {
   CustomResourceDefinition,
@@ -196,7 +196,7 @@ export function validateDefinitionUpdate(
   problems: Problems,
 ): void {
   immutable("spec.group", spec.group, old.group, problems);
-  if (conditionOf(status, "Established")?.status !== "True") return;
+  if (!isConditionTrue(status, "Established")) return;
   immutable("spec.scope", spec.scope, old.scope, problems);
   immutable("spec.names.kind", spec.names.kind, old.names.kind, problems);
   immutable("spec.names.plural", spec.names.plural, old.names.plural, problems);

@@ -1,4 +1,5 @@
 import type { CronJob, Job, JobSpec, JobStatus, PodTemplateSpec } from "../kinds.ts";
+import { isConditionTrue } from "../resource.ts";
 import { parseCronSchedule } from "../schedule/cron.ts";
 import { timeZoneOffsets } from "../schedule/time-zone.ts";
 import type { Problems } from "./field-error.ts";
@@ -140,7 +141,7 @@ function validateStatusUpdate({ spec, status = {} }: Job, old: JobStatus, proble
 }
 
 function holds({ conditions = [] }: JobStatus, ...types: string[]): boolean {
-  return types.every((type) => conditions.some((one) => one.type === type && one.status === "True"));
+  return types.every((type) => isConditionTrue({ conditions }, type));
 }
 
 /** Strips the scheduling fields from a pod template. Queue controllers may change these before the Job starts. */

@@ -8,6 +8,7 @@ import {
   type Service,
   VOLUME_NAMESPACE,
   controllerOf,
+  finishedCondition,
   isDiscarded,
   isPodTerminal,
 } from "@trireme/api";
@@ -151,8 +152,7 @@ function isFinished({ before, managedFields = [] }: Deleted): boolean {
   const kind = builtInKind(before);
   if (kind === "Pod") return isPodTerminal(before as Pod);
   if (kind !== "Job" || managedFields.some(({ manager }) => manager === COMPOSE_MANAGER)) return false;
-  const conditions = (before as Job).status?.conditions ?? [];
-  return conditions.some(({ type, status }) => ["Complete", "Failed"].includes(type) && status === "True");
+  return finishedCondition((before as Job).status) !== undefined;
 }
 
 /** Whether the object is a ServiceAccount as the cluster creates it in each namespace. */

@@ -4,6 +4,7 @@ import {
   type CertificateSigningRequestCondition,
   type CertificateSigningRequestStatus,
   type Resource,
+  findCondition,
   invalidObject,
 } from "@trireme/api";
 import type { User } from "../request/user.ts";
@@ -42,7 +43,7 @@ function checkStatus(
     throw invalidObject(CERTIFICATESIGNINGREQUESTS as Resource, name, [error]);
   };
   const has = ({ conditions = [] }: CertificateSigningRequestStatus, type: string): boolean =>
-    conditions.some((condition) => condition.type === type);
+    findCondition({ conditions }, type) !== undefined;
   for (const type of [...DECISIONS, "Failed"]) {
     if (has(current, type) && !has(next, type)) {
       refuse("conditions", `updates may not remove a condition of type "${type}"`);
@@ -75,7 +76,7 @@ export function stampRequest(
   const { conditions } = next.status ?? {};
   if (conditions === undefined) return next;
   const stamped = conditions.map((condition): CertificateSigningRequestCondition => {
-    const before = current.status?.conditions?.find(({ type }) => type === condition.type);
+    const before = findCondition(current.status, condition.type);
     if (before !== undefined && deepEqual(before, condition)) return condition;
     const changedAt = before?.status === condition.status ? (before.lastTransitionTime ?? now) : now;
     return { lastUpdateTime: now, lastTransitionTime: changedAt, ...condition };

@@ -5,6 +5,7 @@ import {
   type PodDisruptionBudget,
   type PodDisruptionBudgetStatus,
   groupResource,
+  isPodReady,
   labelSelectorMatches,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
@@ -45,7 +46,7 @@ export function permitEviction(
   if (budget === undefined) return { next: evicted, preconditions: [], also: [] };
   const { key, object, revision } = budget;
   const preconditions: Compare[] = [{ key, target: "mod", result: "=", value: revision }];
-  if (!isReady(pod) && allowsUnhealthyEviction(object)) return { next: evicted, preconditions, also: [] };
+  if (!isPodReady(pod) && allowsUnhealthyEviction(object)) return { next: evicted, preconditions, also: [] };
   const status = disrupted(object, pod.metadata.name, nowMs);
   return {
     next: evicted,
@@ -79,10 +80,6 @@ function covers({ spec }: PodDisruptionBudget, { metadata }: Pod): boolean {
 function needsNoBudget({ metadata, status }: Pod): boolean {
   const phase = status?.phase ?? "Pending";
   return phase !== "Running" || metadata.deletionTimestamp !== undefined;
-}
-
-function isReady({ status }: Pod): boolean {
-  return status?.conditions?.some((one) => one.type === "Ready" && one.status === "True") ?? false;
 }
 
 function allowsUnhealthyEviction({ spec, status }: PodDisruptionBudget): boolean {

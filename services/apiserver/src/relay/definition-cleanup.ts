@@ -3,7 +3,7 @@ import {
   CUSTOMRESOURCEDEFINITIONS,
   type CustomResourceDefinition,
   type Resource,
-  conditionOf,
+  isConditionTrue,
   withDefinitionStatus,
 } from "@trireme/api";
 import { type Clock, hasCode } from "@trireme/base";
@@ -136,8 +136,8 @@ export class DefinitionCleanup {
 
 /** Whether a CRD's names were rejected because of a conflict that no longer exists. */
 function hasReleasedNames(definition: CustomResourceDefinition, all: Iterable<CustomResourceDefinition>): boolean {
-  if (conditionOf(definition.status, "NamesAccepted")?.status === "True") return false;
-  return conditionOf(withDefinitionStatus(definition, all, "").status, "NamesAccepted")?.status === "True";
+  if (isConditionTrue(definition.status, "NamesAccepted")) return false;
+  return isConditionTrue(withDefinitionStatus(definition, all, "").status, "NamesAccepted");
 }
 
 function shuffled<T>(items: readonly T[]): T[] {

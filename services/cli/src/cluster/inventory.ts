@@ -1,5 +1,5 @@
 /** The machines of a cluster, read through ssh on one of its servers, because the API may not be reachable directly. */
-import { type ConfigMap, type Node, isNodeReady, parseIpv4 } from "@trireme/api";
+import { type ConfigMap, type Node, findCondition, isNodeReady, parseIpv4 } from "@trireme/api";
 import { hasCode, sleep } from "@trireme/base";
 import { HOST_LABEL, type HostData, hostRecordName } from "@trireme/pki";
 import { isSshDestination } from "../access/ssh-tunnel.ts";
@@ -64,7 +64,7 @@ export async function waitForNodes(server: Remote, machines: readonly Member[]):
     const problems = machines.flatMap(({ name, destination }): Problem[] => {
       const node = nodes.find(({ metadata }) => metadata.name === name);
       if (node !== undefined && isNodeReady(node)) return [];
-      const reason = node?.status?.conditions?.find(({ type }) => type === "Ready")?.message ?? "it has not registered";
+      const reason = findCondition(node?.status, "Ready")?.message ?? "it has not registered";
       const fix = "run `tri doctor` on the machine, and this command again";
       return [{ id: "not-ready", place: destination, message: `node "${name}" is not Ready: ${reason}`, fix }];
     });

@@ -12,6 +12,7 @@ import {
   type Service,
   externalIpv4,
   internalIpv4,
+  isNodeReady,
   labelSelectorMatches,
   publishedIpv4,
   urlsOf,
@@ -53,9 +54,7 @@ export async function publishedUrls(
 ): Promise<PublishedUrls> {
   const plan = localClusterOf(access);
   const nodes = (await ignoreForbidden(access.client.resource<Node>(NODES).list()))?.items ?? [];
-  const node = nodes.find(({ status }) =>
-    status?.conditions?.some((one) => one.type === "Ready" && one.status === "True"),
-  );
+  const node = nodes.find(isNodeReady);
   const reload = (target: Target): Promise<KubeObject> =>
     clientFor(access.client, target).get(target.object.metadata.name);
   const exposed = await Promise.all(

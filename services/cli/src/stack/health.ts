@@ -1,4 +1,4 @@
-import { type Deployment, type Job, type KubeObject, countsOf } from "@trireme/api";
+import { type Deployment, type KubeObject, countsOf, isFailedJob } from "@trireme/api";
 import { isStopped } from "./stop.ts";
 
 interface Machine {
@@ -38,10 +38,7 @@ export function describeHealth({ servers, nodes, workloads }: HealthFacts): stri
 function problemOf(workload: KubeObject): string[] {
   const { kind = "" } = workload;
   if (kind === "CronJob") return [];
-  if (kind === "Job") {
-    const hasFailed = (workload as Job).status?.conditions?.some((it) => it.type === "Failed" && it.status === "True");
-    return hasFailed ? [`${shownName(workload)} has failed`] : [];
-  }
+  if (kind === "Job") return isFailedJob(workload) ? [`${shownName(workload)} has failed`] : [];
   const { wanted, available = 0 } = countsOf(kind, workload);
   if (available < wanted) return [`${shownName(workload)} has ${available} of ${counted(wanted, "pod")} ready`];
   const isStuck = (workload as Deployment).status?.conditions?.some((it) => it.reason === "ProgressDeadlineExceeded");

@@ -16,6 +16,7 @@ import {
   type Service,
   addressesOfNode,
   boundPortsOf,
+  findCondition,
   hostSocketsOf,
   isClusterPort,
   isNodeReady,
@@ -120,7 +121,7 @@ const isIngressService = (service: Service): boolean => keyOf(service) === keyOf
 /** Whether a Service has the ports on the nodes that it requests. */
 function isActive({ spec, status }: Service): boolean {
   if (spec.type !== "LoadBalancer") return true;
-  return Boolean(status?.loadBalancer?.ingress?.length) && !status?.conditions?.some(({ type }) => type === ANNOUNCED);
+  return Boolean(status?.loadBalancer?.ingress?.length) && findCondition(status, ANNOUNCED) === undefined;
 }
 
 async function readMachines(client: ApiClient): Promise<Machine[]> {

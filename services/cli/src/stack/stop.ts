@@ -6,6 +6,7 @@ import {
   PODS,
   type Pod,
   STOPPED,
+  finishedCondition,
   isStopped,
   parseDependencies,
 } from "@trireme/api";
@@ -19,8 +20,7 @@ const SCALABLE = new Set(["Deployment", "StatefulSet"]);
 export { isStopped };
 
 export function isFinished(workload: KubeObject): boolean {
-  const conditions = workload.kind === "Job" ? (workload as Job).status?.conditions : undefined;
-  return conditions?.some(({ type, status }) => ["Complete", "Failed"].includes(type) && status === "True") ?? false;
+  return workload.kind === "Job" && finishedCondition((workload as Job).status) !== undefined;
 }
 
 /** Returns the merge patch that stops a workload, if one is needed. An autoscaler is inactive at zero replicas. */

@@ -1,4 +1,12 @@
-import { type Endpoint, type EndpointPort, type Node, type Pod, type Service, keyOf } from "@trireme/api";
+import {
+  type Endpoint,
+  type EndpointPort,
+  type Node,
+  type Pod,
+  type Service,
+  findCondition,
+  keyOf,
+} from "@trireme/api";
 import { BY_NODE, type Caches, combineSubscriptions } from "../shared/context.ts";
 
 /** Endpoints with the same port numbers. */
@@ -46,7 +54,7 @@ function selects(service: Service, pod: Pod): boolean {
 
 /** Serializes the pod fields that affect its endpoint, for change detection. */
 function endpointFields({ metadata, spec, status }: Pod): string {
-  const ready = status?.conditions?.find((one) => one.type === "Ready")?.status;
+  const ready = findCondition(status, "Ready")?.status;
   return JSON.stringify([
     metadata.labels,
     metadata.deletionTimestamp !== undefined,
@@ -60,5 +68,5 @@ function endpointFields({ metadata, spec, status }: Pod): string {
 }
 
 function readiness(node: Node): string | undefined {
-  return node.status?.conditions?.find((one) => one.type === "Ready")?.status;
+  return findCondition(node.status, "Ready")?.status;
 }

@@ -7,6 +7,7 @@ import {
   type Resource,
   apiVersionOf,
   controllerOf,
+  findCondition,
   isPodTerminal,
   labelSelectorMatches,
 } from "@trireme/api";
@@ -71,12 +72,12 @@ export function isActive(pod: Pod): boolean {
 
 /** Whether a node's agent no longer reports, so that the status of the node and its pods is unknown. */
 export function isLost(node: Node | undefined): boolean {
-  return node?.status?.conditions?.some((one) => one.type === "Ready" && one.status === "Unknown") ?? false;
+  return findCondition(node?.status, "Ready", "Unknown") !== undefined;
 }
 
 /** Returns the milliseconds until a pod has been ready for `minReadySeconds`, or undefined if it is not ready. */
 export function msUntilAvailable(pod: Pod, minReadySeconds: number, now: number): number | undefined {
-  const ready = pod.status?.conditions?.find((one) => one.type === "Ready" && one.status === "True");
+  const ready = findCondition(pod.status, "Ready", "True");
   if (ready === undefined) return undefined;
   if (minReadySeconds === 0) return 0;
   if (ready.lastTransitionTime === undefined) return undefined;

@@ -1,4 +1,4 @@
-import type { Node, NodeCondition, NodeStatus, WireguardKey } from "@trireme/api";
+import { type Node, type NodeCondition, type NodeStatus, type WireguardKey, findCondition } from "@trireme/api";
 import { AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, Quantity, WIREGUARD_KEY } from "@trireme/api";
 import type { Pressure } from "./eviction/pressure.ts";
 import { timeOf } from "../model/lifecycle/pod-status.ts";
@@ -128,7 +128,7 @@ function conditionsOf(health: NodeHealth, last: NodeStatus | undefined, now: num
   const make = (type: string, bad: boolean, good: [string, string], poor: [string, string]): NodeCondition => {
     const negative = type !== "Ready";
     const status = bad === negative ? "True" : "False";
-    const old = last?.conditions?.find((condition) => condition.type === type);
+    const old = findCondition(last, type);
     const since = old?.status === status ? old.lastTransitionTime : undefined;
     const [reason, message] = bad ? poor : good;
     return { type, status, reason, message, lastHeartbeatTime: timeOf(now), lastTransitionTime: since ?? timeOf(now) };

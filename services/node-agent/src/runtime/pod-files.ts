@@ -1,4 +1,4 @@
-import { type Node, type Pod, internalIpv4, parseIpv4 } from "@trireme/api";
+import { type Node, type Pod, internalIpv4, isNodeReady, parseIpv4 } from "@trireme/api";
 import { fqdnOf, hostnameOf } from "../model/spec/cri-config.ts";
 
 /** Renders a pod's /etc/hosts as kubelet does. `nodeHosts` is the node's own file, used for host-network pods. */
@@ -79,7 +79,7 @@ function reachableFromPods(host: DnsSettings, clusterServers: readonly string[])
 /** Returns the nameservers for a node's pods: the node itself, then another Ready node as a fallback. Pure. */
 export function dnsServersFor(own: string, nodes: readonly Node[]): string[] {
   const others = nodes
-    .filter((node) => node.status?.conditions?.some((c) => c.type === "Ready" && c.status === "True"))
+    .filter(isNodeReady)
     .flatMap((node) => internalIpv4(node) ?? [])
     .filter((address) => address !== own)
     .toSorted();

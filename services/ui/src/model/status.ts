@@ -6,6 +6,8 @@ import {
   type Node,
   type Pod,
   countsOf,
+  findCondition,
+  isConditionTrue,
   isNodeReady,
   isPodCompleted,
   isPodReady,
@@ -40,7 +42,7 @@ export function podStatus(pod: Pod, now: number): Status {
   // Between two crashes, a container runs for a moment.
   const hasCrashed = pod.status?.containerStatuses?.some((one) => !one.ready && one.lastState?.terminated?.exitCode);
   if (hasCrashed) return { tone: "failed", label: "Restarting" };
-  const since = conditions.find(({ type }) => type === "Ready")?.lastTransitionTime ?? pod.metadata.creationTimestamp;
+  const since = findCondition(pod.status, "Ready")?.lastTransitionTime ?? pod.metadata.creationTimestamp;
   const tone = now - Date.parse(since ?? "") > START_MS ? "warning" : "busy";
   return { tone, label: label === "Running" ? "Not ready" : label };
 }
@@ -81,8 +83,7 @@ export function workloadStatus(workload: KubeObject, pods: readonly Status[], jo
 }
 
 function jobStatus({ status }: Job, pods: readonly Status[]): Status {
-  const has = (type: string): boolean =>
-    status?.conditions?.some((c) => c.type === type && c.status === "True") ?? false;
+  const has = (type: string): boolean => isConditionTrue(status, type);
   if (has("Complete")) return { tone: "idle", label: "Completed" };
   if (has("Failed")) return { tone: "failed", label: "Failed" };
   if (has("Suspended")) return { tone: "idle", label: "Suspended" };

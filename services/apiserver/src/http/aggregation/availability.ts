@@ -7,6 +7,7 @@ import {
   type DiscoveredVersion,
   type Resource,
   apiVersionOf,
+  findCondition,
   resourcesInList,
 } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
@@ -151,7 +152,7 @@ export class Availability {
 
   private async report({ metadata, spec, status }: AggregatedApi, problem: Problem | undefined): Promise<void> {
     const others = (status?.conditions ?? []).filter(({ type }) => type !== "Available");
-    const before = status?.conditions?.find(({ type }) => type === "Available");
+    const before = findCondition(status, "Available");
     const result =
       problem === undefined
         ? { status: "True", reason: "Passed", message: "all checks passed" }

@@ -1,4 +1,4 @@
-import type { Node } from "@trireme/api";
+import { type Node, findCondition } from "@trireme/api";
 import { Semaphore, errorFrom, hasCode } from "@trireme/base";
 import { AGENT_RECORDS_PATH, type NodeQuery } from "@trireme/history";
 import type { Logger } from "@trireme/telemetry";
@@ -79,7 +79,7 @@ export class FanOut {
 
 /** Whether the node's heartbeats have stopped. A node that reports itself as not ready can still respond. */
 function isUnreachable({ status }: Node): boolean {
-  return status?.conditions?.some((condition) => condition.type === "Ready" && condition.status === "Unknown") ?? false;
+  return findCondition(status, "Ready", "Unknown") !== undefined;
 }
 
 /** Rejects when `signal` aborts, since connecting to an agent and the TLS handshake have longer timeouts of their own. */

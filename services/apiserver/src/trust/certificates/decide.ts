@@ -1,4 +1,4 @@
-import type { CertificateSigningRequest, CertificateSigningRequestStatus } from "@trireme/api";
+import { type CertificateSigningRequest, findCondition } from "@trireme/api";
 import { type CertRequest, type ParsedRequest, nodeIdentities } from "@trireme/pki";
 import type { HostRecord } from "../../auth/node/host-records.ts";
 
@@ -25,11 +25,11 @@ export type Signing =
 /** Whether a CSR is waiting to be signed by one of the built-in signers. */
 export function needsSigning({ spec, status }: CertificateSigningRequest): boolean {
   if (!Object.hasOwn(SIGNERS, spec.signerName) || status?.certificate !== undefined) return false;
-  return hasCondition(status, "Approved") && !hasCondition(status, "Denied") && !hasCondition(status, "Failed");
-}
-
-function hasCondition({ conditions = [] }: CertificateSigningRequestStatus = {}, type: string): boolean {
-  return conditions.some((condition) => condition.type === type);
+  return (
+    findCondition(status, "Approved") !== undefined &&
+    !findCondition(status, "Denied") &&
+    !findCondition(status, "Failed")
+  );
 }
 
 /** Decides which certificate, if any, to issue for a CSR. `hosts` lists the machines that have joined. */

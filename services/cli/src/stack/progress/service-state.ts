@@ -9,7 +9,10 @@ import {
   type StatefulSet,
   WARM_UP_SECONDS,
   countsOf,
+  findCondition,
+  isConditionTrue,
   isPodCompleted,
+  isPodReady,
   onSuccessOf,
   rolloutState,
 } from "@trireme/api";
@@ -119,7 +122,7 @@ export function serviceState(
   const isDone = rolloutState(kind, workload) === undefined;
   if (isDone && worst === undefined)
     return { ...counts, phase: "ready", status: counts.desired === 0 ? "Stopped" : RUNNING };
-  const rejected = trueCondition(workload, "ReplicaFailure");
+  const rejected = findCondition((workload as Deployment).status, "ReplicaFailure", "True");
   if (rejected !== undefined)
     return { ...counts, phase: "failing", status: rejected.message ?? "", failure: PERSISTENT };
   const replaces = ((workload as Deployment).status?.replicas ?? 0) > wanted;
@@ -147,11 +150,11 @@ function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesA
 /** A running Job counts as ready, because it may run forever, unless another service awaits its completion. */
 function jobState(job: Job, pods: readonly Pod[], worst: Diagnosis | undefined, isAwaited: boolean): ServiceState {
   const counts = { ready: job.status?.succeeded ?? 0, desired: job.spec.completions ?? 1 };
-  if (trueCondition(job, "Complete")) return { ...counts, phase: "ready", status: "Completed" };
+  if (isConditionTrue(job.status, "Complete")) return { ...counts, phase: "ready", status: "Completed" };
   if (job.spec.suspend === true) return { ...counts, phase: "ready", status: "Suspended" };
-  const failed = trueCondition(job, "Failed");
+  const failed = findCondition(job.status, "Failed", "True");
   if (failed) return { ...counts, status: failed.message ?? "Failed", ...worst, phase: "failing", failure: FINAL };
-  const running = pods.filter((pod) => trueCondition(pod, "Ready"));
+  const running = pods.filter(isPodReady);
   const [pod] = running;
   if (pod !== undefined && isAwaited) {
     const container = { pod: pod.metadata.name, name: pod.spec.containers[0]?.name ?? "", hasLog: true };
@@ -183,9 +186,9 @@ function currentPods(workload: KubeObject, { pods, replicaSets }: Dependents): P
 
 /** Returns why a pod is not ready, or undefined if it is ready or has succeeded. */
 function diagnose(pod: Pod): Diagnosis | undefined {
-  const { conditions = [], initContainerStatuses = [], containerStatuses = [], phase } = pod.status ?? {};
-  if (phase === "Succeeded" || trueCondition(pod, "Ready")) return undefined;
-  const { reason, message } = conditions.find(({ type }) => type === "PodScheduled") ?? {};
+  const { initContainerStatuses = [], containerStatuses = [], phase } = pod.status ?? {};
+  if (phase === "Succeeded" || isPodReady(pod)) return undefined;
+  const { reason, message } = findCondition(pod.status, "PodScheduled") ?? {};
   if ((pod.spec.schedulingGates ?? []).length > 0) return { phase: "waiting", status: message ?? "Waiting" };
   if (reason === "Unschedulable") {
     const status = `${reason}: ${message}`;
@@ -248,8 +251,4 @@ function ownedBy<T extends KubeObject>(owner: KubeObject, objects: readonly T[])
 
 function isObserved(workload: KubeObject): boolean {
   return ((workload as Deployment).status?.observedGeneration ?? 0) >= (workload.metadata.generation ?? 0);
-}
-
-function trueCondition(object: KubeObject, type: string): { readonly message?: string | undefined } | undefined {
-  return (object as Job).status?.conditions?.find((one) => one.type === type && one.status === "True");
 }

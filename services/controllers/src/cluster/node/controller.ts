@@ -5,6 +5,7 @@ import {
   PODS,
   type Pod,
   type Taint,
+  findCondition,
   formatTime,
   isAgentRestarting,
   isNodeReady,
@@ -317,5 +318,5 @@ function taintKey(node: string, taint: Taint): string {
 
 /** Returns the Ready condition's lastHeartbeatTime. The controller preserves it when setting conditions to Unknown. */
 function statusTime(node: Node): string | undefined {
-  return node.status?.conditions?.find((one) => one.type === "Ready")?.lastHeartbeatTime;
+  return findCondition(node.status, "Ready")?.lastHeartbeatTime;
 }

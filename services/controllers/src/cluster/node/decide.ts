@@ -6,7 +6,9 @@ import {
   type Taint,
   controllerOf,
   fencedPodsOf,
+  findCondition,
   formatTime,
+  isConditionTrue,
   isPodTerminal,
   isShuttingDown,
 } from "@trireme/api";
@@ -74,7 +76,7 @@ export function decideNode(observed: NodeObserved, now: number): NodeDecision {
   const { node, pods, msUntilFenced, msUntilLost } = observed;
   const lost = msUntilLost <= 0;
   const actions: NodeAction[] = [];
-  const ready = node.status?.conditions?.find((one) => one.type === "Ready");
+  const ready = findCondition(node.status, "Ready");
   const becameLost = lost && ready?.status !== "Unknown";
   if (becameLost) actions.push({ type: "conditions", conditions: unknownConditions(node, now) });
 
@@ -82,7 +84,7 @@ export function decideNode(observed: NodeObserved, now: number): NodeDecision {
   if (taints !== undefined) actions.push({ type: "taints", taints });
 
   for (const pod of lost ? pods : []) {
-    const condition = pod.status?.conditions?.find((one) => one.type === "Ready");
+    const condition = findCondition(pod.status, "Ready");
     if (condition?.status !== "True" || isPodTerminal(pod)) continue;
     actions.push({ type: "unready", pod, condition: nodeNotReady(now) });
   }
@@ -130,7 +132,7 @@ function nodeNotReady(now: number): PodCondition {
 function unknownConditions(node: Node, now: number): NodeCondition[] {
   const time = formatTime(now);
   return REPORTED.map((type): NodeCondition => {
-    const before = node.status?.conditions?.find((one) => one.type === type);
+    const before = findCondition(node.status, type);
     return {
       type,
       status: "Unknown",
@@ -151,7 +153,7 @@ function desiredTaints(node: Node, ready: string | undefined, now: number): Tain
   // A node that has never posted status may still be starting, so block scheduling but do not evict.
   if (key !== undefined && ready !== undefined) desired.push({ key, effect: "NoExecute" });
   for (const [type, taint] of PRESSURE_TAINTS) {
-    const isTrue = node.status?.conditions?.some((one) => one.type === type && one.status === "True") === true;
+    const isTrue = isConditionTrue(node.status, type);
     if (isTrue) desired.push({ key: taint, effect: "NoSchedule" });
   }
   if (node.spec?.unschedulable === true) desired.push({ key: UNSCHEDULABLE, effect: "NoSchedule" });

@@ -1,4 +1,4 @@
-import { type Container, type ContainerStatus, type Pod, controllerOf } from "@trireme/api";
+import { type Container, type ContainerStatus, type Pod, controllerOf, findCondition } from "@trireme/api";
 import type { Exposition, SampleLabels } from "@trireme/telemetry";
 import { flagged, measured, ownerLabels, perObject, sanitized, secondsOf } from "./series.ts";
 
@@ -65,7 +65,7 @@ function condition(
   type: string,
   add: (labels: SampleLabels, value: number) => void,
 ): void {
-  const found = pod.status?.conditions?.find((one) => one.type === type);
+  const found = findCondition(pod.status, type);
   for (const one of ["true", "false", "unknown"]) {
     add({ ...labels, condition: one }, (found?.status ?? "Unknown").toLowerCase() === one ? 1 : 0);
   }

@@ -1,12 +1,13 @@
-import type {
-  CronJob,
-  DaemonSet,
-  Deployment,
-  HorizontalPodAutoscaler,
-  Job,
-  KubeObject,
-  ReplicaSet,
-  StatefulSet,
+import {
+  type CronJob,
+  type DaemonSet,
+  type Deployment,
+  type HorizontalPodAutoscaler,
+  type Job,
+  type KubeObject,
+  type ReplicaSet,
+  type StatefulSet,
+  findCondition,
 } from "@trireme/api";
 import type { Exposition, SampleLabels } from "@trireme/telemetry";
 import { addCondition, ownerLabels, perObject, secondsOf } from "./series.ts";
@@ -165,7 +166,7 @@ function jobs(out: Exposition, objects: readonly Job[], cronJobs: readonly CronJ
     ["failed", "Failed"],
   ] as const) {
     perObject(out, objects, `kube_job_${name}`, `Whether the Job has the condition ${type}.`, (object, add) => {
-      const found = object.status?.conditions?.find((one) => one.type === type);
+      const found = findCondition(object.status, type);
       // Like kube-state-metrics, write no series before the condition exists.
       if (found === undefined) return;
       for (const one of ["true", "false", "unknown"]) {

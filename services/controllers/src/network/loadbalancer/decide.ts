@@ -1,4 +1,14 @@
-import { ANNOUNCED, type Node, type Service, announcedBy, externalIpv4, keyOf, publishedIpv4 } from "@trireme/api";
+import {
+  ANNOUNCED,
+  type Node,
+  type Service,
+  announcedBy,
+  externalIpv4,
+  findCondition,
+  isConditionTrue,
+  keyOf,
+  publishedIpv4,
+} from "@trireme/api";
 import { allocateAddresses, portsOf } from "./pool.ts";
 
 /** Label that excludes a node from load balancers. */
@@ -92,8 +102,7 @@ function usePool(services: readonly Service[], state: LoadBalancerState): LoadBa
 }
 
 /** Returns the message of the {@link ANNOUNCED} condition, which identifies the announcing node. */
-const announcerOf = ({ status }: Service): string | undefined =>
-  status?.conditions?.find(({ type }) => type === ANNOUNCED)?.message;
+const announcerOf = ({ status }: Service): string | undefined => findCondition(status, ANNOUNCED)?.message;
 
 /** Describes the Service's port conflict on the nodes, or returns undefined if there is none. */
 function conflictOf(
@@ -128,9 +137,7 @@ function byPrecedence(a: Service, b: Service): number {
  */
 function readyNodes(service: Service, { endpointNodes, nodes }: LoadBalancerState): readonly Node[] {
   const ready = nodes.filter(
-    ({ metadata, status }) =>
-      metadata.labels?.[EXCLUDED] === undefined &&
-      (status?.conditions?.some(({ status: value, type }) => type === "Ready" && value === "True") ?? false),
+    ({ metadata, status }) => metadata.labels?.[EXCLUDED] === undefined && isConditionTrue(status, "Ready"),
   );
   const local = service.spec.externalTrafficPolicy === "Local" ? endpointNodes(service) : undefined;
   const serving = ready.filter(({ metadata }) => local?.has(metadata.name));

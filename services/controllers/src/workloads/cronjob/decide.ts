@@ -9,6 +9,7 @@ import {
   type Job,
   type ObjectReference,
   type OffsetAt,
+  finishedCondition,
   formatTime,
   formatTimeIn,
   nextStart,
@@ -219,9 +220,7 @@ function byStart(a: Job, b: Job): number {
 }
 
 function endOf(status: Job["status"]): string | undefined {
-  const ended = status?.conditions?.find(({ type, status: holds }) => {
-    return (type === "Complete" || type === "Failed") && holds === "True";
-  });
+  const ended = finishedCondition(status);
   return ended?.type;
 }
 

@@ -1,4 +1,4 @@
-import { DEPENDS_ON, type KubeObject, PODS, type Pod, formatTime, keyOf, splitKey } from "@trireme/api";
+import { DEPENDS_ON, type KubeObject, PODS, type Pod, findCondition, formatTime, keyOf, splitKey } from "@trireme/api";
 import {
   type ControllerContext,
   type Outcome,
@@ -59,7 +59,7 @@ export class DependencyController implements ReconcilerSpec {
   }
 
   private async report(pod: Pod, message: string): Promise<void> {
-    const before = pod.status?.conditions?.find(({ type }) => type === "PodScheduled");
+    const before = findCondition(pod.status, "PodScheduled");
     if (before?.message === message) return;
     const lastTransitionTime = before?.lastTransitionTime ?? formatTime(this.context.clock.now());
     const condition = { type: "PodScheduled", status: "False", reason: "SchedulingGated", message, lastTransitionTime };

@@ -3,10 +3,11 @@ import {
   type Dependency,
   type Deployment,
   type Job,
-  NAME_LABEL,
   type KubeObject,
+  NAME_LABEL,
   type Pod,
   type StatefulSet,
+  isConditionTrue,
   parseDependencies,
 } from "@trireme/api";
 import { isReady } from "../../shared/ownership.ts";
@@ -64,7 +65,7 @@ function isReplacement(pod: Pod, { workloads }: DependencyState): boolean {
 }
 
 function isComplete({ status }: Job): boolean {
-  return (status?.conditions ?? []).some((one) => one.type === "Complete" && one.status === "True");
+  return isConditionTrue(status, "Complete");
 }
 
 function hasStarted({ status }: Pod): boolean {

@@ -4,6 +4,7 @@ import {
   type DeploymentStatus,
   type Pod,
   type ReplicaSet,
+  findCondition,
   isPodTerminal,
 } from "@trireme/api";
 import { DEPLOYMENTS } from "@trireme/api";
@@ -21,7 +22,7 @@ import {
 import { isRollingUpdate, replicasOf } from "./limits.ts";
 import { becameStable, rollbackTarget } from "./rollback.ts";
 import { newSetReplicas, scaleProportionally, scaleDownOldSets } from "./rolling.ts";
-import { conditionOf, deploymentStatus, isComplete, isProgressStale } from "./status.ts";
+import { deploymentStatus, isComplete, isProgressStale } from "./status.ts";
 import { POD_TEMPLATE_HASH, templateHash, templatesEqual } from "./template.ts";
 
 /** Observed state of a Deployment. */
@@ -217,7 +218,7 @@ function progressCondition(
 function pauseCondition(
   deployment: Deployment,
 ): Pick<DeploymentCondition, "type" | "status" | "reason" | "message"> | undefined {
-  const current = conditionOf(deployment.status, "Progressing");
+  const current = findCondition(deployment.status, "Progressing");
   if (current?.reason === "ProgressDeadlineExceeded") return undefined;
   const isReported = current?.reason === "DeploymentPaused";
   if (deployment.spec.paused === true && !isReported) {

@@ -3,6 +3,7 @@ import {
   type DeploymentCondition,
   type DeploymentStatus,
   type ReplicaSet,
+  findCondition,
   formatTime,
 } from "@trireme/api";
 import { availableTotal, desiredTotal, replicasOf, rollingLimits } from "./limits.ts";
@@ -57,19 +58,15 @@ export function isComplete(deployment: Deployment, status: DeploymentStatus): bo
 }
 
 export function hasTimedOut(status: DeploymentStatus | undefined): boolean {
-  return conditionOf(status, "Progressing")?.reason === "ProgressDeadlineExceeded";
+  return findCondition(status, "Progressing")?.reason === "ProgressDeadlineExceeded";
 }
 
 /** Whether the Progressing condition is missing, or reports the end of a rollout other than that of `newSet`. */
 export function isProgressStale(status: DeploymentStatus | undefined, newSet: ReplicaSet): boolean {
-  const condition = conditionOf(status, "Progressing");
+  const condition = findCondition(status, "Progressing");
   if (condition === undefined) return true;
   const hasEnded = condition.reason === "NewReplicaSetAvailable" || hasTimedOut(status);
   return hasEnded && condition.message?.includes(`"${newSet.metadata.name}"`) !== true;
-}
-
-export function conditionOf(status: DeploymentStatus | undefined, type: string): DeploymentCondition | undefined {
-  return status?.conditions?.find((one) => one.type === type);
 }
 
 type Condition = Pick<DeploymentCondition, "type" | "status" | "reason" | "message">;
@@ -115,7 +112,7 @@ function progress(
   now: number,
 ): DeploymentCondition[] {
   const before = deployment.status ?? {};
-  const current = conditions.find((one) => one.type === "Progressing");
+  const current = findCondition({ conditions }, "Progressing");
   // A completed rollout stays complete when pods are replaced later.
   if (counts.replicas === counts.updatedReplicas && current?.reason === "NewReplicaSetAvailable")
     return [...conditions];
@@ -168,7 +165,7 @@ function untilDeadline(
   counts: DeploymentStatus,
   now: number,
 ): number | undefined {
-  const current = conditions.find((one) => one.type === "Progressing");
+  const current = findCondition({ conditions }, "Progressing");
   if (current === undefined || isComplete(deployment, counts) || current.reason === "ProgressDeadlineExceeded") {
     return undefined;
   }
@@ -193,7 +190,7 @@ function setCondition(
   now: number,
   touch = false,
 ): DeploymentCondition[] {
-  const before = conditions.find((one) => one.type === next.type);
+  const before = findCondition({ conditions }, next.type);
   const same = before?.status === next.status && before.reason === next.reason;
   if (before !== undefined && same && !touch) return [...conditions];
   const time = formatTime(now);

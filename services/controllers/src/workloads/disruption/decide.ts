@@ -4,6 +4,7 @@ import {
   type Pod,
   type PodDisruptionBudget,
   type PodDisruptionBudgetStatus,
+  findCondition,
   formatTime,
 } from "@trireme/api";
 import type { EventSpec } from "../../shared/context.ts";
@@ -165,7 +166,7 @@ function withCondition(
 ): PodDisruptionBudgetStatus {
   const type = "DisruptionAllowed";
   const holds = (status.disruptionsAllowed ?? 0) > 0 ? "True" : "False";
-  const old = before?.conditions?.find((one) => one.type === type);
+  const old = findCondition(before, type);
   const since = old?.status === holds ? old.lastTransitionTime : undefined;
   const condition: Condition = {
     type,

@@ -1,4 +1,12 @@
-import { type MetricSpec, type MetricStatus, type MetricTarget, type Pod, Quantity, parseQuantity } from "@trireme/api";
+import {
+  type MetricSpec,
+  type MetricStatus,
+  type MetricTarget,
+  type Pod,
+  Quantity,
+  findCondition,
+  parseQuantity,
+} from "@trireme/api";
 import type { PodUsage } from "@trireme/bus";
 
 /**
@@ -130,7 +138,7 @@ function groupPods(
 
 /** Whether a pod is still starting, so that its CPU usage is not representative. */
 function isStarting(pod: Pod, { atMs, windowMs }: { atMs: number; windowMs: number }, now: number): boolean {
-  const ready = pod.status?.conditions?.find((condition) => condition.type === "Ready");
+  const ready = findCondition(pod.status, "Ready");
   const { startTime } = pod.status ?? {};
   if (ready?.lastTransitionTime === undefined || startTime === undefined) return true;
   const startMs = Date.parse(startTime);

@@ -1,4 +1,13 @@
-import { type Job, type JobCondition, type JobStatus, type Pod, formatTime } from "@trireme/api";
+import {
+  type Job,
+  type JobCondition,
+  type JobStatus,
+  type Pod,
+  findCondition,
+  finishedCondition,
+  formatTime,
+  isConditionTrue,
+} from "@trireme/api";
 import { claim, isActive, isReady } from "../../shared/ownership.ts";
 import { type Balance, type NewPod, balance, hasStopped } from "./balance.ts";
 import { formatIndexes } from "./indexes.ts";
@@ -149,9 +158,7 @@ function decideExpiry(job: Job, status: JobStatus, now: number): JobDecision {
 
 /** Returns when the Job finished, or undefined if it has not. */
 export function finishTime({ status }: Job): number | undefined {
-  const end = status?.conditions?.find(
-    ({ type, status: holds }) => (type === "Complete" || type === "Failed") && holds === "True",
-  );
+  const end = finishedCondition(status);
   return end === undefined ? undefined : Date.parse(end.lastTransitionTime ?? "1970-01-01T00:00:00Z");
 }
 
@@ -168,7 +175,7 @@ function finishConditions(
 ): JobCondition[] {
   const target = end.type === "Complete" ? "SuccessCriteriaMet" : "FailureTarget";
   const types = isFinal ? [target, end.type] : [target];
-  const added = types.filter((type) => !conditions.some((one) => one.type === type && one.status === "True"));
+  const added = types.filter((type) => !isConditionTrue({ conditions }, type));
   const { reason, message } = end;
   return [...conditions, ...added.map((type) => condition(type, "True", reason, message, now))];
 }
@@ -178,7 +185,7 @@ function suspendConditions(
   isSuspended: boolean,
   now: number,
 ): readonly JobCondition[] {
-  const before = conditions.find((one) => one.type === "Suspended");
+  const before = findCondition({ conditions }, "Suspended");
   const status = isSuspended ? "True" : "False";
   if (before?.status === status || (before === undefined && !isSuspended)) return conditions;
   const others = conditions.filter((one) => one !== before);

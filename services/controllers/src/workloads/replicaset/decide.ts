@@ -1,4 +1,10 @@
-import type { Pod, ReplicaSet, ReplicaSetCondition, ReplicaSetStatus } from "@trireme/api";
+import {
+  type Pod,
+  type ReplicaSet,
+  type ReplicaSetCondition,
+  type ReplicaSetStatus,
+  findCondition,
+} from "@trireme/api";
 import { formatTime, isPodTerminal, labelSelectorMatches } from "@trireme/api";
 import { claim, isActive, isReady, msUntilAvailable } from "../../shared/ownership.ts";
 import { rankForDeletion } from "./rank.ts";
@@ -64,7 +70,7 @@ export function withReplicaFailure(
 ): ReplicaSetStatus {
   const others = (status.conditions ?? []).filter((one) => one.type !== "ReplicaFailure");
   if (failure === undefined) return { ...status, conditions: others };
-  const before = status.conditions?.find((one) => one.type === "ReplicaFailure");
+  const before = findCondition(status, "ReplicaFailure");
   const same = before?.reason === failure.reason && before.message === failure.message;
   const condition: ReplicaSetCondition = {
     type: "ReplicaFailure",

@@ -1,5 +1,5 @@
 import { ownValue } from "@trireme/base";
-import type { Pod } from "@trireme/api";
+import { type Pod, findCondition } from "@trireme/api";
 import { isActive, isReady } from "../../shared/ownership.ts";
 
 const DELETION_COST = "controller.kubernetes.io/pod-deletion-cost";
@@ -46,7 +46,7 @@ function compare(a: readonly (number | string)[], b: readonly (number | string)[
 }
 
 function transitionTime(pod: Pod): number {
-  const time = pod.status?.conditions?.find((one) => one.type === "Ready")?.lastTransitionTime;
+  const time = findCondition(pod.status, "Ready")?.lastTransitionTime;
   return time === undefined ? 0 : Date.parse(time);
 }
 

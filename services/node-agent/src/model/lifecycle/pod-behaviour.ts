@@ -1,5 +1,5 @@
 import type { Behaviour, Transition } from "@trireme/actor";
-import { type Pod, type PodCondition, type PodStatus, onSuccessOf } from "@trireme/api";
+import { type Pod, type PodStatus, findCondition, onSuccessOf } from "@trireme/api";
 import { assert, backoffDelay } from "@trireme/base";
 import { podStatus } from "./pod-status.ts";
 import { statusEvents } from "./status-events.ts";
@@ -338,12 +338,8 @@ function probe(state: PodState, effects: PodEffect[]): PodState {
  */
 function outdatedVersion(state: PodState, pod: Pod): string | undefined {
   const { resourceVersion } = pod.metadata;
-  const isOutdated = conditionOf(pod.status, "Ready")?.reason === "NodeNotReady";
+  const isOutdated = findCondition(pod.status, "Ready")?.reason === "NodeNotReady";
   return isOutdated && resourceVersion !== state.corrected ? resourceVersion : undefined;
-}
-
-function conditionOf(status: PodStatus | undefined, type: string): PodCondition | undefined {
-  return status?.conditions?.find((condition) => condition.type === type);
 }
 
 /** Whether the container is running and its postStart hook has finished. */
@@ -363,7 +359,7 @@ function report(state: PodState, now: number, node: NodeIdentity, effects: PodEf
     `the phase of pod ${pod.metadata.name} must not change from ${last?.phase} to ${status.phase}`,
   );
   if (state.status !== undefined && JSON.stringify(status) === JSON.stringify(state.status)) {
-    if (outdated === undefined || conditionOf(status, "Ready")?.status !== "True") return state;
+    if (outdated === undefined || findCondition(status, "Ready")?.status !== "True") return state;
     effects.push({ type: "report", pod, status });
     return { ...state, corrected: outdated };
   }

@@ -7,6 +7,7 @@ import {
   type PodStatus,
   RESIZE_IN_PROGRESS,
   RESIZE_PENDING,
+  findCondition,
   onSuccessOf,
   qosClassOf,
 } from "@trireme/api";
@@ -321,7 +322,7 @@ function resizeConditions({ ended, endingSince, failures, resize = {} }: PodFact
 
 /** Returns kubelet's message if the readiness gate is not true. */
 function gateProblem(pod: Pod, type: string): string[] {
-  const condition = pod.status?.conditions?.find((one) => one.type === type);
+  const condition = findCondition(pod.status, type);
   if (condition === undefined) return [`corresponding condition of pod readiness gate "${type}" does not exist.`];
   if (condition.status === "True") return [];
   return [`the status of pod readiness gate "${type}" is not "True", but ${condition.status}`];

@@ -2,7 +2,14 @@
  * In-place resize. Resources pass three stages: desired (the spec in the API), allocated (admitted by the node, and the
  * spec in `PodFacts.pod`) and actual (in the cgroups). All functions are pure.
  */
-import { type Container, type Pod, RESIZE_IN_PROGRESS, containerStatusOf, withResources } from "@trireme/api";
+import {
+  type Container,
+  type Pod,
+  RESIZE_IN_PROGRESS,
+  containerStatusOf,
+  findCondition,
+  withResources,
+} from "@trireme/api";
 import { findContainer } from "../containers.ts";
 import type { ContainerFact, PodFacts, ResizeRefusal, Resources } from "../facts.ts";
 import type { Step } from "../step.ts";
@@ -31,8 +38,7 @@ export function withDesired(facts: Change, desired: Pod): Change {
     // The previous agent may have changed cgroups without reporting it.
     const { generation = 0 } = desired.metadata;
     const observed = desired.status?.observedGeneration ?? generation;
-    const isUnsure =
-      observed < generation || desired.status?.conditions?.some(({ type }) => type === RESIZE_IN_PROGRESS);
+    const isUnsure = observed < generation || findCondition(desired.status, RESIZE_IN_PROGRESS) !== undefined;
     const resize = isUnsure ? { applying: observed } : {};
     return withDesired({ pod: withReportedResources(desired), resize }, desired);
   }

@@ -1,4 +1,4 @@
-import { type Container, type Pod, type PodStatus, RESIZE_PENDING } from "@trireme/api";
+import { type Container, type Pod, type PodStatus, RESIZE_PENDING, findCondition } from "@trireme/api";
 import { podNameOf } from "./pod-status.ts";
 
 /** An event about a status change. */
@@ -25,7 +25,7 @@ export function statusEvents(pod: Pod, before: PodStatus | undefined, after: Pod
       );
     }
   }
-  const [was, pending] = [before, after].map((one) => one?.conditions?.find(({ type }) => type === RESIZE_PENDING));
+  const [was, pending] = [before, after].map((one) => findCondition(one, RESIZE_PENDING));
   if (pending !== undefined && pending.reason !== was?.reason) {
     out.push({ type: "warning", reason: `Resize${pending.reason}`, message: pending.message ?? "" });
   }

@@ -1,4 +1,4 @@
-import type { PodStatus } from "@trireme/api";
+import { type PodStatus, isConditionTrue } from "@trireme/api";
 
 /** Batching delay for a starting pod, whose status changes several times in quick succession. */
 const STARTING_MS = 500;
@@ -15,14 +15,10 @@ const ORDINARY = new Set<string | undefined>(["ContainerCreating", "PodInitializ
  */
 export function maxDelayMs(written: PodStatus | undefined, next: PodStatus, isTerminating: boolean): number {
   if (isTerminating) return TERMINATING_MS;
-  if (isReady(written) !== isReady(next)) return 0;
+  if (isConditionTrue(written, "Ready") !== isConditionTrue(next, "Ready")) return 0;
   if (next.phase !== (written?.phase ?? "Pending") && next.phase !== "Running") return 0;
   if (problemsOf(next) !== problemsOf(written)) return 0;
   return next.phase === "Pending" ? STARTING_MS : SETTLING_MS;
-}
-
-function isReady(status: PodStatus | undefined): boolean {
-  return status?.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True") ?? false;
 }
 
 function problemsOf(status: PodStatus | undefined): string {

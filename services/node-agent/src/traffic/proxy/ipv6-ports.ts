@@ -5,6 +5,7 @@ import {
   type Pod,
   type Service,
   type ServicePort,
+  findCondition,
   isClusterPort,
   isPodTerminal,
 } from "@trireme/api";
@@ -17,9 +18,7 @@ const isIngress = ({ metadata }: Service): boolean =>
 export function isOnNodes(service: Service): boolean {
   const { spec, status } = service;
   if (spec.type !== "LoadBalancer" || spec.loadBalancerClass || sourceRangesOf(service) !== undefined) return false;
-  return (
-    (status?.loadBalancer?.ingress ?? []).length > 0 && !status?.conditions?.some(({ type }) => type === ANNOUNCED)
-  );
+  return (status?.loadBalancer?.ingress ?? []).length > 0 && findCondition(status, ANNOUNCED) === undefined;
 }
 
 /** Returns the ports on which the ingress proxy accepts IPv6 clients. Pure. */
