@@ -163,7 +163,7 @@ export { formatMicroTime, formatTime, parseTime } from "./time.ts";
 export { fromBase64, toBase64 } from "./base64.ts";
 export * from "./compose.ts";
 export { parseWarnings } from "./warnings.ts";
-export { STOPPED, claimsOf, finishedCondition, isFailedJob, isStopped, podSpecOf } from "./workloads.ts";
+export { STOPPED, claimsOf, containersOf, finishedCondition, isFailedJob, isStopped, podSpecOf } from "./workloads.ts";
 export { jsonEqual } from "./patch/value.ts";
 export * from "./ulimits.ts";
 export * from "./compose-releases.ts";

@@ -1,5 +1,6 @@
 /** Finds the objects that a pod references, like the visitors in Kubernetes' `pkg/api/v1/pod`. */
-import type { Container, Pod, PodSpec } from "./kinds.ts";
+import type { Container, Pod } from "./kinds.ts";
+import { containersOf } from "./workloads.ts";
 
 export type ReferencedKind = "configmaps" | "secrets" | "persistentvolumeclaims" | "serviceaccounts";
 
@@ -16,7 +17,7 @@ export function referencesOf(pod: Pod): ReadonlySet<string> {
   const { spec } = pod;
   take("serviceaccounts", spec.serviceAccountName);
   for (const { name } of spec.imagePullSecrets ?? []) take("secrets", name);
-  for (const container of containersOf(spec)) visitContainer(container, take);
+  for (const container of containersOf(pod)) visitContainer(container, take);
   for (const volume of spec.volumes ?? []) {
     take("configmaps", volume.configMap?.name);
     take("secrets", volume.secret?.secretName);
@@ -29,10 +30,6 @@ export function referencesOf(pod: Pod): ReadonlySet<string> {
     }
   }
   return found;
-}
-
-function containersOf(spec: PodSpec): Pick<Container, "env" | "envFrom">[] {
-  return [...(spec.containers ?? []), ...(spec.initContainers ?? []), ...(spec.ephemeralContainers ?? [])];
 }
 
 function visitContainer(

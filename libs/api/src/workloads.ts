@@ -1,10 +1,15 @@
-import type { CronJob, Deployment, Job, JobCondition, Pod, PodSpec } from "./kinds.ts";
+import type { Container, CronJob, Deployment, Job, JobCondition, Pod, PodSpec } from "./kinds.ts";
 import { type KubeObject, isConditionTrue } from "./resource.ts";
 
 /** Returns the spec of a pod, or that of a workload's pods. */
 export function podSpecOf(object: KubeObject): PodSpec | undefined {
   if (object.kind === "Pod") return (object as Pod).spec;
   return (((object as CronJob).spec?.jobTemplate ?? object) as Partial<Deployment>).spec?.template?.spec;
+}
+
+/** Returns the init, regular and ephemeral containers of a pod or template, in this order. */
+export function containersOf({ spec }: { readonly spec?: PodSpec | undefined }): Container[] {
+  return [...(spec?.initContainers ?? []), ...(spec?.containers ?? []), ...(spec?.ephemeralContainers ?? [])];
 }
 
 export function claimsOf(spec: PodSpec | undefined): string[] {

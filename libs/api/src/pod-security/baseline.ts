@@ -2,12 +2,12 @@
 import { ownValue } from "@trireme/base";
 import type { LifecycleHandler, Probe, SELinuxOptions } from "../kinds.ts";
 import { ULIMITS, formatUlimits, parseUlimits, raisesHardLimit } from "../ulimits.ts";
+import { containersOf } from "../workloads.ts";
 import {
   type Check,
   type PodLike,
   type Violation,
   containerList,
-  containersOf,
   containersThat,
   distinct,
   plural,

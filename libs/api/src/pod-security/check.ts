@@ -1,4 +1,5 @@
-import type { Container, EphemeralContainer, PodSpec } from "../kinds.ts";
+import type { Container, PodSpec } from "../kinds.ts";
+import { containersOf } from "../workloads.ts";
 
 /** The part of a pod or pod template that the Pod Security Standards restrict. */
 export interface PodLike {
@@ -23,14 +24,7 @@ export interface Check {
   readonly overrides?: string;
 }
 
-type AnyContainer = Container | EphemeralContainer;
-
-/** Returns all of a pod's containers, in the order in which Kubernetes lists them in violations. */
-export function containersOf({ spec }: PodLike): AnyContainer[] {
-  return [...(spec.initContainers ?? []), ...(spec.containers ?? []), ...(spec.ephemeralContainers ?? [])];
-}
-
-export function containersThat(pod: PodLike, isBad: (container: AnyContainer) => boolean): string[] {
+export function containersThat(pod: PodLike, isBad: (container: Container) => boolean): string[] {
   return containersOf(pod)
     .filter(isBad)
     .map((container) => container.name);

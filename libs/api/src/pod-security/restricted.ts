@@ -1,5 +1,6 @@
 /** Restricted level of the Pod Security Standards: hardening beyond the baseline. */
 import type { Volume } from "../kinds.ts";
+import { containersOf } from "../workloads.ts";
 import { hasUserNamespace, isManagedProfile, procMount, seccompProfile } from "./baseline.ts";
 import {
   type Check,
@@ -7,7 +8,6 @@ import {
   type PodLike,
   type Violation,
   containerList,
-  containersOf,
   containersThat,
   distinct,
   plural,

@@ -1,4 +1,4 @@
-import { type Container, type ContainerStatus, type Pod, type PodTemplateSpec, isPodReady } from "@trireme/api";
+import { type ContainerStatus, type Pod, type PodTemplateSpec, isPodReady } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { cliError } from "../errors/problem.ts";
 import { printNote } from "../objects/output.ts";
@@ -17,10 +17,6 @@ export interface ContainerOptions {
   readonly container?: string;
   /** Position among the running pods, sorted by name and counted from 1. */
   readonly index?: number;
-}
-
-export function containersOf({ spec }: PodTemplateSpec): Container[] {
-  return [...(spec?.initContainers ?? []), ...(spec?.containers ?? []), ...(spec?.ephemeralContainers ?? [])];
 }
 
 export function statusOfContainer({ pod: { status }, container }: ContainerRef): ContainerStatus | undefined {

@@ -1,13 +1,13 @@
 import { once } from "node:events";
 import { type AddressInfo, type Socket, createServer } from "node:net";
-import type { Pod, Service } from "@trireme/api";
+import { type Pod, type Service, containersOf } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { printNote } from "../objects/output.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
 import { type Channels, openChannels, write } from "./channels.ts";
-import { choosePod, containersOf } from "./containers.ts";
+import { choosePod } from "./containers.ts";
 
 /** Maximum number of connections per port. Each has its own connection to the apiserver. */
 const MAX_CONNECTIONS = 256;

@@ -1,11 +1,6 @@
-import type { Container, EphemeralContainer, Pod } from "@trireme/api";
-
-/** Returns a pod's init, regular and ephemeral containers. */
-export function containersOf({ spec }: Pod): (Container | EphemeralContainer)[] {
-  return [...(spec.initContainers ?? []), ...spec.containers, ...(spec.ephemeralContainers ?? [])];
-}
+import { type Container, type Pod, containersOf } from "@trireme/api";
 
 /** Finds a container by its name, which is unique in the pod. */
-export function findContainer(pod: Pod, name: string): Container | EphemeralContainer | undefined {
+export function findContainer(pod: Pod, name: string): Container | undefined {
   return containersOf(pod).find((container) => container.name === name);
 }

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { PODS, type Pod } from "@trireme/api";
+import { PODS, type Pod, containersOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { LogLine, PodQuery } from "@trireme/history";
 import { Command, InvalidArgumentError, Option } from "commander";
@@ -10,7 +10,7 @@ import { follow } from "../../objects/follow.ts";
 import { printNote } from "../../objects/output.ts";
 import { selectPods } from "../../objects/resolve.ts";
 import { type Scope, namespacesOf } from "../../objects/scope.ts";
-import { type ContainerRef, containersOf, defaultContainer, statusOfContainer } from "../../pods/containers.ts";
+import { type ContainerRef, defaultContainer, statusOfContainer } from "../../pods/containers.ts";
 import { literalOf, searchLogs } from "../../pods/log-search.ts";
 import { LogFollower, type LogRequest, instanceOf, printLogs } from "../../pods/logs.ts";
 import { podQueryOf, resolvePresentAndPast } from "../../pods/past-pods.ts";

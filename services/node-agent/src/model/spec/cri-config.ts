@@ -1,8 +1,7 @@
-import type { ClusterSettings, Container, Pod, VolumeMount } from "@trireme/api";
+import { type ClusterSettings, type Container, type Pod, type VolumeMount, containersOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ContainerConfig, Mount, DeepPartial, PodSandboxConfig } from "@trireme/cri";
 import { MountPropagation, NamespaceMode, SecurityProfile_ProfileType as ProfileType } from "@trireme/cri";
-import { containersOf } from "../containers.ts";
 import { mountsAndDevices } from "./devices.ts";
 import { ProgramSize, expand } from "./expand.ts";
 import { CONTAINER_NAME, CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, RESTART_COUNT } from "../labels.ts";

@@ -1,4 +1,4 @@
-import { type Pod, referenceOf, repositoryOf } from "@trireme/api";
+import { type Pod, containersOf, referenceOf, repositoryOf } from "@trireme/api";
 import type { Container, Image } from "@trireme/cri";
 import type { PullRecord } from "./pull-records.ts";
 
@@ -38,7 +38,7 @@ export function collectableImages(state: {
   const needed = new Set(state.containers.flatMap(({ image, imageRef }) => [imageRef, image?.image ?? ""]));
   for (const name of state.pushed) needed.add(name);
   for (const { spec } of state.pods) {
-    const containers = [...(spec.initContainers ?? []), ...spec.containers, ...(spec.ephemeralContainers ?? [])];
+    const containers = containersOf({ spec });
     for (const { image = "" } of containers) needed.add(referenceOf(image));
   }
   const found: (CollectableImage & { readonly usedAt: number })[] = [];

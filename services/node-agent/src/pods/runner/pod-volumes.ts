@@ -1,8 +1,7 @@
 import { mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { Container, Pod } from "@trireme/api";
+import { type Container, type Pod, containersOf } from "@trireme/api";
 import type { DeepPartial, Mount } from "@trireme/cri";
-import { containersOf } from "../../model/containers.ts";
 import { mountsOf } from "../../model/spec/cri-config.ts";
 import type { RuntimePod } from "../../model/facts.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";

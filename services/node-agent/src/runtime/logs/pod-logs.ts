@@ -1,9 +1,8 @@
 import { access } from "node:fs/promises";
 import { join } from "node:path";
-import type { Pod } from "@trireme/api";
+import { type Pod, containersOf } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import type { LogsRequest } from "@trireme/proto/trireme/node/v1/node";
-import { containersOf } from "../../model/containers.ts";
 import type { ContainerFact } from "../../model/facts.ts";
 import type { PodHost } from "../pod-host.ts";
 import type { RuntimeIndex } from "../runtime-index.ts";

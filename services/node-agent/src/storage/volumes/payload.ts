@@ -1,7 +1,13 @@
-import type { DownwardAPIVolumeFile, KeyToPath, Pod, ServiceAccountTokenProjection, Volume } from "@trireme/api";
+import {
+  type DownwardAPIVolumeFile,
+  type KeyToPath,
+  type Pod,
+  type ServiceAccountTokenProjection,
+  type Volume,
+  containersOf,
+} from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ConfigRef } from "../../cluster/config-watch.ts";
-import { containersOf } from "../../model/containers.ts";
 import type { EnvironmentSources, KeyValues } from "../../model/spec/environment.ts";
 import { fieldOf, resourceFieldOf } from "../../model/spec/environment.ts";
 import { userSettings } from "../../model/spec/run-as.ts";
