@@ -1,5 +1,6 @@
 import { type Container, type ContainerStatus, type Pod, registryOf, onSuccessOf } from "@trireme/api";
 import { amountsOf } from "@trireme/scheduling";
+import { isPullFailure, withoutRuntimePrefix } from "./container-status.ts";
 import { type Diagnosis, type Fix, formatAmount, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning } from "./facts.ts";
 import { changePod, containerPatch, fixIn, fixesForMessage, sh } from "./fixes.ts";
@@ -19,14 +20,11 @@ type ProbeField = "readinessProbe" | "livenessProbe" | "startupProbe";
 /** Exit codes after SIGTERM and SIGKILL, and of a process that handles SIGTERM. */
 const STOPPED_CODES = [143, 137, 0];
 
-/** The boilerplate prefix that containerd and runc add to a start error. */
-const RUNTIME_PREFIX = /^failed to create containerd task: .*container process: /;
-
 /** Explains why a container is not ready. */
 export function diagnoseContainer(subject: Subject): Diagnosis {
   const { facts, pod, container, status } = subject;
   const { waiting, running, terminated } = status?.state ?? {};
-  if (/Image/.test(waiting?.reason ?? "")) return diagnosePull(subject);
+  if (isPullFailure(waiting?.reason) || waiting?.reason === "ImageInspectError") return diagnosePull(subject);
   const probe = status?.started === false ? "startupProbe" : "readinessProbe";
   const failingProbe = running === undefined ? undefined : diagnoseProbe(subject, probe, "is not ready");
   const exit = terminated ?? status?.lastState?.terminated;
@@ -78,7 +76,7 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
   const name = nameOf(subject);
   const outcome = pod.spec.restartPolicy === "Never" ? "has failed" : "keeps restarting";
   const restarts = status?.restartCount ? [`restarts: ${status.restartCount}`] : [];
-  const details = [...(message ? [message.replace(RUNTIME_PREFIX, "").trim()] : []), ...restarts];
+  const details = [...(message ? [withoutRuntimePrefix(message).trim()] : []), ...restarts];
   const explain = (cause: string, fixes: Fix[], rest: Partial<Diagnosis> = {}): Diagnosis =>
     problem(pod, `${outcome}: ${name} ${cause}`, { details, fixes, ...rest });
   const setCommand = (text: string): Fix => change(subject, text, "command", { command: ["PROGRAM", "ARGUMENT"] });

@@ -1,4 +1,5 @@
 /** Explains why an object does not work, and how to fix it. Callers read the facts with {@link gatherFacts}. */
+export { isPullFailure, withoutRuntimePrefix } from "./container-status.ts";
 export { diagnose } from "./diagnose.ts";
 export type { Diagnosis, Fix } from "./diagnosis.ts";
 export { gatherFacts } from "./facts.ts";

@@ -11,6 +11,7 @@ import {
   isPodTerminal,
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
+import { isPullFailure } from "@trireme/diagnosis";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
@@ -23,7 +24,6 @@ import { logPath } from "./logs.ts";
 
 /** Maximum time between the end of a container's output and the report of its exit code. */
 const EXIT_TIMEOUT_MS = 60_000;
-const IMAGE_ERRORS = new Set(["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"]);
 
 /** Returns a pod that runs the main container of a workload once, with its environment and volumes. */
 export function oneOffPod(target: Target, services: readonly Service[]): Pod {
@@ -119,7 +119,7 @@ function hasStarted(ref: ContainerRef): boolean {
   if (running !== undefined || exitCodeOf(ref) !== undefined) return true;
   const place = `pod/${ref.pod.metadata.name}`;
   const { reason = "", message = reason } = waiting ?? {};
-  if (IMAGE_ERRORS.has(reason)) throw cliError("image-not-found", message, { place });
+  if (isPullFailure(reason)) throw cliError("image-not-found", message, { place });
   if (isPodTerminal(ref.pod))
     throw cliError("not-ready", ref.pod.status?.message ?? "an init container failed", { place });
   return false;

@@ -16,6 +16,7 @@ import {
   onSuccessOf,
   rolloutState,
 } from "@trireme/api";
+import { isPullFailure, withoutRuntimePrefix } from "@trireme/diagnosis";
 import type { ErrorId } from "../../errors/catalogue.ts";
 import { startsFirst, writtenBy } from "../deletions.ts";
 
@@ -79,10 +80,7 @@ const NO_NODES = {
     "the cluster has no nodes: to run pods on a server, run `tri server --with-node --install` there,\n" +
     "or join another machine with a token from `tri token create`",
 } as const;
-const IMAGE_REASONS = /^(?:ErrImage|ImagePullBackOff|InvalidImageName)/;
 const WRONG_ARCHITECTURE = /no match for platform|exec format error/;
-/** The layers of the runtime, which precede the cause in its messages. */
-const RUNTIME_PREFIX = /^failed to create containerd task: .*unable to start container process: /;
 const PHASES: readonly Phase[] = ["failing", "starting", "waiting"];
 
 const RUNNING = "Running";
@@ -221,16 +219,16 @@ function diagnoseContainer(pod: Pod, { name, state, lastState, restartCount }: C
   if (state?.terminated?.exitCode === 0 && onSuccessOf(pod, name) === "stop")
     return { phase: "failing", status: "Exited with code 0", failure: ENDED };
   const { reason = "", message = "" } = state?.waiting ?? {};
-  const status = `${reason}: ${message.replace(RUNTIME_PREFIX, "")}`;
+  const status = `${reason}: ${withoutRuntimePrefix(message)}`;
   if (message.endsWith(": no users found"))
     return { phase: "failing", status: "Its user is not in /etc/passwd of the image", failure: FINAL };
   if (WRONG_ARCHITECTURE.test(message))
     return { phase: "failing", status, failure: { ...FINAL, id: "wrong-architecture" } };
-  if (IMAGE_REASONS.test(reason)) return { phase: "failing", status, failure: NO_IMAGE };
+  if (isPullFailure(reason)) return { phase: "failing", status, failure: NO_IMAGE };
   if (reason.endsWith("Error")) return { phase: "failing", status, failure: PERSISTENT };
   const exit = state?.terminated ?? (reason === "CrashLoopBackOff" ? lastState?.terminated : undefined);
   if (exit === undefined) return { phase: "starting", status: message === "" ? "Starting" : `Starting: ${message}` };
-  const cause = exit.reason === "OOMKilled" ? "out of memory" : exit.message?.replace(RUNTIME_PREFIX, "");
+  const cause = exit.reason === "OOMKilled" ? "out of memory" : withoutRuntimePrefix(exit.message ?? "");
   // Containers that were lost with their node have an unknown reason and do not indicate a crash loop.
   const isTask = onSuccessOf(pod, name) === "complete";
   const isLoop = restartCount > 0 && !exit.reason?.endsWith("Unknown");
