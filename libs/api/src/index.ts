@@ -99,7 +99,7 @@ export {
 export { indexRanges } from "./index-ranges.ts";
 export { AGENT_RESTARTING, NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown } from "./node-shutdown.ts";
 export { FENCED_PODS, fencedPodsOf, fencedPodsValue, fencingPeriodOf, outageOf } from "./fencing.ts";
-export { findCondition, isConditionTrue } from "./resource.ts";
+export { apiGroupOf, findCondition, isConditionTrue } from "./resource.ts";
 export { controllerOf } from "./controller-of.ts";
 export { isPodReady, isPodTerminal } from "./pod-phase.ts";
 export {

@@ -116,6 +116,11 @@ export function apiVersionOf(of: { readonly group: string; readonly version: str
   return of.group === "" ? of.version : `${of.group}/${of.version}`;
 }
 
+/** Returns the group of an apiVersion, which is empty for the core group. */
+export function apiGroupOf(apiVersion: string): string {
+  return apiVersion.slice(0, Math.max(0, apiVersion.indexOf("/")));
+}
+
 /** The status of an object that has conditions. */
 type WithConditions<C> = { readonly conditions?: readonly C[] | undefined } | undefined;
 

@@ -1,4 +1,4 @@
-import type { KubeObject, ManagedFieldsEntry } from "@trireme/api";
+import { type KubeObject, type ManagedFieldsEntry, apiGroupOf } from "@trireme/api";
 
 /** GET with a {@link HistoryQuery} returns a {@link HistoryPage} of the entries whose objects the caller may read. */
 export const HISTORY_PATH = "/trireme/v1/history";
@@ -15,6 +15,12 @@ export interface ObjectRef {
   readonly namespace?: string | undefined;
   readonly name: string;
   readonly uid: string;
+}
+
+/** Returns `deployments.apps`, or `configmaps` in the core group. */
+export function qualifiedResource({ apiVersion, resource }: Pick<ObjectRef, "apiVersion" | "resource">): string {
+  const group = apiGroupOf(apiVersion);
+  return group === "" ? resource : `${resource}.${group}`;
 }
 
 interface Entry {

@@ -7,7 +7,7 @@ import {
   namespaceIdentity,
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
-import type { Change, ChangeObjects, HistoryQuery, ObjectRef } from "../changes.ts";
+import { type Change, type ChangeObjects, type HistoryQuery, type ObjectRef, qualifiedResource } from "../changes.ts";
 import { readChange, readHistory } from "../read.ts";
 import { releaseConflict } from "./releases.ts";
 import { collectionPath, objectPath, read, versionPath } from "./requests.ts";
@@ -16,7 +16,6 @@ import {
   contains,
   decideRestore,
   dependentsOf,
-  groupResourceOf,
   isReplacedByController,
   isSameName,
   volumeRef,
@@ -51,7 +50,7 @@ async function planRevert(send: Send, objects: ChangeObjects): Promise<Decision>
   const isReplaced = live !== undefined && live.metadata.uid !== object.uid;
   const conflict = isReplaced ? await namespaceConflict(send, change) : undefined;
   if (conflict !== undefined) return refusal(conflict);
-  const query = { namespace: object.namespace, resource: groupResourceOf(object), name: object.name };
+  const query = { namespace: object.namespace, resource: qualifiedResource(object), name: object.name };
   const { changes } = await changesSince(send, change, query);
   const updates = changes.filter((one) => one.verb === "update" && isSameName(one.object, object));
   // An autoscaler repeats the same change, so only the newest of each sort is read.

@@ -12,7 +12,7 @@ import {
   isDiscarded,
   isPodTerminal,
 } from "@trireme/api";
-import type { Change, ChangeObjects, ObjectRef } from "../changes.ts";
+import { type Change, type ChangeObjects, type ObjectRef, qualifiedResource } from "../changes.ts";
 import { fieldAt, withField, without } from "./fields.ts";
 import { type Decision, refusal } from "./revert.ts";
 import {
@@ -63,19 +63,15 @@ const ORDER = [
   ["HorizontalPodAutoscaler", "ResourceQuota"],
 ];
 
-export function groupResourceOf({ apiVersion, resource }: ObjectRef): string {
-  return apiVersion.includes("/") ? `${resource}.${apiVersion.split("/")[0]}` : resource;
-}
-
 export function isSameName(a: ObjectRef, b: ObjectRef): boolean {
-  return groupResourceOf(a) === groupResourceOf(b) && a.namespace === b.namespace && a.name === b.name;
+  return qualifiedResource(a) === qualifiedResource(b) && a.namespace === b.namespace && a.name === b.name;
 }
 
 /** Whether an object is in the Namespace, or is a custom resource of the definition. */
 export function contains(container: ObjectRef, object: ObjectRef): boolean {
   const kind = builtInKind(container);
   if (kind === "Namespace") return object.namespace === container.name;
-  return kind === "CustomResourceDefinition" && groupResourceOf(object) === container.name;
+  return kind === "CustomResourceDefinition" && qualifiedResource(object) === container.name;
 }
 
 /** Returns the deletions that followed from `root`: its content, and what the garbage collector deleted. */
@@ -92,7 +88,7 @@ export function dependentsOf(root: Change, changes: readonly Change[]): Change[]
     }
   }
   // An operator may have created an object again while its namespace was emptied.
-  const key = ({ object }: Change): string => `${groupResourceOf(object)}/${object.namespace}/${object.name}`;
+  const key = ({ object }: Change): string => `${qualifiedResource(object)}/${object.namespace}/${object.name}`;
   const firsts = [...Map.groupBy(found.values(), key).values()].map(([first]) => first!);
   return firsts.filter((one) => one !== root && !NEVER_RESTORED.has(builtInKind(one.object)));
 }

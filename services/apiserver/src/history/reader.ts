@@ -1,11 +1,12 @@
 import { NAMESPACES, type PolicyRule } from "@trireme/api";
+import { qualifiedResource } from "@trireme/history";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { ruleAllows } from "../auth/rbac/rules.ts";
 import type { Attributes } from "../request/policy.ts";
 import { type User, nodeOf } from "../request/user.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { formerRules } from "./former-rules.ts";
-import { type Row, qualifiedResource } from "./records.ts";
+import type { Row } from "./records.ts";
 import type { Segment, Segments } from "./segments.ts";
 
 /** Events are served in two groups. */

@@ -1,6 +1,6 @@
 /** Decides which writes the history keeps, and describes them. */
 import { type Event, type KubeObject, type Pod, type ResourceCatalog, stringifyObject } from "@trireme/api";
-import type { Change, EventEntry, HistoryEntry, ObjectRef } from "@trireme/history";
+import type { Change, EventEntry, HistoryEntry } from "@trireme/history";
 import { deepEqual } from "../registry/equality.ts";
 import type { StoredEvent } from "../request/stored-object.ts";
 import { type Author, UNRECORDED } from "../storage/authors.ts";
@@ -83,16 +83,6 @@ export type Position = readonly [revision: number, ordinal: number];
 export function positionOf(id: string): Position | undefined {
   const match = /^(\d{1,15})(?:-(\d{1,4}))?$/.exec(id);
   return match === null ? undefined : [Number(match[1]), Number(match[2] ?? 0)];
-}
-
-export function groupOf({ apiVersion }: ObjectRef): string {
-  return apiVersion.slice(0, Math.max(0, apiVersion.indexOf("/")));
-}
-
-/** Returns `deployments.apps`, or `configmaps` in the core group. */
-export function qualifiedResource(object: ObjectRef): string {
-  const group = groupOf(object);
-  return group === "" ? object.resource : `${object.resource}.${group}`;
 }
 
 function idOf({ event, ordinal }: Write): string {

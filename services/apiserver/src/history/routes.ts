@@ -1,3 +1,4 @@
+import { apiGroupOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { CHANGE_PATH, HISTORY_PATH, type HistoryPage } from "@trireme/history";
 import type { Authorizer } from "../auth/authorizer.ts";
@@ -10,7 +11,7 @@ import { authorizeServer } from "../trust/server-access.ts";
 import { RECORDS_PATH, recordPage } from "./backfill.ts";
 import type { History } from "./history.ts";
 import { Reader } from "./reader.ts";
-import { groupOf, positionOf } from "./records.ts";
+import { positionOf } from "./records.ts";
 import { type Query, type Search, findChange, searchEntries } from "./search.ts";
 
 const DEFAULT_LIMIT = 100;
@@ -61,7 +62,7 @@ async function sendChange(exchange: Exchange, search: Search, id: string, proble
   }
   const { entry } = record.row;
   const { apiVersion, resource, namespace, name } = entry.object;
-  const group = groupOf(entry.object);
+  const group = apiGroupOf(entry.object.apiVersion);
   const version = apiVersion.slice(apiVersion.indexOf("/") + 1);
   exchange.audit.received("get", { resource, namespace, name, apiGroup: group || undefined, apiVersion: version });
   if (!search.reader.mayGet(record.row)) {

@@ -1,9 +1,9 @@
 import { errorFrom } from "@trireme/base";
-import type { HistoryPage, HistoryQuery } from "@trireme/history";
+import { type HistoryPage, type HistoryQuery, qualifiedResource } from "@trireme/history";
 import type { Archive } from "./archive.ts";
 import type { Gap } from "./coverage.ts";
 import type { Reader } from "./reader.ts";
-import { type HistoryRecord, type Position, type Row, positionOf, qualifiedResource } from "./records.ts";
+import { type HistoryRecord, type Position, type Row, positionOf } from "./records.ts";
 import type { Segment, Stream } from "./segments.ts";
 
 /** A longer gap is not a number of writes: a restore adds a billion to the revision. */

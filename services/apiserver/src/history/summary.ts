@@ -1,5 +1,6 @@
 import { fnv1a } from "@trireme/base";
-import { type Row, qualifiedResource } from "./records.ts";
+import { qualifiedResource } from "@trireme/history";
+import type { Row } from "./records.ts";
 
 /** With two bits for each of a segment's 256 ids and 256 names, one lookup in 20 is a false positive. */
 const BITS = 4096;

@@ -4,6 +4,7 @@ import {
   RESOURCES,
   type Resource,
   YAML_OPTIONS,
+  apiGroupOf,
   apiVersionOf,
   closest,
   decodeStrict,
@@ -125,7 +126,7 @@ function checkObject(value: unknown, locate: Locate): ManifestObject {
   }
   const resource = resourceForKind(apiVersion, kind);
   const manifest = { resource, object: value as KubeObject, place: `${start.file}:${start.line}`, locate };
-  const group = apiVersion.includes("/") ? apiVersion.slice(0, apiVersion.indexOf("/")) : "";
+  const group = apiGroupOf(apiVersion);
   if (resource === undefined && group.includes(".") && !BUILT_IN.groups.has(group)) return manifest;
   if (resource === undefined) throw unknownKind(apiVersion, kind, locate);
   try {

@@ -4,9 +4,10 @@ import {
   type SelfSubjectAccessReview,
   type SelfSubjectReview,
   type VisibleNamespaces,
+  apiGroupOf,
 } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
-import { type Addressable, groupOf } from "../model/kinds.ts";
+import type { Addressable } from "../model/kinds.ts";
 import { request } from "./http.ts";
 
 export const queries = new QueryClient({
@@ -67,7 +68,7 @@ function reviewQuery(permission: Permission) {
 }
 
 function resourceSpec({ kind, ...rest }: Exclude<Permission, { path: string }>) {
-  return { resourceAttributes: { ...rest, group: groupOf(kind), resource: kind.resource } };
+  return { resourceAttributes: { ...rest, group: apiGroupOf(kind.apiVersion), resource: kind.resource } };
 }
 
 export const can = (permission: Permission): Promise<boolean> => queries.fetchQuery(reviewQuery(permission));

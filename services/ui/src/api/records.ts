@@ -12,9 +12,10 @@ import {
   USAGE_PATH,
   type UsageHistory,
   type UsageQuery,
+  qualifiedResource,
 } from "@trireme/history";
 import { type Amounts, amountsOf, sum } from "../model/amounts.ts";
-import { type Kind, NODES, PODS, idOf, pathOf } from "../model/kinds.ts";
+import { type Kind, NODES, PODS, pathOf } from "../model/kinds.ts";
 import { type Permission, can, useCan, useScope } from "./access.ts";
 import { request } from "./http.ts";
 
@@ -110,7 +111,7 @@ export function useDiagnosis(
   { metadata: { namespace, name } }: KubeObject,
   state: string,
 ): Diagnosis | undefined {
-  const query = { namespace, object: `${idOf(kind)}/${name}` };
+  const query = { namespace, object: `${qualifiedResource(kind)}/${name}` };
   return useQuery({
     queryKey: [WHY_PATH, query, state],
     queryFn: ({ signal }) => request<{ items: Diagnosis[] }>(WHY_PATH, { query, signal }),

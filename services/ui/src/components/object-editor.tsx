@@ -1,12 +1,13 @@
 import { useMutation } from "@tanstack/react-query";
 import type { KubeObject } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { qualifiedResource } from "@trireme/history";
 import { type ReactNode, useState } from "react";
 import { parse } from "yaml";
 import { useCan } from "../api/access.ts";
 import { patch, request } from "../api/http.ts";
 import { desiredOf, mergePatch } from "../model/editing.ts";
-import { type Kind, idOf, pathOf } from "../model/kinds.ts";
+import { type Kind, pathOf } from "../model/kinds.ts";
 import { command, inNamespace } from "../model/links.ts";
 import { Button, Confirm } from "./action.tsx";
 import { Diff, Editor, toYaml } from "./code-mirror.tsx";
@@ -89,7 +90,7 @@ export function ObjectEditor({ kind, object, controls }: { kind: Kind; object: K
           wide
           title={`Apply changes to ${kind.kind} ${name}`}
           verb="Apply"
-          command={command("kubectl", "edit", `${idOf(kind)}/${name}`, ...inNamespace(namespace))}
+          command={command("kubectl", "edit", `${qualifiedResource(kind)}/${name}`, ...inNamespace(namespace))}
           unless={mergePatch(review.data.before, review.data.after) === undefined && "The edit changes nothing."}
           onClose={review.reset}
           run={async () => {

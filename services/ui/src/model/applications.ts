@@ -11,7 +11,8 @@ import {
   countsOf,
   formatLabelSelector,
 } from "@trireme/api";
-import { CRONJOBS, DAEMONSETS, DEPLOYMENTS, JOBS, type Kind, PODS, STATEFULSETS, idOf } from "./kinds.ts";
+import { qualifiedResource } from "@trireme/history";
+import { CRONJOBS, DAEMONSETS, DEPLOYMENTS, JOBS, type Kind, PODS, STATEFULSETS } from "./kinds.ts";
 import { type Status, podStatus, urgencyOf, workloadStatus } from "./status.ts";
 
 export interface PodView {
@@ -133,7 +134,7 @@ function templateOf(object: KubeObject): PodTemplateSpec {
 }
 
 export const hasRollouts = (kind: Kind): boolean =>
-  [DEPLOYMENTS, STATEFULSETS, DAEMONSETS].some((one) => idOf(one) === idOf(kind));
+  [DEPLOYMENTS, STATEFULSETS, DAEMONSETS].some((one) => qualifiedResource(one) === qualifiedResource(kind));
 
 /** Returns the query that selects the present and past pods of workloads. */
 export function podQueryOf(workloads: readonly Workload[]): { labelSelector?: string[]; pod?: string } {

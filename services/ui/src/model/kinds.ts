@@ -1,4 +1,5 @@
 import type * as api from "@trireme/api";
+import { apiGroupOf } from "@trireme/api";
 
 /** What a client needs to address a resource. The definitions in `@trireme/api` would add all schemas to the bundle. */
 export interface Kind<T = api.KubeObject> {
@@ -36,18 +37,9 @@ export const LEASES = define<api.Lease>("coordination.k8s.io/v1", "Lease", "leas
 /** A kind, or a reference to an object, which has the same fields. */
 export type Addressable = Pick<Kind, "apiVersion" | "resource">;
 
-export function groupOf({ apiVersion }: Addressable): string {
-  return apiVersion.slice(0, Math.max(0, apiVersion.indexOf("/")));
-}
-
-/** Returns `deployments.apps`, or `pods` in the core group. */
-export function idOf(kind: Addressable): string {
-  return groupOf(kind) === "" ? kind.resource : `${kind.resource}.${groupOf(kind)}`;
-}
-
 /** Returns the API path of a list or of an object. */
 export function pathOf(kind: Addressable, namespace?: string, name?: string): string {
-  const root = groupOf(kind) === "" ? "/api" : "/apis";
+  const root = apiGroupOf(kind.apiVersion) === "" ? "/api" : "/apis";
   const parts = [...(namespace ? ["namespaces", namespace] : []), kind.resource, ...(name ? [name] : [])];
   return `${root}/${kind.apiVersion}/${parts.map(encodeURIComponent).join("/")}`;
 }

@@ -1,4 +1,5 @@
-import { type Addressable, idOf } from "./kinds.ts";
+import { qualifiedResource } from "@trireme/history";
+import type { Addressable } from "./kinds.ts";
 
 /** Stands for the namespace of a cluster-scoped object in a link. */
 export const NO_NAMESPACE = "-";
@@ -8,7 +9,7 @@ export function applicationLink({ namespace, name }: { namespace: string; name: 
 }
 
 export function listLink(kind: Addressable): string {
-  return `/resources/${idOf(kind)}`;
+  return `/resources/${qualifiedResource(kind)}`;
 }
 
 export function objectLink(kind: Addressable, at: { namespace?: string | undefined; name: string }): string {

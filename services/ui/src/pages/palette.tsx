@@ -1,12 +1,13 @@
 import { Autocomplete } from "@base-ui/react/autocomplete";
 import { Dialog } from "@base-ui/react/dialog";
 import { useNavigate } from "@tanstack/react-router";
+import { qualifiedResource } from "@trireme/history";
 import { useState } from "react";
 import { useKinds } from "../api/discovery.ts";
 import { useApplications, useList } from "../api/lists.ts";
 import { Shape } from "../components/status.tsx";
 import { filtered } from "../components/table.tsx";
-import { CONFIGMAPS, NODES, PODS, SERVICES, idOf } from "../model/kinds.ts";
+import { CONFIGMAPS, NODES, PODS, SERVICES } from "../model/kinds.ts";
 import { applicationLink, listLink, objectLink } from "../model/links.ts";
 import { type Status, nodeStatus } from "../model/status.ts";
 
@@ -46,7 +47,11 @@ function useTargets(): Target[] {
       detail: "Node",
       status: nodeStatus(node),
     })),
-    ...(useKinds().data ?? []).map((kind) => ({ to: listLink(kind), label: kind.kind, detail: idOf(kind) })),
+    ...(useKinds().data ?? []).map((kind) => ({
+      to: listLink(kind),
+      label: kind.kind,
+      detail: qualifiedResource(kind),
+    })),
     ...others.flatMap(({ kind, items }) =>
       items.map(({ metadata }) => ({
         to: objectLink(kind, metadata),

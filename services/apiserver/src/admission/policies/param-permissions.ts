@@ -4,6 +4,7 @@ import {
   VALIDATINGADMISSIONPOLICYBINDINGS,
   type ValidatingAdmissionPolicy,
   type ValidatingAdmissionPolicyBinding,
+  apiGroupOf,
 } from "@trireme/api";
 import type { Authorizer } from "../../auth/authorizer.ts";
 import type { AdmissionRequest } from "../../registry/admission.ts";
@@ -31,7 +32,7 @@ export function paramPermissions(authorizer: Authorizer, catalog: () => Resource
       const params = catalog().resourceForKind(apiVersion, kind);
       // An unknown kind may be defined later, so require access to all resources in its group.
       const of = {
-        group: apiVersion.includes("/") ? apiVersion.split("/")[0]! : "",
+        group: apiGroupOf(apiVersion),
         resource: params?.resource ?? ALL,
       };
       if (authorizer.authorize(user, { verb: "get", ...of, namespace, name }).allowed) return [];

@@ -1,6 +1,7 @@
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import type { ConfigMap, KubeObject, Node, Pod } from "@trireme/api";
+import { qualifiedResource } from "@trireme/history";
 import { type ReactNode, useState } from "react";
 import type { Listed, Row } from "../../api/collection.ts";
 import { useKinds } from "../../api/discovery.ts";
@@ -16,7 +17,7 @@ import { UsageCharts } from "../../components/usage.tsx";
 import { allocatableOf, amountsOfPod } from "../../model/amounts.ts";
 import { secretValues } from "../../model/editing.ts";
 import { printable } from "../../model/format.ts";
-import { type Kind, PODS, SECRETS, idOf, pathOf } from "../../model/kinds.ts";
+import { type Kind, PODS, SECRETS, pathOf } from "../../model/kinds.ts";
 import { objectLink } from "../../model/links.ts";
 import { isProblem, nodeStatus, podStatus } from "../../model/status.ts";
 
@@ -46,7 +47,7 @@ const CONDITIONS: readonly Column<Condition>[] = [
 /** The columns of `kubectl get`, the conditions, and what is particular to the common kinds. */
 export function Details({ kind, object, row }: { kind: Kind; object: KubeObject; row: Listed }) {
   const { metadata } = object;
-  const id = idOf(kind);
+  const id = qualifiedResource(kind);
   const now = useNow(10_000);
   const kinds = useKinds().data ?? [];
   const cells = (row.items[0] as Row | undefined)?.cells ?? [];

@@ -1,5 +1,6 @@
 import { Link } from "@tanstack/react-router";
-import type { Table as ApiTable } from "@trireme/api";
+import { type Table as ApiTable, apiGroupOf } from "@trireme/api";
+import { qualifiedResource } from "@trireme/history";
 import { type ReactNode, useDeferredValue, useMemo, useState } from "react";
 import { describeDenial, useScope } from "../../api/access.ts";
 import type { Row } from "../../api/collection.ts";
@@ -10,7 +11,7 @@ import { Age, Card, Empty, Loading, Page, Problems, Search } from "../../compone
 import { StatusLabel } from "../../components/status.tsx";
 import { type Column, Table, filtered } from "../../components/table.tsx";
 import { counted, printable } from "../../model/format.ts";
-import { type Kind, groupOf, idOf } from "../../model/kinds.ts";
+import type { Kind } from "../../model/kinds.ts";
 import { command, listLink, objectLink } from "../../model/links.ts";
 import { printedStatus } from "../../model/status.ts";
 import { NotFound } from "../layout.tsx";
@@ -35,18 +36,19 @@ export function KindsPage() {
   const { data, error } = useKinds();
   const { all } = useScope();
   const [filter, setFilter] = useState("");
-  const kinds = filtered(data ?? [], filter, (kind) => `${kind.kind} ${idOf(kind)}`).filter(
+  const kinds = filtered(data ?? [], filter, (kind) => `${kind.kind} ${qualifiedResource(kind)}`).filter(
     ({ namespaced }) => all || namespaced,
   );
   const common = Object.values(TOPICS).flat();
   const groups = [
     ...Object.entries(TOPICS).map(
-      ([topic, ids]) => [topic, ids.flatMap((id) => kinds.find((kind) => idOf(kind) === id) ?? [])] as const,
+      ([topic, ids]) =>
+        [topic, ids.flatMap((id) => kinds.find((kind) => qualifiedResource(kind) === id) ?? [])] as const,
     ),
     ...[
       ...Map.groupBy(
-        kinds.filter((kind) => !common.includes(idOf(kind))),
-        (kind) => groupOf(kind) || "core",
+        kinds.filter((kind) => !common.includes(qualifiedResource(kind))),
+        (kind) => apiGroupOf(kind.apiVersion) || "core",
       ),
     ].toSorted(([a], [b]) => a.localeCompare(b)),
   ];
@@ -81,7 +83,7 @@ export function KindsPage() {
 /** Renders a page once discovery has named the kind of `id`. */
 export function WithKind({ id, children }: { id: string; children: (kind: Kind) => ReactNode }) {
   const { data, error } = useKinds();
-  const kind = data?.find((one) => idOf(one) === id);
+  const kind = data?.find((one) => qualifiedResource(one) === id);
   if (data === undefined) return error ? <Problems error={error} /> : <Loading />;
   return kind === undefined ? <NotFound /> : children(kind);
 }
@@ -117,7 +119,7 @@ function List({ kind }: { kind: Kind }) {
     <Page
       title={kind.kind}
       parent={{ to: "/resources", label: "Resources" }}
-      command={command("tri", "get", idOf(kind), ...scope)}
+      command={command("tri", "get", qualifiedResource(kind), ...scope)}
     >
       <div className="toolbar">
         <Search label="Filter by name, value or label" value={filter} onChange={setFilter} />

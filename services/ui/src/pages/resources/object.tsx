@@ -1,5 +1,6 @@
 import { Link } from "@tanstack/react-router";
 import type { KubeObject, Node, Pod } from "@trireme/api";
+import { qualifiedResource } from "@trireme/history";
 import type { ReactNode } from "react";
 import { describeDenial } from "../../api/access.ts";
 import { request } from "../../api/http.ts";
@@ -13,7 +14,7 @@ import { Shell } from "../../components/shell.tsx";
 import { StatusLabel } from "../../components/status.tsx";
 import { Timeline } from "../../components/timeline.tsx";
 import { WorkloadActions } from "../../components/workload-actions.tsx";
-import { type Kind, idOf, pathOf } from "../../model/kinds.ts";
+import { type Kind, pathOf } from "../../model/kinds.ts";
 import {
   NO_NAMESPACE,
   applicationLink,
@@ -43,7 +44,7 @@ export function ObjectPage({ id, namespace, ...rest }: Address & { id: string })
 }
 
 function ObjectView({ kind, namespace, name, tab = "summary" }: Address & { kind: Kind }) {
-  const id = idOf(kind);
+  const id = qualifiedResource(kind);
   const isSecret = id === "secrets";
   const row = useList(kind, { namespace, name, table: true });
   // Of a Secret, only the metadata is watched.
@@ -130,12 +131,16 @@ function Actions({ kind, object }: { kind: Kind; object: KubeObject }) {
   const isReplaced = object.metadata.ownerReferences?.some(({ controller }) => controller);
   return (
     <>
-      {idOf(kind) === "nodes" ? <NodeActions node={object as Node} /> : <WorkloadActions {...{ kind, object }} />}
+      {qualifiedResource(kind) === "nodes" ? (
+        <NodeActions node={object as Node} />
+      ) : (
+        <WorkloadActions {...{ kind, object }} />
+      )}
       <DialogButton
         icon="delete"
         needs={{ verb: "delete", kind, namespace, name }}
         unless={
-          idOf(kind) === "nodes"
+          qualifiedResource(kind) === "nodes"
             ? `Use tri node remove ${name}, which also revokes its credentials.`
             : deletionTimestamp !== undefined && "It is already being deleted."
         }
@@ -144,7 +149,7 @@ function Actions({ kind, object }: { kind: Kind; object: KubeObject }) {
             danger
             title={`Delete ${kind.kind} ${name}`}
             verb="Delete"
-            command={command("tri", "delete", `${idOf(kind)}/${name}`, ...inNamespace(namespace))}
+            command={command("tri", "delete", `${qualifiedResource(kind)}/${name}`, ...inNamespace(namespace))}
             run={remove}
             onClose={onClose}
           >
