@@ -16,7 +16,7 @@ import { ImageApi, isOlderRelease } from "../images/image-api.ts";
 import { printable } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { buildForCluster, buildForProject } from "./build.ts";
-import { type Application, type Pin, readHistory } from "./releases/history.ts";
+import { type Application, type Pin, readRevisions } from "./releases/history.ts";
 import { readPulled } from "./releases/pins.ts";
 
 export interface ImageOptions {
@@ -48,7 +48,7 @@ export async function resolveImages(
 ): Promise<ResolvedImages> {
   const { name, builds, inactive } = draft;
   const { build = true, isPlan = false, progress } = options;
-  const applications = (await readHistory(client, name)).map(({ application }) => application);
+  const applications = (await readRevisions(client, name)).map(({ application }) => application);
   const latest = applications.at(-1);
   const api = new ImageApi(client, name);
   if (isPlan) for (const { service } of builds) progress.note(`the image of ${service} is not built for a plan`);

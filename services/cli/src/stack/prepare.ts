@@ -5,7 +5,7 @@ import type { ComposeOptions } from "../compose/read.ts";
 import { printReportIfNew, reportDigest } from "../compose/report.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { Stack } from "./deploy.ts";
-import { readHistory } from "./releases/history.ts";
+import { readRevisions } from "./releases/history.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
 import { warnOfOldNodes } from "./old-nodes.ts";
 import { readStoredSecrets } from "./secrets.ts";
@@ -35,7 +35,7 @@ export async function prepareStack(access: Access, files: Source, options: Prepa
   const storage = await readStorage(access, draft.name, { ...options, switchVolumes });
   const whole = source.convert(target, { images: new Map([...kept, ...images]), storage })!;
   const { name, inactive } = whole;
-  const latest = (await readHistory(access.client, name)).at(-1)?.application;
+  const latest = (await readRevisions(access.client, name)).at(-1)?.application;
   printReportIfNew(whole, latest?.report, options);
   const objects = revisionObjects(whole, skipped, latest?.objects ?? []);
   const conversion = withoutSkipped(whole, skipped);

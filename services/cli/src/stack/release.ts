@@ -9,7 +9,7 @@ import { CliError } from "../errors/problem.ts";
 import type { Change } from "../manifests/apply.ts";
 import { resolveManifests } from "../manifests/resolve.ts";
 import { printLine, printNote } from "../objects/output.ts";
-import { type Application, type Revision, markRevision, readHistory } from "./releases/history.ts";
+import { type Application, type Revision, markRevision, readRevisions } from "./releases/history.ts";
 import { manifestsOf } from "./source.ts";
 import { InconclusiveError, readStates } from "./progress/wait.ts";
 
@@ -18,7 +18,7 @@ import { InconclusiveError, readStates } from "./progress/wait.ts";
  * the present state of its services.
  */
 export async function lastGoodRevision(client: ApiClient, name: string): Promise<Revision | undefined> {
-  const history = await readHistory(client, name);
+  const history = await readRevisions(client, name);
   const latest = history.at(-1);
   if (latest !== undefined && latest.outcome === undefined) {
     const manifests = await resolveManifests(client, manifestsOf(latest.application), name);
@@ -56,7 +56,7 @@ export async function runRelease(
   rollOut: (fallback: Revision | undefined) => Promise<void>,
 ): Promise<void> {
   const { name } = application;
-  const latest = (await readHistory(client, name)).at(-1);
+  const latest = (await readRevisions(client, name)).at(-1);
   const target = good && !isSameVersion(good.application, application) ? good : undefined;
   const undo = target
     ? `; \`tri rollback ${name} --to-revision ${target.revision}\` restores the last good version`

@@ -9,7 +9,7 @@ import { createProgress } from "../progress.ts";
 import { removeCopyPods } from "../volumes/copy-pod.ts";
 import { PROJECT_BINDING } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
-import { type Application, deleteRevisions, imagesOnlyIn, readHistory } from "./releases/history.ts";
+import { type Application, deleteRevisions, imagesOnlyIn, readRevisions } from "./releases/history.ts";
 import { deletePulled, removeUnusedPins } from "./releases/pins.ts";
 import { listMembers } from "./prune.ts";
 import { deleteFolderVolumes, keepClaim } from "./storage.ts";
@@ -28,7 +28,7 @@ export async function removeApplication(
     (one) => (isConverted(one) || isAmong(one, objects)) && !isExternalVolume(one, objects),
   );
   // Throws if the caller has no access to the project, in which case it only appears to be empty.
-  const history = await readHistory(client, name);
+  const history = await readRevisions(client, name);
   if (members.length === 0) return progress.note(`there is no application "${name}"`);
   const kept = volumes ? [] : members.filter(isVolume);
   const targets = members.filter((one) => !kept.includes(one));

@@ -4,7 +4,7 @@ import { orphansOf } from "@trireme/compose";
 import { describe, expect, it } from "vitest";
 import type { Target } from "../objects/resolve.ts";
 import { createProgress } from "../progress.ts";
-import { readHistory, recordRevision } from "./releases/history.ts";
+import { readRevisions, recordRevision } from "./releases/history.ts";
 import { COMPOSE_MANAGER } from "./prune.ts";
 import { type Dependents, serviceState } from "./progress/service-state.ts";
 import { type Row, createTree } from "./progress/tree.ts";
@@ -134,7 +134,7 @@ describe("the history", () => {
     const client = emptyCluster();
     const released: string[] = [];
     for (const image of "aabcadefghijk") released.push(...(await record(client, image)));
-    expect((await readHistory(client, "app")).map(({ revision }) => revision)).toEqual([
+    expect((await readRevisions(client, "app")).map(({ revision }) => revision)).toEqual([
       3, 4, 5, 6, 7, 8, 9, 10, 11, 12,
     ]);
     expect(released).toEqual(["b"]);
@@ -146,7 +146,7 @@ describe("the history", () => {
       { apiVersion: "v1", kind: "Secret", metadata: { name: "s", namespace: "kube-system" } },
     ]);
     await record(client, "b", []);
-    expect((await readHistory(client, "app")).map(({ revision }) => revision)).toEqual([2]);
+    expect((await readRevisions(client, "app")).map(({ revision }) => revision)).toEqual([2]);
   });
 });
 

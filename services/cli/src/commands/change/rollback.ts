@@ -8,7 +8,7 @@ import { hasRollouts, undoRollout } from "../../objects/rollout.ts";
 import { type Scope, createScope, ignoreForbidden } from "../../objects/scope.ts";
 import { createProgress } from "../../progress.ts";
 import { deployStack, planStack } from "../../stack/deploy.ts";
-import { type Revision, changedNames, previousRevision, readHistory } from "../../stack/releases/history.ts";
+import { type Revision, changedNames, previousRevision, readRevisions } from "../../stack/releases/history.ts";
 import { withCurrentVolumes } from "../../stack/releases/old-revisions.ts";
 import { printPlan } from "../../stack/plan-output.ts";
 import { listMembers } from "../../stack/prune.ts";
@@ -59,7 +59,7 @@ export function rollbackCommand(): Command {
       const name = words[0] ?? options.namespace ?? projectOf(access, options);
       const mayBeProject = words.length < 2 && !name.includes("/") && name === (options.namespace ?? name);
       const mayBeWorkload = words.length > 0 && !options.history && !options.dryRun;
-      const request = mayBeProject ? readHistory(access.client, name) : Promise.resolve([]);
+      const request = mayBeProject ? readRevisions(access.client, name) : Promise.resolve([]);
       const history = (await (mayBeWorkload ? ignoreForbidden(request) : request)) ?? [];
       if (history.length > 0) return rollBackApplication(access, name, history, options);
       if (mayBeWorkload) return rollBackWorkload(createScope(access, options), words, options);

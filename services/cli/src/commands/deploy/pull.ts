@@ -5,7 +5,7 @@ import { cliError } from "../../errors/problem.ts";
 import { ImageApi, isOlderRelease } from "../../images/image-api.ts";
 import { printLine } from "../../objects/output.ts";
 import { createProgress } from "../../progress.ts";
-import { type Pin, readHistory } from "../../stack/releases/history.ts";
+import { type Pin, readRevisions } from "../../stack/releases/history.ts";
 import { inspectImages, knownPins } from "../../stack/images.ts";
 import { writePulled } from "../../stack/releases/pins.ts";
 import { withClient } from "../options/access-options.ts";
@@ -41,7 +41,7 @@ export function pullCommand(): Command {
     );
     await withClient(options, async ({ client }) => {
       const progress = createProgress();
-      const applications = (await readHistory(client, project.name)).map(({ application }) => application);
+      const applications = (await readRevisions(client, project.name)).map(({ application }) => application);
       const known = await knownPins(client, project.name, applications);
       const request = { known, progress, pull: "always", isPlan: true } as const;
       const pins = await inspectImages(new ImageApi(client, project.name), wanted, request).catch((thrown: unknown) => {

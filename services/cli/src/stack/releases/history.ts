@@ -25,7 +25,7 @@ import { parseRevision } from "./revision.ts";
 export type { Application, Pin, Revision };
 
 /** Returns the revisions of an application, oldest first. Skips malformed and forged ones, with a warning. */
-export async function readHistory(client: ApiClient, name: string): Promise<Revision[]> {
+export async function readRevisions(client: ApiClient, name: string): Promise<Revision[]> {
   return decodeHistory(name, await listRevisions(client, name));
 }
 

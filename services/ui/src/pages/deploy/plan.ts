@@ -38,7 +38,7 @@ import { type Deployed, type Plan, type Write, deletionsOf, isReplaceable, verbO
 import { CLAIMS, CONFIGMAPS, type Kind, PODS, SECRETS, pathOf } from "../../model/kinds.ts";
 import { type Pasted, convertPasted, loadPasted } from "../../model/pasted-project.ts";
 import { type Report, applyObject, ignoring, readLive } from "./requests.ts";
-import { readHistory } from "./revisions.ts";
+import { readRevisions } from "./revisions.ts";
 
 /** Longer than the timeout of an apiserver, whose error is the more precise one. */
 const INSPECT_REQUEST_MS = 70_000;
@@ -111,7 +111,7 @@ async function readSecrets(namespace: string): Promise<StoredSecret[]> {
 
 async function readDeployed(name: string): Promise<Deployed> {
   const lists = MEMBER_KINDS.map((one) => list({ ...one, apiVersion: apiVersionOf(one) }, name, memberSelector(name)));
-  const [members, claims, revisions] = await Promise.all([Promise.all(lists), list(CLAIMS, name), readHistory(name)]);
+  const [members, claims, revisions] = await Promise.all([Promise.all(lists), list(CLAIMS, name), readRevisions(name)]);
   return { members: members.flat(), claims, ...revisions };
 }
 

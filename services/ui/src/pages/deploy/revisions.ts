@@ -20,7 +20,7 @@ import { SECRETS, pathOf } from "../../model/kinds.ts";
 import { ignoring } from "./requests.ts";
 
 /** Skips malformed and forged revisions. */
-export async function readHistory(project: string): Promise<Pick<Deployed, "stored" | "history">> {
+export async function readRevisions(project: string): Promise<Pick<Deployed, "stored" | "history">> {
   const { items } = await request<{ items: Secret[] }>(pathOf(SECRETS, project), {
     query: { labelSelector: REVISION_LABEL },
   });
