@@ -7,9 +7,13 @@ import {
   PART_OF_LABEL,
   type Pod,
   type PodTemplateSpec,
+  type ReferencedKind,
+  claimsOf,
   controllerOf,
   countsOf,
   formatLabelSelector,
+  referenceKey,
+  referencesOf,
 } from "@trireme/api";
 import { qualifiedResource } from "@trireme/history";
 import { CRONJOBS, DAEMONSETS, DEPLOYMENTS, JOBS, type Kind, PODS, STATEFULSETS } from "./kinds.ts";
@@ -149,27 +153,15 @@ export function podQueryOf(workloads: readonly Workload[]): { labelSelector?: st
 }
 
 /** Returns the names of the ConfigMaps, Secrets and claims that a workload's template or pods refer to. */
-export function referencesOf({ template, pods }: Workload): Record<"configMaps" | "secrets" | "claims", string[]> {
-  const specs = [template.spec, ...pods.map(({ pod }) => pod.spec)];
-  const { volumes = [], containers, initContainers = [] } = template.spec!;
-  const all = [...containers, ...initContainers];
-  const [env, envFrom] = [all.flatMap((one) => one.env ?? []), all.flatMap((one) => one.envFrom ?? [])];
-  const projected = volumes.flatMap((one) => one.projected?.sources ?? []);
-  const names = (...lists: (string | undefined)[][]): string[] => [
-    ...new Set(lists.flat().flatMap((one) => one ?? [])),
-  ];
+export function referencedNames({ template, pods }: Workload): Record<"configMaps" | "secrets" | "claims", string[]> {
+  const keys = [...referencesOf({ metadata: { name: "" }, spec: { ...template.spec!, imagePullSecrets: [] } })];
+  const names = (kind: ReferencedKind): string[] => {
+    const prefix = referenceKey(kind, "", "");
+    return keys.filter((key) => key.startsWith(prefix)).map((key) => key.slice(prefix.length));
+  };
   return {
-    configMaps: names(
-      [...volumes, ...projected].map((one) => one.configMap?.name),
-      env.map((one) => one.valueFrom?.configMapKeyRef?.name),
-      envFrom.map((one) => one.configMapRef?.name),
-    ).filter((name) => name !== "kube-root-ca.crt"),
-    secrets: names(
-      volumes.map((one) => one.secret?.secretName),
-      projected.map((one) => one.secret?.name),
-      env.map((one) => one.valueFrom?.secretKeyRef?.name),
-      envFrom.map((one) => one.secretRef?.name),
-    ),
-    claims: names(specs.flatMap((spec) => spec?.volumes ?? []).map((one) => one.persistentVolumeClaim?.claimName)),
+    configMaps: names("configmaps").filter((name) => name !== "kube-root-ca.crt"),
+    secrets: names("secrets"),
+    claims: [...new Set([template.spec, ...pods.map(({ pod }) => pod.spec)].flatMap(claimsOf))],
   };
 }

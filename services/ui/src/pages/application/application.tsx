@@ -17,7 +17,7 @@ import {
   applicationNameOf,
   hasRollouts,
   podQueryOf,
-  referencesOf,
+  referencedNames,
 } from "../../model/applications.ts";
 import { applicationLink, command, triCommand } from "../../model/links.ts";
 import { Rollout } from "./rollout.tsx";
@@ -166,7 +166,7 @@ function Missing({ namespace, name }: { namespace: string; name: string }) {
 /** Returns whether an entry is about a workload of the application, an object that it refers to, or one named after it. */
 function concerns({ name, workloads }: Application): (entry: HistoryEntry) => boolean {
   const own = [name, ...workloads.map(({ object }) => object.metadata.name)];
-  const names = new Set([...own, ...workloads.flatMap((one) => Object.values(referencesOf(one)).flat())]);
+  const names = new Set([...own, ...workloads.flatMap((one) => Object.values(referencedNames(one)).flat())]);
   return (entry) => {
     const label = entry.type === "change" ? applicationNameOf({ name, labels: entry.labels }) : undefined;
     if (label === name || names.has(entry.object.name)) return true;

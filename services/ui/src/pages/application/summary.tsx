@@ -8,7 +8,7 @@ import { WorkloadProblem } from "../../components/problem.tsx";
 import { PodCount, StatusLabel } from "../../components/status.tsx";
 import { type Column, Table } from "../../components/table.tsx";
 import { WorkloadActions } from "../../components/workload-actions.tsx";
-import { type Application, type Workload, referencesOf } from "../../model/applications.ts";
+import { type Application, type Workload, referencedNames } from "../../model/applications.ts";
 import { CLAIMS, CONFIGMAPS, INGRESSES, type Kind, PODS, SECRETS, SERVICES } from "../../model/kinds.ts";
 import { objectLink } from "../../model/links.ts";
 import { isProblem } from "../../model/status.ts";
@@ -48,7 +48,7 @@ export function Summary({ application }: { application: Application }) {
   const { services, ingresses } = trafficTo(workloads, useTraffic());
   const problems = workloads.filter(({ status }) => isProblem(status)).slice(0, MAX_PROBLEMS);
   const pods = workloads.flatMap((one) => one.pods);
-  const references = workloads.map(referencesOf);
+  const references = workloads.map(referencedNames);
   const links = (kind: Kind, names: readonly string[]) =>
     names.length === 0
       ? undefined

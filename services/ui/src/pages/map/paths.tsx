@@ -5,7 +5,7 @@ import { useList, useTraffic } from "../../api/lists.ts";
 import { Empty } from "../../components/page.tsx";
 import { PodCount, StatusLabel } from "../../components/status.tsx";
 import { filtered } from "../../components/table.tsx";
-import { type Application, type Workload, referencesOf } from "../../model/applications.ts";
+import { type Application, type Workload, referencedNames } from "../../model/applications.ts";
 import { counted, listed } from "../../model/format.ts";
 import { CLAIMS, INGRESSES, type Kind, SERVICES } from "../../model/kinds.ts";
 import { applicationLink, objectLink } from "../../model/links.ts";
@@ -47,7 +47,7 @@ export function Paths({ applications, filter }: { applications: readonly Applica
 function Path({ workload }: { workload: Workload }) {
   const { namespace, name } = workload.object.metadata;
   const { services, ingresses } = trafficTo([workload], useTraffic());
-  const names = referencesOf(workload).claims;
+  const names = referencedNames(workload).claims;
   const claims = useList(CLAIMS).items.filter(
     ({ metadata }) => metadata.namespace === namespace && names.includes(metadata.name),
   );
