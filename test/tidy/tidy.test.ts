@@ -139,7 +139,7 @@ describe("folder layers", () => {
 
 describe("folders", () => {
   it("are small, and do not import each other", () => {
-    const pending = /^(libs\/api\b|services\/apiserver\/src\/registry)/;
+    const pending = /^libs\/api\b/;
     const checked = sources.filter(({ path }) => !pending.test(path));
     expect(describeAll([...checkSizes(checked), ...findMutualFolders(checked)])).toEqual([]);
   });

@@ -1,19 +1,8 @@
 import type { KubeObject, PodSpec, PodTemplateSpec, Resource } from "@trireme/api";
+import { strategyFor } from "../registry/kinds/strategies.ts";
 
-/** Path to the pod template in each workload resource. */
-const TEMPLATES: Readonly<Record<string, readonly string[]>> = {
-  podtemplates: ["template"],
-  replicationcontrollers: ["spec", "template"],
-  "replicasets.apps": ["spec", "template"],
-  "deployments.apps": ["spec", "template"],
-  "statefulsets.apps": ["spec", "template"],
-  "daemonsets.apps": ["spec", "template"],
-  "jobs.batch": ["spec", "template"],
-  "cronjobs.batch": ["spec", "jobTemplate", "spec", "template"],
-};
-
-export function templatePath({ group, resource }: Resource): readonly string[] | undefined {
-  return TEMPLATES[group === "" ? resource : `${resource}.${group}`];
+export function templatePath(resource: Resource): readonly string[] | undefined {
+  return strategyFor(resource).templatePath;
 }
 
 export function hasTemplate(resource: Resource): boolean {

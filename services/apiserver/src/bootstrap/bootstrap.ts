@@ -33,7 +33,7 @@ import { type OwnHost, markNodeAuthority, recordFirstServer, updateHost } from "
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { Caller } from "../request/request.ts";
 import { deepEqual } from "../registry/equality.ts";
-import { parseBlock } from "../registry/ipv4.ts";
+import { parseBlock } from "../registry/allocation/ipv4.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { NEWEST_FORMAT } from "../storage/codec.ts";

@@ -11,7 +11,7 @@ import {
 import { hasCode } from "@trireme/base";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { rfc3339 } from "../registry/metadata.ts";
-import { addressOf } from "../registry/service-addresses.ts";
+import { addressOf } from "../registry/kinds/services.ts";
 import type { Caller } from "../request/request.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 

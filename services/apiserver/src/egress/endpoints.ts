@@ -13,7 +13,7 @@ import {
   proxyProblem,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { machineAddresses } from "../registry/external-addresses.ts";
+import { machineAddresses } from "../registry/allocation/external-addresses.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import type { DialTarget } from "./dialer.ts";
 

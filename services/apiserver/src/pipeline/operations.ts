@@ -5,6 +5,7 @@ import type { Authorizer } from "../auth/authorizer.ts";
 import type { TokenAuthority } from "../auth/tokens/token-authority.ts";
 import type { BindingOutcome, Bindings, PodBinding } from "../registry/binding.ts";
 import { isDecidedElsewhere } from "../registry/external-calls.ts";
+import { strategyFor } from "../registry/kinds/strategies.ts";
 import type { Lists } from "../registry/lists.ts";
 import { adoptPath } from "../registry/metadata.ts";
 import { type ObjectStore, parseRevision } from "../registry/object-store.ts";
@@ -45,14 +46,6 @@ const COLLECTION_CONCURRENCY = 16;
 
 /** How long a write waits for the cache to reach the object's resourceVersion, which may come from another server. */
 const WRITE_CATCH_UP_MS = 100;
-
-/** Resources that an update creates if they are missing, as in Kubernetes. */
-const CREATED_ON_UPDATE: ReadonlySet<string> = new Set([
-  ...["endpoints", "events", "limitranges", "services", "leases.coordination.k8s.io", "runtimeclasses.node.k8s.io"],
-  ...["roles", "rolebindings", "clusterroles", "clusterrolebindings"].map(
-    (name) => `${name}.rbac.authorization.k8s.io`,
-  ),
-]);
 
 export interface OperationParts {
   readonly authorizer: Authorizer;
@@ -361,7 +354,7 @@ const SUCCESS = {
 /** Whether an update may create a missing object. Never true if the body has a uid or resourceVersion. */
 function createsOnUpdate({ resource, subresource }: Target, body: unknown): boolean {
   const { uid, resourceVersion } = (body as Partial<KubeObject>).metadata ?? {};
-  return subresource === undefined && !uid && !resourceVersion && CREATED_ON_UPDATE.has(api.groupResource(resource));
+  return subresource === undefined && !uid && !resourceVersion && strategyFor(resource).createsOnUpdate === true;
 }
 
 function nameIn(body: unknown): string {

@@ -1,17 +1,7 @@
 import { TriremeError } from "@trireme/base";
-import {
-  CLEANUP_FINALIZER,
-  CUSTOMRESOURCEDEFINITIONS,
-  type CustomResourceDefinition,
-  type KubeObject,
-  type Namespace,
-  type Pod,
-  type Resource,
-  conflict,
-  groupResource,
-  withTerminating,
-} from "@trireme/api";
+import { type KubeObject, type Resource, conflict } from "@trireme/api";
 import type { DeletionOptions } from "../request/request.ts";
+import { strategyFor } from "./kinds/strategies.ts";
 import { rfc3339 } from "./metadata.ts";
 
 /** The effect of a delete request. `mark` keeps the object as terminating while finalizers or a grace period remain. */
@@ -19,9 +9,6 @@ export type Deletion =
   | { readonly kind: "remove" }
   | { readonly kind: "mark"; readonly next: KubeObject }
   | { readonly kind: "nothing" };
-
-/** Maximum grace period, 68 years. A longer one could produce an invalid deletionTimestamp. */
-const MAX_GRACE_SECONDS = 2 ** 31 - 1;
 
 const FOREGROUND = "foregroundDeletion";
 const ORPHAN = "orphan";
@@ -35,7 +22,7 @@ export function decideDeletion(
 ): Deletion {
   checkPreconditions(resource, current, options);
   const finalizers = finalizersFor(resource, current, options.propagationPolicy);
-  const grace = graceOf(resource, current, options.gracePeriodSeconds);
+  const grace = strategyFor(resource).gracePeriod?.(current, options.gracePeriodSeconds) ?? 0;
   const marked = current.metadata.deletionTimestamp !== undefined;
   const next = mark(resource, current, finalizers, grace, nowMs);
   if (isReadyToRemove(resource, next)) return { kind: "remove" };
@@ -50,9 +37,7 @@ export function decideDeletion(
 export function isReadyToRemove(resource: Resource, object: KubeObject): boolean {
   const { deletionTimestamp, deletionGracePeriodSeconds, finalizers } = object.metadata;
   if (deletionTimestamp === undefined || (finalizers ?? []).length > 0) return false;
-  if (groupResource(resource) === "namespaces" && ((object as Namespace).spec?.finalizers ?? []).length > 0)
-    return false;
-  return (deletionGracePeriodSeconds ?? 0) === 0;
+  return (deletionGracePeriodSeconds ?? 0) === 0 && !strategyFor(resource).hasOwnFinalizers?.(object);
 }
 
 function checkPreconditions(resource: Resource, current: KubeObject, options: DeletionOptions): void {
@@ -69,25 +54,20 @@ function checkPreconditions(resource: Resource, current: KubeObject, options: De
 
 function finalizersFor(resource: Resource, current: KubeObject, policy: string | undefined): string[] {
   const finalizers = finalizersOfPolicy(current, policy ?? defaultPolicy(resource, current));
+  const { finalizer } = strategyFor(resource);
   const isNewlyDeleted = current.metadata.deletionTimestamp === undefined;
-  const isDefinition =
-    isNewlyDeleted && groupResource(resource) === groupResource(CUSTOMRESOURCEDEFINITIONS as Resource);
-  return isDefinition && !finalizers.includes(CLEANUP_FINALIZER) ? [...finalizers, CLEANUP_FINALIZER] : finalizers;
+  return isNewlyDeleted && finalizer && !finalizers.includes(finalizer) ? [...finalizers, finalizer] : finalizers;
 }
 
-/** As in Kubernetes, Jobs and ReplicationControllers orphan their pods, unless a finalizer selects a policy. */
+/** As in Kubernetes, a finalizer that selects a policy overrides the default of the kind. */
 function defaultPolicy(resource: Resource, { metadata }: KubeObject): "Orphan" | undefined {
   if (metadata.deletionTimestamp !== undefined || metadata.finalizers?.includes(FOREGROUND)) return undefined;
-  return ["jobs.batch", "replicationcontrollers"].includes(groupResource(resource)) ? "Orphan" : undefined;
+  return strategyFor(resource).orphansByDefault ? "Orphan" : undefined;
 }
 
-/** Returns a warning if a Job is deleted without a propagation policy. */
 export function deletionWarnings(resource: Resource, options: DeletionOptions): string[] {
-  if (groupResource(resource) !== "jobs.batch" || options.propagationPolicy !== undefined) return [];
-  return [
-    "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them " +
-      "or set propagationPolicy=Orphan to suppress this warning",
-  ];
+  const { orphanWarning } = strategyFor(resource);
+  return orphanWarning === undefined || options.propagationPolicy !== undefined ? [] : [orphanWarning];
 }
 
 function finalizersOfPolicy(current: KubeObject, policy: string | undefined): string[] {
@@ -107,21 +87,6 @@ function finalizersOfPolicy(current: KubeObject, policy: string | undefined): st
         `DeleteOptions.meta.k8s.io "" is invalid: propagationPolicy: Unsupported value: "${policy}": supported values: "Foreground", "Background", "Orphan"`,
       );
   }
-}
-
-/**
- * Returns the grace period in seconds. Only scheduled, non-terminal pods have one: the agent stops their containers and
- * then deletes the pod with a grace period of 0.
- */
-function graceOf(resource: Resource, current: KubeObject, requested: number | undefined): number {
-  if (groupResource(resource) !== "pods") return 0;
-  const pod = current as Pod;
-  const isOver = pod.status?.phase === "Succeeded" || pod.status?.phase === "Failed";
-  if ((pod.spec?.nodeName ?? "") === "" || isOver) return 0;
-  const grace = requested ?? pod.spec?.terminationGracePeriodSeconds ?? 30;
-  if (!Number.isInteger(grace)) throw new TriremeError("BadRequest", "gracePeriodSeconds must be an integer");
-  // As in Kubernetes, a negative grace period is treated as one second.
-  return grace < 0 ? 1 : Math.min(grace, MAX_GRACE_SECONDS);
 }
 
 function mark(
@@ -146,12 +111,5 @@ function mark(
     },
   };
   if (finalizers.length === 0) delete next.metadata.finalizers;
-  switch (groupResource(resource)) {
-    case "namespaces":
-      return { ...next, status: { ...(current as Namespace).status, phase: "Terminating" } } as KubeObject;
-    case "customresourcedefinitions.apiextensions.k8s.io":
-      return withTerminating(next as CustomResourceDefinition, rfc3339(nowMs)) as KubeObject;
-    default:
-      return next;
-  }
+  return strategyFor(resource).markTerminating?.(next, nowMs) ?? next;
 }

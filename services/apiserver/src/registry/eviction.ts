@@ -13,9 +13,8 @@ import type { Compare } from "@trireme/store-client";
 import { decodeObject, encodeObject } from "../storage/codec.ts";
 import { keyOfObject } from "../storage/keys.ts";
 import type { StoredObject } from "../request/stored-object.ts";
-import type { Effects } from "./allocation.ts";
 import { rfc3339 } from "./metadata.ts";
-import type { Observed } from "./object-store.ts";
+import type { Effects, Observed } from "./object-store.ts";
 
 /** As in Kubernetes: this many unconfirmed evictions mean that the disruption controller is down. */
 const MAX_DISRUPTED_PODS = 2000;

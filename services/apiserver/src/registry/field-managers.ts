@@ -9,11 +9,10 @@ import {
 } from "@trireme/api";
 import { TriremeError, hasCode } from "@trireme/base";
 import type { Caller, PatchOptions, Target, WriteOptions } from "../request/request.ts";
-import { rfc3339, withScope } from "./metadata.ts";
+import { strategyFor } from "./kinds/strategies.ts";
+import { rfc3339 } from "./metadata.ts";
+import { withScope } from "./preparation.ts";
 import { type WriteContext, readBody } from "./write-context.ts";
-
-/** Resources that `system:` users write so often that tracking would dominate the cost. It starts at the first apply. */
-const FREQUENTLY_WRITTEN = new Set(["leases", "events", "endpoints", "endpointslices"]);
 
 /** The annotation in which `kubectl apply` without `--server-side` stores its configuration. */
 const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
@@ -43,8 +42,7 @@ export function tracked(
   sent: KubeObject,
   next: KubeObject,
 ): KubeObject {
-  const isFrequent = resource.custom === undefined && FREQUENTLY_WRITTEN.has(resource.resource);
-  if (live === undefined && isFrequent && caller.user.name.startsWith("system:")) return next;
+  if (live === undefined && strategyFor(resource).isWrittenOften && caller.user.name.startsWith("system:")) return next;
   const updated = withEmptyFields(resource, live === undefined ? sent : withScope(resource, sent, live, subresource));
   const request = { resource, live, updated, subresource, manager: managerOf(caller, options), now: rfc3339(nowMs) };
   const { scale } = options;

@@ -27,6 +27,13 @@ export interface Location {
 /** Keys whose revisions differed from the preconditions of the previous attempt, with their current values. */
 export type Observed = ReadonlyMap<string, KeyValue | undefined>;
 
+/** An object to write, plus the additional preconditions and operations for its transaction. */
+export interface Effects<T = KubeObject | undefined> {
+  readonly next: T;
+  readonly preconditions: readonly Compare[];
+  readonly also: readonly TxnOp[];
+}
+
 /** The write that a {@link Decide} function computes. */
 export type Change =
   | {

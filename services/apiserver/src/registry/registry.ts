@@ -26,19 +26,25 @@ import type {
 import type { StoredObject } from "../request/stored-object.ts";
 import { TimeSlice } from "../request/time-slice.ts";
 import { type Admission, ClusterReads } from "./admission.ts";
-import type { AllocationRanges, Effects } from "./allocation.ts";
+import type { AllocationRanges } from "./allocation/allocation.ts";
 import { decideDeletion, deletionWarnings, isReadyToRemove } from "./deletion.ts";
-import { effectsOf } from "./effects.ts";
 import { withResults } from "./external-calls.ts";
 import { sameObject } from "./equality.ts";
 import { permitEviction } from "./eviction.ts";
 import { applyTo, mustNameManager, tracked } from "./field-managers.ts";
-import { withOwnSelector } from "./job-selector.ts";
-import { generateName, stampNew, stampUpdate } from "./metadata.ts";
-import { type Change, type Location, type ObjectStore, type Observed, mustNotExist } from "./object-store.ts";
+import { strategyFor } from "./kinds/strategies.ts";
+import { generateName } from "./metadata.ts";
+import {
+  type Change,
+  type Effects,
+  type Location,
+  type ObjectStore,
+  type Observed,
+  mustNotExist,
+} from "./object-store.ts";
 import { patched } from "./patching.ts";
+import { prepareForCreate, stampUpdate, withEffects } from "./preparation.ts";
 import { QuotaQueue } from "./quota-queue.ts";
-import { ownedByCreator, prepareForCreate, prepareForUpdate } from "./strategy.ts";
 import {
   NAME_REQUIRED,
   VERSION_REQUIRED,
@@ -322,11 +328,11 @@ export class Registry {
     const cluster = new ClusterReads(this.objects, observed);
     const admitted = this.admission.mutate(requestOf(write, withoutOmittedFields(resource, sent), undefined, cluster));
     // Must run after admission, which may set the resource requests that determine a pod's QoS class.
-    const prepared = prepareForCreate(resource, admitted, write.nowMs);
-    const object = withOwnSelector(resource, stampNew(resource, prepared, write.nowMs, write.newUid));
+    const object = prepareForCreate(resource, admitted, write.nowMs, write.newUid);
     await this.validate(write, object, undefined);
     const next = withEmptyFields(resource, object);
-    return options === undefined ? next : tracked(write, options, undefined, ownedByCreator(resource, sent), next);
+    if (options === undefined) return next;
+    return tracked(write, options, undefined, strategyFor(resource).ownedByCreator?.(sent) ?? sent, next);
   }
 
   private async validate(
@@ -378,7 +384,8 @@ export class Registry {
     const admitted = this.admission.mutate(
       requestOf(write, withoutOmittedFields(resource, incoming, live), live, cluster),
     );
-    const stamped = prepareForUpdate(resource, stampUpdate(resource, admitted, live, subresource), live, write.nowMs);
+    const scoped = stampUpdate(resource, admitted, live, subresource);
+    const stamped = strategyFor(resource).prepareForUpdate?.(scoped, live, write.nowMs) ?? scoped;
     await slice.pause();
     const effects = this.effects(caller, at, stamped, live, observed);
     await this.validate(write, effects.next!, live);
@@ -395,14 +402,14 @@ export class Registry {
   }
 
   private effects(
-    caller: Caller,
+    { user }: Caller,
     at: Location,
     next: KubeObject | undefined,
     current: KubeObject | undefined,
     observed: Observed,
   ): Effects {
-    const context = { user: caller.user, ranges: this.ranges, nowMs: this.clock.now(), rootCa: this.rootCa?.() };
-    return effectsOf(at, next, current, observed, context);
+    const { ranges, clock, rootCa } = this;
+    return withEffects(next, current, { at, user, ranges, observed, nowMs: clock.now(), rootCa: rootCa?.() });
   }
 }
 

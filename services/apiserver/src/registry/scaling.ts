@@ -10,6 +10,7 @@ import {
 import { TriremeError } from "@trireme/base";
 import type { Caller, NamedTarget, PatchOptions, WriteOptions } from "../request/request.ts";
 import { mustNameManager } from "./field-managers.ts";
+import { strategyFor } from "./kinds/strategies.ts";
 import { patched } from "./patching.ts";
 import type { Registry } from "./registry.ts";
 
@@ -39,12 +40,11 @@ interface Replicas {
   readonly selector: string;
 }
 
-function replicasIn({ custom }: Resource, object: KubeObject): Replicas {
+function replicasIn(resource: Resource, object: KubeObject): Replicas {
+  const { custom } = resource;
   if (custom?.scale === undefined) {
     const { spec, status } = object as Scalable;
-    // A ReplicationController has a map of labels instead of a selector.
-    const labels = object.kind === "ReplicationController" ? (spec?.selector as Record<string, string>) : undefined;
-    const selector = formatLabelSelector(labels === undefined ? spec?.selector : { matchLabels: labels });
+    const selector = formatLabelSelector(strategyFor(resource).scaleSelector?.(object) ?? spec?.selector);
     return { spec: spec?.replicas ?? 0, status: status?.replicas ?? 0, selector };
   }
   const { specReplicas, statusReplicas, selector } = custom.scale;

@@ -8,7 +8,7 @@ import {
   type VolumeMount,
 } from "@trireme/api";
 import { forbidden } from "../../registry/errors.ts";
-import { ROOT_CA_CONFIGMAP } from "../../registry/effects.ts";
+import { ROOT_CA_CONFIGMAP } from "../../registry/kinds/namespaces.ts";
 import { nameSuffix } from "../../registry/metadata.ts";
 import { type AdmissionPlugin, isCreateOf } from "../plugin.ts";
 

@@ -172,7 +172,7 @@ export class JoinAdmission {
     try {
       await objects.write(at, this.guard(), (current, observed) => {
         if (observed.size > 0) throw new TriremeError("Conflict", "another machine joined concurrently");
-        if (current === undefined) return { next: stampNew(at.resource, typed, clock.now()), preconditions, also };
+        if (current === undefined) return { next: stampNew(typed, clock.now()), preconditions, also };
         const next: ConfigMap = { ...current.object, metadata: { ...current.object.metadata, ...metadata }, data };
         return { next, preconditions, also };
       });

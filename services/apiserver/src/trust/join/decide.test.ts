@@ -1,6 +1,6 @@
 import { joinSecretHash } from "@trireme/pki";
 import { describe, expect, it } from "vitest";
-import { parseAddress } from "../../registry/ipv4.ts";
+import { parseAddress } from "../../registry/allocation/ipv4.ts";
 import { type Grants, type Joiner, checkHost, checkToken, usesNodeAuthority } from "./decide.ts";
 import type { HostRecord } from "../../auth/node/host-records.ts";
 import type { Reserved } from "./reserved.ts";

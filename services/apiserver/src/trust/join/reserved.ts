@@ -1,6 +1,6 @@
 import { X509Certificate } from "node:crypto";
 import { TriremeError } from "@trireme/base";
-import { type Block, parseAddress } from "../../registry/ipv4.ts";
+import { type Block, parseAddress } from "../../registry/allocation/ipv4.ts";
 import type { HostRecord } from "../../auth/node/host-records.ts";
 
 /** Names and addresses that machines must not use. */

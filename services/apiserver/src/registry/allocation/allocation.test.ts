@@ -1,7 +1,7 @@
 import { type KubeObject, NODES, type Node, type Resource, SERVICES, type Service } from "@trireme/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { ADMIN, type Fixture, podNamed, startPipeline } from "../../testing/fixture.ts";
-import type { NamedTarget, PatchOptions } from "../request/request.ts";
+import { ADMIN, type Fixture, podNamed, startPipeline } from "../../../testing/fixture.ts";
+import type { NamedTarget, PatchOptions } from "../../request/request.ts";
 
 let fixture: Fixture;
 beforeEach(async () => {

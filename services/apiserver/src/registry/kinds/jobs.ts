@@ -1,15 +1,29 @@
-import type { Job, KubeObject, Resource } from "@trireme/api";
+import type { Job } from "@trireme/api";
+import { type Strategy, fieldAt } from "./strategy.ts";
+import { workload } from "./workloads.ts";
 
 /** The label that a Job's selector matches. Its value is the Job's uid. */
 const CONTROLLER_UID = "batch.kubernetes.io/controller-uid";
 
+export const jobs: Strategy<Job> = {
+  ...workload(),
+  fields: { "status.successful": fieldAt("status.succeeded", "0") },
+  prepareForCreate: withOwnSelector,
+  ownedByCreator(job) {
+    const labels = job.metadata.labels ?? job.spec.template.metadata?.labels;
+    return labels === undefined ? job : { ...job, metadata: { ...job.metadata, labels } };
+  },
+  orphansByDefault: true,
+  orphanWarning:
+    "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them " +
+    "or set propagationPolicy=Orphan to suppress this warning",
+};
+
 /** Sets the selector and labels of a new Job unless it has `manualSelector`. */
-export function withOwnSelector(resource: Resource, object: KubeObject): KubeObject {
-  if (resource.group !== "batch" || resource.resource !== "jobs") return object;
-  const job = object as Job;
+function withOwnSelector(job: Job): Job {
   const { uid = "", name } = job.metadata;
   const { spec } = job;
-  if (spec.manualSelector === true || Object.keys(spec.selector ?? {}).length > 0) return object;
+  if (spec.manualSelector === true || Object.keys(spec.selector ?? {}).length > 0) return job;
   const labels = {
     ...spec.template.metadata?.labels,
     [CONTROLLER_UID]: uid,

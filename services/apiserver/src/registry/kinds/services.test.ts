@@ -2,8 +2,8 @@
 import { IPADDRESSES, type KubeObject, type Resource, SERVICECIDRS, SERVICES, type Service } from "@trireme/api";
 import { createMemoryStore } from "@trireme/store-client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
-import { keyOfObject } from "../storage/keys.ts";
+import { ADMIN, type Fixture, startPipeline } from "../../../testing/fixture.ts";
+import { keyOfObject } from "../../storage/keys.ts";
 
 const RESOURCE = IPADDRESSES as Resource;
 const store = createMemoryStore();

@@ -1,10 +1,10 @@
-import { JOBS, type Job, type Resource } from "@trireme/api";
+import type { Job } from "@trireme/api";
 import { expect, it } from "vitest";
-import { withOwnSelector } from "./job-selector.ts";
+import { jobs } from "./jobs.ts";
 
 const selectorOf = (spec: object): unknown => {
   const job = { metadata: { name: "j", uid: "u" }, spec: { template: {}, ...spec } } as Job;
-  return (withOwnSelector(JOBS as Resource, job) as Job).spec.selector;
+  return jobs.prepareForCreate!(job, 0).spec.selector;
 };
 
 it("generates the selector of a Job that has none, or an empty one", () => {

@@ -2,7 +2,6 @@ import { type Prng, TriremeError, createPrng } from "@trireme/base";
 import {
   type CustomResourceDefinition,
   type FieldError,
-  type KubeObject,
   type Node,
   type Resource,
   type Service,
@@ -11,7 +10,7 @@ import {
   invalidObject,
 } from "@trireme/api";
 import type { Compare, TxnOp } from "@trireme/store-client";
-import { type RangeKind, rangeKey } from "../storage/keys.ts";
+import { type RangeKind, rangeKey } from "../../storage/keys.ts";
 import {
   type ClusterAddresses,
   addsExternalPorts,
@@ -22,9 +21,9 @@ import {
   invalidAddress,
   machinePortKeys,
 } from "./external-addresses.ts";
-import { deepEqual } from "./equality.ts";
+import { deepEqual } from "../equality.ts";
 import { parseAddress } from "./ipv4.ts";
-import type { Observed } from "./object-store.ts";
+import type { Effects, Observed } from "../object-store.ts";
 
 /**
  * Number of random picks before falling back to a linear search. In a half-full range, the odds that all of them miss
@@ -55,13 +54,6 @@ export interface AllocationRanges extends ClusterAddresses {
   /** All CustomResourceDefinitions, without their schemas. */
   definitions(): Iterable<CustomResourceDefinition>;
   customResources(): readonly Resource[];
-}
-
-/** An object to write, plus the additional preconditions and operations for its transaction. */
-export interface Effects<T = KubeObject | undefined> {
-  readonly next: T;
-  readonly preconditions: readonly Compare[];
-  readonly also: readonly TxnOp[];
 }
 
 interface Claim {

@@ -1,8 +1,8 @@
 /** Goal: the core and events.k8s.io groups serve the same Events. Method: write in one group, read in the other. */
 import { EVENTS, EVENTS_V1_EVENTS, type KubeObject, type Resource, servedForm } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../testing/fixture.ts";
-import { versionsOf } from "../request/request.ts";
+import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";
+import { versionsOf } from "../../request/request.ts";
 
 let fixture: Fixture;
 beforeAll(async () => {

@@ -1,8 +1,19 @@
 import { IPADDRESSES, type IPAddress, type Resource, type Service } from "@trireme/api";
 import type { TxnOp } from "@trireme/store-client";
-import { encodeObject } from "../storage/codec.ts";
-import { keyOfObject } from "../storage/keys.ts";
-import { stampNew } from "./metadata.ts";
+import { encodeObject } from "../../storage/codec.ts";
+import { keyOfObject } from "../../storage/keys.ts";
+import { allocateService } from "../allocation/allocation.ts";
+import { stampNew } from "../metadata.ts";
+import { type Strategy, fieldsAt } from "./strategy.ts";
+
+export const services: Strategy<Service> = {
+  createsOnUpdate: true,
+  fields: fieldsAt("spec.clusterIP", "spec.type"),
+  effects(next, current, { at, ranges, observed, nowMs }) {
+    const effects = allocateService(at.resource, next, current, ranges, observed);
+    return { ...effects, also: [...effects.also, ...addressOps(effects.next, current, nowMs)] };
+  },
+};
 
 const RESOURCE = IPADDRESSES as Resource;
 
@@ -20,7 +31,7 @@ export function addressOf({ metadata, spec }: Service): IPAddress | undefined {
 }
 
 /** Returns operations that keep the IPAddress objects in sync with the allocated cluster IPs. */
-export function addressOps(next: Service | undefined, current: Service | undefined, nowMs: number): TxnOp[] {
+function addressOps(next: Service | undefined, current: Service | undefined, nowMs: number): TxnOp[] {
   const [after, before] = [next, current].map((service) => service && addressOf(service));
   if (after?.metadata.name === before?.metadata.name) return [];
   const keyOf = (address: IPAddress): string => keyOfObject(RESOURCE, undefined, address.metadata.name);
@@ -29,6 +40,6 @@ export function addressOps(next: Service | undefined, current: Service | undefin
     ...(before === undefined ? [] : [{ deleteRange: { key: keyOf(before) } }]),
     ...(after === undefined
       ? []
-      : [{ put: { key: keyOf(after), value: encodeObject(stampNew(RESOURCE, { ...identified, ...after }, nowMs)) } }]),
+      : [{ put: { key: keyOf(after), value: encodeObject(stampNew({ ...identified, ...after }, nowMs)) } }]),
   ];
 }

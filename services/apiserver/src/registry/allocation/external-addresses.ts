@@ -19,7 +19,7 @@ import {
   parsePort,
   publishedIpv4,
 } from "@trireme/api";
-import type { WatchCache } from "../storage/watch-cache.ts";
+import type { WatchCache } from "../../storage/watch-cache.ts";
 import { type Block, formatBlock } from "./ipv4.ts";
 
 /** An external IP and port of a Service. Every node forwards traffic for it to the Service. */

@@ -3,32 +3,34 @@ import {
   type CertificateSigningRequest,
   type CertificateSigningRequestCondition,
   type CertificateSigningRequestStatus,
+  type KubeObject,
   type Resource,
   findCondition,
   invalidObject,
 } from "@trireme/api";
-import type { User } from "../request/user.ts";
-import { deepEqual } from "./equality.ts";
+import { deepEqual } from "../equality.ts";
+import { rfc3339 } from "../metadata.ts";
+import { type Strategy, type StrategyContext, fieldsAt } from "./strategy.ts";
 
 const DECISIONS = ["Approved", "Denied"];
 
-/**
- * Restricts a CSR update to the fields that it may change: metadata on the main resource, conditions through
- * `approval`, and the certificate and non-approval conditions through `status`.
- */
-export function withRequestScope(
-  incoming: CertificateSigningRequest,
-  current: CertificateSigningRequest,
-  subresource: string | undefined,
-): CertificateSigningRequest {
-  const { status: _, ...rest } = incoming;
-  const kept = { ...rest, spec: current.spec };
-  if (subresource === undefined) return { ...kept, ...(current.status && { status: current.status }) };
-  const { certificate } = (subresource === "approval" ? current : incoming).status ?? {};
-  const { conditions } = incoming.status ?? {};
-  const status = { ...(conditions && { conditions }), ...(certificate && { certificate }) };
-  checkStatus(incoming.metadata.name, status, current.status ?? {}, subresource);
-  return { ...kept, status };
+export const certificateRequests: Strategy<CertificateSigningRequest> = {
+  fields: fieldsAt("spec.signerName"),
+  scope: (incoming, { spec }) => ({ ...incoming, spec }),
+  statusWriters: { approval: statusWriter("approval"), status: statusWriter("status") },
+  beforeWrite: stampRequest,
+};
+
+/** `approval` may change the conditions, and `status` the certificate and the conditions other than decisions. */
+function statusWriter(subresource: "approval" | "status") {
+  return (sent: KubeObject, stored: KubeObject): CertificateSigningRequest => {
+    const [incoming, current] = [sent, stored] as [CertificateSigningRequest, CertificateSigningRequest];
+    const { certificate } = (subresource === "approval" ? current : incoming).status ?? {};
+    const { conditions } = incoming.status ?? {};
+    const status = { ...(conditions && { conditions }), ...(certificate && { certificate }) };
+    checkStatus(incoming.metadata.name, status, current.status ?? {}, subresource);
+    return { ...incoming, spec: current.spec, status };
+  };
 }
 
 /** Throws Invalid for changes that Kubernetes' `ValidateCertificateSigningRequestUpdate` rejects. */
@@ -61,11 +63,10 @@ function checkStatus(
 }
 
 /** Records the requesting user on a new CSR, and sets the timestamps of changed conditions. */
-export function stampRequest(
+function stampRequest(
   next: CertificateSigningRequest,
   current: CertificateSigningRequest | undefined,
-  user: User,
-  now: string,
+  { user, nowMs }: StrategyContext,
 ): CertificateSigningRequest {
   if (current === undefined) {
     const { username: _n, uid: _u, groups: _g, extra: _e, ...spec } = next.spec;
@@ -75,6 +76,7 @@ export function stampRequest(
   }
   const { conditions } = next.status ?? {};
   if (conditions === undefined) return next;
+  const now = rfc3339(nowMs);
   const stamped = conditions.map((condition): CertificateSigningRequestCondition => {
     const before = findCondition(current.status, condition.type);
     if (before !== undefined && deepEqual(before, condition)) return condition;
