@@ -3,7 +3,7 @@
  * it in protobuf.
  */
 import type { ResourceCatalog } from "../catalog.ts";
-import { BackwardWriter } from "../protobuf/writer.ts";
+import { FieldWriter } from "../protobuf/writer.ts";
 import { allSchemas } from "./openapi.ts";
 
 /** The keywords that determine the structure of a value. Others are passed through in JSON. */
@@ -36,15 +36,15 @@ export function* openApiV2(catalog: ResourceCatalog): Generator<string> {
 
 /** Streams the document as gnostic's `openapi.v2.Document`. Decoders merge the repetitions of the field `definitions`. */
 export function* openApiV2Protobuf(catalog: ResourceCatalog): Generator<Uint8Array> {
-  const head = new BackwardWriter();
-  head.nested(2, () => {
-    head.bytesField(2, INFO.version);
-    head.bytesField(1, INFO.title);
-  });
+  const head = new FieldWriter();
   head.bytesField(1, "2.0");
+  head.nested(2, () => {
+    head.bytesField(1, INFO.title);
+    head.bytesField(2, INFO.version);
+  });
   yield head.finish();
   for (const some of definitionsOf(catalog)) {
-    const writer = new BackwardWriter();
+    const writer = new FieldWriter();
     writer.nested(9, () => writeNamed(writer, 1, some, writeSchema));
     yield writer.finish();
   }
@@ -81,39 +81,39 @@ function converted(schema: Schema): Schema {
 }
 
 /** Writes a `Schema` without the constraints on scalars, which Kubernetes' parser ignores. */
-function writeSchema(writer: BackwardWriter, schema: Schema): void {
+function writeSchema(writer: FieldWriter, schema: Schema): void {
   const { $ref, additionalProperties: values, description, format, items, properties, required = [], type } = schema;
-  const extensions = Object.entries(schema).filter(([keyword]) => keyword.startsWith("x-"));
-  writeNamed(writer, 31, extensions, writeAny);
+  if ($ref) writer.bytesField(1, $ref);
+  if (format) writer.bytesField(2, format);
+  if (description) writer.bytesField(4, description);
+  if (schema["default"] !== undefined) writer.nested(5, () => writeAny(writer, schema["default"]));
+  for (const name of required) writer.bytesField(19, name);
+  if (values && values !== true) writer.nested(21, () => writer.nested(1, () => writeSchema(writer, values)));
+  if (type) writer.nested(22, () => writer.bytesField(1, type));
+  if (items) writer.nested(23, () => writer.nested(1, () => writeSchema(writer, items)));
   const fields = Object.entries(properties ?? {});
   if (fields.length > 0) writer.nested(25, () => writeNamed(writer, 1, fields, writeSchema));
-  if (items) writer.nested(23, () => writer.nested(1, () => writeSchema(writer, items)));
-  if (type) writer.nested(22, () => writer.bytesField(1, type));
-  if (values && values !== true) writer.nested(21, () => writer.nested(1, () => writeSchema(writer, values)));
-  for (const name of required.toReversed()) writer.bytesField(19, name);
-  if (schema["default"] !== undefined) writer.nested(5, () => writeAny(writer, schema["default"]));
-  if (description) writer.bytesField(4, description);
-  if (format) writer.bytesField(2, format);
-  if ($ref) writer.bytesField(1, $ref);
+  const extensions = Object.entries(schema).filter(([keyword]) => keyword.startsWith("x-"));
+  writeNamed(writer, 31, extensions, writeAny);
 }
 
 /** Writes an `Any`, whose value is YAML. Unlike JSON, YAML allows no control character in a string. */
-function writeAny(writer: BackwardWriter, value: unknown): void {
+function writeAny(writer: FieldWriter, value: unknown): void {
   const escape = (char: string): string => `\\u00${char.charCodeAt(0).toString(16)}`;
   writer.bytesField(2, JSON.stringify(value).replaceAll(/\p{Cc}/gu, escape));
 }
 
 /** Writes a repeated field of messages with a name and a value. */
 function writeNamed<T>(
-  writer: BackwardWriter,
+  writer: FieldWriter,
   number: number,
   entries: readonly (readonly [string, T])[],
-  write: (writer: BackwardWriter, value: T) => void,
+  write: (writer: FieldWriter, value: T) => void,
 ): void {
-  for (const [name, value] of entries.toReversed()) {
+  for (const [name, value] of entries) {
     writer.nested(number, () => {
-      writer.nested(2, () => write(writer, value));
       writer.bytesField(1, name);
+      writer.nested(2, () => write(writer, value));
     });
   }
 }

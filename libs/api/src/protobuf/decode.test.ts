@@ -110,6 +110,28 @@ describe("decodeProtobuf", () => {
     expect(() => decodeProtobuf(envelope("v1", "Nope", bytes()))).toThrow('no kind "Nope"');
     expect(() => decodeProtobuf(envelope("v1", "ConfigMap", bytes(0x08, 1)))).toThrow("wrong type");
   });
+
+  it.each([
+    ["the field number 0", bytes(0x00, 1)],
+    ["a group", bytes(0x7b, 0x7c)],
+    ["an unknown wire type", bytes(0x7e)],
+    ["a length of 2^32", bytes(0x7a, 0x80, 0x80, 0x80, 0x80, 0x10)],
+    ["a negative length", bytes(0x7a, new Uint8Array(9).fill(0xff), 1)],
+    ["a varint of 11 bytes", bytes(0x78, new Uint8Array(10).fill(0x80), 1)],
+    ["a truncated varint", bytes(0x78, 0x80)],
+    ["a truncated double", bytes(0x79, new Uint8Array(7))],
+    ["a truncated 32-bit value", bytes(0x7d, new Uint8Array(3))],
+    ["a truncated packed list", field(2, field(14, field(4, bytes(1, 0x80))))],
+  ])("rejects %s", (_, raw) => {
+    // The trailing field shows that a nested reader does not read beyond its message.
+    const body = bytes(envelope("v1", "Pod", raw), field(3, "trailing"));
+    expect(() => decodeProtobuf(body)).toThrow("the protobuf body is malformed");
+  });
+
+  it("rejects packed integers that would be rounded", () => {
+    const groups = field(4, bytes(new Uint8Array(8).fill(0xff), 0x7f));
+    expect(() => decodeProtobuf(envelope("v1", "Pod", field(2, field(14, groups))))).toThrow("would be rounded");
+  });
 });
 
 describe("encodeProtobuf", () => {

@@ -1,3 +1,4 @@
+import { WireType } from "@bufbuild/protobuf/wire";
 import { TriremeError } from "@trireme/base";
 import { fromBase64 } from "../base64.ts";
 import { withGoEscapes } from "../go-json.ts";
@@ -6,7 +7,7 @@ import { ListMeta, ObjectMeta } from "../schema/meta.ts";
 import { type Message, type Scalar, packageOf, ref } from "../schema/message.ts";
 import { parseTime } from "../time.ts";
 import { slotsOf } from "./slots.ts";
-import { BackwardWriter } from "./writer.ts";
+import { FieldWriter } from "./writer.ts";
 
 /** An object or a list. Its kind selects the protobuf message. */
 interface Typed {
@@ -25,15 +26,15 @@ const PartialObjectMetadata = packageOf("", "meta.k8s.io", "v1").kind("PartialOb
  * kinds without declared protobuf numbers.
  */
 export function encodeProtobuf(object: Typed): Uint8Array {
-  const writer = new BackwardWriter();
-  writer.nested(2, () => writeMessage(writer, messageOf(object), object as Record<string, unknown>));
+  const writer = new FieldWriter();
   writeHead(writer, object);
+  writer.nested(2, () => writeMessage(writer, messageOf(object), object as Record<string, unknown>));
   return writer.finish();
 }
 
 /** Encodes an object as a list item. An encoded list is {@link protobufListHead} followed by its items. */
 export function protobufListItem(object: Typed): Uint8Array {
-  const writer = new BackwardWriter();
+  const writer = new FieldWriter();
   writer.nested(listNumbersOf(object).items, () =>
     writeMessage(writer, messageOf(object), object as Record<string, unknown>),
   );
@@ -44,14 +45,14 @@ export function protobufListItem(object: Typed): Uint8Array {
 export function protobufListHead(list: Typed & { readonly metadata: object }, itemBytes: number): Uint8Array {
   // Throws if the items have no protobuf encoding, also for an empty list.
   messageOf({ apiVersion: list.apiVersion, kind: list.kind?.replace(/List$/, "") });
-  const writer = new BackwardWriter();
+  const writer = new FieldWriter();
   writer.nested(listNumbersOf(list).metadata, () =>
     writeMessage(writer, ListMeta, list.metadata as Record<string, unknown>),
   );
-  writer.varint(writer.length + itemBytes);
-  writer.varint(2 * 8 + 2);
+  const metadata = writer.finish();
   writeHead(writer, list);
-  return writer.finish();
+  writer.tag(2, WireType.LengthDelimited).uint64(metadata.length + itemBytes);
+  return writer.raw(metadata).finish();
 }
 
 /** Returns the field numbers of a list. They are swapped in the PartialObjectMetadataList of v1beta1. */
@@ -61,22 +62,22 @@ function listNumbersOf({ apiVersion }: Typed): { readonly metadata: number; read
 
 /** Encodes a watch event frame: a 4-byte length prefix followed by a `WatchEvent` that wraps `object`. */
 export function protobufWatchEvent(type: string, object: Uint8Array): Uint8Array {
-  const writer = new BackwardWriter();
-  writer.nested(2, () => writer.bytesField(1, object));
+  const writer = new FieldWriter();
+  writer.raw(new Uint8Array(4));
   writer.bytesField(1, type);
-  const length = new Uint8Array(4);
-  new DataView(length.buffer).setUint32(0, writer.length);
-  writer.raw(length);
-  return writer.finish();
+  writer.nested(2, () => writer.bytesField(1, object));
+  const frame = writer.finish();
+  new DataView(frame.buffer, frame.byteOffset).setUint32(0, frame.length - 4);
+  return frame;
 }
 
 /** Writes the magic bytes and the TypeMeta of the `runtime.Unknown` envelope. */
-function writeHead(writer: BackwardWriter, { apiVersion = "", kind = "" }: Typed): void {
-  writer.nested(1, () => {
-    writer.bytesField(2, kind);
-    writer.bytesField(1, apiVersion);
-  });
+function writeHead(writer: FieldWriter, { apiVersion = "", kind = "" }: Typed): void {
   writer.raw(MAGIC);
+  writer.nested(1, () => {
+    writer.bytesField(1, apiVersion);
+    writer.bytesField(2, kind);
+  });
 }
 
 function messageOf({ apiVersion = "", kind = "" }: Typed): Message {
@@ -89,7 +90,7 @@ function messageOf({ apiVersion = "", kind = "" }: Typed): Message {
   );
 }
 
-function writeMessage(writer: BackwardWriter, message: Message, value: Record<string, unknown>): void {
+function writeMessage(writer: FieldWriter, message: Message, value: Record<string, unknown>): void {
   for (const [number, slot] of slotsOf(message)) {
     if ("embedded" in slot) {
       writer.nested(number, () => writeMessage(writer, slot.embedded, value));
@@ -99,23 +100,21 @@ function writeMessage(writer: BackwardWriter, message: Message, value: Record<st
     const given = value[slot.name];
     if (given === undefined || given === null) continue;
     if (shape === "one") writeValue(writer, number, of, given);
-    else if (shape === "list")
-      for (const item of (given as unknown[]).toReversed()) writeValue(writer, number, of, item);
+    else if (shape === "list") for (const item of given as unknown[]) writeValue(writer, number, of, item);
     else writeMap(writer, number, of, given as Record<string, unknown>);
   }
 }
 
-function writeMap(writer: BackwardWriter, number: number, of: Scalar | Message, map: Record<string, unknown>): void {
-  const keys = Object.keys(map).toSorted().toReversed();
-  for (const key of keys) {
+function writeMap(writer: FieldWriter, number: number, of: Scalar | Message, map: Record<string, unknown>): void {
+  for (const key of Object.keys(map).toSorted()) {
     writer.nested(number, () => {
-      writeValue(writer, 2, of, map[key]);
       writer.bytesField(1, key);
+      writeValue(writer, 2, of, map[key]);
     });
   }
 }
 
-function writeValue(writer: BackwardWriter, number: number, of: Scalar | Message, value: unknown): void {
+function writeValue(writer: FieldWriter, number: number, of: Scalar | Message, value: unknown): void {
   if (typeof of !== "string") {
     writer.nested(number, () =>
       writeMessage(writer, of, of.json?.unmarshal(value) ?? (value as Record<string, unknown>)),
@@ -138,25 +137,25 @@ function writeValue(writer: BackwardWriter, number: number, of: Scalar | Message
       return writer.bytesField(number, fromBase64(value as string));
     case "intOrString":
       return writer.nested(number, () => {
-        writer.bytesField(3, typeof value === "string" ? value : "");
-        writer.integerField(2, typeof value === "string" ? 0 : (value as number));
         writer.integerField(1, typeof value === "string" ? 1 : 0);
+        writer.integerField(2, typeof value === "string" ? 0 : (value as number));
+        writer.bytesField(3, typeof value === "string" ? value : "");
       });
     case "time":
     case "microTime":
       return writer.nested(number, () => writeTime(writer, value as string));
     case "strings":
       return writer.nested(number, () => {
-        for (const item of (value as string[]).toReversed()) writer.bytesField(1, item);
+        for (const item of value as string[]) writer.bytesField(1, item);
       });
     case "any":
       return writer.nested(number, () => writer.bytesField(1, withGoEscapes(JSON.stringify(value))));
   }
 }
 
-function writeTime(writer: BackwardWriter, text: string): void {
+function writeTime(writer: FieldWriter, text: string): void {
   // Parse the fraction separately: `parseTime` has millisecond precision, but MicroTime needs microseconds.
   const fraction = /\.(\d{1,9})/.exec(text)?.[1] ?? "";
-  writer.integerField(2, Number(fraction.padEnd(9, "0")));
   writer.integerField(1, Math.floor((parseTime(text) ?? 0) / 1000));
+  writer.integerField(2, Number(fraction.padEnd(9, "0")));
 }

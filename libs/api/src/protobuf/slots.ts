@@ -5,7 +5,7 @@ type Slot = { readonly name: string; readonly field: Field<unknown, Presence> } 
 
 const slotsByMessage = new WeakMap<Message, ReadonlyMap<number, Slot>>();
 
-/** Returns a message's fields, keyed by protobuf field number, the highest first. */
+/** Returns a message's fields, keyed by protobuf field number, in ascending order. */
 export function slotsOf(message: Message): ReadonlyMap<number, Slot> {
   const known = slotsByMessage.get(message);
   if (known !== undefined) return known;
@@ -15,7 +15,7 @@ export function slotsOf(message: Message): ReadonlyMap<number, Slot> {
     if (embedded !== undefined) slots.set(embedded.number, { embedded: embedded.message });
     else if (number > 0) slots.set(number, { name, field });
   }
-  const sorted = new Map([...slots].toSorted(([a], [b]) => b - a));
+  const sorted = new Map([...slots].toSorted(([a], [b]) => a - b));
   slotsByMessage.set(message, sorted);
   return sorted;
 }
