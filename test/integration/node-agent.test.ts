@@ -33,7 +33,7 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
 
   beforeAll(async () => {
     host = await createNodeHost(201, POD_CIDR);
-    agent = new Agent(host, POD_CIDR, { TRIREME_PLANT_THROW: "pod:default/faulty" });
+    agent = new Agent(host, POD_CIDR, { FAULTY_POD: "default/faulty" });
     agent.send({ op: "listed" });
     await agent.ready();
   });
@@ -265,8 +265,8 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
     const before = idOf(agent.statuses.get("web")!);
     agent.send({ op: "put", pod: web("faulty") });
     await agent.podReady("faulty");
-    const decisions = agent.messages.flatMap((message) => ("decision" in message ? [message["decision"]] : []));
-    expect(decisions).toEqual([expect.objectContaining({ directive: "restart", restarts: 1 })]);
+    const restarted = agent.messages.flatMap((message) => message["restarted"] ?? []);
+    expect(restarted).toMatchObject([{ actor: "default/faulty/uid-faulty", restarts: 1 }]);
     expect(idOf(agent.statuses.get("web")!)).toBe(before);
   });
 

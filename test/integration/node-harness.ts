@@ -2,7 +2,7 @@
 // standard input: `{op:"put"|"remove", pod}`, `{op:"secret", secret}`, `{op:"setting", key, value}`,
 // `{op:"services", services, slices}`, and `{op:"listed"}` after the first pods. Statuses and events are JSON lines on standard output.
 import { createInterface } from "node:readline";
-import { ActorSystem } from "@trireme/actor";
+import { type ActorSpec, ActorSystem } from "@trireme/actor";
 import { type EndpointSlice, type Pod, type Secret, type Service, parseIpv4Cidr } from "@trireme/api";
 import { TriremeError, systemClock as clock } from "@trireme/base";
 import { createCri } from "@trireme/cri";
@@ -15,6 +15,22 @@ const log = { ...silentLogger, warn: (text: string, keys?: object) => console.er
 const unsupported = async (): Promise<never> => {
   throw new TriremeError("Invalid", "not supported by this test");
 };
+
+/** The actor of this pod (`namespace/name`) throws at its first message. */
+const faultyPod = process.env["FAULTY_POD"];
+const system = new ActorSystem({
+  component: "node-agent",
+  log: { ...log, warn: (_, restarted) => print({ restarted }) },
+});
+
+function failOnce<S, M, E>(spec: ActorSpec<S, M, E>): ActorSpec<S, M, E> {
+  let calls = 0;
+  const receive: typeof spec.behaviour.receive = (state, message) => {
+    if (calls++ === 0) throw new Error("injected fault");
+    return spec.behaviour.receive(state, message);
+  };
+  return { ...spec, behaviour: { ...spec.behaviour, receive } };
+}
 
 type Listener = Parameters<KubeletApi["pods"]["onChange"]>[0];
 const pods = new Map<string, Pod>();
@@ -82,11 +98,7 @@ const kubelet = new Kubelet({
   drainer: { drain: async () => undefined },
   policies: { enforced: async () => undefined },
   ports: { bind: async () => undefined },
-  actors: new ActorSystem({
-    component: "node-agent",
-    log,
-    onDecision: ({ actor, directive, restarts }) => print({ decision: { actor, directive, restarts } }),
-  }),
+  actors: { spawn: (spec) => system.spawn(spec.id.startsWith(`${faultyPod}/`) ? failOnce(spec) : spec) },
   ...{ events, metrics, clock, log },
 });
 const cidr = parseIpv4Cidr(podCidr)!;

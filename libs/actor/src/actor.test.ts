@@ -1,8 +1,9 @@
 import { AssertionError, ManualClock } from "@trireme/base";
-import { createRegistry } from "@trireme/telemetry";
+import { createRegistry, silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
-import { type ActorSpec, ActorSystem, type Behaviour, FaultInjector, type SupervisionDecision } from "./index.ts";
+import { type ActorSpec, ActorSystem, type Behaviour } from "./index.ts";
 import { actorsPage } from "./page.ts";
+import type { Escalation } from "./types.ts";
 
 type Message = { type: "add"; n: number } | { type: "fail"; error: Error } | { type: "fork"; n: number };
 type Effect = { type: "total"; total: number } | { type: "async"; n: number };
@@ -23,20 +24,19 @@ const adder: Behaviour<number, Message, Effect> = {
 };
 
 /** An actor system whose turns run only when the test calls `tick` or `settle`. */
-function setup(options: { fault?: string } = {}) {
+function setup() {
   const clock = new ManualClock();
   const turns: (() => void)[] = [];
-  const decisions: SupervisionDecision[] = [];
-  const escalated: SupervisionDecision[] = [];
+  const restarted: unknown[] = [];
+  const escalated: Escalation[] = [];
   const registry = createRegistry({ processMetrics: false });
   const system = new ActorSystem({
     component: "test",
     clock,
     registry,
     schedule: (turn) => turns.push(turn),
-    onDecision: (decision) => decisions.push(decision),
-    onEscalate: (decision) => escalated.push(decision),
-    faults: new FaultInjector(options.fault),
+    log: { ...silentLogger, warn: (_, keys) => void restarted.push(keys) },
+    onEscalate: (escalation) => escalated.push(escalation),
   });
   const tick = (): void => turns.shift()?.();
   const settle = (): void => {
@@ -50,7 +50,7 @@ function setup(options: { fault?: string } = {}) {
       if (effect.type === "total") totals.push(effect.total);
     },
   };
-  return { clock, tick, settle, turns, decisions, escalated, registry, system, spec, totals };
+  return { clock, tick, settle, turns, restarted, escalated, registry, system, spec, totals };
 }
 
 describe("actor", () => {
@@ -140,7 +140,7 @@ describe("supervision", () => {
   const boom = { type: "fail", error: new Error("boom") } as const;
 
   it("restarts from the initial state with exponential backoff and keeps queued messages", async () => {
-    const { system, spec, settle, totals, clock, registry, decisions } = setup();
+    const { system, spec, settle, totals, clock, registry, restarted } = setup();
     const ref = system.spawn(spec);
     ref.send({ type: "add", n: 5 });
     ref.send(boom);
@@ -161,10 +161,7 @@ describe("supervision", () => {
     clock.advance(1);
     settle();
     expect(totals).toEqual([5, 1, 2]);
-    expect(decisions.map((d) => [d.directive, d.restarts])).toEqual([
-      ["restart", 1],
-      ["restart", 2],
-    ]);
+    expect(restarted).toMatchObject([{ restarts: 1 }, { restarts: 2 }]);
     expect(await registry.render()).toContain('tri_actor_restarts_total{behaviour="adder"} 2');
     const worker = async (): Promise<string> => JSON.stringify({ actors: [{ id: "of a worker" }] });
     expect(JSON.parse(await actorsPage([worker])()).actors).toEqual(
@@ -195,25 +192,17 @@ describe("supervision", () => {
     expect(system.size).toBe(0);
   });
 
-  it("resumes or stops as the policy decides; a failed assertion always escalates", () => {
-    const { system, spec, settle, totals, escalated } = setup();
-    const resume = system.spawn({ ...spec, supervision: { decide: () => "resume" } });
-    resume.send({ type: "add", n: 5 });
-    resume.send(boom);
-    resume.send({ type: "add", n: 1 });
-    settle();
-    expect(totals).toEqual([5, 6]);
-    const stop = system.spawn({ ...spec, id: "b", supervision: { decide: () => "stop" } });
-    stop.send(boom);
-    settle();
-    expect(stop.send(boom)).toBe(false);
-    resume.send({ type: "fail", error: new AssertionError("broken") });
+  it("stops an actor and escalates after a failed assertion", () => {
+    const { system, spec, settle, escalated } = setup();
+    const ref = system.spawn(spec);
+    ref.send({ type: "fail", error: new AssertionError("broken") });
     settle();
     expect(escalated.map((d) => d.actor)).toEqual(["a"]);
+    expect(ref.send(boom)).toBe(false);
   });
 
   it("supervises asynchronous effects and drops replies to an earlier incarnation", async () => {
-    const { system, spec, settle, clock, totals, decisions } = setup();
+    const { system, spec, settle, clock, totals, restarted } = setup();
     const pending: { n: number; finish: () => void; fail: (e: Error) => void }[] = [];
     const ref = system.spawn({
       ...spec,
@@ -236,7 +225,7 @@ describe("supervision", () => {
     settle();
     pending[0]!.fail(new Error("disk"));
     await new Promise((resolve) => setImmediate(resolve));
-    expect(decisions.map((d) => d.directive)).toEqual(["restart"]);
+    expect(restarted).toHaveLength(1);
     clock.advance(100);
     pending[1]!.finish();
     settle();
@@ -256,15 +245,27 @@ describe("supervision", () => {
     expect(totals).toEqual([100, 101, 100, 102]);
   });
 
-  it("injects one fault into the matching actor and restarts that actor alone", () => {
-    const { system, spec, settle, clock, decisions } = setup({ fault: "adder:web-1" });
-    const refs = ["pod/web-1", "pod/web-2"].map((id) => system.spawn({ ...spec, id }));
-    for (let i = 0; i < 2; i++) {
-      for (const ref of refs) ref.send({ type: "add", n: 1 });
-      settle();
-      clock.advance(1000);
-      settle();
-    }
-    expect(decisions.map((d) => [d.actor, d.directive])).toEqual([["pod/web-1", "restart"]]);
+  it("restarts only the actor that failed", () => {
+    const { system, spec, settle, restarted } = setup();
+    system.spawn({ ...spec, id: "web-1" }).send(boom);
+    system.spawn({ ...spec, id: "web-2" }).send({ type: "add", n: 1 });
+    settle();
+    expect(restarted).toMatchObject([{ actor: "web-1" }]);
+  });
+
+  it("restarts a child again if its restart fails, and not after it has stopped", () => {
+    const { system, clock } = setup();
+    let attempts = 0;
+    const restart = (): void => {
+      attempts += 1;
+      throw new Error("again");
+    };
+    const supervisor = system.supervise({ id: "task", behaviour: "task", restart, stop: async () => {} });
+    supervisor.fail(boom.error);
+    clock.advance(100);
+    clock.advance(200);
+    supervisor.close();
+    clock.advance(60_000);
+    expect([attempts, system.size]).toEqual([2, 0]);
   });
 });

@@ -6,17 +6,15 @@
  * - choose the mailbox capacity and its overflow policy;
  * - set `onEscalate` unless an escalated failure should end the process.
  */
-export { FaultInjector } from "./fault-injector.ts";
 export { ACTORS_PATH, actorsPage } from "./page.ts";
+export type { Supervisor } from "./supervisor.ts";
 export { ActorSystem, type ActorSystemOptions } from "./system.ts";
 export type {
   ActorRef,
   ActorSpec,
   ActorStatus,
   Behaviour,
-  Directive,
   MailboxPolicy,
-  SupervisionDecision,
   SupervisionPolicy,
   Transition,
 } from "./types.ts";

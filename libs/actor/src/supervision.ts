@@ -1,9 +1,8 @@
 import { backoffDelay } from "@trireme/base";
-import type { Directive, SupervisionPolicy } from "./types.ts";
+import type { SupervisionPolicy } from "./types.ts";
 
 /** A {@link SupervisionPolicy} with all defaults set. */
 export interface Supervision {
-  readonly decide: (error: unknown) => Directive;
   readonly maxRestarts: number;
   readonly windowMs: number;
   readonly backoffMs: number;
@@ -15,7 +14,6 @@ const MAX_BACKOFF_MS = 30_000;
 /** Fills in defaults for the unset fields of a {@link SupervisionPolicy}. */
 export function supervisionOf(policy: SupervisionPolicy = {}): Supervision {
   return {
-    decide: policy.decide ?? (() => "restart"),
     maxRestarts: policy.maxRestarts ?? 10,
     windowMs: policy.windowMs ?? 60_000,
     backoffMs: policy.backoffMs ?? 100,
@@ -24,7 +22,7 @@ export function supervisionOf(policy: SupervisionPolicy = {}): Supervision {
 
 /** How the supervisor handles one failure. */
 export interface SupervisionOutcome {
-  readonly directive: Directive;
+  readonly directive: "restart" | "escalate";
   /** Timestamps of the restarts within the window, to be passed to the next decision. */
   readonly restarts: readonly number[];
   /** Delay before the restart. */
@@ -41,9 +39,7 @@ export function decideSupervision(
   const recent = earlier.filter((at) => now - at < supervision.windowMs);
   // A failed assertion is a bug: continuing from a fresh state would hide it and might do damage.
   const isBug = error instanceof Error && error.name === "AssertionError";
-  const directive = isBug ? "escalate" : supervision.decide(error);
-  if (directive !== "restart") return { directive, restarts: recent, delayMs: 0 };
-  if (recent.length >= supervision.maxRestarts) return { directive: "escalate", restarts: recent, delayMs: 0 };
+  if (isBug || recent.length >= supervision.maxRestarts) return { directive: "escalate", restarts: recent, delayMs: 0 };
   const delayMs = backoffDelay({ baseMs: supervision.backoffMs, maxMs: MAX_BACKOFF_MS }, recent.length);
-  return { directive, restarts: [...recent, now], delayMs };
+  return { directive: "restart", restarts: [...recent, now], delayMs };
 }

@@ -2,9 +2,9 @@ import { type Clock, assert, systemClock } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { Actor, type ActorRuntime, type Runnable } from "./actor.ts";
 import { actorMetrics } from "./metrics.ts";
-import { type FaultInjector, processFaults } from "./fault-injector.ts";
 import { exposeActors } from "./page.ts";
-import type { ActorRef, ActorSpec, ActorStatus, SupervisionDecision } from "./types.ts";
+import { Supervisor, type SupervisorRuntime } from "./supervisor.ts";
+import type { ActorRef, ActorSpec, ActorStatus, Escalation, Supervised } from "./types.ts";
 
 export interface ActorSystemOptions {
   /** The component that the actors belong to, e.g. `agent`. */
@@ -12,13 +12,10 @@ export interface ActorSystemOptions {
   readonly clock?: Clock;
   readonly log?: Logger;
   readonly registry?: Registry;
-  /** Called with every supervision decision, e.g. to publish it on the bus. */
-  readonly onDecision?: (decision: SupervisionDecision) => void;
   /** Called with a failure that no supervisor handles. Default: exit with code 1, so that the process is restarted. */
-  readonly onEscalate?: (decision: SupervisionDecision) => void;
+  readonly onEscalate?: (escalation: Escalation) => void;
   /** Runs `turn` later. Default: `setImmediate`, which lets I/O proceed between turns. */
   readonly schedule?: (turn: () => void) => void;
-  readonly faults?: FaultInjector;
 }
 
 /** Maximum number of messages that an actor handles before yielding to the next actor. */
@@ -33,9 +30,10 @@ const MAX_ACTORS = 100_000;
 /** Runs actors that share a clock, a log and a run queue. */
 export class ActorSystem {
   readonly component: string;
-  private readonly runtime: ActorRuntime;
-  private readonly schedule: (turn: () => void) => void;
-  private readonly actors = new Map<string, Pick<Actor<never, never, never>, "stop" | "describe">>();
+  /** Runs `turn` later, after pending I/O. */
+  readonly schedule: (turn: () => void) => void;
+  private readonly runtime: ActorRuntime & SupervisorRuntime;
+  private readonly supervisors = new Map<string, Supervisor>();
   private queue: Runnable[] = [];
   private scheduled = false;
 
@@ -45,46 +43,48 @@ export class ActorSystem {
     this.schedule = options.schedule ?? options.clock?.defer ?? ((turn) => void setImmediate(turn));
     const escalate =
       options.onEscalate ??
-      ((decision: SupervisionDecision) => {
-        log.error("exiting after an escalated failure", { actor: decision.actor, err: decision.error });
+      (({ actor, error }: Escalation) => {
+        log.error("exiting after an escalated failure", { actor, err: error });
         process.exit(1);
       });
     this.runtime = {
       clock: options.clock ?? systemClock,
       log,
       metrics: actorMetrics(options.registry),
-      faults: options.faults ?? processFaults,
       enqueue: (actor) => this.enqueue(actor),
-      onDecision(decision) {
-        options.onDecision?.(decision);
-        if (decision.directive === "escalate") escalate(decision);
-      },
-      onStopped: (id) => this.actors.delete(id),
+      supervise: (child) => this.supervise(child),
+      onEscalate: escalate,
+      onClosed: (id) => this.supervisors.delete(id),
     };
     if (options.registry !== undefined) exposeActors(this.component, () => this.status());
   }
 
   status(): ActorStatus[] {
-    return [...this.actors.values()].map((actor) => ({ component: this.component, ...actor.describe() }));
+    return [...this.supervisors.values()].map((one) => ({ component: this.component, ...one.describe() }));
   }
 
   /** Number of running actors. */
   get size(): number {
-    return this.actors.size;
+    return this.supervisors.size;
   }
 
   /** Starts an actor. Its id must be unique in the system. */
   spawn<S, M, E>(spec: ActorSpec<S, M, E>): ActorRef<M> {
-    assert(!this.actors.has(spec.id), `actor id ${spec.id} is already in use`);
-    assert(this.actors.size < MAX_ACTORS, `a system must not have more than ${MAX_ACTORS} actors`);
-    const actor = new Actor(spec, this.runtime);
-    this.actors.set(spec.id, actor);
-    return actor;
+    return new Actor(spec, this.runtime);
+  }
+
+  /** Supervises and lists a child that needs no mailbox, e.g. because it has a queue. Its id must be unique. */
+  supervise(child: Supervised): Supervisor {
+    assert(!this.supervisors.has(child.id), `actor id ${child.id} is already in use`);
+    assert(this.supervisors.size < MAX_ACTORS, `a system must not have more than ${MAX_ACTORS} actors`);
+    const supervisor = new Supervisor(child, this.runtime);
+    this.supervisors.set(child.id, supervisor);
+    return supervisor;
   }
 
   /** Stops all actors and waits for their effects in flight. */
   async stop(): Promise<void> {
-    await Promise.all([...this.actors.values()].map((actor) => actor.stop()));
+    await Promise.all([...this.supervisors.values()].map(({ child }) => child.stop()));
   }
 
   private enqueue(actor: Runnable): void {

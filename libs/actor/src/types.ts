@@ -15,16 +15,8 @@ export interface Transition<S, E> {
   readonly effects: readonly E[];
 }
 
-/**
- * What a supervisor does after a failure: `resume` keeps the state and drops the message, `restart` starts again from
- * `initial()` after a delay, `stop` stops the actor, `escalate` stops it and calls the system's `onEscalate`.
- */
-export type Directive = "resume" | "restart" | "stop" | "escalate";
-
-/** How failures of one actor are handled. */
+/** How failures of one actor are handled. A failed assertion (AssertionError) always escalates. */
 export interface SupervisionPolicy {
-  /** Default: always `restart`. A failed assertion (AssertionError) always escalates. */
-  readonly decide?: (error: unknown) => Directive;
   /** Escalate after this many restarts within `windowMs`. Default 10. */
   readonly maxRestarts?: number;
   /** Sliding window in which restarts are counted. Default 60,000. */
@@ -79,14 +71,22 @@ export interface ActorSpec<S, M, E> {
   readonly started?: () => M;
 }
 
-/** A supervision decision, as logged, counted and published. */
-export interface SupervisionDecision {
+/** A child of a supervisor: an actor, or a task without a mailbox. */
+export interface Supervised {
+  readonly id: string;
+  /** Log and metric label, like {@link Behaviour.name}. */
   readonly behaviour: string;
+  readonly supervision?: SupervisionPolicy | undefined;
+  /** Starts again after a failure. A thrown error counts as another failure. */
+  restart(): void;
+  /** Closes the supervisor, and resolves once the work in flight has finished. */
+  stop(): Promise<void>;
+}
+
+/** A failure that a restart cannot repair. The actor has been stopped. */
+export interface Escalation {
   readonly actor: string;
-  readonly directive: Directive;
   readonly error: unknown;
-  /** Number of restarts within the window, including this one. */
-  readonly restarts: number;
 }
 
 /** A running actor, as `tri status` shows it. */

@@ -30,7 +30,6 @@ export {
 } from "./jwt.ts";
 export {
   type Ack,
-  type ActorDecision,
   type EventType,
   type Heartbeat,
   type PodUsage,
@@ -40,7 +39,6 @@ export {
   type StreamMessage,
   type Usage,
   ackCodec,
-  actorDecisionCodec,
   heartbeatCodec,
   sampleCodec,
   streamCodec,
@@ -68,7 +66,6 @@ export {
   ackSubject,
   acksOfNode,
   acksOfTopic,
-  actorSubject,
   eventSubject,
   heartbeatSubject,
   nodeOfSubject,

@@ -140,21 +140,3 @@ export const ackCodec: Codec<Ack> = createCodec<Ack>("ack", (m) => {
   }
   return undefined;
 });
-
-/** Reports how an actor's supervisor handled a failure. */
-export interface ActorDecision {
-  readonly v: 1;
-  readonly component: string;
-  readonly behaviour: string;
-  readonly actor: string;
-  readonly decision: string;
-  readonly reason: string;
-  readonly restarts: number;
-}
-
-export const actorDecisionCodec: Codec<ActorDecision> = createCodec<ActorDecision>("actor decision", (m) => {
-  for (const name of ["component", "behaviour", "actor", "decision", "reason"]) {
-    if (!isText(m[name], 2048)) return `${name} must be a string of at most 2048 characters`;
-  }
-  return isCount(m["restarts"]) ? undefined : "restarts must be a non-negative integer";
-});

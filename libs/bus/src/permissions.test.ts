@@ -7,7 +7,6 @@ import { type NatsConnection, connect } from "nats";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
   ackSubject,
-  actorSubject,
   controllersPermissions,
   dnsPermissions,
   eventSubject,
@@ -23,17 +22,10 @@ import { NATS_TLS_NAME } from "./nats-bus.ts";
 import { publicKeyOfSeed, signWithSeed } from "./nkeys.ts";
 
 const core = (resource: string): string => eventSubject({ group: "", resource });
-const ofNode = (node: string): string[] => [
-  heartbeatSubject(node),
-  sampleSubject(node),
-  ackSubject("proxy", node),
-  actorSubject("node-agent", node),
-];
+const ofNode = (node: string): string[] => [heartbeatSubject(node), sampleSubject(node), ackSubject("proxy", node)];
 const SUBJECTS = [
   ...["pods", "services", "nodes", "secrets"].map(core),
   ...["n1", "n2"].flatMap((node) => [podsOnNodeSubject(node), ...ofNode(node)]),
-  actorSubject("controllers"),
-  actorSubject("agent"),
   "_INBOX.x",
   "$SYS.REQ.SERVER.PING",
 ];
@@ -45,7 +37,7 @@ describe("permissions per component", () => {
     ["a node", nodePermissions("n1"), ofNode("n1")],
     ["the DNS", dnsPermissions(), []],
     ["the scheduler", schedulerPermissions(), []],
-    ["the controllers", controllersPermissions(), [actorSubject("controllers")]],
+    ["the controllers", controllersPermissions(), []],
     ["the relay", relayPermissions(), SUBJECTS.filter((one) => one.startsWith("tri.v1.event."))],
   ])("let %s publish under its own name only", (_, { pub }, own) => {
     expect(among(pub)).toEqual(own.toSorted());

@@ -3,7 +3,6 @@ import {
   type GroupResource,
   acksOfNode,
   acksOfTopic,
-  actorSubject,
   eventSubject,
   heartbeatSubject,
   podAddressesSubject,
@@ -29,20 +28,20 @@ const BUDGETS: GroupResource = { group: "policy", resource: "poddisruptionbudget
 const NAMESPACES: GroupResource = { group: "", resource: "namespaces" };
 const POLICIES: GroupResource = { group: "networking.k8s.io", resource: "networkpolicies" };
 
-/** Apiserver: publishes event streams and supervision decisions; receives usage samples for the metrics API. */
+/** Apiserver: publishes event streams; receives usage samples for the metrics API. */
 export function relayPermissions(): BusPermissions {
-  return { pub: [ALL.events, actorSubject("apiserver")], sub: [ALL.samples] };
+  return { pub: [ALL.events], sub: [ALL.samples] };
 }
 
-/** Scheduler: receives events for the resources that affect scheduling; publishes its supervision decisions. */
+/** Scheduler: receives events for the resources that affect scheduling. */
 export function schedulerPermissions(): BusPermissions {
   const resources = [PODS, NODES, CLAIMS, VOLUMES, CLASSES, CSI_NODES, NAMESPACES, SERVICES, BUDGETS];
-  return { pub: [actorSubject("scheduler")], sub: resources.map(eventSubject) };
+  return { pub: [], sub: resources.map(eventSubject) };
 }
 
-/** Controllers: receive all events, heartbeats and samples; publish their supervision decisions. */
+/** Controllers: receive all events, heartbeats and samples. */
 export function controllersPermissions(): BusPermissions {
-  return { pub: [actorSubject("controllers")], sub: [ALL.events, ALL.heartbeats, ALL.samples] };
+  return { pub: [], sub: [ALL.events, ALL.heartbeats, ALL.samples] };
 }
 
 /**
@@ -51,7 +50,7 @@ export function controllersPermissions(): BusPermissions {
  */
 export function nodePermissions(node: string): BusPermissions {
   return {
-    pub: [heartbeatSubject(node), sampleSubject(node), acksOfNode(node), actorSubject("node-agent", node)],
+    pub: [heartbeatSubject(node), sampleSubject(node), acksOfNode(node)],
     sub: [
       podsOnNodeSubject(node),
       podAddressesSubject(),

@@ -3,7 +3,6 @@ import {
   ALL,
   type StreamMessage,
   StreamPublisher,
-  actorSubject,
   acksOfNode,
   acksOfTopic,
   ackSubject,
@@ -27,14 +26,12 @@ describe("subjects", () => {
       podsOnNodeSubject("node1"),
       heartbeatSubject("a.b"),
       ackSubject("proxy", "n"),
-      actorSubject("agent"),
     ]).toEqual([
       "tri.v1.event.pods",
       "tri.v1.event.endpointslices_discovery-k8s-io",
       "tri.v1.event.pods.on.node1",
       "tri.v1.heartbeat.a_b",
       "tri.v1.ack.proxy.n",
-      "tri.v1.actor.agent",
     ]);
     expect(nodeOfSubject(heartbeatSubject("a.b-c"))).toBe("a.b-c");
   });

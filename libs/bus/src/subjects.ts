@@ -63,11 +63,6 @@ export function ackSubject(topic: string, node: string): string {
   return `${PREFIX}.ack.${token(topic)}.${nodeToken(node)}`;
 }
 
-/** Returns the subject for a component's actor supervision decisions. Each node has its own. */
-export function actorSubject(component: string, node?: string): string {
-  return `${PREFIX}.actor.${token(component)}${node === undefined ? "" : `.${nodeToken(node)}`}`;
-}
-
 /** Patterns that match all subjects of a type. */
 export const ALL = {
   events: `${PREFIX}.event.>`,

@@ -1,10 +1,8 @@
-import { ActorSystem, FaultInjector } from "@trireme/actor";
+import { ActorSystem } from "@trireme/actor";
 import { AssertionError, ManualClock, TriremeError } from "@trireme/base";
-import { createMemoryHub, listen, actorDecisionCodec, type ActorDecision } from "@trireme/bus";
 import { createRegistry } from "@trireme/telemetry";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { type ControllerOptions, type KeySource, TerminalError, createController } from "./controller.ts";
-import { decisionPublisher } from "./decision-publisher.ts";
 
 /** A key source controlled by the test. */
 function source(initial: readonly string[] = []) {
@@ -25,22 +23,16 @@ function source(initial: readonly string[] = []) {
   return { made, change, adders };
 }
 
-function setup(options: Partial<ControllerOptions> = {}, fault?: string) {
+function setup(options: Partial<ControllerOptions> = {}) {
   const clock = new ManualClock();
-  const hub = createMemoryHub();
-  const bus = hub.connect();
-  const decisions: ActorDecision[] = [];
   const escalated: unknown[] = [];
-  listen(hub.connect(), "tri.v1.actor.>", actorDecisionCodec, (decision) => decisions.push(decision));
   const registry = createRegistry({ processMetrics: false });
   const system = new ActorSystem({
     component: "controllers",
     clock,
     registry,
     schedule: (turn) => queueMicrotask(turn),
-    onDecision: decisionPublisher(bus, "controllers"),
-    onEscalate: (decision) => escalated.push(decision.error),
-    faults: new FaultInjector(fault),
+    onEscalate: ({ error }) => escalated.push(error),
   });
   const from = source(["ns/a"]);
   const done: string[] = [];
@@ -56,7 +48,7 @@ function setup(options: Partial<ControllerOptions> = {}, fault?: string) {
   const settle = async (): Promise<void> => {
     for (let i = 0; i < 60; i++) await Promise.resolve();
   };
-  return { clock, controller, from, done, settle, registry, decisions, escalated };
+  return { clock, controller, from, done, settle, registry, system, escalated };
 }
 
 describe("controller", () => {
@@ -174,8 +166,11 @@ describe("controller", () => {
     expect(String(escalated[0])).toContain("never");
   });
 
-  it("restarts after an injected fault and reconciles every key; logs, counts and publishes it", async () => {
-    const { controller, settle, clock, done, registry, decisions } = setup({}, "controller:deployment");
+  it("restarts after a source has failed, reconciles every key, and counts the restart", async () => {
+    const { controller, settle, clock, done, registry, system, from } = setup();
+    vi.spyOn(from.made, "subscribe").mockImplementationOnce(() => {
+      throw new Error("injected");
+    });
     controller.start();
     await settle();
     expect(done).toEqual([]);
@@ -183,8 +178,22 @@ describe("controller", () => {
     await settle();
     expect(done).toEqual(["ns/a"]);
     expect(await registry.render()).toContain('tri_actor_restarts_total{behaviour="controller"} 1');
-    expect(decisions).toMatchObject([
-      { component: "controllers", behaviour: "controller", actor: "deployment", decision: "restart", restarts: 1 },
+    expect(system.status()).toMatchObject([
+      { component: "controllers", behaviour: "controller", id: "deployment", restarts: 1 },
     ]);
+  });
+
+  it("reports its work queue as its mailbox", async () => {
+    const { controller, from, settle, registry, system } = setup({
+      workers: 1,
+      reconcile: () => new Promise(() => {}),
+    });
+    controller.start();
+    for (const key of ["b", "c"]) from.change(key);
+    await settle();
+    expect(system.status()).toMatchObject([{ mailboxDepth: 2 }]);
+    expect(await registry.render()).toContain('tri_actor_mailbox_depth{behaviour="controller"} 2');
+    void controller.stop();
+    expect(system.status()).toEqual([]);
   });
 });

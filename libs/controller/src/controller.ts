@@ -1,11 +1,10 @@
-import { type ActorRef, ActorSystem } from "@trireme/actor";
-import { type Backoff, type Clock, assert, errorFrom, systemClock } from "@trireme/base";
+import { ActorSystem, type Supervisor } from "@trireme/actor";
+import { type Clock, assert, errorFrom, systemClock } from "@trireme/base";
 import type { ApiObject } from "@trireme/client";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
-import { type ControllerEffect, type ControllerMessage, type Outcome, controllerBehaviour } from "./controller-core.ts";
 import type { Change, Informer } from "./informer-types.ts";
 import { type ControllerMetrics, controllerMetrics } from "./metrics.ts";
-import { DEFAULT_BACKOFF } from "./work-queue.ts";
+import { WorkQueue } from "./work-queue.ts";
 
 /** Source of keys to reconcile, created by {@link keysFrom}. */
 export interface KeySource {
@@ -31,7 +30,7 @@ export interface ControllerOptions {
   readonly reconcile: (key: string, signal: AbortSignal) => Promise<ReconcileResult | void>;
   /** Number of keys reconciled concurrently. Defaults to 4, since reconcilers mostly wait on the API. */
   readonly workers?: number;
-  readonly backoff?: Backoff;
+  /** Supervises the controller. Defaults to a system of its own. */
   readonly system?: ActorSystem;
   readonly clock?: Clock;
   readonly log?: Logger;
@@ -44,8 +43,6 @@ export interface Controller {
   start(): void;
   /** Stops taking keys, aborts the signal and waits for reconciliations in flight. */
   stop(): Promise<void>;
-  enqueue(key: string): void;
-  enqueueAfter(key: string, delayMs: number): void;
 }
 
 /** An error that a retry cannot fix, e.g. a contradictory spec. The reconciler reports it in the object's status. */
@@ -75,172 +72,157 @@ export function keysFrom<T extends ApiObject>(
 
 /** Creates a controller. Call `start` to run it. */
 export function createController(options: ControllerOptions): Controller {
-  return new ActorController(options);
-}
-
-interface Run {
-  readonly abort: AbortController;
-  readonly cleanups: (() => void)[];
-  ref: ActorRef<ControllerMessage> | undefined;
-}
-
-class ActorController implements Controller {
-  private readonly options: ControllerOptions;
-  private readonly clock: Clock;
-  private readonly log: Logger;
-  private readonly metrics: ControllerMetrics;
-  private readonly system: ActorSystem;
-  private run: Run | undefined;
-  private ending: Promise<void> = Promise.resolve();
-  /** In-flight reconciles. Kept across actor restarts, so that a key is never reconciled concurrently. */
-  private readonly inFlight = new Map<string, Promise<void>>();
-
-  constructor(options: ControllerOptions) {
-    assert((options.workers ?? 1) > 0, "a controller must have at least one worker");
-    this.options = options;
-    this.clock = options.clock ?? systemClock;
-    this.log = (options.log ?? silentLogger).child({ controller: options.name });
-    this.metrics = controllerMetrics(options.registry);
-    this.system =
-      options.system ??
-      new ActorSystem({
-        component: options.name,
-        clock: this.clock,
-        log: this.log,
-        ...(options.registry === undefined ? {} : { registry: options.registry }),
+  assert((options.workers ?? 1) > 0, "a controller must have at least one worker");
+  const { name, clock = systemClock, registry } = options;
+  const log = (options.log ?? silentLogger).child({ controller: name });
+  const system = options.system ?? new ActorSystem({ component: name, clock, log, ...(registry && { registry }) });
+  const parts = { ...options, workers: options.workers ?? 4, clock, log, system, metrics: controllerMetrics(registry) };
+  /** Identifies the latest call of `start`, until `stop`. */
+  let term: symbol | undefined;
+  let loop: ReconcileLoop | undefined;
+  return {
+    start() {
+      if (term !== undefined) return;
+      const own = (term = Symbol());
+      void Promise.all([loop?.stop(), ...options.sources.map((source) => source.synced)]).then(() => {
+        if (term !== own) return;
+        loop = new ReconcileLoop(parts);
+        loop.start();
       });
+    },
+    async stop() {
+      term = undefined;
+      await loop?.stop();
+    },
+  };
+}
+
+interface LoopParts extends Required<Omit<ControllerOptions, "registry">> {
+  readonly metrics: ControllerMetrics;
+}
+
+/** The work queue and the workers of a controller between one start and stop. */
+class ReconcileLoop {
+  private readonly parts: LoopParts;
+  private readonly queue = new WorkQueue();
+  private readonly abort = new AbortController();
+  private readonly supervisor: Supervisor;
+  private readonly inFlight = new Set<Promise<void>>();
+  private readonly subscriptions: (() => void)[] = [];
+  private isScheduled = false;
+  private wakeAt = Infinity;
+  private cancelWake: (() => void) | undefined;
+  private cancelResync: (() => void) | undefined;
+
+  constructor(parts: LoopParts) {
+    this.parts = parts;
+    this.supervisor = parts.system.supervise({
+      id: parts.name,
+      behaviour: "controller",
+      restart: () => this.resync(),
+      stop: () => this.stop(),
+    });
   }
 
   start(): void {
-    if (this.run !== undefined) return;
-    const run: Run = { abort: new AbortController(), cleanups: [], ref: undefined };
-    this.run = run;
-    const ready = Promise.all([this.ending, ...this.options.sources.map((source) => source.synced)]);
-    void ready.then(() => {
-      if (!run.abort.signal.aborted) this.startActor(run);
-    });
+    this.resync();
+    this.schedule();
   }
 
+  /** Idempotent. */
   async stop(): Promise<void> {
-    const run = this.run;
-    this.run = undefined;
-    if (run !== undefined) {
-      run.abort.abort();
-      for (const cleanup of run.cleanups) cleanup();
-      this.ending = run.ref === undefined ? this.ending : run.ref.stop();
-    }
-    await this.ending;
+    this.abort.abort();
+    this.unsubscribe();
+    this.cancelWake?.();
+    this.supervisor.close();
+    await Promise.all(this.inFlight);
   }
 
-  enqueue(key: string): void {
-    this.run?.ref?.send({ type: "add", key, now: this.clock.monotonic() });
-  }
-
-  enqueueAfter(key: string, delayMs: number): void {
-    this.run?.ref?.send({ type: "addAfter", key, delayMs, now: this.clock.monotonic() });
-  }
-
-  private startActor(run: Run): void {
-    let cancelWake: () => void = () => {};
-    let unsubscribe: () => void = () => {};
-    const execute = (effect: ControllerEffect, self: ActorRef<ControllerMessage>): void | Promise<void> => {
-      switch (effect.type) {
-        case "resync":
-          // Send through run.ref so that the mailbox limit applies. Messages sent through `self` bypass it.
-          unsubscribe();
-          unsubscribe = this.subscribe(run.ref ?? self);
-          return;
-        case "reconcile":
-          return this.process(effect.key, effect.waitedMs, run.abort.signal, self);
-        case "wake":
-          cancelWake();
-          cancelWake = this.clock.after(effect.afterMs, () => self.send({ type: "due", now: this.clock.monotonic() }));
-          return;
-        case "backoff":
-          this.metrics.retries.inc({ name: this.options.name });
-          return;
-        case "metrics":
-          this.metrics.depth.set(effect.depth, { name: this.options.name });
-          if (effect.added) this.metrics.adds.inc({ name: this.options.name });
-      }
-    };
-    run.ref = this.system.spawn<unknown, ControllerMessage, ControllerEffect>({
-      id: this.options.name,
-      behaviour: controllerBehaviour(this.options.workers ?? 4, this.options.backoff ?? DEFAULT_BACKOFF) as never,
-      execute,
-      mailbox: {
-        capacity: MAX_KEYS,
-        overflow: "coalesceByKey",
-        keyOf: (message) => (message.type === "add" ? message.key : undefined),
-      },
-      started: () => ({ type: "started" }),
-    });
-    let cancelResync: () => void = () => {};
-    const scheduleResync = (): void => {
-      cancelResync = this.clock.after(RESYNC_MS, () => {
-        this.log.debug("resyncing all keys");
-        unsubscribe();
-        if (run.ref !== undefined) unsubscribe = this.subscribe(run.ref);
-        scheduleResync();
-      });
-    };
-    scheduleResync();
-    run.cleanups.push(
-      () => cancelWake(),
-      () => unsubscribe(),
-      () => cancelResync(),
-    );
-  }
-
-  private subscribe(ref: ActorRef<ControllerMessage>): () => void {
-    const add = (key: string): void => void ref.send({ type: "add", key, now: this.clock.monotonic() });
-    const stops = this.options.sources.map((source) => source.subscribe(add));
-    return () => {
-      for (const stop of stops) stop();
-    };
-  }
-
-  private async process(
-    key: string,
-    waitedMs: number,
-    signal: AbortSignal,
-    self: ActorRef<ControllerMessage>,
-  ): Promise<void> {
-    this.metrics.waited.observe(waitedMs / 1000, { name: this.options.name });
-    const previous = this.inFlight.get(key) ?? Promise.resolve();
-    const current = previous.then(async () => {
-      if (signal.aborted) return;
-      const outcome = await this.reconcile(key, signal);
-      self.send({ type: "done", key, outcome, now: this.clock.monotonic() });
-    });
-    this.inFlight.set(key, current);
-    await current;
-    if (this.inFlight.get(key) === current) this.inFlight.delete(key);
-  }
-
-  private async reconcile(key: string, signal: AbortSignal): Promise<Outcome> {
-    const controller = this.options.name;
-    const startedAt = this.clock.monotonic();
-    let outcome: Outcome;
-    let label: string;
+  /** Subscribes to the sources again, which adds all keys. */
+  private resync(): void {
+    const { clock, sources } = this.parts;
+    this.unsubscribe();
     try {
-      const result = await this.options.reconcile(key, signal);
-      const requeueAfterMs = result === undefined ? undefined : result.requeueAfterMs;
-      outcome = { result: "ok", ...(requeueAfterMs === undefined ? {} : { requeueAfterMs }) };
-      label = requeueAfterMs === undefined ? "ok" : "requeue";
+      for (const source of sources) this.subscriptions.push(source.subscribe((key) => this.add(key)));
+      this.cancelResync = clock.after(RESYNC_MS, () => this.resync());
+    } catch (thrown) {
+      this.supervisor.fail(thrown);
+    }
+  }
+
+  private unsubscribe(): void {
+    this.cancelResync?.();
+    for (const unsubscribe of this.subscriptions.splice(0)) unsubscribe();
+  }
+
+  private add(key: string): void {
+    const { clock, metrics, name } = this.parts;
+    if (this.abort.signal.aborted || this.queue.depth >= MAX_KEYS) return;
+    if (this.queue.add(key, clock.monotonic())) metrics.adds.inc({ name });
+    this.schedule();
+  }
+
+  /** Dispatches in a later turn, so that a reconciler never runs within an informer's handler or starves I/O. */
+  private schedule(): void {
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    this.parts.system.schedule(() => {
+      this.isScheduled = false;
+      if (!this.abort.signal.aborted) this.dispatch();
+    });
+  }
+
+  /** Gives keys to the idle workers, and sets a timer for the next delayed key. */
+  private dispatch(): void {
+    const { clock, metrics, name, workers } = this.parts;
+    const { queue } = this;
+    const now = clock.monotonic();
+    while (queue.processingCount < workers) {
+      const next = queue.take(now);
+      if (next === undefined) break;
+      metrics.waited.observe(next.waitedMs / 1000, { name });
+      const done: Promise<void> = this.process(next.key)
+        .catch((thrown: unknown) => this.supervisor.fail(thrown))
+        .finally(() => this.inFlight.delete(done));
+      this.inFlight.add(done);
+    }
+    metrics.depth.set(queue.depth, { name });
+    this.supervisor.setDepth(queue.depth);
+    // While all workers are busy, the next one to finish dispatches.
+    const dueAt = queue.processingCount < workers ? queue.nextDueAt() : undefined;
+    if (dueAt === undefined || dueAt >= this.wakeAt) return;
+    this.wakeAt = dueAt;
+    this.cancelWake?.();
+    this.cancelWake = clock.after(Math.max(0, dueAt - now), () => {
+      this.wakeAt = Infinity;
+      this.schedule();
+    });
+  }
+
+  private async process(key: string): Promise<void> {
+    const { clock, log, metrics, name, reconcile } = this.parts;
+    const { signal } = this.abort;
+    const startedAt = clock.monotonic();
+    let result: string;
+    try {
+      const requeueAfterMs = (await reconcile(key, signal))?.requeueAfterMs;
+      this.queue.succeeded(key, clock.monotonic(), requeueAfterMs);
+      result = requeueAfterMs === undefined ? "ok" : "requeue";
     } catch (thrown) {
       // Rethrow failed assertions: they end the process. Only expected failures are retried.
       if (thrown instanceof Error && thrown.name === "AssertionError") throw thrown;
-      const error = errorFrom(thrown);
-      const terminal = error.code === "Fenced" || (thrown instanceof Error && thrown.name === "TerminalError");
-      outcome = { result: terminal ? "terminal" : "error" };
-      label = outcome.result;
+      const { code } = errorFrom(thrown);
+      result = code === "Fenced" || (thrown instanceof Error && thrown.name === "TerminalError") ? "terminal" : "error";
+      if (result === "terminal") this.queue.forget(key, clock.monotonic());
+      else {
+        this.queue.failed(key, clock.monotonic());
+        metrics.retries.inc({ name });
+      }
       // Conflicts are normal: they come from a stale cache, and the event that updates it also requeues the key.
-      const level = error.code === "Conflict" || signal.aborted ? "debug" : "warn";
-      this.log[level]("reconcile failed", { key, err: thrown });
+      log[code === "Conflict" || signal.aborted ? "debug" : "warn"]("reconcile failed", { key, err: thrown });
     }
-    this.metrics.reconciles.inc({ controller, result: label });
-    this.metrics.seconds.observe((this.clock.monotonic() - startedAt) / 1000, { controller });
-    return outcome;
+    metrics.reconciles.inc({ controller: name, result });
+    metrics.seconds.observe((clock.monotonic() - startedAt) / 1000, { controller: name });
+    this.schedule();
   }
 }

@@ -25,7 +25,6 @@ export {
   createController,
   keysFrom,
 } from "./controller.ts";
-export { decisionPublisher } from "./decision-publisher.ts";
 export { ELECTION_TIMING, ElectionObserver, type ElectionTiming, type ObservedLease } from "./election-core.ts";
 export { ELECTION_NAMESPACE, type LeaseObject, type LeasePort, electionLeaseName, leasesOf } from "./election-lease.ts";
 export { type Election, type ElectionOptions, createElection } from "./election.ts";

@@ -10,7 +10,6 @@ import {
   createController,
   createEventRecorder,
   createInformerFactory,
-  decisionPublisher,
   waitForFreshCaches,
 } from "@trireme/controller";
 import type { Logger, Page, Registry } from "@trireme/telemetry";
@@ -166,15 +165,9 @@ function createControllers(
   reconcilers: readonly ReconcilerSpec[],
   synced: Promise<void>,
   onFenced: () => void,
-  { bus, clock, log, registry }: ControllersOptions,
+  { clock, log, registry }: ControllersOptions,
 ): readonly Controller[] {
-  const system = new ActorSystem({
-    component: "controllers",
-    clock,
-    log,
-    registry,
-    ...(bus === undefined ? {} : { onDecision: decisionPublisher(bus, "controllers") }),
-  });
+  const system = new ActorSystem({ component: "controllers", clock, log, registry });
   const reportFenced = (thrown: unknown): never => {
     if (hasCode(thrown, "Fenced")) onFenced();
     throw thrown;

@@ -5,7 +5,6 @@ import { ActorSystem } from "@trireme/actor";
 import type { Pod } from "@trireme/api";
 import { errorFrom, systemClock as clock } from "@trireme/base";
 import { delegatedAuthorizer } from "@trireme/client";
-import { decisionPublisher } from "@trireme/controller";
 import { type Cri, createCri } from "@trireme/cri";
 import { findVarLog, mountLogs } from "@trireme/machine";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";
@@ -93,8 +92,7 @@ export class Agent {
     const { bus, client, events, informers, servers } = this.cluster;
     const acks = new LeaseAcks({ node: config.name, client, clock, log });
     this.drainer = new Drainer({ ...shared, ...informers, node: config.name, bus, acks, registry });
-    const onDecision = decisionPublisher(bus, "node-agent", config.name);
-    const actors = new ActorSystem({ component: "node-agent", clock, log, registry, onDecision });
+    const actors = new ActorSystem({ component: "node-agent", clock, log, registry });
     this.policies = new PolicyEnforcer({ dir: config.dir, informers, clock, log });
     this.ports = new BridgePorts({ cri: this.cri, warn: this.warn });
     const { cri, drainer, policies, ports } = this;

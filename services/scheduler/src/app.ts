@@ -9,7 +9,6 @@ import {
   waitForFreshCaches,
   createEventRecorder,
   createInformerFactory,
-  decisionPublisher,
 } from "@trireme/controller";
 import type { Logger, Registry } from "@trireme/telemetry";
 import { SCHEDULER_NAME } from "./core.ts";
@@ -46,13 +45,7 @@ export function createSchedulerApp(options: SchedulerAppOptions): SchedulerApp {
   const factory = createInformerFactory({ client, ...(bus === undefined ? {} : { bus }), clock, log, registry });
   const informers = createInformers(factory);
   const { pods, nodes, claims, volumes } = informers;
-  const system = new ActorSystem({
-    component: "scheduler",
-    clock,
-    log,
-    registry,
-    ...(bus === undefined ? {} : { onDecision: decisionPublisher(bus, "scheduler") }),
-  });
+  const system = new ActorSystem({ component: "scheduler", clock, log, registry });
   const events = createEventRecorder({ client, component: SCHEDULER_NAME, host: identity, clock, log });
   const metrics = createSchedulerMetrics(registry);
   const scheduler = new Scheduler({

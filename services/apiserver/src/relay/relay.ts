@@ -1,21 +1,17 @@
-import { type ActorRef, ActorSystem } from "@trireme/actor";
+import { ActorSystem, type Supervisor } from "@trireme/actor";
 import { type Clock, untilNextPeriod } from "@trireme/base";
 import { type KubeObject, NODES, PODS, type Resource, SECRETS, groupResource } from "@trireme/api";
 import { type Bus, StreamPublisher, eventSubject, podAddressesSubject, podsOnNodeSubject } from "@trireme/bus";
-import { type Election, createElection, decisionPublisher } from "@trireme/controller";
+import { type Election, createElection } from "@trireme/controller";
 import type { Counter, Logger, Registry } from "@trireme/telemetry";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { addressesOnly } from "../registry/pod-addresses.ts";
 import type { StoredEvent, StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { pipelineLeases } from "./pipeline-leases.ts";
-import { type RelayMessage, relayBehaviour } from "./relay-behaviour.ts";
 
 /** Bookmark interval. Consumers treat a stream as lost after 3 to 4 s without a message. */
 const BOOKMARK_EVERY_MS = 1000;
-
-/** Maximum number of unpublished events. Beyond it the streams restart, and consumers catch up through the API. */
-const MAILBOX_CAPACITY = 10_000;
 
 export interface RelayOptions {
   readonly pipeline: RequestPipeline;
@@ -41,19 +37,16 @@ export class Relay {
   private readonly unsubscribe: (() => void)[] = [];
   private publisher: StreamPublisher | undefined;
   private readonly system: ActorSystem;
-  private actor: ActorRef<RelayMessage> | undefined;
+  private supervisor: Supervisor | undefined;
   private nextEpoch = 0;
-  private cancelBookmarks: (() => void) | undefined;
+  /** Cancels the next bookmark, or the opening of new streams. */
+  private cancelTimer: (() => void) | undefined;
 
   constructor(options: RelayOptions) {
     this.options = options;
-    const { pipeline, bus, clock, log, name, metrics } = options;
+    const { pipeline, clock, log, name, metrics } = options;
     const shared = { clock, log, ...(metrics === undefined ? {} : { registry: metrics }) };
-    this.system = new ActorSystem({
-      ...shared,
-      component: "apiserver",
-      onDecision: decisionPublisher(bus, "apiserver"),
-    });
+    this.system = new ActorSystem({ ...shared, component: "apiserver" });
     this.events = metrics?.counter("tri_relay_events_total", "Events published on the bus.", ["resource"]);
     this.election = createElection({
       name: "relay",
@@ -79,61 +72,55 @@ export class Relay {
     // The epoch increases across terms: `term` is a store revision, which grows faster than the restart count because
     // every Lease renewal bumps it.
     this.nextEpoch = term;
-    this.actor = this.system.spawn({
+    this.supervisor = this.system.supervise({
       id: "relay",
-      behaviour: relayBehaviour,
-      mailbox: { capacity: MAILBOX_CAPACITY, overflow: "rejectNewest" },
-      started: () => ({ type: "open", epoch: this.nextEpoch++ }),
-      execute: (effect, self) => this.execute(effect, self),
+      behaviour: "relay",
+      restart: () => this.follow(),
+      stop: async () => this.end(),
     });
+    this.follow();
   }
 
   private end(): void {
-    void this.actor?.stop();
-    this.actor = undefined;
+    this.supervisor?.close();
     this.publisher = undefined;
     this.stopFollowing();
   }
 
-  private execute(effect: RelayMessage, self: ActorRef<RelayMessage>): void {
-    switch (effect.type) {
-      case "open":
-        this.openStreams(String(effect.epoch));
-        return this.follow(effect.epoch, self);
-      case "event":
-        return this.publish(effect);
-      case "bookmark":
-        return this.publisher?.bookmarks(effect.revision);
-    }
-  }
-
-  /** Sends the cache's events and periodic bookmarks to the actor. Starts a new epoch if an event may have been skipped. */
-  private follow(epoch: number, self: ActorRef<RelayMessage>): void {
+  /** Starts a new epoch, and publishes the cache's events and periodic bookmarks until an event may have been skipped. */
+  private follow(): void {
     const { cache, clock, resources } = this.options;
-    this.stopFollowing();
     const onReset = (): void => {
       this.stopFollowing();
-      // Send through `self`, which bypasses the mailbox limit.
-      self.send({ type: "open", epoch: this.nextEpoch++ });
+      // Not at once: the cache is still notifying its listeners, and would reset the new ones too.
+      this.cancelTimer = clock.after(0, () => this.follow());
     };
     for (const resource of resources) {
-      const onEvent = (event: StoredEvent): void => {
-        const lastPodChange = cache.of(PODS).lastChange;
-        if (this.actor?.send({ type: "event", epoch, resource, event, lastPodChange }) === false) onReset();
-      };
+      const onEvent = (event: StoredEvent): void => this.supervised(() => this.publish(resource, event));
       this.unsubscribe.push(cache.subscribe(resource, { onEvent, onReset }));
     }
     const scheduleBookmarks = (): void => {
-      this.cancelBookmarks = clock.after(untilNextPeriod(clock, BOOKMARK_EVERY_MS), () => {
-        this.actor?.send({ type: "bookmark", epoch, revision: cache.revision });
+      this.cancelTimer = clock.after(untilNextPeriod(clock, BOOKMARK_EVERY_MS), () => {
         scheduleBookmarks();
+        this.supervised(() => this.publisher?.bookmarks(cache.revision));
       });
     };
     scheduleBookmarks();
+    this.supervised(() => this.openStreams(String(this.nextEpoch++)));
+  }
+
+  /** Runs `work`. A failure restarts the relay and does not reach the cache. */
+  private supervised(work: () => void): void {
+    try {
+      work();
+    } catch (thrown) {
+      this.stopFollowing();
+      this.supervisor?.fail(thrown);
+    }
   }
 
   private stopFollowing(): void {
-    this.cancelBookmarks?.();
+    this.cancelTimer?.();
     for (const one of this.unsubscribe.splice(0)) one();
   }
 
@@ -155,7 +142,7 @@ export class Relay {
     this.publisher?.open(podsOnNodeSubject(node), revision);
   }
 
-  private publish({ resource, event, lastPodChange }: Extract<RelayMessage, { type: "event" }>): void {
+  private publish(resource: Resource, event: StoredEvent): void {
     const { publisher } = this;
     if (publisher === undefined) return;
     const { type, revision } = event;
@@ -170,7 +157,7 @@ export class Relay {
     publisher.event(eventSubject(resource), change);
     this.events?.inc({ resource: groupResource(resource) });
     if (resource.group !== "") return;
-    if (resource.resource === NODES.resource) this.followNode(event, lastPodChange);
+    if (resource.resource === NODES.resource) this.followNode(event);
     if (resource.resource !== PODS.resource) return;
     // Publish the same events that a watch on pods with an IP address would deliver.
     if (hasAddress(event.previous) || hasAddress(event.current)) {
@@ -183,8 +170,8 @@ export class Relay {
     publisher.event(podsOnNodeSubject(node), change);
   }
 
-  private followNode(event: StoredEvent, lastPodChange: number): void {
-    if (event.type === "ADDED") this.openNode(event.path, lastPodChange);
+  private followNode(event: StoredEvent): void {
+    if (event.type === "ADDED") this.openNode(event.path, this.options.cache.of(PODS).lastChange);
     if (event.type === "DELETED") this.publisher?.close(podsOnNodeSubject(event.path));
   }
 }

@@ -88,10 +88,10 @@ describe("statusOf", () => {
 
 describe("environmentOf", () => {
   it("keeps only the listed variables", () => {
-    const env = { PATH: "/bin", https_proxy: "p", TRIREME_PLANT_THROW: "x:y", NODE_EXTRA_CA_CERTS: "/ca", SECRET: "s" };
+    const env = { PATH: "/bin", https_proxy: "p", TRIREME_OFFLINE: "1", NODE_EXTRA_CA_CERTS: "/ca", SECRET: "s" };
     expect(environmentOf({ ...env, HOME: undefined })).toEqual({
       PATH: "/bin",
-      TRIREME_PLANT_THROW: "x:y",
+      TRIREME_OFFLINE: "1",
     });
   });
 });
