@@ -1,34 +1,21 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { extractRelease, lastRelease } from "../last-release.ts";
 import { BUNDLES } from "./member.ts";
 
 const ROOT = resolve(BUNDLES, "..");
 
-/** How many commits the older release is behind HEAD. */
-const BACK = 60;
-
-/** Bundles built from an earlier commit. */
-export interface Release {
-  readonly bundles: string;
-  readonly name: string;
-}
-
-/**
- * Builds the store from an earlier commit, with the current third-party packages. Returns undefined if the repository
- * has no history.
- */
-export function olderRelease(): Release | undefined {
-  const commit = git("rev-parse", "--short", `HEAD~${BACK}`);
-  if (commit === undefined) return undefined;
-  const bundles = join(BUNDLES, "older", commit);
-  const name = `commit ${commit}`;
+/** Builds the store of the last release, with the current third-party packages. Throws if its commit is missing. */
+export function olderRelease(): { readonly bundles: string; readonly name: string } {
+  const release = lastRelease();
+  const bundles = join(BUNDLES, "older", release.commit);
+  const name = `release ${release.version}`;
   if (existsSync(join(bundles, "state-store.mjs"))) return { bundles, name };
   const source = `${bundles}.source`;
   rmSync(source, { recursive: true, force: true });
   mkdirSync(source, { recursive: true });
-  const archive = execFileSync("git", ["archive", commit], { cwd: ROOT, maxBuffer: 256 * 1024 * 1024 });
-  execFileSync("tar", ["-x", "-C", source], { input: archive });
+  extractRelease(release, source);
   linkPackages(source);
   const node = (script: string, ...args: string[]): void => {
     execFileSync(process.execPath, [join(ROOT, "node_modules", script), ...args], { cwd: source, stdio: "pipe" });
@@ -52,14 +39,5 @@ function linkPackages(source: string): void {
     for (const name of readdirSync(join(source, kind))) {
       symlinkSync(join(source, kind, name), join(to, "@trireme", name));
     }
-  }
-}
-
-function git(...args: string[]): string | undefined {
-  try {
-    return execFileSync("git", args, { cwd: ROOT, encoding: "utf8", stdio: "pipe" }).trim();
-  } catch {
-    // No repository, or a shallow clone.
-    return undefined;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Goal: `tri upgrade` upgrades a running cluster from the first release to the current one: no acknowledged write is
+ * Goal: `tri upgrade` upgrades a running cluster from the last release to the current one: no acknowledged write is
  * lost, no request to a Service fails, no container restarts. Method: that release is checked out of the repository's
  * history and started by its own `tri`; 50 writes and 200 requests a second run through the upgrade.
  */
@@ -19,6 +19,7 @@ import {
   isAgentRestarting,
 } from "@trireme/api";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { extractRelease, lastRelease } from "../../last-release.ts";
 import { CLUSTER, type ClusterStatus, HELLO, ROOT } from "../cluster.ts";
 import { type FollowingClient, followingClient } from "../following-client.ts";
 import { fetchText } from "../http.ts";
@@ -26,8 +27,6 @@ import { type Load, startLoad, startSteadyWriter, sumOf } from "../load.ts";
 import { adoptOldProject } from "./old-project.ts";
 import { eventually, must } from "../process.ts";
 
-/** The oldest release whose data must survive an upgrade. */
-const FIRST_RELEASE = "1a43320";
 const NAME = `${CLUSTER.slice(0, 14)}-old`;
 const WRITES_PER_SECOND = 50;
 /** Six processes restart (three stores, three apiservers), and each restart may interrupt ten in-flight writes. */
@@ -73,9 +72,9 @@ async function containers(): Promise<string[]> {
 }
 
 beforeAll(async () => {
-  checkout = mkdtempSync(join(tmpdir(), "trireme-first-"));
-  const archive = `git -C ${ROOT} archive ${FIRST_RELEASE} | tar -x -C ${checkout}`;
-  await must("bash", ["-o", "pipefail", "-c", archive]);
+  const release = lastRelease();
+  checkout = mkdtempSync(join(tmpdir(), "trireme-release-"));
+  extractRelease(release, checkout);
   await tri(checkout, 600_000, "up", "--servers", "3", "--nodes", "2", "-f", HELLO);
   kubeconfig = join(checkout, "server1.kubeconfig");
   const admin = readFileSync(`/var/lib/trireme/${NAME}/admin.kubeconfig`, "utf8");
@@ -85,6 +84,7 @@ beforeAll(async () => {
 }, 700_000);
 
 afterAll(async () => {
+  if (checkout === "") return;
   following?.close();
   await load?.stop();
   await tri(ROOT, 120_000, "down", "--purge");
@@ -123,7 +123,7 @@ async function upgradeUnderLoad(round: string): Promise<void> {
   expect(nodes.items.filter(isAgentRestarting)).toEqual([]);
 }
 
-it("upgrades a cluster of the first release without a lost write, a failed request or a restarted container", async () => {
+it("upgrades a cluster of the last release without a lost write, a failed request or a restarted container", async () => {
   const secrets = following!.client.resource<Secret>(SECRETS, "default");
   const data = { password: "c2VjcmV0" };
   await secrets.create({ metadata: { name: "kept", namespace: "default" }, data } as Secret);

@@ -32,14 +32,12 @@ async function roll(trial: Trial, bundles: string): Promise<string[]> {
 
 async function rollDownAndUp(trial: Trial): Promise<void> {
   const older = olderRelease();
-  if (older === undefined) trial.note("the repository has no history: both releases are the current one");
-  const down = older?.bundles ?? BUNDLES;
-  const then = await roll(trial, down);
+  const then = await roll(trial, older.bundles);
   const now = await roll(trial, BUNDLES);
   trial.proved(
-    then.every((command) => command.includes(`${down}/state-store.mjs`)) &&
+    then.every((command) => command.includes(`${older.bundles}/state-store.mjs`)) &&
       now.every((command) => command.includes(`${BUNDLES}/state-store.mjs`)),
-    `three members to ${older?.name ?? "the same release"} and back, one at a time, under load`,
+    `three members to ${older.name} and back, one at a time, under load`,
   );
   trial.healed();
 }
