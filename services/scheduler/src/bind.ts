@@ -1,12 +1,9 @@
-import { BINDINGS, PODS, type Pod, type Status } from "@trireme/api";
-import { type ErrorCode, type TriremeError, errorFrom } from "@trireme/base";
+import { BINDINGS, type Status } from "@trireme/api";
+import { type TriremeError, errorFrom } from "@trireme/base";
 import { type ApiClient, errorFromStatus } from "@trireme/client";
 import type { Binding } from "./core.ts";
 
-/** Errors returned for a batch if the apiserver or its RBAC roles are from an earlier release. */
-const NOT_SERVED: readonly ErrorCode[] = ["NotFound", "Forbidden"];
-
-/** Binds pods of one namespace in one transaction, if the apiserver supports it. Returns the error of each binding. */
+/** Binds pods of one namespace in one transaction. Returns the error of each binding. */
 export async function bindAll(
   client: () => ApiClient,
   bindings: readonly Binding[],
@@ -25,16 +22,6 @@ export async function bindAll(
     return items.map((_, i) => errors.get(`items[${i}]`));
   } catch (thrown) {
     const error = errorFrom(thrown);
-    if (!NOT_SERVED.includes(error.code)) return items.map(() => error);
+    return items.map(() => error);
   }
-  const errors: (TriremeError | undefined)[] = [];
-  for (const item of items) {
-    try {
-      await client().resource<Pod>(PODS, namespace).subresource("POST", item.metadata.name, "binding", item);
-      errors.push(undefined);
-    } catch (thrown) {
-      errors.push(errorFrom(thrown));
-    }
-  }
-  return errors;
 }

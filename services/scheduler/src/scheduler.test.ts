@@ -56,7 +56,6 @@ class Fixture {
   readonly deletions: string[] = [];
   fenced = 0;
   readonly batches: number[] = [];
-  servesBatches = true;
   respond: Responder = async () => ({});
   readonly scheduler: Scheduler;
   private readonly nodes = new Cache<Node>();
@@ -71,9 +70,7 @@ class Fixture {
       return this.respond();
     };
     const resource = ({ resource: plural }: Resource) => ({
-      subresource: (_method: string, _name: string, _subresource: string, body: Binding) => bind([body]),
-      create: ({ items }: { items: Binding[] }) =>
-        this.servesBatches ? bind(items) : Promise.reject(new TriremeError("NotFound", "no such resource")),
+      create: ({ items }: { items: Binding[] }) => bind(items),
       patch: async (name: string, { body }: { body: Patch }) => {
         if (plural === "pods")
           this.conditions.push(`${name}: ${body.status!.conditions[0]!.message.split(" preemption: ")[0]}`);
@@ -344,16 +341,6 @@ describe("the scheduler", () => {
     await fixture.settle(100);
     expect(fixture.bindings).toEqual(["ns/a -> n1", "ns/b -> n1", "ns/b -> n1"]);
     expect(fixture.events).toContain("b FailedScheduling: Binding rejected: no");
-  });
-
-  it("binds pods one by one through an apiserver of an earlier release", async () => {
-    const fixture = new Fixture();
-    fixture.servesBatches = false;
-    fixture.node("n1");
-    for (const name of ["a", "b"]) fixture.pod(name);
-    fixture.scheduler.startLeading();
-    await fixture.settle();
-    expect(fixture.batches).toEqual([1, 1]);
   });
 
   it("retries a pod with affinity when the pod that it selects is placed, and not for others", async () => {

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { PodCgroups, containerCgroups } from "./pod-cgroups.ts";
+import { PodCgroups, containerCgroup } from "./pod-cgroups.ts";
 
 let dir: string;
 beforeEach(() => {
@@ -76,7 +76,7 @@ describe("the cgroup of a pod", () => {
     expect(readdirSync(join(dir, "t/pods"))).toEqual([]);
   });
 
-  it("supports the paths of older releases", () => {
-    expect(containerCgroups("/t/pods", "u1", "abc")).toEqual(["/t/pods/podu1/abc", "/t/pods/abc"]);
+  it("places a container's cgroup beneath that of its pod", () => {
+    expect(containerCgroup("/t/pods", "u1", "abc")).toBe("/t/pods/podu1/abc");
   });
 });

@@ -21,9 +21,8 @@ export function podMemoryLimit(pod: Pod): number | undefined {
   return containers === undefined ? undefined : containers + SANDBOX_BYTES;
 }
 
-/** Returns the possible paths of a container's cgroup. Pods from older releases have no cgroup of their own. */
-export function containerCgroups(parent: string, uid: string, id: string): readonly string[] {
-  return [`${podCgroup(parent, uid)}/${id}`, `${parent}/${id}`];
+export function containerCgroup(parent: string, uid: string, id: string): string {
+  return `${podCgroup(parent, uid)}/${id}`;
 }
 
 /**
@@ -76,8 +75,8 @@ export class PodCgroups {
   /** Returns the working set of a pod or of one of its containers in bytes, or 0 if it has no cgroup. */
   workingSetOf(uid: string, containerId?: string): number {
     const { counters, parent } = this;
-    const groups = containerId === undefined ? [podCgroup(parent, uid)] : containerCgroups(parent, uid, containerId);
-    return Math.max(...groups.map((group) => (counters && readCounters(counters, group)?.memoryBytes) ?? 0));
+    const group = containerId === undefined ? podCgroup(parent, uid) : containerCgroup(parent, uid, containerId);
+    return (counters && readCounters(counters, group)?.memoryBytes) ?? 0;
   }
 
   /** Limits the memory of all pods together. At the limit, the kernel kills a container and no other process. */

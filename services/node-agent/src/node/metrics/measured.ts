@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import type { Pod } from "@trireme/api";
-import { containerCgroups } from "../../runtime/pod-cgroups.ts";
+import { containerCgroup } from "../../runtime/pod-cgroups.ts";
 import type { RunningContainer, RuntimeIndex } from "../../runtime/runtime-index.ts";
 import { type CgroupRoots, findCgroupRoots } from "../../runtime/usage/cgroup-files.ts";
 import { type ContainerStats, readContainerStats } from "../../runtime/usage/container-stats.ts";
@@ -35,15 +35,13 @@ export class UsageReader {
     const { roots } = this;
     if (roots === undefined) return [];
     return index.running().flatMap(({ pod, container }) => {
-      const [found] = containerCgroups(cgroupParent, pod.uid, container.id).flatMap((group) => {
-        const stats = readContainerStats(roots, group);
-        return stats === undefined ? [] : [{ group, stats }];
-      });
-      if (found === undefined) return [];
+      const group = containerCgroup(cgroupParent, pod.uid, container.id);
+      const stats = readContainerStats(roots, group);
+      if (stats === undefined) return [];
       const { spec } = pods.get(pod.namespace, pod.name) ?? {};
       const declared = [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])];
       const image = declared.find((one) => one.name === container.name)?.image ?? container.image;
-      return [{ pod, container, image, ...found }];
+      return [{ pod, container, image, group, stats }];
     });
   }
 }

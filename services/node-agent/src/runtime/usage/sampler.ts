@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { type Clock, untilNextPeriod } from "@trireme/base";
 import { type Bus, type PodUsage, type Sample, type Usage, sampleCodec, sampleSubject } from "@trireme/bus";
 import type { Logger } from "@trireme/telemetry";
-import { containerCgroups } from "../pod-cgroups.ts";
+import { containerCgroup } from "../pod-cgroups.ts";
 import { type CgroupRoots, type Counters, findCgroupRoots, machineCounters, readCounters } from "./cgroup-files.ts";
 import { type Rate, Rates } from "./rates.ts";
 
@@ -54,13 +54,8 @@ export class UsageSampler {
 
   private sample(roots: CgroupRoots): void {
     const { bus, cgroupParent, clock, index, node } = this.options;
-    const read = (id: string, uid: string): Counters | undefined => {
-      for (const group of containerCgroups(cgroupParent, uid, id)) {
-        const counters = readCounters(roots, group);
-        if (counters !== undefined) return counters;
-      }
-      return undefined;
-    };
+    const read = (id: string, uid: string): Counters | undefined =>
+      readCounters(roots, containerCgroup(cgroupParent, uid, id));
     const at = { wallMs: clock.now(), monotonicMs: clock.monotonic() };
     const sample = takeSample(node, this.rates, index.running(), { read, readMachine }, at);
     if (sample !== undefined) {
