@@ -25,7 +25,7 @@ const isShuffled = process.argv.includes("--sequence.shuffle.files");
 /** Tests that can run without isolation, because they use no servers, module mocks or memory measurements. */
 const PURE = globSync(
   [
-    "libs/{api,base,cel,compose,controller,history,mvcc,raft,scheduling}/{src,testing}/**/*.test.ts",
+    "libs/{api,api-machinery,base,cel,compose,controller,extensions,history,mvcc,raft,scheduling}/{src,testing}/**/*.test.ts",
     "services/{controllers,node-agent,scheduler}/src/**/*.test.ts",
     "services/apiserver/src/{admission,auth,bootstrap,registry,relay,request,storage}/**/*.test.ts",
   ],

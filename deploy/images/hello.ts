@@ -1,4 +1,4 @@
-import { BUSYBOX_IMAGE } from "@trireme/api";
+import { BUSYBOX_IMAGE } from "@trireme/extensions";
 import { type Busybox, findBusybox } from "./busybox.ts";
 import { type Image, layerOf } from "./image.ts";
 import type { TarEntry } from "./tar.ts";

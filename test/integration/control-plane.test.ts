@@ -25,7 +25,6 @@ import {
   type ResourceQuota,
   SERVICES,
   type Service,
-  controllerUser,
 } from "@trireme/api";
 import { type Apiserver, createApiserver } from "@trireme/apiserver";
 import { createPrng, sleep, systemClock } from "@trireme/base";
@@ -33,6 +32,7 @@ import { createMemoryHub, heartbeatCodec, heartbeatSubject } from "@trireme/bus"
 import { type ApiClient, createApiClient } from "@trireme/client";
 import { type InformerFactory, createInformerFactory, leasesOf } from "@trireme/controller";
 import { type ControllersApp, createControllersApp } from "@trireme/controllers";
+import { controllerUser } from "@trireme/extensions";
 import {
   createCa,
   createSealingRing,

@@ -4,8 +4,8 @@
 // once the rules are in the kernel. Exits at the end of the input.
 import { createInterface } from "node:readline";
 import type { EndpointSlice, Ipv4, Ipv4Cidr, Namespace, NetworkPolicy, Node, Pod, Service } from "@trireme/api";
-import { AGENT_LEVEL } from "@trireme/api";
 import { systemClock } from "@trireme/base";
+import { AGENT_LEVEL } from "@trireme/extensions";
 import { BridgePorts, PolicyEnforcer, type PolicyEnforcerOptions, ServiceProxy } from "@trireme/node-agent";
 import { silentLogger } from "@trireme/telemetry";
 

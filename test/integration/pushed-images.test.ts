@@ -1,9 +1,10 @@
 // Goal: an image pushed to one node is copied to another node, and is deleted once it is removed from the list of
 // pushed images. Method: two real containerd instances with the agent's image components and no control plane.
 import { createHash } from "node:crypto";
-import { type Node, PUSHED_IMAGES_CONFIGMAP } from "@trireme/api";
+import type { Node } from "@trireme/api";
 import { systemClock as clock } from "@trireme/base";
 import { ContentStore, type Cri, createCri } from "@trireme/cri";
+import { PUSHED_IMAGES_CONFIGMAP } from "@trireme/extensions";
 import { BlobUploads, PushedImages } from "@trireme/node-agent";
 import { silentLogger as log } from "@trireme/telemetry";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

@@ -2,7 +2,8 @@
 // is interrupted, and keep an application's data. Method: three servers that are also nodes, installed from the release.
 // The commands are read from docs/recovery.md, or from the output of `tri doctor`.
 import { readFileSync } from "node:fs";
-import { BUSYBOX_IMAGE, type Node } from "@trireme/api";
+import type { Node } from "@trireme/api";
+import { BUSYBOX_IMAGE } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../e2e/cluster.ts";
 import { within } from "../e2e/process.ts";

@@ -7,6 +7,22 @@ import type { RepoFile, Violation } from "./repo.ts";
  * are not listed wire the package together: they may import everything, and no layer may import them.
  */
 const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
+  // Clients import resources. No file in their layer or below may import the table of all behaviors.
+  "libs/api": [
+    ["table.ts", "behaviors.ts"],
+    ["pod-security", "catalog.ts", "rollouts.ts", "workloads.ts"],
+    ["groups", "kinds.ts", "resources.ts"],
+    ["behavior", "objects", "schedule"],
+    ["schema"],
+    ["values"],
+  ],
+  "libs/api-machinery": [
+    ["write", "discovery", "server-config"],
+    ["custom-resources"],
+    ["custom-schema", "patch"],
+    ["apply", "openapi", "rules"],
+    ["protobuf"],
+  ],
   "libs/machine": [
     ["join"],
     ["identities", "firewall", "kernel.ts"],

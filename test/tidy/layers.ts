@@ -1,7 +1,8 @@
 import type { RepoFile, Violation } from "./repo.ts";
 
 /** The package layers, lowest first. A package may import its own layer's and lower packages. */
-const PURE = new Set(["api", "cel", "compose", "diagnosis", "history", "raft", "mvcc", "scheduling"]);
+const API = ["cel", "api", "extensions", "api-machinery"];
+const PURE = new Set([...API, "compose", "diagnosis", "history", "raft", "mvcc", "scheduling"]);
 const RUNTIMES = new Set([
   "actor",
   "bus",
@@ -52,9 +53,10 @@ export function importsOf(text: string): string[] {
 
 function layerOf(name: string): number {
   if (name === "base") return 0;
-  if (PURE.has(name)) return 1;
+  if (API.includes(name)) return 1 + API.indexOf(name);
+  if (PURE.has(name)) return 1 + API.length;
   // `machine` is one layer higher, because it imports the other libraries.
-  return name === "machine" ? 3 : 2;
+  return API.length + (name === "machine" ? 3 : 2);
 }
 
 function packageOf(specifier: string): string {

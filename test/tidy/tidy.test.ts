@@ -39,6 +39,11 @@ describe("layers", () => {
     ["libs/scheduling/src/x.ts", `const r = Math.random();`, "purity"],
     ["services/controllers/src/workloads/deployment/decide.ts", `setTimeout(f, 1);`, "purity"],
     ["libs/api/src/x.ts", `import { X } from "@trireme/client";`, "layers"],
+    ["libs/api/src/x.ts", `import { X } from "@trireme/extensions";`, "layers"],
+    ["libs/api/src/x.ts", `import { X } from "@trireme/api-machinery";`, "layers"],
+    ["libs/extensions/src/x.ts", `import { X } from "@trireme/api-machinery";`, "layers"],
+    ["libs/extensions/src/x.ts", `const t = Date.now();`, "purity"],
+    ["libs/api-machinery/src/x.ts", `import { readFile } from "node:fs";`, "purity"],
     ["libs/client/src/x.ts", `import { X } from "@trireme/apiserver";`, "layers"],
     ["libs/pki/src/x.ts", `import { X } from "@trireme/machine";`, "layers"],
     ["libs/machine/src/x.ts", `import { X } from "@trireme/cli";`, "layers"],
@@ -131,6 +136,9 @@ describe("folder layers", () => {
     ["controllers/src/shared/x.ts", `import { X } from "../workloads/job/x.ts";`, 1],
     ["cli/src/machine/x.ts", `import { X } from "../local/x.ts";`, 1],
     ["ui/src/components/x.tsx", `import { X } from "../pages/x.tsx";`, 1],
+    ["../libs/api/src/schema/x.ts", `import { X } from "../groups/core/x.ts";`, 1],
+    ["../libs/api/src/groups/apps/x.ts", `import { X } from "../../behaviors.ts";`, 1],
+    ["../libs/api-machinery/src/rules/x.ts", `import { X } from "../custom-schema/x.ts";`, 1],
     ["../libs/compose/src/load/x.ts", `import { X } from "../convert/x.ts";`, 1],
   ])("detect upward imports in %s: %s", (path, text, violations) => {
     expect(checkFolderLayers({ path: join("services", path), text })).toHaveLength(violations);
@@ -139,9 +147,7 @@ describe("folder layers", () => {
 
 describe("folders", () => {
   it("are small, and do not import each other", () => {
-    const pending = /^libs\/api\b/;
-    const checked = sources.filter(({ path }) => !pending.test(path));
-    expect(describeAll([...checkSizes(checked), ...findMutualFolders(checked)])).toEqual([]);
+    expect(describeAll([...checkSizes(sources), ...findMutualFolders(sources)])).toEqual([]);
   });
 
   it("are reported if they are too large, or their package has no layers", () => {

@@ -1,5 +1,6 @@
-import { compareVersions } from "./custom-resources/version-order.ts";
-import { type Resource, SERVED_RESOURCES, apiVersionOf, resourceFor, resourceForKind } from "./resources.ts";
+import { SERVED_RESOURCES, resourceFor, resourceForKind } from "./resources.ts";
+import { type Resource, apiVersionOf } from "./schema/resource.ts";
+import { compareVersions } from "./values/version-order.ts";
 
 /** The subset of a resource's properties that API discovery uses. */
 export type DiscoveredResource = Omit<Resource, "schema" | "conversion" | "custom" | "phantom">;

@@ -1,6 +1,6 @@
 /** The progress and the revisions of Deployments, StatefulSets and DaemonSets, as clients show and change them. */
 import type { ControllerRevision, DaemonSet, Deployment, PodTemplateSpec, ReplicaSet, StatefulSet } from "./kinds.ts";
-import type { KubeObject } from "./resource.ts";
+import type { KubeObject } from "./schema/resource.ts";
 
 const REVISION = "deployment.kubernetes.io/revision";
 const CHANGE_CAUSE = "kubernetes.io/change-cause";

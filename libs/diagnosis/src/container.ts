@@ -1,4 +1,5 @@
-import { type Container, type ContainerStatus, type Pod, registryOf, onSuccessOf } from "@trireme/api";
+import type { Container, ContainerStatus, Pod } from "@trireme/api";
+import { registryOf, onSuccessOf } from "@trireme/extensions";
 import { amountsOf } from "@trireme/scheduling";
 import { isPullFailure, withoutRuntimePrefix } from "./container-status.ts";
 import { type Diagnosis, type Fix, formatAmount, problem } from "./diagnosis.ts";

@@ -1,6 +1,7 @@
 import * as api from "@trireme/api";
 import type { Event, KubeObject, Resource } from "@trireme/api";
 import { hasCode } from "@trireme/base";
+import * as extensions from "@trireme/extensions";
 import { type ClusterState, clusterOf } from "@trireme/scheduling";
 
 /** Resources that are read in the object's namespace. */
@@ -62,7 +63,7 @@ export async function gatherFacts(
 ): Promise<Facts> {
   if (namespace === undefined) return { now };
   const local: Facts = { now, ...(await listEach(list, LOCAL, namespace)) };
-  const acme = local.ingresses?.filter(api.usesAcme) ?? [];
+  const acme = local.ingresses?.filter(extensions.usesAcme) ?? [];
   const facts = acme.length > 0 ? { ...local, ...(await acmeFacts(list, namespace, acme)) } : local;
   const isUnscheduled = facts.pods?.some((pod) => !pod.spec.nodeName) === true;
   if (!isUnscheduled) {
@@ -94,9 +95,9 @@ async function acmeFacts(
     .flatMap(({ spec }) => spec?.tls ?? [])
     .flatMap(({ secretName = "" }) => (/^[a-z\d.-]+$/.test(secretName) ? secretName : []));
   const { secrets } = await listEach(byName(certificates), { secrets: api.SECRETS }, namespace);
-  const { name, namespace: system } = api.SETTINGS_CONFIGMAP;
+  const { name, namespace: system } = extensions.SETTINGS_CONFIGMAP;
   const { configMaps } = await listEach(byName([name]), { configMaps: api.CONFIGMAPS }, system);
-  const settings = api.clusterSettings(named(configMaps, name)?.data);
+  const settings = extensions.clusterSettings(named(configMaps, name)?.data);
   return {
     secrets: secrets?.map(({ metadata }) => ({ metadata })),
     issuer: configMaps && settings["ingress.acme-directory"],

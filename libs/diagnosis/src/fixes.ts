@@ -1,4 +1,5 @@
-import { type Container, type KubeObject, NAME_LABEL, PART_OF_LABEL, type Pod, controllerOf } from "@trireme/api";
+import { type Container, type KubeObject, type Pod, controllerOf } from "@trireme/api";
+import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
 import { type Fix, referenceTo } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
 

@@ -1,11 +1,5 @@
-import {
-  type Deployment,
-  type Ingress,
-  type KubeObject,
-  SETTINGS_CONFIGMAP,
-  labelSelectorMatches,
-  usesAcme,
-} from "@trireme/api";
+import { type Deployment, type Ingress, type KubeObject, labelSelectorMatches } from "@trireme/api";
+import { SETTINGS_CONFIGMAP, usesAcme } from "@trireme/extensions";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { type Facts, named, timeOf } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";

@@ -1,5 +1,6 @@
 import * as api from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import * as extensions from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";
 import type { Diagnosis } from "./diagnosis.ts";
@@ -37,7 +38,11 @@ async function explain(nodes: object[] | undefined, snapshots: string, nodeName?
     status: { phase: "Bound" },
   };
   const volume = {
-    metadata: { name: "pv", labels: { [api.HOSTNAME_LABEL]: "node2" }, annotations: { [api.SNAPSHOTS]: snapshots } },
+    metadata: {
+      name: "pv",
+      labels: { [api.HOSTNAME_LABEL]: "node2" },
+      annotations: { [extensions.SNAPSHOTS]: snapshots },
+    },
     spec: { local: { path: "/disk/pv" } },
   };
   const lists = new Map<unknown, object[] | undefined>([

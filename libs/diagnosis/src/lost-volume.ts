@@ -5,8 +5,8 @@ import {
   type Pod,
   humanDuration,
   isNodeReady,
-  snapshotsOf,
 } from "@trireme/api";
+import { snapshotsOf } from "@trireme/extensions";
 import { claimNamesOf, hostnameOf } from "@trireme/scheduling";
 import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";

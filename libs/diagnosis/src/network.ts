@@ -1,11 +1,5 @@
-import {
-  type KubeObject,
-  type LabelSelector,
-  type NetworkCheck,
-  type Pod,
-  isNodeReady,
-  labelSelectorMatches,
-} from "@trireme/api";
+import { type KubeObject, type LabelSelector, type Pod, isNodeReady, labelSelectorMatches } from "@trireme/api";
+import type { NetworkCheck } from "@trireme/extensions";
 import type { Diagnosis } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
 

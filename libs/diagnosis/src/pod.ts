@@ -1,17 +1,13 @@
+import { type Pod, controllerOf, findCondition, isNodeReady, isPodReady } from "@trireme/api";
 import {
   DEPENDS_ON,
   NAME_LABEL,
-  type Pod,
-  controllerOf,
   fencedPodsOf,
   fencingPeriodOf,
-  findCondition,
-  isNodeReady,
   isPodCompleted,
-  isPodReady,
   outageOf,
   parseDependencies,
-} from "@trireme/api";
+} from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { type Subject, diagnoseContainer, diagnoseExit } from "./container.ts";
 import { type Diagnosis, healthy, problem } from "./diagnosis.ts";

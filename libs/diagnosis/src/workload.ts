@@ -6,8 +6,8 @@ import {
   type StatefulSet,
   findCondition,
   isConditionTrue,
-  isPodCompleted,
 } from "@trireme/api";
+import { isPodCompleted } from "@trireme/extensions";
 import { type Diagnosis, healthy, problem, referenceTo } from "./diagnosis.ts";
 import { type Facts, lastWarning, ownedBy } from "./facts.ts";
 import { fixIn, fixesForMessage, sh } from "./fixes.ts";

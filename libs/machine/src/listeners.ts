@@ -1,6 +1,6 @@
 /** The sockets on which the programs of this network namespace listen. */
 import { closeSync, openSync, readSync } from "node:fs";
-import { ANY_ADDRESS, type Listener } from "@trireme/api";
+import { ANY_ADDRESS, type Listener } from "@trireme/extensions";
 import { runTool } from "./tool.ts";
 
 /** The start of Linux's default range for the sockets of clients. */

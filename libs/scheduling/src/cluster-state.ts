@@ -1,4 +1,5 @@
-import { LOCAL_PATH_ROOT, type Node, type Pod, isPodTerminal, keyOf } from "@trireme/api";
+import { type Node, type Pod, isPodTerminal, keyOf } from "@trireme/api";
+import { LOCAL_PATH_ROOT } from "@trireme/extensions";
 import { type ClusterObjects, type ClusterView, viewOf } from "./cluster-view.ts";
 import { imagesOf } from "./image-locality.ts";
 import { LruCache } from "./lru-cache.ts";

@@ -1,4 +1,5 @@
-import { type Node, type Pod, referenceOf } from "@trireme/api";
+import type { Node, Pod } from "@trireme/api";
+import { referenceOf } from "@trireme/extensions";
 import type { NodeSet } from "./node-set.ts";
 
 // Kubernetes' range of image sizes: smaller images earn no points, and larger ones earn no more.

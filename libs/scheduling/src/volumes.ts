@@ -1,7 +1,5 @@
 import {
   HOSTNAME_LABEL,
-  LOCAL_PATH_PROVISIONER,
-  LOCAL_PATH_ROOT,
   NO_PROVISIONER,
   type Node,
   type PersistentVolume,
@@ -14,6 +12,7 @@ import {
   labelSelectorMatches,
   parseQuantity,
 } from "@trireme/api";
+import { LOCAL_PATH_PROVISIONER, LOCAL_PATH_ROOT } from "@trireme/extensions";
 import { matchesTerm } from "./node-affinity.ts";
 import type { ClusterView } from "./cluster-view.ts";
 

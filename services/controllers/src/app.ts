@@ -1,5 +1,4 @@
 import { ActorSystem } from "@trireme/actor";
-import { type ControllerAccount, controllerUser } from "@trireme/api";
 import { type Clock, type Prng, hasCode } from "@trireme/base";
 import { type Bus, UsageCache } from "@trireme/bus";
 import type { ApiClient } from "@trireme/client";
@@ -12,6 +11,7 @@ import {
   createInformerFactory,
   waitForFreshCaches,
 } from "@trireme/controller";
+import { type ControllerAccount, controllerUser } from "@trireme/extensions";
 import type { Logger, Page, Registry } from "@trireme/telemetry";
 import { AcmeController } from "./network/acme/controller.ts";
 import { ClusterDnsController } from "./network/clusterdns/controller.ts";

@@ -1,23 +1,28 @@
 import { existsSync, readFileSync, unwatchFile, watchFile } from "node:fs";
 import { join } from "node:path";
-import type { ConfigMap, EndpointSlice, KubeObject, Service } from "@trireme/api";
 import {
+  type ConfigMap,
+  type EndpointSlice,
+  type KubeObject,
+  type Service,
   CONFIGMAPS,
-  DNS_NAMESPACE,
-  DNS_SERVICE,
-  DNS_SLICE,
   ENDPOINTSLICES,
   NAMESPACES,
   SERVICES,
-  SETTINGS_CONFIGMAP,
-  clusterSettings,
-  defaultPodSecurity,
   podSecurityPolicy,
 } from "@trireme/api";
 import { VERSION, errorFrom, systemClock as clock } from "@trireme/base";
 import { type Bus, type NatsCredentials, createNatsBus } from "@trireme/bus";
 import { type ApiClient, createApiClient, delegatedAuthorizer } from "@trireme/client";
 import { type Informer, type InformerFactory, ServerDirectory, createInformerFactory } from "@trireme/controller";
+import {
+  DNS_NAMESPACE,
+  DNS_SERVICE,
+  DNS_SLICE,
+  SETTINGS_CONFIGMAP,
+  clusterSettings,
+  defaultPodSecurity,
+} from "@trireme/extensions";
 import { LiveIdentity } from "@trireme/pki";
 import { type Logger, MetricsServer, type Registry, registryPage } from "@trireme/telemetry";
 import type { DnsConfig } from "./config.ts";

@@ -1,8 +1,9 @@
 import { createSocket } from "node:dgram";
 import { connect, isIP, isIPv6 } from "node:net";
 import { randomInt } from "node:crypto";
-import { type Port, type StubDomain, parsePort } from "@trireme/api";
+import { type Port, parsePort } from "@trireme/api";
 import { FairSet, TriremeError } from "@trireme/base";
+import type { StubDomain } from "@trireme/extensions";
 import { ResponseCache } from "./cache.ts";
 import type { Query } from "./message.ts";
 

@@ -1,4 +1,5 @@
-import { NETWORKS, type Service } from "@trireme/api";
+import type { Service } from "@trireme/api";
+import { NETWORKS } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { peerLookup } from "./networks.ts";
 

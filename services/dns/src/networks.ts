@@ -1,5 +1,6 @@
 /** Networks that compose projects share; see {@link NETWORKS}. Pure. */
-import { DNS_ALIASES, NETWORKS, type Service } from "@trireme/api";
+import type { Service } from "@trireme/api";
+import { DNS_ALIASES, NETWORKS } from "@trireme/extensions";
 
 /** Maximum number of aliases, and of networks, of one Service. */
 const MAX_NAMES = 16;

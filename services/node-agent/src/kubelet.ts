@@ -2,17 +2,11 @@ import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import type { ActorSystem } from "@trireme/actor";
-import {
-  type ClusterSettings,
-  type Node,
-  type Pod,
-  SETTINGS_CONFIGMAP,
-  type Service,
-  clusterSettings,
-} from "@trireme/api";
+import type { Node, Pod, Service } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { type Cri, watchRuntimeEvents } from "@trireme/cri";
+import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import type { AgentConfig } from "./config.ts";
 import type { Drainer } from "./traffic/drain/drainer.ts";

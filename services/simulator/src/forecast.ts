@@ -8,8 +8,6 @@ import {
   type Pod,
   STATEFULSETS,
   controllerOf,
-  fencedPodsOf,
-  fencingPeriodOf,
   keyOf,
   resourceForKind,
 } from "@trireme/api";
@@ -23,6 +21,7 @@ import {
   type WhatIf,
   podsToDrain,
 } from "@trireme/controller";
+import { fencedPodsOf, fencingPeriodOf } from "@trireme/extensions";
 import { silentLogger } from "@trireme/telemetry";
 import { SimulatedCluster } from "./cluster.ts";
 import { estimateFrom } from "./estimates.ts";

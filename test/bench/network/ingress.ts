@@ -3,8 +3,9 @@
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { type Ingress, clusterSettings, parseIpv4 } from "@trireme/api";
+import { type Ingress, parseIpv4 } from "@trireme/api";
 import { systemClock } from "@trireme/base";
+import { clusterSettings } from "@trireme/extensions";
 import { IngressProxy, type IngressProxyOptions } from "@trireme/node-agent";
 import { silentLogger } from "@trireme/telemetry";
 

@@ -1,11 +1,12 @@
 // A node without a container runtime and a network, as in Kubernetes' kubemark. It consists of those components of the
 // agent that send requests to the servers, and of the node's DNS server.
 import { join } from "node:path";
-import { PUSHED_IMAGES_CONFIGMAP, SETTINGS_CONFIGMAP, type WireguardKey } from "@trireme/api";
+import type { WireguardKey } from "@trireme/api";
 import { type Clock, systemClock } from "@trireme/base";
 import { type StreamMessage, streamCodec } from "@trireme/bus";
 import type { ApiObject } from "@trireme/client";
 import type { Cri } from "@trireme/cri";
+import { PUSHED_IMAGES_CONFIGMAP, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { type JoinOptions, type Machine, PORTS, joinCluster } from "@trireme/machine";
 import { type Logger, createRegistry } from "@trireme/telemetry";
 import { ObjectStore } from "../../../libs/controller/src/object-store.ts";

@@ -8,12 +8,12 @@ import {
   type Node,
   PODS,
   type Pod,
-  SETTINGS_CONFIGMAP,
   isNodeReady,
   isPodReady,
 } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import { type Informer, createInformerFactory } from "@trireme/controller";
+import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { createLogger } from "@trireme/telemetry";
 import { type Access, createAccess } from "../../../services/cli/src/access/access.ts";
 import { createToken } from "../../../services/cli/src/access/tokens.ts";

@@ -6,7 +6,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { BUSYBOX_IMAGE } from "@trireme/api";
+import { BUSYBOX_IMAGE } from "@trireme/extensions";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Any, ensureCluster, getJson, leaveNamespace, livePods, tri, triOk } from "../cluster.ts";
 import { fetchText } from "../http.ts";

@@ -6,7 +6,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { COMPOSE_MANAGER, PART_OF_LABEL } from "@trireme/api";
+import { COMPOSE_MANAGER, PART_OF_LABEL } from "@trireme/extensions";
 import { expect, onTestFinished } from "vitest";
 import { busyboxImage, helloImages } from "../../../deploy/images/hello.ts";
 import { packImages } from "../../../deploy/images/image.ts";

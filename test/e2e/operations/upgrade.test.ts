@@ -16,8 +16,8 @@ import {
   type Pod,
   SECRETS,
   type Secret,
-  isAgentRestarting,
 } from "@trireme/api";
+import { isAgentRestarting } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { extractRelease, lastRelease } from "../../last-release.ts";
 import { CLUSTER, type ClusterStatus, HELLO, ROOT } from "../cluster.ts";

@@ -5,7 +5,7 @@
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { VOLUME_ANNOTATIONS } from "@trireme/api";
+import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import {
   type Any,

@@ -1,4 +1,5 @@
-import { FENCED_PODS, NODES, type Node, fencedPodsValue, outageOf } from "@trireme/api";
+import { NODES, type Node } from "@trireme/api";
+import { FENCED_PODS, fencedPodsValue, outageOf } from "@trireme/extensions";
 import type { Action } from "./action.ts";
 import { type State, appOf, isServing } from "./state.ts";
 

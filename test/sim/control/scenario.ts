@@ -2,6 +2,7 @@ import * as api from "@trireme/api";
 import type { KubeObject, Resource } from "@trireme/api";
 import { type Prng, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import * as extensions from "@trireme/extensions";
 import type { Action, User } from "./action.ts";
 import { cutOff } from "./fencing.ts";
 import { NAMESPACE, type State, appOf, isActive } from "./state.ts";
@@ -30,7 +31,7 @@ export async function createFixtures(client: ApiClient): Promise<void> {
       metadata: {
         name,
         labels: { "kubernetes.io/hostname": name },
-        annotations: { [api.LOCAL_PATH_ROOT]: "/volumes" },
+        annotations: { [extensions.LOCAL_PATH_ROOT]: "/volumes" },
       },
       status: {
         capacity,

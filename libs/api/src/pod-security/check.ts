@@ -1,5 +1,5 @@
+import { containersOf } from "../groups/core/pods/containers.ts";
 import type { Container, PodSpec } from "../kinds.ts";
-import { containersOf } from "../workloads.ts";
 
 /** The part of a pod or pod template that the Pod Security Standards restrict. */
 export interface PodLike {

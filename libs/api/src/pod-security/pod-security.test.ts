@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { describeViolations, podSecurityViolations } from "./evaluate.ts";
 import type { PodLike } from "./check.ts";
+import { describeViolations, podSecurityViolations } from "./evaluate.ts";
 import { type PodSecurityPolicy, podSecurityPolicy } from "./policy.ts";
 
 const HARDENED = {

@@ -1,6 +1,6 @@
 /** Reads the Pod Security policy of a namespace from its labels. */
 import { ownValue } from "@trireme/base";
-import { type FieldError, Problems } from "../validate/field-error.ts";
+import { type FieldError, Problems } from "../values/field-error.ts";
 
 /** Pod Security levels, from least to most restrictive. */
 export const POD_SECURITY_LEVELS = ["privileged", "baseline", "restricted"] as const;

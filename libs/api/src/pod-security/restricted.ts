@@ -1,6 +1,6 @@
 /** Restricted level of the Pod Security Standards: hardening beyond the baseline. */
+import { containersOf } from "../groups/core/pods/containers.ts";
 import type { Volume } from "../kinds.ts";
-import { containersOf } from "../workloads.ts";
 import { hasUserNamespace, isManagedProfile, procMount, seccompProfile } from "./baseline.ts";
 import {
   type Check,

@@ -1,4 +1,4 @@
-import { civilFromDays, daysFromCivil } from "../time.ts";
+import { civilFromDays, daysFromCivil } from "../values/time.ts";
 import type { CalendarSchedule, CronSchedule } from "./cron.ts";
 import type { OffsetAt } from "./time-zone.ts";
 

@@ -1,4 +1,4 @@
-import { formatTime } from "../time.ts";
+import { formatTime } from "../values/time.ts";
 
 /** Returns a time zone's UTC offset at the given instant, in milliseconds. */
 export type OffsetAt = (instant: number) => number;

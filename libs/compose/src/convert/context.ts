@@ -2,18 +2,16 @@ import {
   type Container,
   type Job,
   type KubeObject,
-  NAME_LABEL,
-  PART_OF_LABEL,
   type PersistentVolumeClaim,
   type PodSpec,
   RESOURCES,
   apiVersionOf,
-  applyDefaults,
   decodeStrict,
   qualifiedNameProblems,
-  validateCreate,
 } from "@trireme/api";
+import { applyDefaults, validateCreate } from "@trireme/api-machinery";
 import { assert } from "@trireme/base";
+import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
 import type { ConvertOptions, ImageInfo, NodeFolder, ProjectVolume } from "../conversion.ts";
 import type { Project } from "../load/load.ts";
 import type { Value } from "../value.ts";

@@ -1,4 +1,5 @@
-import { ALL_PORTS, DNS_ALIASES, type PodSpec } from "@trireme/api";
+import type { PodSpec } from "@trireme/api";
+import { ALL_PORTS, DNS_ALIASES } from "@trireme/extensions";
 import { dnsLabel, serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, assign, hasHostAccess } from "./context.ts";

@@ -1,5 +1,6 @@
 /** What the cluster holds from earlier applies. */
-import { type KubeObject, ORPHANED_VOLUME, type StatefulSet, VOLUME_ANNOTATIONS, type Volume } from "@trireme/api";
+import type { KubeObject, StatefulSet, Volume } from "@trireme/api";
+import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import type { ConvertOptions, NodeFolder, Storage } from "../conversion.ts";
 import { isWithin } from "../files.ts";
 

@@ -1,4 +1,5 @@
-import { DEVICES, type Deployment, HOST_IP, NETWORKS, type Service, ULIMITS } from "@trireme/api";
+import { type Deployment, type Service, ULIMITS } from "@trireme/api";
+import { DEVICES, HOST_IP, NETWORKS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
 import { convert } from "../index.ts";

@@ -1,5 +1,5 @@
-import { isImageName, repositoryOf } from "@trireme/api";
 import { ownValue } from "@trireme/base";
+import { isImageName, repositoryOf } from "@trireme/extensions";
 import type { Build, ServiceImage } from "../conversion.ts";
 import { baseName, resolvePath } from "../files.ts";
 import { type Value, definitionOf } from "../value.ts";

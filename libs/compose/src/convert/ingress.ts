@@ -1,4 +1,5 @@
-import { HTPASSWD_KEY, NGINX_PREFIX, PROXY_PREFIX, toBase64 } from "@trireme/api";
+import { toBase64 } from "@trireme/api";
+import { HTPASSWD_KEY, NGINX_PREFIX, PROXY_PREFIX } from "@trireme/extensions";
 import { checksum, sortedByKey } from "../names.ts";
 import type { Context, Service } from "./context.ts";
 import { containerPorts } from "./ports.ts";

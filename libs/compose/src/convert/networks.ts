@@ -1,5 +1,5 @@
 /** Networks that a project shares with others, and fixed addresses. */
-import { NETWORKS } from "@trireme/api";
+import { NETWORKS } from "@trireme/extensions";
 import { dnsLabel } from "../names.ts";
 import { type Value, definitionOf } from "../value.ts";
 import type { Context, Service } from "./context.ts";

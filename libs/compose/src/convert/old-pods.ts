@@ -1,5 +1,6 @@
 /** Keeps the pods of a release working while the objects that they share with the next release change. */
-import { FILES_CHECKSUM, NAME_LABEL, type Service, TARGET_PORT, type Volume } from "@trireme/api";
+import type { Service, Volume } from "@trireme/api";
+import { FILES_CHECKSUM, NAME_LABEL, TARGET_PORT } from "@trireme/extensions";
 import { checksum } from "../names.ts";
 import type { Context, Draft } from "./context.ts";
 

@@ -1,4 +1,4 @@
-import { DEPENDS_ON, NAME_LABEL } from "@trireme/api";
+import { DEPENDS_ON, NAME_LABEL } from "@trireme/extensions";
 import type { Context, Service } from "./context.ts";
 import { networkLabel, networksOf, sharedNetworks } from "./networks.ts";
 import { type Port, distinctPorts, tcp } from "./ports.ts";

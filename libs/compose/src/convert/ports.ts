@@ -1,17 +1,15 @@
+import { type ServicePort, isUnicastIpv4, parseIpv4 } from "@trireme/api";
 import {
   ANY_ADDRESS,
   type BoundPort,
   HOST_IP,
   INGRESS_BINDINGS,
   LOOPBACK,
-  type ServicePort,
   formatBoundPort,
   isLoopback,
   isUnavailable,
-  isUnicastIpv4,
   overlaps,
-  parseIpv4,
-} from "@trireme/api";
+} from "@trireme/extensions";
 import type { PublishedPort } from "../conversion.ts";
 import { portRange } from "../load/short-syntax.ts";
 import { checksum, dnsLabel } from "../names.ts";

@@ -1,5 +1,6 @@
 /** Readiness comes from the file's healthcheck, else from the image's, else from the ports that clients connect to. */
-import { PROBE_PORTS, type Probe, SERVE_UNREADY, START_SECONDS } from "@trireme/api";
+import type { Probe } from "@trireme/api";
+import { PROBE_PORTS, SERVE_UNREADY, START_SECONDS } from "@trireme/extensions";
 import { type Context, type Service, assign } from "./context.ts";
 import { awaitedConditions } from "./dependencies.ts";
 import { MAX_PORTS, type Port } from "./ports.ts";

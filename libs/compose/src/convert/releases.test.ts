@@ -1,4 +1,5 @@
-import { type Deployment, ON_SUCCESS, PROBE_PORTS, SERVE_UNREADY, START_SECONDS } from "@trireme/api";
+import type { Deployment } from "@trireme/api";
+import { ON_SUCCESS, PROBE_PORTS, SERVE_UNREADY, START_SECONDS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
 import { type ImageInfo, convert } from "../index.ts";

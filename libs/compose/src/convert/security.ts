@@ -1,4 +1,5 @@
-import { type Container, RUN_AS_USERNAME } from "@trireme/api";
+import type { Container } from "@trireme/api";
+import { RUN_AS_USERNAME } from "@trireme/extensions";
 import { type Context, type Service, assign, hasHostAccess } from "./context.ts";
 
 type SecurityContext = NonNullable<Container["securityContext"]>;

@@ -1,5 +1,6 @@
 /** Files that are stored in ConfigMaps and Secrets. */
-import { VERSION_OF, type Volume, type VolumeMount, toBase64 } from "@trireme/api";
+import { type Volume, type VolumeMount, toBase64 } from "@trireme/api";
+import { VERSION_OF } from "@trireme/extensions";
 import { type Files, baseName, resolvePath } from "../files.ts";
 import { readFile } from "../load/load.ts";
 import { checksum, dnsLabel } from "../names.ts";

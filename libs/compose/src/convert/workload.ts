@@ -1,4 +1,4 @@
-import { CONFIG_CHECKSUM, ON_SUCCESS, WARM_UP_SECONDS, JOB_DEFINITION } from "@trireme/api";
+import { CONFIG_CHECKSUM, ON_SUCCESS, WARM_UP_SECONDS, JOB_DEFINITION } from "@trireme/extensions";
 import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";

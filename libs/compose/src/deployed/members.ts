@@ -1,6 +1,5 @@
 /** The objects of a project in a cluster. */
 import {
-  COMPOSE_MANAGER,
   CONFIGMAPS,
   DAEMONSETS,
   DEPLOYMENTS,
@@ -8,20 +7,23 @@ import {
   INGRESSES,
   JOBS,
   type KubeObject,
-  NAME_LABEL,
   NETWORKPOLICIES,
-  PART_OF_LABEL,
   PERSISTENTVOLUMECLAIMS,
   SECRETS,
   SERVICES,
   STATEFULSETS,
   type Secret,
-  USERS_NAMESPACE,
-  VERSION_OF,
-  VOLUME_ANNOTATIONS,
   claimsOf,
   podSpecOf,
 } from "@trireme/api";
+import {
+  COMPOSE_MANAGER,
+  NAME_LABEL,
+  PART_OF_LABEL,
+  USERS_NAMESPACE,
+  VERSION_OF,
+  VOLUME_ANNOTATIONS,
+} from "@trireme/extensions";
 import type { StoredSecret } from "../load/stored-secrets.ts";
 
 interface Member {

@@ -1,12 +1,7 @@
 /** Reads the facts on which `revert.ts` and `restore.ts` decide. */
-import {
-  type CustomResourceDefinition,
-  type KubeObject,
-  type PersistentVolume,
-  type PersistentVolumeClaim,
-  namespaceIdentity,
-} from "@trireme/api";
+import type { CustomResourceDefinition, KubeObject, PersistentVolume, PersistentVolumeClaim } from "@trireme/api";
 import { hasCode } from "@trireme/base";
+import { namespaceIdentity } from "@trireme/extensions";
 import { type Change, type ChangeObjects, type HistoryQuery, type ObjectRef, qualifiedResource } from "../changes.ts";
 import { readChange, readHistory } from "../read.ts";
 import { releaseConflict } from "./releases.ts";

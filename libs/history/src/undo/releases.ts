@@ -1,5 +1,5 @@
 /** Recognizes the changes that are one part of a release. Their undo would leave the release inconsistent. */
-import { CONFIG_CHECKSUM } from "@trireme/api";
+import { CONFIG_CHECKSUM } from "@trireme/extensions";
 import type { Change, ChangeObjects } from "../changes.ts";
 import { fieldAt } from "./fields.ts";
 import { builtInKind, describeObject } from "./state.ts";

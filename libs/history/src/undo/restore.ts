@@ -1,17 +1,15 @@
 /** Decides the undo of a deletion. */
 import {
-  COMPOSE_MANAGER,
   type Job,
   type KubeObject,
   type PersistentVolume,
   type Pod,
   type Service,
-  VOLUME_NAMESPACE,
   controllerOf,
   finishedCondition,
-  isDiscarded,
   isPodTerminal,
 } from "@trireme/api";
+import { COMPOSE_MANAGER, VOLUME_NAMESPACE, isDiscarded } from "@trireme/extensions";
 import { type Change, type ChangeObjects, type ObjectRef, qualifiedResource } from "../changes.ts";
 import { fieldAt, withField, without } from "./fields.ts";
 import { type Decision, refusal } from "./revert.ts";

@@ -1,5 +1,6 @@
-import { type KubeObject, UNDO_MANAGER } from "@trireme/api";
+import type { KubeObject } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { UNDO_MANAGER } from "@trireme/extensions";
 import { differences, fieldAt, overlaps, withField, withFieldsOf } from "./fields.ts";
 import { collectionPath, objectPath, read } from "./requests.ts";
 import { dependsOn, isDefaultAccount } from "./restore.ts";

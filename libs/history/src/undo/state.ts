@@ -2,16 +2,12 @@
 import {
   type Job,
   type KubeObject,
-  MOVED_FROM,
-  MOVE_REQUEST,
   type PersistentVolumeClaim,
-  RESTORED_FROM,
-  RESTORE_REQUEST,
   SELECTED_NODE,
   type Secret,
   type Service,
-  namespaceIdentity,
 } from "@trireme/api";
+import { MOVED_FROM, MOVE_REQUEST, RESTORED_FROM, RESTORE_REQUEST, namespaceIdentity } from "@trireme/extensions";
 import type { ChangeObjects, ObjectRef } from "../changes.ts";
 import { type Path, differences, fieldAt, withField, without } from "./fields.ts";
 import type { UndoStep } from "./types.ts";

@@ -3,7 +3,6 @@
  */
 import {
   CONFIGMAPS,
-  DEPENDS_ON,
   DEPLOYMENTS,
   type KubeObject,
   NAMESPACES,
@@ -13,6 +12,7 @@ import {
   RUNTIMECLASSES,
   type Resource,
 } from "@trireme/api";
+import { DEPENDS_ON } from "@trireme/extensions";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 import type { NamedTarget, PatchOptions, Written } from "../request/request.ts";

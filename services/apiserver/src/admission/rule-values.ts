@@ -1,4 +1,4 @@
-import { type RuleValues, accessValues } from "@trireme/api";
+import { type RuleValues, accessValues } from "@trireme/api-machinery";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { impersonated } from "../auth/impersonation.ts";
 import type { User } from "../request/user.ts";

@@ -1,13 +1,8 @@
 /** Cluster settings whose values are configuration files of Kubernetes' apiserver. */
-import {
-  type ClusterSettings,
-  type ConfigMap,
-  type FieldError,
-  Problems,
-  readAuditPolicy,
-  readAuthenticationConfig,
-} from "@trireme/api";
+import { type ConfigMap, type FieldError, Problems } from "@trireme/api";
+import { readAuditPolicy, readAuthenticationConfig } from "@trireme/api-machinery";
 import { TriremeError } from "@trireme/base";
+import type { ClusterSettings } from "@trireme/extensions";
 import { readDocuments } from "../yaml/read-documents.ts";
 
 const READERS = { "audit.policy": readAuditPolicy, "authentication.config": readAuthenticationConfig } as const;

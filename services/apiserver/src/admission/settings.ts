@@ -1,15 +1,11 @@
+import { CONFIGMAPS, type ConfigMap, type KubeObject, type Resource, invalidObject } from "@trireme/api";
 import {
-  CONFIGMAPS,
   type ClusterSettings,
-  type ConfigMap,
-  type KubeObject,
-  type Resource,
   SETTINGS_CONFIGMAP,
   clusterSettings,
-  invalidObject,
   isSettingsConfigMap,
   validateClusterSettings,
-} from "@trireme/api";
+} from "@trireme/extensions";
 import type { ClusterReads } from "../registry/admission.ts";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";
 import { validateServerConfig } from "./server-config.ts";

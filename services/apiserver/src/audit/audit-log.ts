@@ -1,11 +1,6 @@
-import {
-  type AuditEvent,
-  type AuditPolicy,
-  type AuditQuery,
-  type AuditSearchResult,
-  matchesAuditQuery,
-} from "@trireme/api";
+import type { AuditPolicy } from "@trireme/api-machinery";
 import type { Clock } from "@trireme/base";
+import { type AuditEvent, type AuditQuery, type AuditSearchResult, matchesAuditQuery } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { ANONYMOUS } from "../request/user.ts";
 import { LogFiles } from "./log-files.ts";

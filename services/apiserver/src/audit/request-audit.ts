@@ -1,17 +1,8 @@
 import { randomUUID } from "node:crypto";
-import {
-  type AuditEvent,
-  type AuditObjectRef,
-  type AuditPolicy,
-  type AuditStage,
-  type AuditUser,
-  HTTP_STATUS,
-  type KubeObject,
-  evaluateAuditPolicy,
-  formatMicroTime,
-  isRefusal,
-} from "@trireme/api";
+import { HTTP_STATUS, type KubeObject, formatMicroTime } from "@trireme/api";
+import { type AuditPolicy, evaluateAuditPolicy } from "@trireme/api-machinery";
 import { type Clock, errorFrom } from "@trireme/base";
+import { type AuditEvent, type AuditObjectRef, type AuditStage, type AuditUser, isRefusal } from "@trireme/extensions";
 import type { OperationAudit, Target } from "../request/request.ts";
 import { ANONYMOUS, type User } from "../request/user.ts";
 

@@ -1,6 +1,6 @@
 import type { TLSSocket } from "node:tls";
-import { USERS_NAMESPACE } from "@trireme/api";
 import { type Clock, type ConnectionGuard, TriremeError, hasCode } from "@trireme/base";
+import { USERS_NAMESPACE } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { expiryOf, userOfConnection } from "./client-certificate.ts";
 import type { Credential } from "./tokens/claims.ts";

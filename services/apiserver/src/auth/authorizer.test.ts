@@ -5,11 +5,9 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
   CLUSTERROLEBINDINGS,
   CLUSTERROLES,
-  INGRESS_CONTROLLER,
   type ClusterRole,
   type KubeObject,
   NAMESPACES,
-  NGINX_PREFIX,
   PODS,
   type Resource,
   SECRETS,
@@ -17,6 +15,7 @@ import {
   SELFSUBJECTRULESREVIEWS,
   SUBJECTACCESSREVIEWS,
 } from "@trireme/api";
+import { INGRESS_CONTROLLER, NGINX_PREFIX } from "@trireme/extensions";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 import { type Attributes, forbiddenMessage } from "../request/policy.ts";
 import { ANONYMOUS } from "../request/user.ts";

@@ -4,23 +4,25 @@ import {
   ENDPOINTSLICES,
   type EndpointSlice,
   INGRESSCLASSES,
-  INGRESS_CONTROLLER,
   IS_DEFAULT_INGRESS_CLASS,
   type IngressClass,
   type KubeObject,
-  LOCAL_PATH_PROVISIONER,
   NAMESPACES,
   PRIORITYCLASSES,
   type Resource,
   SERVICES,
-  SETTINGS_CONFIGMAP,
   STORAGECLASSES,
   SYSTEM_PRIORITY_CLASSES,
   type Service,
   type StorageClass,
-  describeClusterSettings,
   formatIpv4,
 } from "@trireme/api";
+import {
+  INGRESS_CONTROLLER,
+  LOCAL_PATH_PROVISIONER,
+  SETTINGS_CONFIGMAP,
+  describeClusterSettings,
+} from "@trireme/extensions";
 import { hostRecordName } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { APISERVER, PROXY_USER } from "../request/user.ts";

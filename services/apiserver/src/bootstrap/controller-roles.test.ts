@@ -2,7 +2,8 @@
  * Goal: each controller has exactly the permissions it needs (attack A34). Method: authorize a fixed list of requests
  * for each ServiceAccount against the default roles.
  */
-import { CONFIGMAPS, CONTROLLER_ACCOUNTS, type ControllerAccount, type Resource, controllerUser } from "@trireme/api";
+import { CONFIGMAPS, type Resource } from "@trireme/api";
+import { CONTROLLER_ACCOUNTS, type ControllerAccount, controllerUser } from "@trireme/extensions";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Fixture, callerNamed, startPipeline } from "../../testing/fixture.ts";
 import { impersonated, impersonationRights } from "../auth/impersonation.ts";

@@ -3,7 +3,8 @@
  * (`bootstrappolicy/controller_policy.go`) with the verbs that our controllers use. `list` and `watch` are mostly
  * omitted, because the shared informers run as the controller manager.
  */
-import { type ControllerAccount, INGRESS_SERVICE, type PolicyRule } from "@trireme/api";
+import type { PolicyRule } from "@trireme/api";
+import { type ControllerAccount, INGRESS_SERVICE } from "@trireme/extensions";
 import { ruleFor } from "../auth/rbac/rules.ts";
 
 const CORE = "";

@@ -9,13 +9,10 @@ import {
   type Role,
   type RoleBinding,
   type Subject,
-  CLUSTER_PATH,
-  CONTROLLER_ACCOUNTS,
-  IMAGES_RESOURCE,
-  SETTINGS_CONFIGMAP,
   aggregatedRules,
 } from "@trireme/api";
 import { EMPTY_RESOURCES_PATH } from "@trireme/client";
+import { CLUSTER_PATH, CONTROLLER_ACCOUNTS, IMAGES_RESOURCE, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { DELEGATED_AUTH_RULES, NODE_RULES } from "../auth/node/node-authorizer.ts";
 import { READ_VERBS, ruleFor } from "../auth/rbac/rules.ts";
 import { CONTROLLER_RULES, OWN_SERVICES_ACCOUNTS, OWN_SERVICES_RULES, controllerRole } from "./controller-roles.ts";

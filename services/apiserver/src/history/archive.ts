@@ -1,7 +1,7 @@
 import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { ClusterSettings } from "@trireme/api";
 import type { Clock } from "@trireme/base";
+import type { ClusterSettings } from "@trireme/extensions";
 import type { Sealer } from "../trust/sealing/sealer.ts";
 import { type Coverage, NOTHING, rewindTo } from "./coverage.ts";
 import { DataKeys } from "./data-keys.ts";

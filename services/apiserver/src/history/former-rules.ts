@@ -1,4 +1,5 @@
-import { type KubeObject, type PolicyRule, type Role, type RoleBinding, controllerUser } from "@trireme/api";
+import type { KubeObject, PolicyRule, Role, RoleBinding } from "@trireme/api";
+import { controllerUser } from "@trireme/extensions";
 import { type PolicySource, rulesOf } from "../auth/rbac/policies.ts";
 import { type User, accountNamespace } from "../request/user.ts";
 import type { HistoryRecord, Row } from "./records.ts";

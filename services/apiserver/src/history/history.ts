@@ -1,5 +1,5 @@
-import type { ClusterSettings } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
+import type { ClusterSettings } from "@trireme/extensions";
 import type { Logger, Registry } from "@trireme/telemetry";
 import type { LiveCatalog } from "../storage/catalog.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";

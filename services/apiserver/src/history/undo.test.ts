@@ -1,6 +1,6 @@
 /** Undo against a real apiserver. The tests make the writes of the controllers themselves. */
-import { CONFIG_CHECKSUM, RESTORED_FROM } from "@trireme/api";
 import { type ErrorCode, TriremeError } from "@trireme/base";
+import { CONFIG_CHECKSUM, RESTORED_FROM } from "@trireme/extensions";
 import { type Change, type Send, type UndoPlan, needsRollback, planUndo, readHistory, runUndo } from "@trireme/history";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { type SendOptions, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";

@@ -1,5 +1,5 @@
-import type { AuditObjectRef } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import type { AuditObjectRef } from "@trireme/extensions";
 import { attributesOfPath } from "./aggregation/request-attributes.ts";
 import { targetOfRequest } from "./request-info.ts";
 

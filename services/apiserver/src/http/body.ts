@@ -1,6 +1,7 @@
 import type { Readable } from "node:stream";
 import { TriremeError, systemClock } from "@trireme/base";
-import { type RepeatedKeys, decodeProtobuf } from "@trireme/api";
+import type { RepeatedKeys } from "@trireme/api";
+import { decodeProtobuf } from "@trireme/api-machinery";
 import { TimeSlice } from "../request/time-slice.ts";
 import type { User } from "../request/user.ts";
 import { parseYaml } from "../yaml/yaml-thread.ts";

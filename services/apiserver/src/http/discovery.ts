@@ -1,6 +1,5 @@
+import type { ResourceCatalog, ServedGroups } from "@trireme/api";
 import {
-  type ResourceCatalog,
-  type ServedGroups,
   aggregatedDiscovery,
   apiGroup,
   apiGroupList,
@@ -10,7 +9,7 @@ import {
   openApiV2Protobuf,
   openApiV3,
   openApiV3Index,
-} from "@trireme/api";
+} from "@trireme/api-machinery";
 import { KUBERNETES_MINOR, KUBERNETES_VERSION, VERSION } from "@trireme/base";
 import { type Exchange, headerOf, sendBytes, sendJson, sendPieces } from "./exchange.ts";
 import { DISCOVERY_MEDIA_TYPE, wantsAggregatedDiscovery } from "./negotiation.ts";

@@ -1,5 +1,6 @@
 /** Encodes objects, lists and watch events as JSON, YAML or protobuf. */
-import { encodeProtobuf, protobufListHead, protobufListItem, protobufWatchEvent, stringifyObject } from "@trireme/api";
+import { stringifyObject } from "@trireme/api";
+import { encodeProtobuf, protobufListHead, protobufListItem, protobufWatchEvent } from "@trireme/api-machinery";
 import { formatYaml } from "../yaml/format-yaml.ts";
 import type { Encoding } from "./negotiation.ts";
 

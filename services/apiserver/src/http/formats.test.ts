@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import { decodeProtobuf, encodeProtobuf } from "@trireme/api";
+import { decodeProtobuf, encodeProtobuf } from "@trireme/api-machinery";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
 import {

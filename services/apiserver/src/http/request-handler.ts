@@ -1,6 +1,6 @@
 import type { TLSSocket } from "node:tls";
-import { UI_PATH } from "@trireme/api";
 import { type Clock, type ConnectionGuard, FairSet, TriremeError, errorFrom } from "@trireme/base";
+import { UI_PATH } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audit.ts";
 import type { Authenticator } from "../auth/authenticator.ts";

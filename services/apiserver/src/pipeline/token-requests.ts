@@ -8,7 +8,6 @@ import {
   type TokenRequestSpec,
   type TokenReview,
   TokenRequest as TokenRequestSchema,
-  USERS_NAMESPACE,
   conflict,
   decodeStrict,
   formatTime,
@@ -17,6 +16,7 @@ import {
   notFound,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { USERS_NAMESPACE } from "@trireme/extensions";
 import { API_AUDIENCES, BOUND_KINDS, type TokenAuthority } from "../auth/tokens/token-authority.ts";
 import type { TokenSubject } from "../auth/tokens/claims.ts";
 import { type User, nodeOf } from "../request/user.ts";

@@ -1,12 +1,5 @@
-import {
-  ANNOTATIONS_BYTES,
-  type KubeObject,
-  MAX_MANAGER_LENGTH,
-  serverSideApply,
-  trackScale,
-  trackUpdate,
-  withEmptyFields,
-} from "@trireme/api";
+import { ANNOTATIONS_BYTES, type KubeObject } from "@trireme/api";
+import { MAX_MANAGER_LENGTH, serverSideApply, trackScale, trackUpdate, withEmptyFields } from "@trireme/api-machinery";
 import { TriremeError, hasCode } from "@trireme/base";
 import type { Caller, PatchOptions, Target, WriteOptions } from "../request/request.ts";
 import { strategyFor } from "./kinds/strategies.ts";

@@ -1,4 +1,5 @@
-import { type Message, jsonMergePatch, jsonPatch, strategicMergePatch } from "@trireme/api";
+import type { Message } from "@trireme/api";
+import { jsonMergePatch, jsonPatch, strategicMergePatch } from "@trireme/api-machinery";
 import { TriremeError } from "@trireme/base";
 import type { PatchType } from "../request/request.ts";
 

@@ -1,5 +1,6 @@
 /** Goal: nodes can read only the labels and addresses of other nodes' pods, which NetworkPolicies need. */
-import { type KubeObject, PODS, PODS_WITH_ADDRESS, type Resource } from "@trireme/api";
+import { type KubeObject, PODS, type Resource } from "@trireme/api";
+import { PODS_WITH_ADDRESS } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 

@@ -1,4 +1,5 @@
-import { PODS_WITH_ADDRESS, type Pod, type Resource, addressView } from "@trireme/api";
+import type { Pod, Resource } from "@trireme/api";
+import { PODS_WITH_ADDRESS, addressView } from "@trireme/extensions";
 import { StoredObject } from "../request/stored-object.ts";
 import { type User, nodeOf } from "../request/user.ts";
 

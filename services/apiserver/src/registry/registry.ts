@@ -1,17 +1,13 @@
+import { type KubeObject, type Pod, invalidObject, notFound, servedForm } from "@trireme/api";
 import {
-  type KubeObject,
-  type Pod,
   applyDefaults,
-  invalidObject,
-  notFound,
-  servedForm,
   validateCreate,
   validateStatus,
   validateUpdate,
   validationSteps,
   withEmptyFields,
   withoutOmittedFields,
-} from "@trireme/api";
+} from "@trireme/api-machinery";
 import { type Clock, TriremeError, hasCode } from "@trireme/base";
 import type {
   Caller,

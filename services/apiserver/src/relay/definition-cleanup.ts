@@ -1,11 +1,5 @@
-import {
-  CLEANUP_FINALIZER,
-  CUSTOMRESOURCEDEFINITIONS,
-  type CustomResourceDefinition,
-  type Resource,
-  isConditionTrue,
-  withDefinitionStatus,
-} from "@trireme/api";
+import { CUSTOMRESOURCEDEFINITIONS, type CustomResourceDefinition, type Resource, isConditionTrue } from "@trireme/api";
+import { CLEANUP_FINALIZER, withDefinitionStatus } from "@trireme/api-machinery";
 import { type Clock, hasCode } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";

@@ -4,8 +4,8 @@ import {
   type KubeObject,
   type Resource,
   ResourceCatalog,
-  customResourcesOf,
 } from "@trireme/api";
+import { customResourcesOf } from "@trireme/api-machinery";
 import type { Clock } from "@trireme/base";
 import type { StoredObject } from "../request/stored-object.ts";
 import type { ConsistentReads } from "./consistent-reads.ts";

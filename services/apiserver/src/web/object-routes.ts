@@ -1,5 +1,6 @@
-import { NAMESPACES, NAMESPACES_PATH, RESOURCES, type VisibleNamespaces, WHY_PATH, groupResource } from "@trireme/api";
+import { NAMESPACES, RESOURCES, groupResource } from "@trireme/api";
 import { TriremeError, hasCode, systemClock } from "@trireme/base";
+import { NAMESPACES_PATH, type VisibleNamespaces, WHY_PATH } from "@trireme/extensions";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { nextTurn, sendJson } from "../http/exchange.ts";
 import { decodePart } from "../http/request-info.ts";

@@ -1,6 +1,7 @@
 import { X509Certificate } from "node:crypto";
-import { type KubeObject, type LoginCode, type Resource, SECRETS, type Secret } from "@trireme/api";
+import { type KubeObject, type Resource, SECRETS, type Secret } from "@trireme/api";
 import { hasCode } from "@trireme/base";
+import type { LoginCode } from "@trireme/extensions";
 import { createCa, issue } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";

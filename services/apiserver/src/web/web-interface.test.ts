@@ -7,6 +7,7 @@ import { text } from "node:stream/consumers";
 import { connect } from "node:tls";
 import { brotliDecompressSync, gunzipSync } from "node:zlib";
 import * as api from "@trireme/api";
+import * as extensions from "@trireme/extensions";
 import { createCa, issue } from "@trireme/pki";
 import { SignJWT, exportJWK, generateKeyPair } from "jose";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -21,17 +22,18 @@ import {
 
 let server: ServerFixture;
 const WAIT = { timeout: 10_000 };
-const ACCOUNTS = `/api/v1/namespaces/${api.USERS_NAMESPACE}/serviceaccounts`;
+const ACCOUNTS = `/api/v1/namespaces/${extensions.USERS_NAMESPACE}/serviceaccounts`;
 const MAPS = "/api/v1/namespaces/shop/configmaps?fieldSelector=metadata.name!=kube-root-ca.crt";
 
 const send = (path: string, options?: SendOptions): Promise<Answer> =>
   sendTo(server.dir, server.ports.rest, path, options);
 const post = (path: string, body?: unknown, options?: SendOptions) => send(path, { method: "POST", body, ...options });
 const bearer = (token: string): SendOptions => ({ as: "", headers: { authorization: `Bearer ${token}` } });
-const codeFor = async (as?: SendOptions) => (await post(api.LOGIN_CODES_PATH, undefined, as)).json["code"];
-const redeem = (code: unknown) => post(api.SESSIONS_PATH, { code }, { as: "" });
-const logIn = async (as?: SendOptions) => (await redeem(await codeFor(as))).json as unknown as api.Session;
-const audited = async (query: string) => (await send(`${api.AUDIT_PATH}?${query}`)).json["events"] as api.AuditEvent[];
+const codeFor = async (as?: SendOptions) => (await post(extensions.LOGIN_CODES_PATH, undefined, as)).json["code"];
+const redeem = (code: unknown) => post(extensions.SESSIONS_PATH, { code }, { as: "" });
+const logIn = async (as?: SendOptions) => (await redeem(await codeFor(as))).json as unknown as extensions.Session;
+const audited = async (query: string) =>
+  (await send(`${extensions.AUDIT_PATH}?${query}`)).json["events"] as extensions.AuditEvent[];
 
 async function whoIs(token: string): Promise<unknown> {
   const { json } = await post("/apis/authentication.k8s.io/v1/selfsubjectreviews", {}, bearer(token));
@@ -44,7 +46,7 @@ async function addUser(name: string, expirationSeconds = 3600): Promise<string> 
   await post("/apis/rbac.authorization.k8s.io/v1/namespaces/shop/rolebindings", {
     metadata: { name },
     roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: "cluster-admin" },
-    subjects: [{ kind: "ServiceAccount", namespace: api.USERS_NAMESPACE, name }],
+    subjects: [{ kind: "ServiceAccount", namespace: extensions.USERS_NAMESPACE, name }],
   });
   const { json } = await post(`${ACCOUNTS}/${name}/token`, { spec: { expirationSeconds } });
   return (json["status"] as { token: string }).token;
@@ -52,14 +54,14 @@ async function addUser(name: string, expirationSeconds = 3600): Promise<string> 
 
 async function openSocket(token: string, { dir, ports } = server) {
   const protocols = [
-    api.WATCH_PROTOCOL,
+    extensions.WATCH_PROTOCOL,
     `base64url.bearer.authorization.k8s.io.${Buffer.from(token).toString("base64url")}`,
   ];
-  const socket = new WebSocket(`wss://127.0.0.1:${ports.rest}${api.WATCHES_PATH}`, protocols, {
+  const socket = new WebSocket(`wss://127.0.0.1:${ports.rest}${extensions.WATCHES_PATH}`, protocols, {
     ca: readFileSync(join(dir, "ca.crt")),
   });
   onTestFinished(() => socket.terminate());
-  const messages: api.WatchMessage[] = [];
+  const messages: extensions.WatchMessage[] = [];
   socket.on("message", (data: Buffer) => messages.push(JSON.parse(data.toString())));
   const closed = new Promise((resolve) => socket.once("close", resolve));
   await once(socket, "open");
@@ -68,14 +70,15 @@ async function openSocket(token: string, { dir, ports } = server) {
     socket,
     closed,
     of,
-    request: (request: api.WatchRequest) => socket.send(JSON.stringify(request)),
+    request: (request: extensions.WatchRequest) => socket.send(JSON.stringify(request)),
     expect: (id: number, wanted: object[]) => vi.waitFor(() => expect(of(id)).toMatchObject(wanted), WAIT),
   };
 }
 
 beforeAll(async () => {
   server = await startServer();
-  for (const name of ["shop", "other", api.USERS_NAMESPACE]) await post("/api/v1/namespaces", { metadata: { name } });
+  for (const name of ["shop", "other", extensions.USERS_NAMESPACE])
+    await post("/api/v1/namespaces", { metadata: { name } });
 }, 60_000);
 afterAll(() => server.stop());
 
@@ -120,17 +123,17 @@ describe("the pages", () => {
 
 describe("a login code", () => {
   it("yields exactly one session with the caller's identity, which is audited", async () => {
-    const created = await post(api.LOGIN_CODES_PATH);
+    const created = await post(extensions.LOGIN_CODES_PATH);
     expect(created.json["fingerprints"]).toEqual([
       { server: "s1", sha256: expect.stringMatching(/^(\w\w:){31}\w\w$/) },
     ]);
     const answers = await Promise.all([1, 2, 3, 4].map(() => redeem(created.json["code"])));
     expect(answers.map(({ status }) => status).toSorted((a, b) => a - b)).toEqual([200, 401, 401, 401]);
-    const { token, expiresAt } = answers.find(({ status }) => status === 200)!.json as unknown as api.Session;
+    const { token, expiresAt } = answers.find(({ status }) => status === 200)!.json as unknown as extensions.Session;
     expect(await whoIs(token)).toMatchObject({ username: "admin", groups: ["system:masters", "system:authenticated"] });
     expect((expiresAt - Date.now()) / 3_600_000).toBeCloseTo(12, 1);
     const paths = (await audited("user=admin&verb=post")).map(({ requestURI }) => requestURI);
-    expect(paths).toEqual([api.LOGIN_CODES_PATH, api.SESSIONS_PATH]);
+    expect(paths).toEqual([extensions.LOGIN_CODES_PATH, extensions.SESSIONS_PATH]);
     const review = await post("/apis/authentication.k8s.io/v1/tokenreviews", { spec: { token, audiences: ["vault"] } });
     expect(review.json["status"]).toMatchObject({ error: expect.stringContaining("audience") });
   });
@@ -147,14 +150,14 @@ describe("a login code", () => {
   });
 
   it("is refused to nodes, components, and impersonated and anonymous users", async () => {
-    const statusOf = async (as: SendOptions) => (await post(api.LOGIN_CODES_PATH, undefined, as)).status;
+    const statusOf = async (as: SendOptions) => (await post(extensions.LOGIN_CODES_PATH, undefined, as)).status;
     for (const as of ["node", "scheduler", "apiserver-client"]) expect(await statusOf({ as })).toBe(403);
     expect(await statusOf({ headers: { "impersonate-user": "bob" } })).toBe(403);
     expect(await statusOf({ as: "" })).toBe(401);
   });
 
   it("comes with a certificate that all servers present for a name of the loopback address", async () => {
-    const request = async () => (await post(`${api.LOGIN_CODES_PATH}?loopback=true`)).json["loopback"];
+    const request = async () => (await post(`${extensions.LOGIN_CODES_PATH}?loopback=true`)).json["loopback"];
     const [first, second] = (await Promise.all([request(), request()])) as { host: string; sha256: string }[];
     expect(second).toEqual(first);
     const presented = async (servername: string): Promise<string> => {
@@ -170,7 +173,7 @@ describe("a login code", () => {
 
   it("is required in the body", async () => {
     for (const body of [undefined, 1, { code: {} }, { issuer: "x" }]) {
-      expect((await post(api.SESSIONS_PATH, body, { as: "" })).status).toBe(400);
+      expect((await post(extensions.SESSIONS_PATH, body, { as: "" })).status).toBe(400);
     }
   });
 });
@@ -198,19 +201,19 @@ it("exchanges the code of an OIDC issuer for its ID token", async () => {
   const claimMappings = { username: { claim: "sub", prefix: "oidc:" } };
   const jwt = [{ issuer: { url, audiences: ["tri"], certificateAuthority: ca.cert }, claimMappings }];
   const config = JSON.stringify({ apiVersion: "apiserver.config.k8s.io/v1", kind: "AuthenticationConfiguration", jwt });
-  await send(`/api/v1/namespaces/kube-system/configmaps/${api.SETTINGS_CONFIGMAP.name}`, {
+  await send(`/api/v1/namespaces/kube-system/configmaps/${extensions.SETTINGS_CONFIGMAP.name}`, {
     method: "PATCH",
     headers: { "content-type": "application/merge-patch+json" },
     body: { data: { "authentication.config": config } },
   });
   const issuers = [{ url, clientId: "tri", authorizationEndpoint: `${url}/auth` }];
   await vi.waitFor(
-    async () => expect((await send(api.LOGIN_OPTIONS_PATH, { as: "" })).json).toEqual({ issuers }),
+    async () => expect((await send(extensions.LOGIN_OPTIONS_PATH, { as: "" })).json).toEqual({ issuers }),
     WAIT,
   );
   const grant = { issuer: url, code: "c", codeVerifier: "right", redirectUri: "https://here/ui/login" };
-  const exchange = (change: object) => post(api.SESSIONS_PATH, { ...grant, ...change }, { as: "" });
-  const session = (await exchange({})).json as unknown as api.Session;
+  const exchange = (change: object) => post(extensions.SESSIONS_PATH, { ...grant, ...change }, { as: "" });
+  const session = (await exchange({})).json as unknown as extensions.Session;
   expect([session.expiresAt, await whoIs(session.token)]).toMatchObject([4e12, { username: "oidc:carol" }]);
   for (const change of [{ codeVerifier: "wrong" }, { code: "foreign" }, { issuer: "https://elsewhere" }]) {
     expect((await exchange(change)).status).toBe(401);
@@ -220,7 +223,7 @@ it("exchanges the code of an OIDC issuer for its ID token", async () => {
 describe("a socket of watches", () => {
   it("authorizes, audits, resumes and stops each watch", async () => {
     const client = await openSocket((await logIn(bearer(await addUser("bob")))).token);
-    expect(client.socket.protocol).toBe(api.WATCH_PROTOCOL);
+    expect(client.socket.protocol).toBe(extensions.WATCH_PROTOCOL);
     const { json: first } = await post(MAPS, { metadata: { name: "a" } });
     const { resourceVersion } = first["metadata"] as api.KubeObject["metadata"];
     const named = (name: string) => ({ type: "ADDED", object: { metadata: { name } } });
@@ -237,7 +240,7 @@ describe("a socket of watches", () => {
     await post(MAPS, { metadata: { name: "b" } });
     await client.expect(2, [{ object: { kind: "Table", rows: [{ object: { metadata: { name: "b" } } }] } }]);
     expect(client.of(1)).toHaveLength(1);
-    const events = await audited(`resource=secrets&user=system:serviceaccount:${api.USERS_NAMESPACE}:bob`);
+    const events = await audited(`resource=secrets&user=system:serviceaccount:${extensions.USERS_NAMESPACE}:bob`);
     const results = events.map(({ objectRef, responseStatus }) => `${objectRef?.namespace} ${responseStatus?.code}`);
     expect(new Set(results)).toEqual(new Set(["other 403", "shop 200"]));
     await send(`${ACCOUNTS}/bob`, { method: "DELETE" });
@@ -268,7 +271,7 @@ describe("a socket of watches", () => {
   it("closes when the server stops", async () => {
     const other = await startServer();
     const call = (path: string, body?: unknown) => sendTo(other.dir, other.ports.rest, path, { method: "POST", body });
-    const { json } = await call(api.SESSIONS_PATH, (await call(api.LOGIN_CODES_PATH)).json);
+    const { json } = await call(extensions.SESSIONS_PATH, (await call(extensions.LOGIN_CODES_PATH)).json);
     const client = await openSocket(json["token"] as string, other);
     const stopped = other.stop();
     expect(await client.closed).toBe(1000);
@@ -294,9 +297,12 @@ it("drops managedFields from lists and watches on request", async () => {
 });
 
 it("reports the namespaces of a caller", async () => {
-  const own = await send(api.NAMESPACES_PATH, bearer(await addUser("dave")));
+  const own = await send(extensions.NAMESPACES_PATH, bearer(await addUser("dave")));
   expect(own.json).toEqual({ all: false, namespaces: ["shop"] });
-  expect((await send(api.NAMESPACES_PATH)).json).toEqual({ all: true, namespaces: expect.arrayContaining(["other"]) });
+  expect((await send(extensions.NAMESPACES_PATH)).json).toEqual({
+    all: true,
+    namespaces: expect.arrayContaining(["other"]),
+  });
 });
 
 it("diagnoses objects with the caller's permissions", async () => {
@@ -306,7 +312,7 @@ it("diagnoses objects with the caller's permissions", async () => {
     spec: { selector: { a: "b" }, ports: [{ port: 1 }] },
   });
   await post("/api/v1/nodes", { metadata: { name: "n" } });
-  const why = (query: string, options?: SendOptions) => send(`${api.WHY_PATH}?${query}`, options);
+  const why = (query: string, options?: SendOptions) => send(`${extensions.WHY_PATH}?${query}`, options);
   const service = { object: "service/db", healthy: false };
   expect((await why("namespace=shop&object=deployments.apps/none&object=services/db", as)).json).toMatchObject({
     items: [service],
@@ -322,11 +328,11 @@ it("diagnoses objects with the caller's permissions", async () => {
 });
 
 it("reports the servers to administrators only", async () => {
-  const { json } = await send(api.CLUSTER_PATH, bearer((await logIn()).token));
+  const { json } = await send(extensions.CLUSTER_PATH, bearer((await logIn()).token));
   const certificates = expect.arrayContaining([{ name: "apiserver", notAfter: expect.any(Number) }]);
   expect(json).toMatchObject({ server: "s1", servers: [{ name: "s1", raft: { role: "leader" }, certificates }] });
-  expect((await send(api.CLUSTER_PATH, bearer(await addUser("frank")))).status).toBe(403);
-  expect((await send(`${api.CLUSTER_PATH}/local`)).status).toBe(403);
+  expect((await send(extensions.CLUSTER_PATH, bearer(await addUser("frank")))).status).toBe(403);
+  expect((await send(`${extensions.CLUSTER_PATH}/local`)).status).toBe(403);
   const monitoring = { "impersonate-user": "prometheus", "impersonate-group": "system:monitoring" };
-  expect((await send(api.CLUSTER_PATH, { headers: monitoring })).status).toBe(200);
+  expect((await send(extensions.CLUSTER_PATH, { headers: monitoring })).status).toBe(200);
 });

@@ -1,5 +1,5 @@
-import { WATCHES_PATH } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { WATCHES_PATH } from "@trireme/extensions";
 import type { StoreClient } from "@trireme/store-client";
 import type { OidcAuthenticator } from "../auth/oidc/oidc-authenticator.ts";
 import { type Route, anyUser, get } from "../http/routes.ts";

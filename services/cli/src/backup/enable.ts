@@ -1,8 +1,8 @@
 /** The steps of `backup enable` and `backup disable`. */
 import { existsSync, writeFileSync } from "node:fs";
-import { BACKUP_REQUEST, LOCAL_PATH_PROVISIONER, SETTINGS_CONFIGMAP, savedFolderOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { BACKUP_REQUEST, LOCAL_PATH_PROVISIONER, SETTINGS_CONFIGMAP, savedFolderOf } from "@trireme/extensions";
 import { withPlace } from "../errors/classify.ts";
 import { CliError, type Problem } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";

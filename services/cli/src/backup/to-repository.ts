@@ -1,4 +1,4 @@
-import { CLUSTER_SAVED } from "@trireme/api";
+import { CLUSTER_SAVED } from "@trireme/extensions";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

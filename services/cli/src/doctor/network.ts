@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
 import { request } from "node:https";
 import { text } from "node:stream/consumers";
-import { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
+import { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck } from "@trireme/extensions";
 import { type Machine, PORTS } from "@trireme/machine";
 
 /** A check takes about a second, and ten if paths fail. The margin is for a loaded machine. */

@@ -1,8 +1,9 @@
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import { CONFIGMAPS, type KubeObject, SETTINGS_CONFIGMAP } from "@trireme/api";
+import { CONFIGMAPS, type KubeObject } from "@trireme/api";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 import { FORECAST_RESOURCES, type Forecast, type ForecastRequest, type WhatIf } from "@trireme/controller";
+import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { findPrograms } from "../machine/programs.ts";
 
 const PAGE_SIZE = 500;

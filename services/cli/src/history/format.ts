@@ -1,4 +1,5 @@
-import { type KubeObject, USERS_NAMESPACE, humanDuration } from "@trireme/api";
+import { type KubeObject, humanDuration } from "@trireme/api";
+import { USERS_NAMESPACE } from "@trireme/extensions";
 import { type Change, type UndoPlan, describeObject, desiredState } from "@trireme/history";
 import { type Paint, printable } from "../colour.ts";
 import { differenceLines } from "../manifests/diff.ts";

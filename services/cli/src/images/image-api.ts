@@ -1,12 +1,12 @@
+import { type ErrorCode, TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
+import { type ApiClient, errorFromResponse } from "@trireme/client";
 import {
   IMAGE_API_PATH,
   type InspectRequest,
   type Inspection,
   MAX_BLOB_PART,
   type ProjectImageList,
-} from "@trireme/api";
-import { type ErrorCode, TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
-import { type ApiClient, errorFromResponse } from "@trireme/client";
+} from "@trireme/extensions";
 import { printable } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import type { ArchivedImage } from "./image-archive.ts";

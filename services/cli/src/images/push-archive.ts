@@ -1,6 +1,6 @@
-import { referenceOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { referenceOf } from "@trireme/extensions";
 import { ignoreForbidden } from "../objects/scope.ts";
 import type { Progress } from "../progress.ts";
 import { ImageApi } from "./image-api.ts";

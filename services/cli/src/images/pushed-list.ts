@@ -1,6 +1,7 @@
-import { CONFIGMAPS, type ConfigMap, PUSHED_IMAGES_CONFIGMAP, pushedImages, referenceOf } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import { TriremeError, hasCode } from "@trireme/base";
 import { type ApiClient, pushedImageKey } from "@trireme/client";
+import { PUSHED_IMAGES_CONFIGMAP, pushedImages, referenceOf } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 
 const { name: LIST, namespace } = PUSHED_IMAGES_CONFIGMAP;

@@ -1,6 +1,7 @@
-import { type ConfigMap, type Node, SETTINGS_CONFIGMAP, isNodeReady } from "@trireme/api";
+import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
 import { TriremeError, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { waitReady } from "@trireme/machine";
 import { HOST_LABEL, hostRecordName } from "@trireme/pki";
 import type { Progress } from "../progress.ts";

@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
-import { CONFIGMAPS, type ConfigMap, SETTINGS_CONFIGMAP, validateClusterSettings } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import { errorFrom, sleep } from "@trireme/base";
+import { SETTINGS_CONFIGMAP, validateClusterSettings } from "@trireme/extensions";
 import type { Machine } from "@trireme/machine";
 import { serverAccess } from "../access/server-access.ts";
 import { cliError } from "../errors/problem.ts";

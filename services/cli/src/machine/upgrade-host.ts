@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
-import { AGENT_RESTARTING, NODES, type Node } from "@trireme/api";
+import { NODES, type Node } from "@trireme/api";
+import { AGENT_RESTARTING } from "@trireme/extensions";
 import {
   type Machine,
   PORTS,

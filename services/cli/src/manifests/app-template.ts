@@ -1,4 +1,5 @@
-import { NAME_LABEL, YAML_OPTIONS } from "@trireme/api";
+import { YAML_OPTIONS } from "@trireme/api";
+import { NAME_LABEL } from "@trireme/extensions";
 import { stringify } from "yaml";
 
 export interface App {

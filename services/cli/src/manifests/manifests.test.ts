@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { type KubeObject, urlsOf } from "@trireme/api";
+import type { KubeObject } from "@trireme/api";
+import { urlsOf } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { nameOf } from "../objects/resolve.ts";
 import { type ManifestObject, parseManifests } from "./parse.ts";

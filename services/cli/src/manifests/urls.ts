@@ -6,18 +6,16 @@ import {
   type Ingress,
   type KubeObject,
   NODES,
-  NO_INGRESS_TEXT,
   type Node,
-  type PublishedUrl,
   type Service,
   externalIpv4,
   internalIpv4,
   isNodeReady,
   labelSelectorMatches,
   publishedIpv4,
-  urlsOf,
 } from "@trireme/api";
 import { sleep } from "@trireme/base";
+import { NO_INGRESS_TEXT, type PublishedUrl, urlsOf } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 import { describePort, takenPorts } from "../doctor/ports.ts";
 import { localClusterOf } from "../local/api.ts";

@@ -1,17 +1,16 @@
 import {
-  ANONYMOUS_VOLUMES,
   type Container,
   type CronJob,
   type Pod,
   type Service,
   type StatefulSet,
-  VOLUME_ANNOTATIONS,
   labelSelectorMatches,
   labelSelectorRequirements,
   isPodTerminal,
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import { isPullFailure } from "@trireme/diagnosis";
+import { ANONYMOUS_VOLUMES, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";

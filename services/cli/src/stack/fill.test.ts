@@ -1,5 +1,6 @@
-import { IMPORT_READ_ONLY, IMPORT_STATE, type PersistentVolumeClaim } from "@trireme/api";
+import type { PersistentVolumeClaim } from "@trireme/api";
 import type { ProjectVolume } from "@trireme/compose";
+import { IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { type DockerContainer, runningUsers } from "../volumes/docker.ts";
 import { dockerVolumeOf, treatmentOf } from "./fill.ts";

@@ -1,16 +1,9 @@
 /** Copies the data that a project has on this machine into its claims, before their pods start. */
 import { statSync } from "node:fs";
 import { basename, dirname, relative } from "node:path";
-import {
-  IMPORT_FINGERPRINT,
-  IMPORT_READ_ONLY,
-  IMPORT_STATE,
-  type KubeObject,
-  PERSISTENTVOLUMECLAIMS,
-  type PersistentVolumeClaim,
-  type PodSpec,
-} from "@trireme/api";
+import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim, type PodSpec } from "@trireme/api";
 import { type Conversion, type ProjectVolume, dnsLabel, serviceName } from "@trireme/compose";
+import { IMPORT_FINGERPRINT, IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 import { CliError, cliError } from "../errors/problem.ts";
 import type { Change } from "../manifests/apply.ts";

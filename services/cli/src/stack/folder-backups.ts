@@ -1,16 +1,15 @@
 import {
-  BACKUP_FOLDER,
   type Deployment,
   HOSTNAME_LABEL,
   NODES,
   type Node,
-  PART_OF_LABEL,
   PERSISTENTVOLUMES,
   type PersistentVolume,
   isNodeReady,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import type { Conversion } from "@trireme/compose";
+import { BACKUP_FOLDER, PART_OF_LABEL } from "@trireme/extensions";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { writtenBy } from "./deletions.ts";
 

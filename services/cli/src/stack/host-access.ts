@@ -1,18 +1,15 @@
 import {
   CONFIGMAPS,
-  type ClusterSettings,
   type ConfigMap,
   type Deployment,
   type PodLike,
-  SETTINGS_CONFIGMAP,
-  clusterSettings,
-  defaultPodSecurity,
   describeViolations,
   formatLevel,
   podSecurityViolations,
 } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings, defaultPodSecurity } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 import { printable } from "../colour.ts";
 import { CliError, type Problem } from "../errors/problem.ts";

@@ -1,8 +1,9 @@
 import { gzipSync } from "node:zlib";
-import { type InspectRequest, type Inspection, statusOf } from "@trireme/api";
+import { statusOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type Conversion, type ServiceImage, imageInfoOf } from "@trireme/compose";
+import type { InspectRequest, Inspection } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { createProgress } from "../progress.ts";
 import type { Pin } from "./releases/history.ts";

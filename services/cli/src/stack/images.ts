@@ -1,4 +1,3 @@
-import type { Inspection } from "@trireme/api";
 import { errorFrom, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import {
@@ -10,6 +9,7 @@ import {
   pinsByImage,
   platformMismatch,
 } from "@trireme/compose";
+import type { Inspection } from "@trireme/extensions";
 import { shownPlace } from "../compose/read.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { ImageApi, isOlderRelease } from "../images/image-api.ts";

@@ -1,5 +1,6 @@
-import { DEVICES, HOST_IP, type KubeObject, NAME_LABEL, NETWORKS, ULIMITS } from "@trireme/api";
+import { type KubeObject, ULIMITS } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { DEVICES, HOST_IP, NAME_LABEL, NETWORKS } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import type { Progress } from "../progress.ts";
 import { warnOfOldNodes } from "./old-nodes.ts";

@@ -1,17 +1,6 @@
-import {
-  AGENT_LEVEL,
-  DEVICES,
-  type Deployment,
-  HOST_IP,
-  type KubeObject,
-  NAME_LABEL,
-  NETWORKS,
-  NODES,
-  type Node,
-  ULIMITS,
-  isLoopback,
-} from "@trireme/api";
+import { type Deployment, type KubeObject, NODES, type Node, ULIMITS } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { AGENT_LEVEL, DEVICES, HOST_IP, NAME_LABEL, NETWORKS, isLoopback } from "@trireme/extensions";
 import { ignoreForbidden } from "../objects/scope.ts";
 import type { Progress } from "../progress.ts";
 

@@ -1,4 +1,5 @@
-import { HOST_IP, type KubeObject, type Listener, boundPortsOf } from "@trireme/api";
+import type { KubeObject } from "@trireme/api";
+import { HOST_IP, type Listener, boundPortsOf } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { accessLines } from "../compose/announce.ts";
 import { type PortState, portConflicts } from "./port-conflicts.ts";

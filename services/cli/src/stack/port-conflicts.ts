@@ -1,20 +1,18 @@
 /** Finds the ports that an apply cannot have. Pure. */
+import { type KubeObject, type Service, keyOf } from "@trireme/api";
 import {
   ANY_ADDRESS,
   type BoundPort,
   HOST_IP,
   INGRESS_BINDINGS,
-  type KubeObject,
   type Listener,
-  type Service,
   boundPortsOf,
   formatBoundPort,
   isLoopback,
   isShareablePort,
-  keyOf,
   listenerOn,
   overlaps,
-} from "@trireme/api";
+} from "@trireme/extensions";
 
 /** A machine on which ports are published. */
 export interface Machine {

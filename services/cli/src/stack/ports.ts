@@ -1,30 +1,32 @@
 import { networkInterfaces } from "node:os";
 import {
-  ANNOUNCED,
   type Deployment,
-  HOST_IP,
   INGRESSCLASSES,
   INGRESSES,
-  INGRESS_SERVICE,
   type Ingress,
   type IngressClass,
   type KubeObject,
   NODES,
   type Node,
-  PORT_CONFLICT,
   SERVICES,
   type Service,
-  addressesOfNode,
-  boundPortsOf,
   findCondition,
-  hostSocketsOf,
   isClusterPort,
   isNodeReady,
   keyOf,
-  managedIngresses,
 } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import {
+  ANNOUNCED,
+  HOST_IP,
+  INGRESS_SERVICE,
+  PORT_CONFLICT,
+  addressesOfNode,
+  boundPortsOf,
+  hostSocketsOf,
+  managedIngresses,
+} from "@trireme/extensions";
 import { readListeners } from "@trireme/machine";
 import type { Access } from "../access/access.ts";
 import { printable } from "../colour.ts";

@@ -1,6 +1,7 @@
-import { COMPOSE_MANAGER, CONTROLLERREVISIONS, type KubeObject, PODS, REPLICASETS } from "@trireme/api";
+import { CONTROLLERREVISIONS, type KubeObject, PODS, REPLICASETS } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { MEMBER_KINDS, isAmong, isConverted, isVersion, memberSelector } from "@trireme/compose";
+import { COMPOSE_MANAGER } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 import type { Target } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";

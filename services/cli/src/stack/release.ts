@@ -1,8 +1,9 @@
 /** A release is the rollout of one revision. It ends as good, or as failed and with a return to the last good one. */
 import { isDeepStrictEqual } from "node:util";
-import { NAME_LABEL, PODS, type Pod, onSuccessOf } from "@trireme/api";
+import { PODS, type Pod } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { isSameVersion } from "@trireme/compose";
+import { NAME_LABEL, onSuccessOf } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 import { problemsOf } from "../errors/classify.ts";
 import { CliError } from "../errors/problem.ts";

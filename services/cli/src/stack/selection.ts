@@ -2,8 +2,9 @@
  * An apply of some services, as in `tri up web`. The whole project is converted, because a service's objects depend on
  * the others, and the result is then narrowed. Pure.
  */
-import { type KubeObject, NAME_LABEL, type StatefulSet } from "@trireme/api";
+import type { KubeObject, StatefulSet } from "@trireme/api";
 import { type Conversion, serviceName } from "@trireme/compose";
+import { NAME_LABEL } from "@trireme/extensions";
 import { podSpecOf } from "../volumes/mounts.ts";
 
 export const ownerOf = ({ metadata }: KubeObject): string | undefined => metadata.labels?.[NAME_LABEL];

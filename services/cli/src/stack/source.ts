@@ -1,5 +1,6 @@
-import { NAME_LABEL, resourceForKind } from "@trireme/api";
+import { resourceForKind } from "@trireme/api";
 import type { Conversion, ConvertOptions, ConvertedService, Place, StoredSecret } from "@trireme/compose";
+import { NAME_LABEL } from "@trireme/extensions";
 import {
   type ComposeOptions,
   convertProject,

@@ -1,6 +1,7 @@
-import { DEPLOYMENTS, type KubeObject, NAME_LABEL, PERSISTENTVOLUMECLAIMS, type Secret } from "@trireme/api";
+import { DEPLOYMENTS, type KubeObject, PERSISTENTVOLUMECLAIMS, type Secret } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { orphansOf } from "@trireme/compose";
+import { NAME_LABEL } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import type { Target } from "../objects/resolve.ts";
 import { createProgress } from "../progress.ts";

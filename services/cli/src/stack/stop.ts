@@ -1,16 +1,6 @@
-import {
-  DEPENDS_ON,
-  type Deployment,
-  type Job,
-  type KubeObject,
-  PODS,
-  type Pod,
-  STOPPED,
-  finishedCondition,
-  isStopped,
-  parseDependencies,
-} from "@trireme/api";
+import { type Deployment, type Job, type KubeObject, PODS, type Pod, finishedCondition } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { DEPENDS_ON, STOPPED, isStopped, parseDependencies } from "@trireme/extensions";
 import { cliError } from "../errors/problem.ts";
 import { follow } from "../objects/follow.ts";
 import { type Target, clientFor, selects } from "../objects/resolve.ts";

@@ -7,11 +7,8 @@ import {
   HOSTNAME_LABEL,
   JOBS,
   type KubeObject,
-  LOCAL_PATH_ROOT,
   NODES,
   type Node,
-  ORPHANED_VOLUME,
-  PART_OF_LABEL,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
   type PersistentVolume,
@@ -19,11 +16,11 @@ import {
   SELFSUBJECTACCESSREVIEWS,
   STATEFULSETS,
   type SelfSubjectAccessReview,
-  VOLUME_ANNOTATIONS,
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type Conversion, type NodeFolder, type Storage, serviceName } from "@trireme/compose";
+import { LOCAL_PATH_ROOT, ORPHANED_VOLUME, PART_OF_LABEL, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { localClusterOf } from "../local/api.ts";
 import { ignoreForbidden } from "../objects/scope.ts";

@@ -1,21 +1,17 @@
 /** Describes planned changes in the terms of a compose file. Pure. Never shows a variable's value or a secret. */
 import { isDeepStrictEqual } from "node:util";
-import {
-  CONFIG_CHECKSUM,
-  type ConfigMap,
-  type Container,
-  DEPENDS_ON,
-  type Deployment,
-  type HorizontalPodAutoscaler,
-  type Ingress,
-  type KubeObject,
-  NAME_LABEL,
-  type PersistentVolumeClaim,
-  type PodSpec,
-  type Service,
-  VOLUME_ANNOTATIONS,
-  shownImageName,
+import type {
+  ConfigMap,
+  Container,
+  Deployment,
+  HorizontalPodAutoscaler,
+  Ingress,
+  KubeObject,
+  PersistentVolumeClaim,
+  PodSpec,
+  Service,
 } from "@trireme/api";
+import { CONFIG_CHECKSUM, DEPENDS_ON, NAME_LABEL, VOLUME_ANNOTATIONS, shownImageName } from "@trireme/extensions";
 import { structuredPatch } from "diff";
 import { type Paint, plainLine } from "../colour.ts";
 import { type Change, desiredState } from "../manifests/apply.ts";

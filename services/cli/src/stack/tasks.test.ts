@@ -1,4 +1,5 @@
-import { DEPENDS_ON, type KubeObject, VOLUME_ANNOTATIONS } from "@trireme/api";
+import type { KubeObject } from "@trireme/api";
+import { DEPENDS_ON, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import type { Change } from "../manifests/apply.ts";
 import { type Dependents, type ServiceState, serviceState } from "./progress/service-state.ts";

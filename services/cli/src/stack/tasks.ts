@@ -1,5 +1,6 @@
 /** Tasks that other services wait for with `service_completed_successfully`, such as migrations. Pure. */
-import { DEPENDS_ON, type Deployment, type Job, type KubeObject, parseDependencies } from "@trireme/api";
+import type { Deployment, Job, KubeObject } from "@trireme/api";
+import { DEPENDS_ON, parseDependencies } from "@trireme/extensions";
 import type { Change } from "../manifests/apply.ts";
 import { isFinished } from "./stop.ts";
 import { folderOf } from "./storage.ts";

@@ -6,11 +6,11 @@ import {
   type RoleBinding,
   SERVICEACCOUNTS,
   type TokenRequest,
-  USERS_NAMESPACE,
   formatTime,
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { USERS_NAMESPACE } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 
 export const ROLES = ["view", "edit", "admin"] as const;

@@ -5,20 +5,17 @@ import {
   type ConfigMap,
   type KubeObject,
   NAMESPACES,
-  PART_OF_LABEL,
   PERSISTENTVOLUMES,
   PODS,
   type PersistentVolume,
   type Pod,
   type PodLike,
   type RoleBinding,
-  SETTINGS_CONFIGMAP,
-  clusterSettings,
-  defaultPodSecurity,
   podSecurityPolicy,
   podSecurityViolations,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { PART_OF_LABEL, SETTINGS_CONFIGMAP, clusterSettings, defaultPodSecurity } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { printNote } from "../objects/output.ts";

@@ -1,17 +1,8 @@
 /** The settings and credentials of backups, as stored in the cluster. */
 import { randomBytes } from "node:crypto";
-import {
-  BACKUP_SECRET,
-  CLUSTER_SAVED,
-  CONFIGMAPS,
-  type ConfigMap,
-  SECRETS,
-  SETTINGS_CONFIGMAP,
-  type Secret,
-  clusterSettings,
-  humanDuration,
-} from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, SECRETS, type Secret, humanDuration } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { BACKUP_SECRET, CLUSTER_SAVED, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 

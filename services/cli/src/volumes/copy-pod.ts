@@ -1,7 +1,8 @@
 /** A pod that mounts a claim for the duration of a copy. It needs the role `edit`, and passes Pod Security `baseline`. */
-import { BUSYBOX_IMAGE, PODS, type Pod, isPodTerminal } from "@trireme/api";
+import { PODS, type Pod, isPodTerminal } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { BUSYBOX_IMAGE } from "@trireme/extensions";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";

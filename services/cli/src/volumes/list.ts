@@ -5,9 +5,9 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   humanDuration,
-  snapshotsOf,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { snapshotsOf } from "@trireme/extensions";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { formatTable } from "../table.ts";
 

@@ -1,5 +1,6 @@
 /** Which pods and workloads use a claim. Pure. */
-import { type KubeObject, NAME_LABEL, type PodSpec, claimsOf, podSpecOf } from "@trireme/api";
+import { type KubeObject, type PodSpec, claimsOf, podSpecOf } from "@trireme/api";
+import { NAME_LABEL } from "@trireme/extensions";
 
 export { claimsOf, podSpecOf };
 

@@ -1,9 +1,7 @@
 import {
-  BACKUP_REQUEST,
   EVENTS,
   type Event,
   HOSTNAME_LABEL,
-  MOVE_REQUEST,
   NODES,
   type Node,
   PERSISTENTVOLUMECLAIMS,
@@ -12,13 +10,11 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
-  RESTORE_REQUEST,
-  VOLUME_ANNOTATIONS,
   isNodeReady,
-  savedFolderOf,
 } from "@trireme/api";
 import { TriremeError, hasCode, sleep } from "@trireme/base";
 import type { ApiClient, ResourceClient } from "@trireme/client";
+import { BACKUP_REQUEST, MOVE_REQUEST, RESTORE_REQUEST, VOLUME_ANNOTATIONS, savedFolderOf } from "@trireme/extensions";
 import { backupsDisabled, readBackupSettings } from "./backup-settings.ts";
 import { cliError } from "../errors/problem.ts";
 import { printable } from "../objects/output.ts";

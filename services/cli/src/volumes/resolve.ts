@@ -2,12 +2,12 @@
 import {
   type KubeObject,
   NAMESPACES,
-  PART_OF_LABEL,
   PERSISTENTVOLUMECLAIMS,
   type PersistentVolumeClaim,
   type StatefulSet,
 } from "@trireme/api";
 import { dnsLabel, serviceName } from "@trireme/compose";
+import { PART_OF_LABEL } from "@trireme/extensions";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { convertProject, currentProject, readProject } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";

@@ -2,18 +2,14 @@
 import { lstatSync, rmSync } from "node:fs";
 import {
   HOSTNAME_LABEL,
-  LOCAL_PATH_ROOT,
-  MOVE_REQUEST,
   NODES,
   type Node,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
   type PersistentVolume,
   type PersistentVolumeClaim,
-  RESTORE_REQUEST,
-  VOLUME_ANNOTATIONS,
-  extractedPath,
 } from "@trireme/api";
+import { LOCAL_PATH_ROOT, MOVE_REQUEST, RESTORE_REQUEST, VOLUME_ANNOTATIONS, extractedPath } from "@trireme/extensions";
 import { quote } from "../cluster/ssh.ts";
 import { cliError } from "../errors/problem.ts";
 import { printLine, printable } from "../objects/output.ts";

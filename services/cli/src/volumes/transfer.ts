@@ -1,9 +1,6 @@
 /** Copies data into and out of claims. */
 import { PassThrough } from "node:stream";
 import {
-  IMPORT_FINGERPRINT,
-  IMPORT_READ_ONLY,
-  IMPORT_STATE,
   type KubeObject,
   PERSISTENTVOLUMECLAIMS,
   PODS,
@@ -11,6 +8,7 @@ import {
   type Pod,
   isPodTerminal,
 } from "@trireme/api";
+import { IMPORT_FINGERPRINT, IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/extensions";
 import { cliError } from "../errors/problem.ts";
 import { printable } from "../objects/output.ts";
 import { write } from "../pods/channels.ts";

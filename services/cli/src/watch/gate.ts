@@ -3,7 +3,8 @@
  * container of that image: the gate. It receives the files, then copies the targets to a volume that the service's
  * container mounts in their place.
  */
-import { BUSYBOX_IMAGE, type Container, type Deployment } from "@trireme/api";
+import type { Container, Deployment } from "@trireme/api";
+import { BUSYBOX_IMAGE } from "@trireme/extensions";
 
 const FOLDER = "/.tri-watch";
 export const GATE_BUSYBOX = `${FOLDER}/busybox`;

@@ -1,8 +1,9 @@
 import { statSync } from "node:fs";
 import { dirname, relative } from "node:path";
-import { type Deployment, NAME_LABEL, type Pod } from "@trireme/api";
+import type { Deployment, Pod } from "@trireme/api";
 import { errorFrom, sleep } from "@trireme/base";
 import type { WatchRule } from "@trireme/compose";
+import { NAME_LABEL } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 import { plainLine } from "../colour.ts";
 import { cliError } from "../errors/problem.ts";

@@ -4,12 +4,12 @@ import {
   type Node,
   type Pod,
   type Service,
-  TARGET_PORT,
   isPodTerminal,
   isUnicastIpv4,
   parseIpv4,
   parsePort,
 } from "@trireme/api";
+import { TARGET_PORT } from "@trireme/extensions";
 import { isLost } from "../shared/ownership.ts";
 import { decideTraffic } from "./release-traffic.ts";
 import type { EndpointGroup } from "./service-pods.ts";

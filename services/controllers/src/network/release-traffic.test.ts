@@ -1,4 +1,5 @@
-import { type Pod, SERVE_UNREADY, WARM_UP_SECONDS, formatTime } from "@trireme/api";
+import { type Pod, formatTime } from "@trireme/api";
+import { SERVE_UNREADY, WARM_UP_SECONDS } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { decideTraffic } from "./release-traffic.ts";
 

@@ -1,4 +1,5 @@
-import { type Pod, SERVE_UNREADY, WARM_UP_SECONDS, controllerOf, isPodCompleted } from "@trireme/api";
+import { type Pod, controllerOf } from "@trireme/api";
+import { SERVE_UNREADY, WARM_UP_SECONDS, isPodCompleted } from "@trireme/extensions";
 import { isActive, isReady, msUntilAvailable } from "../shared/ownership.ts";
 
 export interface Traffic {

@@ -1,4 +1,5 @@
-import { type ConfigMap, SETTINGS_CONFIGMAP } from "@trireme/api";
+import type { ConfigMap } from "@trireme/api";
+import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { ROOT_CA_CONFIGMAP, trimConfigMap } from "./transforms.ts";
 

@@ -1,5 +1,6 @@
 // Transforms for informers. Every server caches all objects, so fields that no controller reads are removed first.
-import { type ConfigMap, type KubeObject, isSettingsConfigMap } from "@trireme/api";
+import type { ConfigMap, KubeObject } from "@trireme/api";
+import { isSettingsConfigMap } from "@trireme/extensions";
 
 export const ROOT_CA_CONFIGMAP = "kube-root-ca.crt";
 

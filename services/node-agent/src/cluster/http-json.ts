@@ -1,7 +1,8 @@
 /** Request bodies and JSON responses of the agent's HTTPS server. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { HTTP_STATUS, MAX_BLOB_PART, statusOf } from "@trireme/api";
+import { HTTP_STATUS, statusOf } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
+import { MAX_BLOB_PART } from "@trireme/extensions";
 
 export async function readBody(request: IncomingMessage): Promise<Buffer> {
   const chunks: Buffer[] = [];

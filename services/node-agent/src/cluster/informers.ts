@@ -1,15 +1,13 @@
-import type {
-  EndpointSlice,
-  Ingress,
-  IngressClass,
-  Namespace,
-  NetworkPolicy,
-  Node,
-  PersistentVolume,
-  Pod,
-  Service,
-} from "@trireme/api";
 import {
+  type EndpointSlice,
+  type Ingress,
+  type IngressClass,
+  type Namespace,
+  type NetworkPolicy,
+  type Node,
+  type PersistentVolume,
+  type Pod,
+  type Service,
   ENDPOINTSLICES,
   INGRESSCLASSES,
   INGRESSES,
@@ -18,11 +16,11 @@ import {
   NODES,
   PERSISTENTVOLUMES,
   PODS,
-  PODS_WITH_ADDRESS,
   SERVICES,
 } from "@trireme/api";
 import { podAddressesSubject, podsOnNodeSubject } from "@trireme/bus";
 import type { Informer, InformerFactory } from "@trireme/controller";
+import { PODS_WITH_ADDRESS } from "@trireme/extensions";
 
 export interface AgentInformers {
   /** The pods bound to this node. */

@@ -1,5 +1,13 @@
-import { type Node, type NodeCondition, type NodeStatus, type WireguardKey, findCondition } from "@trireme/api";
-import { AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, Quantity, WIREGUARD_KEY } from "@trireme/api";
+import {
+  type Node,
+  type NodeCondition,
+  type NodeStatus,
+  type WireguardKey,
+  findCondition,
+  Quantity,
+  WIREGUARD_KEY,
+} from "@trireme/api";
+import { AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN } from "@trireme/extensions";
 import type { Pressure } from "./eviction/pressure.ts";
 import { timeOf } from "../model/lifecycle/pod-status.ts";
 import type { Compute } from "./allocatable.ts";

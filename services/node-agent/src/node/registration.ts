@@ -1,17 +1,9 @@
-import {
-  AGENT_RESTARTING,
-  LEASES,
-  type Lease,
-  NODES,
-  type Node,
-  formatMicroTime,
-  isAgentRestarting,
-  isNodeReady,
-} from "@trireme/api";
+import { LEASES, type Lease, NODES, type Node, formatMicroTime, isNodeReady } from "@trireme/api";
 import { type Clock, backoffDelay, errorFrom, hasCode, sleepOn, untilNextPeriod } from "@trireme/base";
 import type { Bus } from "@trireme/bus";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
+import { AGENT_RESTARTING, isAgentRestarting } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import type { ImageReport } from "./image-report.ts";
 import type { HealthReader } from "./machine.ts";

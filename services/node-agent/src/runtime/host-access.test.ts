@@ -1,4 +1,5 @@
-import { DEVICES, type Pod, ULIMITS, parseUlimits, podSecurityViolations } from "@trireme/api";
+import { type Pod, ULIMITS, parseUlimits, podSecurityViolations } from "@trireme/api";
+import { DEVICES } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { mountsAndDevices } from "../model/spec/devices.ts";
 import { grantedLimit, withUlimits } from "./ulimits.ts";

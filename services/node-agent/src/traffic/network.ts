@@ -1,18 +1,20 @@
 import { join } from "node:path";
-import type {
-  ClusterSettings,
-  EndpointSlice,
-  Ingress,
-  IngressClass,
-  Ipv4Cidr,
-  Node,
-  Service,
-  WireguardKey,
+import {
+  type EndpointSlice,
+  type Ingress,
+  type IngressClass,
+  type Ipv4Cidr,
+  type Node,
+  type Service,
+  type WireguardKey,
+  internalIpv4,
+  parseIpv4,
+  parseIpv4Cidr,
 } from "@trireme/api";
-import { internalIpv4, parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
+import type { ClusterSettings } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { isHeartbeat } from "../model/heartbeats.ts";
 import type { Drainer } from "./drain/drainer.ts";

@@ -1,12 +1,7 @@
 import { QueryClient, queryOptions, useQuery } from "@tanstack/react-query";
-import {
-  NAMESPACES_PATH,
-  type SelfSubjectAccessReview,
-  type SelfSubjectReview,
-  type VisibleNamespaces,
-  apiGroupOf,
-} from "@trireme/api";
+import { type SelfSubjectAccessReview, type SelfSubjectReview, apiGroupOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
+import { NAMESPACES_PATH, type VisibleNamespaces } from "@trireme/extensions";
 import type { Addressable } from "../model/kinds.ts";
 import { request } from "./http.ts";
 

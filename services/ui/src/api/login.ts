@@ -1,5 +1,5 @@
-import { type AuthorizationCode, type LoginOptions, SESSIONS_PATH, type Session, UI_PATH } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { type AuthorizationCode, type LoginOptions, SESSIONS_PATH, type Session, UI_PATH } from "@trireme/extensions";
 import { request } from "./http.ts";
 import { base64Url, logIn } from "./session.ts";
 

@@ -1,7 +1,8 @@
 /** Reads of endpoints that have no watch. They are repeated while a page shows them and its tab is visible. */
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
-import { CLUSTER_PATH, type ClusterStatus, type KubeObject, WHY_PATH } from "@trireme/api";
+import type { KubeObject } from "@trireme/api";
 import type { Diagnosis } from "@trireme/diagnosis";
+import { CLUSTER_PATH, type ClusterStatus, WHY_PATH } from "@trireme/extensions";
 import {
   HISTORY_PATH,
   type HistoryPage,

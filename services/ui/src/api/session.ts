@@ -1,4 +1,5 @@
-import { UI_PATH, toBase64 } from "@trireme/api";
+import { toBase64 } from "@trireme/api";
+import { UI_PATH } from "@trireme/extensions";
 
 const TOKEN = "trireme.token";
 

@@ -1,5 +1,5 @@
-import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest } from "@trireme/api";
 import { backoffDelay } from "@trireme/base";
+import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest } from "@trireme/extensions";
 import { openSocket } from "./session.ts";
 import { Store } from "./store.ts";
 

@@ -1,10 +1,8 @@
 import {
-  COMPOSE_MANAGER,
   type CronJob,
   type Deployment,
   type Job,
   type KubeObject,
-  PART_OF_LABEL,
   type Pod,
   type PodTemplateSpec,
   type ReferencedKind,
@@ -15,6 +13,7 @@ import {
   referenceKey,
   referencesOf,
 } from "@trireme/api";
+import { COMPOSE_MANAGER, PART_OF_LABEL } from "@trireme/extensions";
 import { qualifiedResource } from "@trireme/history";
 import { CRONJOBS, DAEMONSETS, DEPLOYMENTS, JOBS, type Kind, PODS, STATEFULSETS } from "./kinds.ts";
 import { type Status, podStatus, urgencyOf, workloadStatus } from "./status.ts";

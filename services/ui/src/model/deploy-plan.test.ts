@@ -1,4 +1,5 @@
-import { COMPOSE_MANAGER, IMPORT_READ_ONLY, IMPORT_STATE, type KubeObject, PORT_CONFLICT } from "@trireme/api";
+import type { KubeObject } from "@trireme/api";
+import { COMPOSE_MANAGER, IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import {
   type Plan,

@@ -1,20 +1,17 @@
 /** The decisions of a deployment from the page. They agree with `tri apply --detach`. */
 import {
-  IMPORT_READ_ONLY,
-  IMPORT_STATE,
   type KubeObject,
-  PORT_CONFLICT,
   type Secret,
   apiVersionOf,
   claimsOf,
   isFailedJob,
-  isStopped,
   jsonEqual,
   podSpecOf,
   resourceForKind,
   rolloutState,
 } from "@trireme/api";
 import { type Application, type Conversion, type Revision, isSameVersion, isVolume, orphansOf } from "@trireme/compose";
+import { IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT, isStopped } from "@trireme/extensions";
 import { desiredOf } from "./editing.ts";
 import { listed } from "./format.ts";
 import { pathOf } from "./kinds.ts";

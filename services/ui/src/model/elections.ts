@@ -1,4 +1,4 @@
-import type { ServerStatus } from "@trireme/api";
+import type { ServerStatus } from "@trireme/extensions";
 import type { Status } from "./status.ts";
 
 /** Returns what has happened to the servers between two observations, in the probable order. */

@@ -1,4 +1,5 @@
-import { USERS_NAMESPACE, humanDuration } from "@trireme/api";
+import { humanDuration } from "@trireme/api";
+import { USERS_NAMESPACE } from "@trireme/extensions";
 
 export function counted(count: number, noun: string, plural = `${noun}s`): string {
   return `${count.toLocaleString("en")} ${count === 1 ? noun : plural}`;

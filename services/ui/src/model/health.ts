@@ -1,4 +1,5 @@
-import type { Node, ServerStatus } from "@trireme/api";
+import type { Node } from "@trireme/api";
+import type { ServerStatus } from "@trireme/extensions";
 import type { Application } from "./applications.ts";
 import { counted, listed } from "./format.ts";
 import { type Status, isProblem, nodeStatus } from "./status.ts";

@@ -1,4 +1,5 @@
-import type { KubeObject, Node, Pod, ServerStatus } from "@trireme/api";
+import type { KubeObject, Node, Pod } from "@trireme/api";
+import type { ServerStatus } from "@trireme/extensions";
 import type { LogLine } from "@trireme/history";
 import { describe, expect, it } from "vitest";
 import { applicationsOf, podQueryOf } from "./applications.ts";

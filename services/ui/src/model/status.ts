@@ -9,11 +9,11 @@ import {
   findCondition,
   isConditionTrue,
   isNodeReady,
-  isPodCompleted,
   isPodReady,
   rolloutState,
   summarizePod,
 } from "@trireme/api";
+import { isPodCompleted } from "@trireme/extensions";
 
 /** From the least to the most urgent. `failed` is only for what needs a person. */
 const TONES = ["idle", "ok", "ending", "busy", "warning", "failed"] as const;

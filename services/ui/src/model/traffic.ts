@@ -1,4 +1,5 @@
-import { type Ingress, type Service, labelSelectorMatches, urlsOf } from "@trireme/api";
+import { type Ingress, type Service, labelSelectorMatches } from "@trireme/api";
+import { urlsOf } from "@trireme/extensions";
 import type { Workload } from "./applications.ts";
 
 export function selects({ metadata, spec }: Service, { object, template }: Workload): boolean {

@@ -1,5 +1,5 @@
 import { Link, useNavigate, useSearch } from "@tanstack/react-router";
-import { CLUSTER_PATH } from "@trireme/api";
+import { CLUSTER_PATH } from "@trireme/extensions";
 import { type ReactNode, useEffect, useState } from "react";
 import { useCan, useScopeQuery, useUser } from "../api/access.ts";
 import { stale } from "../api/collection.ts";

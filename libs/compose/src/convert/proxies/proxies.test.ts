@@ -2,7 +2,8 @@
  * Goal: the settings of reverse proxies become Ingresses that route and restrict as the proxy did. Method: convert a project,
  * plan its Ingresses as the ingress proxy does, and compare the routes.
  */
-import { type Ingress, type Secret, type Service, fromBase64, planIngresses } from "@trireme/api";
+import { type Ingress, type Secret, type Service, fromBase64 } from "@trireme/api";
+import { planIngresses } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import { type ConvertOptions, type ImageInfo, convert } from "../../index.ts";

@@ -1,5 +1,6 @@
 /** The claims of a project. Annotations record what each one holds, so that a later conversion finds it again. */
-import { HOSTNAME_LABEL, type PersistentVolumeClaim, VOLUME_ANNOTATIONS } from "@trireme/api";
+import { HOSTNAME_LABEL, type PersistentVolumeClaim } from "@trireme/api";
+import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import type { ProjectVolume } from "../../conversion.ts";
 import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";

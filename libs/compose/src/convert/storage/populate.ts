@@ -2,7 +2,8 @@
  * Docker initializes an empty volume with the files and the owner of the image's folder; Kubernetes does not. An init
  * container emulates this. It runs the service's image with a static busybox, because the image may have no shell.
  */
-import { BUSYBOX_IMAGE, type Container } from "@trireme/api";
+import type { Container } from "@trireme/api";
+import { BUSYBOX_IMAGE } from "@trireme/extensions";
 import { type Service, assign } from "../context.ts";
 import { literal } from "../environment.ts";
 import { addVolume } from "../stored-files.ts";

@@ -1,10 +1,5 @@
-import {
-  type KubeObject,
-  ORPHANED_VOLUME,
-  type PersistentVolumeClaim,
-  type StatefulSet,
-  VOLUME_ANNOTATIONS,
-} from "@trireme/api";
+import type { KubeObject, PersistentVolumeClaim, StatefulSet } from "@trireme/api";
+import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import { type ComposeError, type Conversion, type ImageInfo, type Storage, convert } from "../../index.ts";

@@ -1,5 +1,6 @@
-import { ANONYMOUS_VOLUMES, PART_OF_LABEL, VOLUME_ANNOTATIONS, type VolumeMount, repositoryOf } from "@trireme/api";
+import type { VolumeMount } from "@trireme/api";
 import { ownValue } from "@trireme/base";
+import { ANONYMOUS_VOLUMES, PART_OF_LABEL, VOLUME_ANNOTATIONS, repositoryOf } from "@trireme/extensions";
 import { baseName, isWithin } from "../../files.ts";
 import { checksum, dnsLabel, sortedByKey } from "../../names.ts";
 import { type Value, definitionOf } from "../../value.ts";

@@ -1,4 +1,5 @@
-import { ALL_PORTS, CONVERTED, DEPLOYMENTS, JOB_DEFINITION, type KubeObject, isConvertedOver } from "@trireme/api";
+import { DEPLOYMENTS, type KubeObject } from "@trireme/api";
+import { ALL_PORTS, CONVERTED, JOB_DEFINITION, isConvertedOver } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { convertedProjects, keepDeployed } from "./converted.ts";

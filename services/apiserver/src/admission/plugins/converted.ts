@@ -1,16 +1,13 @@
 import {
-  ALL_PORTS,
-  CONVERTED,
   DEPLOYMENTS,
   type Deployment,
-  JOB_DEFINITION,
   type KubeObject,
   type PodSpec,
   type Resource,
   STATEFULSETS,
   type Service,
-  isConvertedOver,
 } from "@trireme/api";
+import { ALL_PORTS, CONVERTED, JOB_DEFINITION, isConvertedOver } from "@trireme/extensions";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";
 import type { Location } from "../../registry/object-store.ts";

@@ -1,9 +1,5 @@
-import {
-  CUSTOMRESOURCEDEFINITIONS,
-  type CustomResourceDefinition,
-  type Resource,
-  unknownSchemaFields,
-} from "@trireme/api";
+import { CUSTOMRESOURCEDEFINITIONS, type CustomResourceDefinition, type Resource } from "@trireme/api";
+import { unknownSchemaFields } from "@trireme/api-machinery";
 import { TriremeError } from "@trireme/base";
 import type { AdmissionPlugin } from "../plugin.ts";
 

@@ -1,4 +1,5 @@
-import { DEPENDS_ON, DEPENDS_ON_CONTAINER, MAX_DEPENDENCIES, type Pod, parseDependencies } from "@trireme/api";
+import type { Pod } from "@trireme/api";
+import { DEPENDS_ON, DEPENDS_ON_CONTAINER, MAX_DEPENDENCIES, parseDependencies } from "@trireme/extensions";
 import { forbidden } from "../../registry/errors.ts";
 import { type AdmissionPlugin, isCreateOf } from "../plugin.ts";
 import { hasTemplate, templateOf } from "../pod-templates.ts";

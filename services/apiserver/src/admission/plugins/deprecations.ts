@@ -1,4 +1,4 @@
-import { warningsFor } from "@trireme/api";
+import { warningsFor } from "@trireme/api-machinery";
 import type { AdmissionPlugin } from "../plugin.ts";
 
 /** Returns Kubernetes' warnings about deprecated fields and likely mistakes. */

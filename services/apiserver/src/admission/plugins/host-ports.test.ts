@@ -1,4 +1,5 @@
-import { HOST_IP, type KubeObject, PORT_CONFLICT, type Resource, SERVICES } from "@trireme/api";
+import { type KubeObject, type Resource, SERVICES } from "@trireme/api";
+import { HOST_IP, PORT_CONFLICT } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../../testing/fixture.ts";
 

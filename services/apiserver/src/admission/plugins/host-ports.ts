@@ -1,14 +1,5 @@
-import {
-  type BoundPort,
-  HOST_IP,
-  NAMESPACES,
-  type Resource,
-  SERVICES,
-  type Service,
-  boundPortsOf,
-  formatBoundPort,
-  loopbackPortsOf,
-} from "@trireme/api";
+import { NAMESPACES, type Resource, SERVICES, type Service } from "@trireme/api";
+import { type BoundPort, HOST_IP, boundPortsOf, formatBoundPort, loopbackPortsOf } from "@trireme/extensions";
 import { forbidden } from "../../registry/errors.ts";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";
 import { policyOf } from "./pod-security.ts";

@@ -5,9 +5,9 @@ import {
   type IngressClass,
   type KubeObject,
   type Resource,
-  defaultIngressClassOf,
   groupResource,
 } from "@trireme/api";
+import { defaultIngressClassOf } from "@trireme/extensions";
 import type { AdmissionPlugin } from "../plugin.ts";
 
 /** Assigns the default IngressClass to an Ingress that does not specify a class. */

@@ -1,11 +1,5 @@
-import {
-  INGRESSES,
-  INGRESS_CONTROLLER,
-  type Ingress,
-  type KubeObject,
-  type Resource,
-  planIngresses,
-} from "@trireme/api";
+import { INGRESSES, type Ingress, type KubeObject, type Resource } from "@trireme/api";
+import { INGRESS_CONTROLLER, planIngresses } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";
 

@@ -1,15 +1,5 @@
-import {
-  ANY_HOST,
-  INGRESSCLASSES,
-  INGRESSES,
-  type Ingress,
-  type IngressClass,
-  OWN_HOSTS_ONLY,
-  type Resource,
-  groupResource,
-  managedIngresses,
-  wildcardOf,
-} from "@trireme/api";
+import { INGRESSCLASSES, INGRESSES, type Ingress, type IngressClass, type Resource, groupResource } from "@trireme/api";
+import { ANY_HOST, OWN_HOSTS_ONLY, managedIngresses, wildcardOf } from "@trireme/extensions";
 import type { Authorizer } from "../../auth/authorizer.ts";
 import { forbidden } from "../../registry/errors.ts";
 import type { AdmissionPlugin } from "../plugin.ts";

@@ -1,8 +1,6 @@
 import {
-  AGENT_VOLUME_ANNOTATIONS,
   HOSTNAME_LABEL,
   type KubeObject,
-  LOCAL_PATH_FINALIZER,
   type Node,
   type PersistentVolume,
   type Pod,
@@ -10,6 +8,7 @@ import {
   WIREGUARD_KEY,
   groupResource,
 } from "@trireme/api";
+import { AGENT_VOLUME_ANNOTATIONS, LOCAL_PATH_FINALIZER } from "@trireme/extensions";
 import { deepEqual } from "../../registry/equality.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { type User, nodeOf } from "../../request/user.ts";

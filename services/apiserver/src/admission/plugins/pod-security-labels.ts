@@ -2,7 +2,6 @@
  * Pod Security admission for namespaces: validates their labels and warns of existing pods that violate a new level.
  */
 import {
-  type ClusterSettings,
   type KubeObject,
   type LevelVersion,
   PODS,
@@ -13,6 +12,7 @@ import {
   isStricter,
   podSecurityViolations,
 } from "@trireme/api";
+import type { ClusterSettings } from "@trireme/extensions";
 import type { ClusterReads } from "../../registry/admission.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";

@@ -1,5 +1,4 @@
 import {
-  type ClusterSettings,
   type KubeObject,
   type LevelVersion,
   NAMESPACES,
@@ -8,12 +7,12 @@ import {
   type PodSecurityPolicy,
   type Resource,
   ULIMITS,
-  defaultPodSecurity,
   describeViolations,
   formatLevel,
   podSecurityPolicy,
   podSecurityViolations,
 } from "@trireme/api";
+import { type ClusterSettings, defaultPodSecurity } from "@trireme/extensions";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import { forbidden } from "../../registry/errors.ts";

@@ -1,29 +1,31 @@
 import {
-  type BoundPort,
-  HOST_IP,
   INGRESSCLASSES,
   INGRESSES,
-  INGRESS_BINDINGS,
-  INGRESS_SERVICE,
   type Ingress,
   type IngressClass,
   type KubeObject,
   NODES,
   type Node,
-  PORT_CONFLICT,
   type Resource,
   SERVICES,
   type Service,
+  groupResource,
+  keyOf,
+} from "@trireme/api";
+import {
+  type BoundPort,
+  HOST_IP,
+  INGRESS_BINDINGS,
+  INGRESS_SERVICE,
+  PORT_CONFLICT,
   addressesOfNode,
   boundPortsOf,
   formatBoundPort,
-  groupResource,
   hostSocketsOf,
-  keyOf,
   listenerOn,
   managedIngresses,
   overlaps,
-} from "@trireme/api";
+} from "@trireme/extensions";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";
 import { settingsOf } from "../settings.ts";

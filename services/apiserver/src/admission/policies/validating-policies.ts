@@ -1,18 +1,20 @@
 import {
   type MatchResources,
-  type PolicyResult,
-  type PolicyViolation,
   type Resource,
   type ResourceCatalog,
-  RuleBudget,
   VALIDATINGADMISSIONPOLICIES,
   VALIDATINGADMISSIONPOLICYBINDINGS,
   type ValidatingAdmissionPolicy,
   type ValidatingAdmissionPolicyBinding,
-  compilePolicy,
-  evaluatePolicy,
   groupResource,
 } from "@trireme/api";
+import {
+  type PolicyResult,
+  type PolicyViolation,
+  RuleBudget,
+  compilePolicy,
+  evaluatePolicy,
+} from "@trireme/api-machinery";
 import { type ErrorCode, TriremeError } from "@trireme/base";
 import type { Authorizer } from "../../auth/authorizer.ts";
 import { forbidden } from "../../registry/errors.ts";

@@ -4,16 +4,12 @@ import {
   MUTATINGWEBHOOKCONFIGURATIONS,
   type MutatingWebhookConfiguration,
   type Resource,
-  RuleBudget,
   VALIDATINGWEBHOOKCONFIGURATIONS,
   type ValidatingWebhookConfiguration,
-  applyDefaults,
-  compileConditions,
-  conditionsHold,
   decodeStrict,
-  jsonPatch,
   servedForm,
 } from "@trireme/api";
+import { RuleBudget, applyDefaults, compileConditions, conditionsHold, jsonPatch } from "@trireme/api-machinery";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { adoptPath } from "../../registry/metadata.ts";
 import type { Authorizer } from "../../auth/authorizer.ts";

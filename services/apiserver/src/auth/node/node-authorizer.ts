@@ -2,13 +2,8 @@
  * Kubernetes' node authorizer: an agent may access its own Node and Lease, its pods, and the configuration and secrets
  * that they reference.
  */
-import {
-  BACKUP_SECRET,
-  PODS_WITH_ADDRESS,
-  PUSHED_IMAGES_CONFIGMAP,
-  type PolicyRule,
-  SETTINGS_CONFIGMAP,
-} from "@trireme/api";
+import type { PolicyRule } from "@trireme/api";
+import { BACKUP_SECRET, PODS_WITH_ADDRESS, PUSHED_IMAGES_CONFIGMAP, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { READ_VERBS, ruleAllows, ruleFor } from "../rbac/rules.ts";
 import type { Attributes, Decision } from "../../request/policy.ts";
 import type { NodeReferences } from "./node-graph.ts";

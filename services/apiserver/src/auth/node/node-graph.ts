@@ -9,11 +9,10 @@ import {
   type PersistentVolume,
   type Pod,
   type ReferencedKind,
-  managedIngresses,
-  parseIngressOptions,
   referenceKey,
   referencesOf,
 } from "@trireme/api";
+import { managedIngresses, parseIngressOptions } from "@trireme/extensions";
 import type { StoredEvent } from "../../request/stored-object.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 

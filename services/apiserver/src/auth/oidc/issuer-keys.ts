@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";
-import type { JwtIssuer } from "@trireme/api";
+import type { JwtIssuer } from "@trireme/api-machinery";
 import { type Clock, TriremeError, errorFrom } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import { type JSONWebKeySet, type JWTVerifyGetKey, createLocalJWKSet, errors } from "jose";

@@ -1,7 +1,8 @@
 import { once } from "node:events";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
-import { Problems, readAuthenticationConfig } from "@trireme/api";
+import { Problems } from "@trireme/api";
+import { readAuthenticationConfig } from "@trireme/api-machinery";
 import { ManualClock } from "@trireme/base";
 import { createCa, issue } from "@trireme/pki";
 import { silentLogger } from "@trireme/telemetry";

@@ -1,5 +1,6 @@
-import { type AuthorizationCode, type JwtAuthenticator, type LoginOptions, mapClaims } from "@trireme/api";
+import { type JwtAuthenticator, mapClaims } from "@trireme/api-machinery";
 import { AssertionError, type Clock, TriremeError, errorFrom } from "@trireme/base";
+import type { AuthorizationCode, LoginOptions } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { decodeJwt, jwtVerify } from "jose";
 import { AUTHENTICATED, type User } from "../../request/user.ts";

@@ -1,5 +1,5 @@
-import { USERS_NAMESPACE } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
+import { USERS_NAMESPACE } from "@trireme/extensions";
 import { createSigningKey } from "@trireme/pki";
 import { expect, it } from "vitest";
 import type { ObjectStore } from "../../registry/object-store.ts";

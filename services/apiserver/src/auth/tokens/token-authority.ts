@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
-import { type KubeObject, NODES, PODS, type Resource, SECRETS, SERVICEACCOUNTS, USERS_NAMESPACE } from "@trireme/api";
+import { type KubeObject, NODES, PODS, type Resource, SECRETS, SERVICEACCOUNTS } from "@trireme/api";
 import type { Clock } from "@trireme/base";
+import { USERS_NAMESPACE } from "@trireme/extensions";
 import { decodeJwt } from "jose";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";

@@ -1,13 +1,7 @@
 import type { OutgoingHttpHeaders } from "node:http";
 import type { Duplex } from "node:stream";
-import {
-  APISERVICES,
-  type APIService,
-  type DiscoveredVersion,
-  type Resource,
-  type ServedGroups,
-  withVersions,
-} from "@trireme/api";
+import { APISERVICES, type APIService, type DiscoveredVersion, type Resource, type ServedGroups } from "@trireme/api";
+import { withVersions } from "@trireme/api-machinery";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { AccessControl } from "../../pipeline/access-control.ts";
 import type { WebhookTransport } from "../../egress/webhook-transport.ts";

@@ -8,8 +8,8 @@ import {
   type Resource,
   apiVersionOf,
   findCondition,
-  resourcesInList,
 } from "@trireme/api";
+import { resourcesInList } from "@trireme/api-machinery";
 import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";

@@ -1,5 +1,6 @@
-import { type InspectRequest, type Node, type NodeInspectRequest, type Resource } from "@trireme/api";
+import type { Node, Resource } from "@trireme/api";
 import { type ErrorCode, ManualClock, TriremeError } from "@trireme/base";
+import type { InspectRequest, NodeInspectRequest } from "@trireme/extensions";
 import { silentLogger as log } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { ProjectImages, type ProjectImagesParts } from "./project-images.ts";

@@ -1,28 +1,30 @@
 import {
-  IMAGES_PATH,
-  type InspectRequest,
-  type Inspection,
   NODES,
   type Node,
-  type NodeInspectRequest,
-  type NodeInspection,
   PODS,
-  PROJECT_IMAGES_PATH,
   type Pod,
-  type ProjectImageList,
   type Resource,
   SECRETS,
   SERVICEACCOUNTS,
   type Secret,
   type ServiceAccount,
-  isBuiltInImage,
   isNodeReady,
+} from "@trireme/api";
+import { type Clock, TriremeError, hasCode } from "@trireme/base";
+import {
+  IMAGES_PATH,
+  type InspectRequest,
+  type Inspection,
+  type NodeInspectRequest,
+  type NodeInspection,
+  PROJECT_IMAGES_PATH,
+  type ProjectImageList,
+  isBuiltInImage,
   pinnedImageName,
   projectImageName,
   projectOfImage,
   referenceOf,
-} from "@trireme/api";
-import { type Clock, TriremeError, hasCode } from "@trireme/base";
+} from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { PostToAgent } from "./agent-requests.ts";

@@ -1,14 +1,7 @@
-import {
-  CONFIGMAPS,
-  type ConfigMap,
-  NAMESPACES,
-  PUSHED_IMAGES_CONFIGMAP,
-  type Resource,
-  projectOfImage,
-  pushedImages,
-} from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, NAMESPACES, type Resource } from "@trireme/api";
 import { TriremeError, hasCode } from "@trireme/base";
 import { pushedImageKey } from "@trireme/client";
+import { PUSHED_IMAGES_CONFIGMAP, projectOfImage, pushedImages } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import type { ObjectStore } from "../../registry/object-store.ts";

@@ -2,7 +2,6 @@ import {
   ENDPOINTSLICES,
   type EndpointSlice,
   type FieldError,
-  HOST_IP,
   type Ipv4,
   NODES,
   type Node,
@@ -14,11 +13,11 @@ import {
   internalIpv4,
   ipv4Number,
   isClusterPort,
-  isShareablePort,
   parseIpv4,
   parsePort,
   publishedIpv4,
 } from "@trireme/api";
+import { HOST_IP, isShareablePort } from "@trireme/extensions";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 import { type Block, formatBlock } from "./ipv4.ts";
 

@@ -1,12 +1,5 @@
-import {
-  type APIService,
-  CLEANUP_FINALIZER,
-  type CustomResourceDefinition,
-  type ValidatingAdmissionPolicy,
-  withDefinitionStatus,
-  withTerminating,
-  withTypeChecking,
-} from "@trireme/api";
+import type { APIService, CustomResourceDefinition, ValidatingAdmissionPolicy } from "@trireme/api";
+import { CLEANUP_FINALIZER, withDefinitionStatus, withTerminating, withTypeChecking } from "@trireme/api-machinery";
 import { rfc3339 } from "../metadata.ts";
 import type { Strategy } from "./strategy.ts";
 

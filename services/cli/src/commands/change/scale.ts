@@ -1,10 +1,5 @@
-import {
-  ANONYMOUS_VOLUMES,
-  type Deployment,
-  HORIZONTALPODAUTOSCALERS,
-  type HorizontalPodAutoscaler,
-  type Scale,
-} from "@trireme/api";
+import { type Deployment, HORIZONTALPODAUTOSCALERS, type HorizontalPodAutoscaler, type Scale } from "@trireme/api";
+import { ANONYMOUS_VOLUMES } from "@trireme/extensions";
 import { Command } from "commander";
 import { ignoreNotFound } from "../../access/access.ts";
 import { cliError } from "../../errors/problem.ts";

@@ -1,4 +1,4 @@
-import { BACKUP_REQUEST, MOVE_REQUEST } from "@trireme/api";
+import { BACKUP_REQUEST, MOVE_REQUEST } from "@trireme/extensions";
 import { Command } from "commander";
 import { printLine, printNote } from "../../objects/output.ts";
 import { ignoreForbidden } from "../../objects/scope.ts";

@@ -1,4 +1,5 @@
-import { CONVERTED, type KubeObject } from "@trireme/api";
+import type { KubeObject } from "@trireme/api";
+import { CONVERTED } from "@trireme/extensions";
 import { Command, Option } from "commander";
 import { announceAccess } from "../../compose/announce.ts";
 import { formatManifests } from "../../compose/manifests.ts";

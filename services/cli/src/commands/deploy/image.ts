@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { isImageName, projectImageName, projectOfImage } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { isImageName, projectImageName, projectOfImage } from "@trireme/extensions";
 import { type Machine, isNode, readHostFile } from "@trireme/machine";
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";

@@ -1,4 +1,4 @@
-import { isBuiltInImage } from "@trireme/api";
+import { isBuiltInImage } from "@trireme/extensions";
 import { Command } from "commander";
 import { withComposeOptions } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";

@@ -1,6 +1,7 @@
 import { once } from "node:events";
 import { constants } from "node:os";
-import { DEPENDS_ON, PODS, type Pod, SERVICES, type Service } from "@trireme/api";
+import { PODS, type Pod, SERVICES, type Service } from "@trireme/api";
+import { DEPENDS_ON } from "@trireme/extensions";
 import { Command, Option } from "commander";
 import { ignoreNotFound } from "../../access/access.ts";
 import { deadlineAfter } from "../../access/duration.ts";

@@ -1,4 +1,4 @@
-import { LOGIN_CODES_PATH, type LoginCode, UI_PATH } from "@trireme/api";
+import { LOGIN_CODES_PATH, type LoginCode, UI_PATH } from "@trireme/extensions";
 import { Command } from "commander";
 import { isTunnel } from "../../access/ssh-tunnel.ts";
 import { plainLine } from "../../colour.ts";

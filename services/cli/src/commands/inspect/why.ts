@@ -1,7 +1,8 @@
-import { type KubeObject, type NetworkCheck, SECRETS } from "@trireme/api";
+import { type KubeObject, SECRETS } from "@trireme/api";
 import { Semaphore, errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type Diagnosis, type Fix, diagnose, gatherFacts, nodesToCheck, withNetwork } from "@trireme/diagnosis";
+import type { NetworkCheck } from "@trireme/extensions";
 import type { PodQuery } from "@trireme/history";
 import { Command, Option } from "commander";
 import { stringify } from "yaml";

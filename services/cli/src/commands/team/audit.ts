@@ -1,4 +1,4 @@
-import { AUDIT_PATH, type AuditEvent, type AuditSearchResult } from "@trireme/api";
+import { AUDIT_PATH, type AuditEvent, type AuditSearchResult } from "@trireme/extensions";
 import { Command, Option } from "commander";
 import { parseMoment } from "../../access/duration.ts";
 import { parseResponse } from "../../local/api.ts";

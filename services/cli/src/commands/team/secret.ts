@@ -1,7 +1,8 @@
 import { createInterface } from "node:readline/promises";
 import { Writable } from "node:stream";
-import { PART_OF_LABEL, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
+import { PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
 import { SECRET_LABEL, dnsLabel, secretNamesOf } from "@trireme/compose";
+import { PART_OF_LABEL } from "@trireme/extensions";
 import { Command, InvalidArgumentError } from "commander";
 import { type Access, ignoreNotFound } from "../../access/access.ts";
 import { currentProject } from "../../compose/read.ts";

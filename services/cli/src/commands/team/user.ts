@@ -1,5 +1,5 @@
-import { PART_OF_LABEL } from "@trireme/api";
 import { dnsLabel, isReservedName } from "@trireme/compose";
+import { PART_OF_LABEL } from "@trireme/extensions";
 import { Command, InvalidArgumentError, Option } from "commander";
 import type { Access } from "../../access/access.ts";
 import { parseDuration } from "../../access/duration.ts";

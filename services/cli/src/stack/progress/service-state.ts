@@ -5,18 +5,15 @@ import {
   type KubeObject,
   type Pod,
   type ReplicaSet,
-  START_SECONDS,
   type StatefulSet,
-  WARM_UP_SECONDS,
   countsOf,
   findCondition,
   isConditionTrue,
-  isPodCompleted,
   isPodReady,
-  onSuccessOf,
   rolloutState,
 } from "@trireme/api";
 import { isPullFailure, withoutRuntimePrefix } from "@trireme/diagnosis";
+import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted, onSuccessOf } from "@trireme/extensions";
 import type { ErrorId } from "../../errors/catalogue.ts";
 import { startsFirst, writtenBy } from "../deletions.ts";
 

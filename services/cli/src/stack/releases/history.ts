@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { gzipSync } from "node:zlib";
-import { type KubeObject, NAME_LABEL, SECRETS, type Secret, formatTime } from "@trireme/api";
+import { type KubeObject, SECRETS, type Secret, formatTime } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import {
   type Application,
@@ -16,6 +16,7 @@ import {
   revisionSecret,
   revisionSecrets,
 } from "@trireme/compose";
+import { NAME_LABEL } from "@trireme/extensions";
 import { ignoreNotFound } from "../../access/access.ts";
 import { plainLine } from "../../colour.ts";
 import { printNote } from "../../objects/output.ts";

@@ -1,5 +1,6 @@
-import { type Deployment, type KubeObject, VOLUME_ANNOTATIONS } from "@trireme/api";
+import type { Deployment, KubeObject } from "@trireme/api";
 import { imageInfoOf, isPin } from "@trireme/compose";
+import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import type { Application, Revision } from "./history.ts";
 
 const isWorkload = (object: KubeObject): object is Deployment =>

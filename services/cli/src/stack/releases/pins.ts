@@ -1,6 +1,7 @@
-import { CONFIGMAPS, type ConfigMap, isPinnedImageName } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { PULLED, isPin, pulledPins } from "@trireme/compose";
+import { isPinnedImageName } from "@trireme/extensions";
 import { ignoreNotFound } from "../../access/access.ts";
 import { ImageApi, isOlderRelease } from "../../images/image-api.ts";
 import { type Application, type Pin, readRevisions } from "./history.ts";

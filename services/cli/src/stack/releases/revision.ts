@@ -1,7 +1,8 @@
 /** The stored form of a revision. The permission to write the project's Secrets suffices to forge one. */
 import { gunzipSync } from "node:zlib";
-import { type Deployment, NAME_LABEL, type KubeObject, type Secret, type Service } from "@trireme/api";
+import type { Deployment, KubeObject, Secret, Service } from "@trireme/api";
 import { MAX_INFLATED_BYTES, type Revision, decodeRevision } from "@trireme/compose";
+import { NAME_LABEL } from "@trireme/extensions";
 import { cliError } from "../../errors/problem.ts";
 import { hostAccessOf } from "../../users/pod-security.ts";
 

@@ -1,4 +1,5 @@
-import { type KubeObject, VOLUME_ANNOTATIONS } from "@trireme/api";
+import type { KubeObject } from "@trireme/api";
+import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import type { Change } from "../../manifests/apply.ts";
 import { checkRecoveryData, checkRollbackData } from "./rollback-data.ts";

@@ -1,6 +1,7 @@
 /** The checks that stop a rollback before a service would start without its data. Pure. */
-import { type KubeObject, VOLUME_ANNOTATIONS } from "@trireme/api";
+import type { KubeObject } from "@trireme/api";
 import { type MountPoint, isSameMount, liveMounts } from "@trireme/compose";
+import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { CliError } from "../../errors/problem.ts";
 import type { Change } from "../../manifests/apply.ts";
 import { podSpecOf } from "../../volumes/mounts.ts";

@@ -7,7 +7,6 @@ import {
   type Taint,
   findCondition,
   formatTime,
-  isAgentRestarting,
   isNodeReady,
   isPodTerminal,
   splitKey,
@@ -15,6 +14,7 @@ import {
 import { RunningClock, errorFrom, hasCode } from "@trireme/base";
 import { ALL, type Bus, heartbeatCodec, nodeOfSubject } from "@trireme/bus";
 import type { Informer } from "@trireme/controller";
+import { isAgentRestarting } from "@trireme/extensions";
 import { BY_NODE, type ControllerContext, type Outcome, type ReconcilerSpec } from "../../shared/context.ts";
 import { Freshness, cacheOf } from "../../shared/freshness.ts";
 import { withKind } from "../../shared/ownership.ts";

@@ -1,4 +1,5 @@
-import { FENCED_PODS, type Node, type Pod, type Taint, type Toleration } from "@trireme/api";
+import type { Node, Pod, Taint, Toleration } from "@trireme/api";
+import { FENCED_PODS } from "@trireme/extensions";
 import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { type NodeAction, type NodeObserved, decideNode } from "./decide.ts";

@@ -5,13 +5,12 @@ import {
   type PodCondition,
   type Taint,
   controllerOf,
-  fencedPodsOf,
   findCondition,
   formatTime,
   isConditionTrue,
   isPodTerminal,
-  isShuttingDown,
 } from "@trireme/api";
+import { fencedPodsOf, isShuttingDown } from "@trireme/extensions";
 import { NOT_READY, UNREACHABLE, tolerationSeconds } from "./eviction.ts";
 
 const UNSCHEDULABLE = "node.kubernetes.io/unschedulable";

@@ -1,4 +1,5 @@
-import { type Node, fencingPeriodOf, outageOf } from "@trireme/api";
+import type { Node } from "@trireme/api";
+import { fencingPeriodOf, outageOf } from "@trireme/extensions";
 
 /** Time for the node's watchdog, which wakes up every second at the highest priority, to kill the processes. */
 const MARGIN_MS = 3000;

@@ -7,8 +7,8 @@ import {
   type ResourceQuota,
   type Service,
   parseQuantity,
-  snapshotsOf,
 } from "@trireme/api";
+import { snapshotsOf } from "@trireme/extensions";
 import type { Exposition, SampleLabels } from "@trireme/telemetry";
 import { addCondition, measured, perObject, sanitized, secondsOf } from "./series.ts";
 

@@ -1,12 +1,5 @@
-import {
-  CONFIGMAPS,
-  INGRESSCLASSES,
-  INGRESSES,
-  type KubeObject,
-  type Resource,
-  SECRETS,
-  SETTINGS_CONFIGMAP,
-} from "@trireme/api";
+import { CONFIGMAPS, INGRESSCLASSES, INGRESSES, type KubeObject, type Resource, SECRETS } from "@trireme/api";
+import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { createSigningKey } from "@trireme/pki";
 import { afterEach, expect, it, vi } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";

@@ -7,17 +7,19 @@ import {
   type Ingress,
   type IngressClass,
   SECRETS,
-  SETTINGS_CONFIGMAP,
   type Secret,
-  clusterSettings,
   internalIpv4,
   isNodeReady,
-  isSettingsConfigMap,
-  managedIngresses,
-  planIngresses,
 } from "@trireme/api";
 import { backoffDelay, errorFrom, sleep } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
+import {
+  SETTINGS_CONFIGMAP,
+  clusterSettings,
+  isSettingsConfigMap,
+  managedIngresses,
+  planIngresses,
+} from "@trireme/extensions";
 import { createRequest, createSigningKey, servingPair } from "@trireme/pki";
 import {
   type ControllerContext,

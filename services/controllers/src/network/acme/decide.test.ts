@@ -1,4 +1,5 @@
-import type { IngressPlan, Secret } from "@trireme/api";
+import type { Secret } from "@trireme/api";
+import type { IngressPlan } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { ISSUED, dueAt, wantedCertificates } from "./decide.ts";
 

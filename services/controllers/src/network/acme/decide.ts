@@ -1,4 +1,5 @@
-import type { IngressPlan, Secret } from "@trireme/api";
+import type { Secret } from "@trireme/api";
+import type { IngressPlan } from "@trireme/extensions";
 
 /**
  * Annotation that marks a Secret as managed by this controller. The value is the ACME directory URL. Secrets without it

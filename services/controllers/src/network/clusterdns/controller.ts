@@ -1,4 +1,5 @@
-import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE, isNodeReady } from "@trireme/api";
+import { isNodeReady } from "@trireme/api";
+import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "@trireme/extensions";
 import {
   type ControllerContext,
   type Outcome,

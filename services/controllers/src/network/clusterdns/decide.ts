@@ -1,12 +1,5 @@
-import {
-  DNS_NAMESPACE,
-  DNS_SERVICE,
-  DNS_SLICE,
-  type EndpointSlice,
-  type Node,
-  type Service,
-  SERVICES,
-} from "@trireme/api";
+import { type EndpointSlice, type Node, type Service, SERVICES } from "@trireme/api";
+import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "@trireme/extensions";
 import { controllerReference } from "../../shared/ownership.ts";
 import { nodeEndpoints, sliceUpdate } from "../service-endpoints.ts";
 

@@ -1,15 +1,8 @@
-import {
-  ENDPOINTSLICES,
-  type EndpointSlice,
-  type Endpoints,
-  type Service,
-  keyOf,
-  prefersLeastBusy,
-  splitKey,
-} from "@trireme/api";
+import { ENDPOINTSLICES, type EndpointSlice, type Endpoints, type Service, keyOf, splitKey } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Informer } from "@trireme/controller";
+import { prefersLeastBusy } from "@trireme/extensions";
 import {
   BY_SERVICE,
   type ControllerContext,

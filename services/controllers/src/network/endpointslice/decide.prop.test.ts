@@ -1,4 +1,5 @@
-import { type EndpointSlice, MAX_WEIGHT, endpointWeights } from "@trireme/api";
+import type { EndpointSlice } from "@trireme/api";
+import { MAX_WEIGHT, endpointWeights } from "@trireme/extensions";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { MAX_ENDPOINTS_PER_SLICE, decideEndpointSlices, serviceOwner } from "./decide.ts";

@@ -1,4 +1,5 @@
-import { type EndpointSlice, endpointWeights } from "@trireme/api";
+import type { EndpointSlice } from "@trireme/api";
+import { endpointWeights } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { decideWeights } from "./weights.ts";
 

@@ -1,4 +1,5 @@
-import { ENDPOINT_WEIGHTS, type EndpointSlice, MAX_WEIGHT, endpointWeights } from "@trireme/api";
+import type { EndpointSlice } from "@trireme/api";
+import { ENDPOINT_WEIGHTS, MAX_WEIGHT, endpointWeights } from "@trireme/extensions";
 
 /** Minimum weight, so that even the busiest endpoint receives some traffic and its usage remains measurable. */
 const MIN_WEIGHT = 10;

@@ -1,19 +1,13 @@
+import { INGRESSES, type Ingress, type IngressClass, SERVICES, type Secret, type Service, keyOf } from "@trireme/api";
+import type { Informer } from "@trireme/controller";
 import {
   ACME_THUMBPRINT,
-  INGRESSES,
   INGRESS_SERVICE,
-  type Ingress,
-  type IngressClass,
   type IngressPlan,
   type IngressProblem,
-  SERVICES,
-  type Secret,
-  type Service,
-  keyOf,
   managedIngresses,
   planIngresses,
-} from "@trireme/api";
-import type { Informer } from "@trireme/controller";
+} from "@trireme/extensions";
 import { servingPair } from "@trireme/pki";
 import { ACCOUNT, accountKeyOf } from "../acme/account.ts";
 import { thumbprintOf } from "../acme/client.ts";

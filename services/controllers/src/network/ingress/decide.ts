@@ -1,12 +1,5 @@
-import {
-  type EndpointSlice,
-  INGRESS_PORTS,
-  INGRESS_SERVICE,
-  type Ingress,
-  type Node,
-  SERVICES,
-  type Service,
-} from "@trireme/api";
+import { type EndpointSlice, INGRESS_PORTS, type Ingress, type Node, SERVICES, type Service } from "@trireme/api";
+import { INGRESS_SERVICE } from "@trireme/extensions";
 import { controllerReference } from "../../shared/ownership.ts";
 import { nodeEndpoints, sliceUpdate } from "../service-endpoints.ts";
 

@@ -1,15 +1,7 @@
-import {
-  ANNOUNCED,
-  announcedBy,
-  SERVICES,
-  SETTINGS_CONFIGMAP,
-  type ConfigMap,
-  type Service,
-  clusterSettings,
-  keyOf,
-} from "@trireme/api";
+import { SERVICES, type ConfigMap, type Service, keyOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
+import { ANNOUNCED, announcedBy, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
 import {
   BY_SERVICE,
   type ControllerContext,

@@ -1,4 +1,5 @@
-import { ANNOUNCED, type Service, announcedBy, isNodeReady } from "@trireme/api";
+import { type Service, isNodeReady } from "@trireme/api";
+import { ANNOUNCED, announcedBy } from "@trireme/extensions";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { nodeHistories } from "../../../testing/node-harness.ts";

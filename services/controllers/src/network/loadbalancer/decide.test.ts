@@ -1,4 +1,5 @@
-import { ANNOUNCED, type Node, type Service, announcedBy } from "@trireme/api";
+import type { Node, Service } from "@trireme/api";
+import { ANNOUNCED, announcedBy } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { type LoadBalancerState, decideLoadBalancers } from "./decide.ts";
 

@@ -1,14 +1,13 @@
 import {
-  ANNOUNCED,
   type Node,
   type Service,
-  announcedBy,
   externalIpv4,
   findCondition,
   isConditionTrue,
   keyOf,
   publishedIpv4,
 } from "@trireme/api";
+import { ANNOUNCED, announcedBy } from "@trireme/extensions";
 import { allocateAddresses, portsOf } from "./pool.ts";
 
 /** Label that excludes a node from load balancers. */

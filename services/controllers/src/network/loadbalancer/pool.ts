@@ -1,4 +1,5 @@
-import { type Service, addressPool, firstFree, isInPool } from "@trireme/api";
+import type { Service } from "@trireme/api";
+import { addressPool, firstFree, isInPool } from "@trireme/extensions";
 import { canonical } from "../../shared/canonical.ts";
 
 export interface Allocation {

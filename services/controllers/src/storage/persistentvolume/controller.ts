@@ -9,16 +9,13 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   type Resource,
-  SETTINGS_CONFIGMAP,
   type StorageClass,
-  clusterSettings,
   formatTime,
-  isKeptForUndo,
-  isSettingsConfigMap,
   keyOf,
   splitKey,
 } from "@trireme/api";
 import type { Informer } from "@trireme/controller";
+import { SETTINGS_CONFIGMAP, clusterSettings, isKeptForUndo, isSettingsConfigMap } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { canonical } from "../../shared/canonical.ts";
 import {

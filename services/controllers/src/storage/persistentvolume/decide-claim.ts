@@ -1,25 +1,27 @@
 import {
   HOSTNAME_LABEL,
+  NO_PROVISIONER,
+  type Node,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  SELECTED_NODE,
+  type StorageClass,
+  defaultClassOf,
+} from "@trireme/api";
+import {
   LOCAL_PATH_FINALIZER,
   LOCAL_PATH_PROVISIONER,
   LOCAL_PATH_ROOT,
   MOVED_FROM,
   MOVE_REQUEST,
-  NO_PROVISIONER,
-  type Node,
-  type PersistentVolume,
-  type PersistentVolumeClaim,
   RESTORED_FROM,
   RESTORE_REQUEST,
-  SELECTED_NODE,
-  type StorageClass,
   VOLUME_NAMESPACE,
   VOLUME_RELEASED_AT,
   VOLUME_TASK,
-  defaultClassOf,
   isDiscarded,
   namespaceIdentity,
-} from "@trireme/api";
+} from "@trireme/extensions";
 import {
   BIND_COMPLETED,
   canProvisionOn,

@@ -1,12 +1,9 @@
+import { HOSTNAME_LABEL, type PersistentVolume, type PersistentVolumeClaim, type Pod } from "@trireme/api";
 import {
   BACKUP_REQUEST,
-  HOSTNAME_LABEL,
   LOCAL_PATH_PROVISIONER,
   MOVED_FROM,
   MOVE_REQUEST,
-  type PersistentVolume,
-  type PersistentVolumeClaim,
-  type Pod,
   RESTORE_REQUEST,
   VOLUME_TASK,
   VOLUME_TASK_DONE,
@@ -14,7 +11,7 @@ import {
   savedFolderOf,
   snapshotsOf,
   volumeTaskOf,
-} from "@trireme/api";
+} from "@trireme/extensions";
 import { hostnameOf } from "@trireme/scheduling";
 import { controllerOf } from "../../shared/ownership.ts";
 import { type ClaimAction, type ClaimDecision, type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";

@@ -1,18 +1,20 @@
 import {
-  LOCAL_PATH_FINALIZER,
-  LOCAL_PATH_PROVISIONER,
   type Namespace,
   type PersistentVolume,
   type PersistentVolumeClaim,
   type PersistentVolumeStatus,
-  VOLUME_NAMESPACE,
-  VOLUME_RELEASED_AT,
   controllerOf,
   formatTime,
-  isDiscarded,
-  namespaceIdentity,
   parseTime,
 } from "@trireme/api";
+import {
+  LOCAL_PATH_FINALIZER,
+  LOCAL_PATH_PROVISIONER,
+  VOLUME_NAMESPACE,
+  VOLUME_RELEASED_AT,
+  isDiscarded,
+  namespaceIdentity,
+} from "@trireme/extensions";
 import type { EventSpec } from "../../shared/context.ts";
 import { PROVISIONED_BY } from "./claim-decision.ts";
 import { BOUND_BY_CONTROLLER } from "./decide-claim.ts";

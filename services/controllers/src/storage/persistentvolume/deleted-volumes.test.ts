@@ -1,18 +1,20 @@
 import {
-  MOVE_REQUEST,
   type Namespace,
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
-  RESTORED_FROM,
-  RESTORE_REQUEST,
   SELECTED_NODE,
   type StorageClass,
+  formatTime,
+} from "@trireme/api";
+import {
+  MOVE_REQUEST,
+  RESTORED_FROM,
+  RESTORE_REQUEST,
   VOLUME_DISCARDED,
   VOLUME_NAMESPACE,
   VOLUME_RELEASED_AT,
-  formatTime,
-} from "@trireme/api";
+} from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { decideClaim } from "./decide-claim.ts";
 import { type VolumeObserved, decideVolume } from "./decide-volume.ts";

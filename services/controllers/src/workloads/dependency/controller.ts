@@ -1,4 +1,5 @@
-import { DEPENDS_ON, type KubeObject, PODS, type Pod, findCondition, formatTime, keyOf, splitKey } from "@trireme/api";
+import { type KubeObject, PODS, type Pod, findCondition, formatTime, keyOf, splitKey } from "@trireme/api";
+import { DEPENDS_ON } from "@trireme/extensions";
 import {
   type ControllerContext,
   type Outcome,

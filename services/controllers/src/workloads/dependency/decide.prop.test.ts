@@ -1,4 +1,5 @@
-import { DEPENDS_ON, NAME_LABEL, type Pod } from "@trireme/api";
+import type { Pod } from "@trireme/api";
+import { DEPENDS_ON, NAME_LABEL } from "@trireme/extensions";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { decideGate } from "./decide.ts";

@@ -1,15 +1,5 @@
-import {
-  DEPENDS_ON,
-  type Dependency,
-  type Deployment,
-  type Job,
-  type KubeObject,
-  NAME_LABEL,
-  type Pod,
-  type StatefulSet,
-  isConditionTrue,
-  parseDependencies,
-} from "@trireme/api";
+import { type Deployment, type Job, type KubeObject, type Pod, type StatefulSet, isConditionTrue } from "@trireme/api";
+import { DEPENDS_ON, type Dependency, NAME_LABEL, parseDependencies } from "@trireme/extensions";
 import { isReady } from "../../shared/ownership.ts";
 
 /** The objects in the namespace of a gated pod. */

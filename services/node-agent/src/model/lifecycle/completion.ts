@@ -1,4 +1,5 @@
-import { type ContainerStatus, type Pod, isContainerCompleted, onSuccessOf } from "@trireme/api";
+import type { ContainerStatus, Pod } from "@trireme/api";
+import { isContainerCompleted, onSuccessOf } from "@trireme/extensions";
 import type { ContainerFact, PodFacts } from "../facts.ts";
 
 /** Returns the reported status of a container that has completed. It outlasts the sandbox, and thus a reboot. */

@@ -1,4 +1,5 @@
-import { type Container, ON_SUCCESS, type Pod } from "@trireme/api";
+import type { Container, Pod } from "@trireme/api";
+import { ON_SUCCESS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { crashDelayMs, restartOf } from "./crash-delay.ts";
 import type { ContainerFact, PodFacts, SandboxFact } from "../facts.ts";

@@ -1,6 +1,7 @@
 import type { Behaviour, Transition } from "@trireme/actor";
-import { type Pod, type PodStatus, findCondition, onSuccessOf } from "@trireme/api";
+import { type Pod, type PodStatus, findCondition } from "@trireme/api";
 import { assert, backoffDelay } from "@trireme/base";
+import { onSuccessOf } from "@trireme/extensions";
 import { podStatus } from "./pod-status.ts";
 import { statusEvents } from "./status-events.ts";
 import { abnormalEnds } from "../abnormal-ends.ts";

@@ -8,9 +8,9 @@ import {
   RESIZE_IN_PROGRESS,
   RESIZE_PENDING,
   findCondition,
-  onSuccessOf,
   qosClassOf,
 } from "@trireme/api";
+import { onSuccessOf } from "@trireme/extensions";
 import { reportedCompletion, staysEnded } from "./completion.ts";
 import { restartOf } from "./crash-delay.ts";
 import type { ContainerFact, NodeIdentity, PodFacts } from "../facts.ts";

@@ -1,7 +1,8 @@
-import { type ClusterSettings, type Container, type Pod, type VolumeMount, containersOf } from "@trireme/api";
+import { type Container, type Pod, type VolumeMount, containersOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ContainerConfig, Mount, DeepPartial, PodSandboxConfig } from "@trireme/cri";
 import { MountPropagation, NamespaceMode, SecurityProfile_ProfileType as ProfileType } from "@trireme/cri";
+import type { ClusterSettings } from "@trireme/extensions";
 import { mountsAndDevices } from "./devices.ts";
 import { ProgramSize, expand } from "./expand.ts";
 import { CONTAINER_NAME, CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, RESTART_COUNT } from "../labels.ts";

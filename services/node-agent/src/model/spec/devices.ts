@@ -1,5 +1,6 @@
-import { type Container, DEVICES, type Pod } from "@trireme/api";
+import type { Container, Pod } from "@trireme/api";
 import type { ContainerConfig, DeepPartial, Mount } from "@trireme/cri";
+import { DEVICES } from "@trireme/extensions";
 
 /**
  * Turns the mounts that the annotation {@link DEVICES} lists into devices. The runtime then creates their files and

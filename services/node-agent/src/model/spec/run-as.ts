@@ -1,4 +1,5 @@
-import { type Container, type Pod, RUN_AS_USERNAME } from "@trireme/api";
+import type { Container, Pod } from "@trireme/api";
+import { RUN_AS_USERNAME } from "@trireme/extensions";
 
 /** The user that an image runs as, by name or UID. If neither is set, it runs as root. */
 export interface ImageUser {

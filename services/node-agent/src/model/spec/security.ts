@@ -1,7 +1,6 @@
 /** Converts security contexts to CRI. Pure. */
 import {
   type AppArmorProfile,
-  type ClusterSettings,
   type Container,
   type Pod,
   type SELinuxOptions,
@@ -10,6 +9,7 @@ import {
 } from "@trireme/api";
 import type { DeepPartial, SecurityProfile } from "@trireme/cri";
 import { SecurityProfile_ProfileType as ProfileType } from "@trireme/cri";
+import type { ClusterSettings } from "@trireme/extensions";
 import type { Rejection } from "../facts.ts";
 
 /** Directory for Localhost seccomp profiles, the same as kubelet's. */

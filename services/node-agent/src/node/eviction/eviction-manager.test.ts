@@ -1,5 +1,6 @@
-import { type Pod, clusterSettings } from "@trireme/api";
+import type { Pod } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
+import { clusterSettings } from "@trireme/extensions";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { EvictionManager } from "./eviction-manager.ts";

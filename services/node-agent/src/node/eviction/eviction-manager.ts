@@ -1,5 +1,6 @@
-import { type ClusterSettings, type Node, type Pod, evictionThresholds } from "@trireme/api";
+import type { Node, Pod } from "@trireme/api";
 import { type Clock, errorFrom, untilNextPeriod } from "@trireme/base";
+import { type ClusterSettings, evictionThresholds } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import type { AgentMetrics } from "../../metrics.ts";
 import type { EndFact } from "../../model/facts.ts";

@@ -1,8 +1,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { type EvictionSignal, type Pod, keyOf } from "@trireme/api";
+import { type Pod, keyOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
+import type { EvictionSignal } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import type { UsageReader } from "../metrics/measured.ts";
 import type { PodCgroups } from "../../runtime/pod-cgroups.ts";

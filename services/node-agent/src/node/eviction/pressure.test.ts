@@ -1,4 +1,4 @@
-import { evictionThresholds } from "@trireme/api";
+import { evictionThresholds } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { type Pressure, type Signals, afterShortages, pressureChanges, shortagesOf } from "./pressure.ts";
 

@@ -1,4 +1,5 @@
-import { type EvictionSignal, type Pod, Quantity, type QuantityFormat } from "@trireme/api";
+import { type Pod, Quantity, type QuantityFormat } from "@trireme/api";
+import type { EvictionSignal } from "@trireme/extensions";
 import { amountsOf, podRequests } from "@trireme/scheduling";
 import { isCritical } from "../../model/priority.ts";
 import type { Shortage } from "./pressure.ts";

@@ -1,16 +1,7 @@
-import {
-  FENCED_PODS,
-  NODES,
-  type Node,
-  PODS,
-  type Pod,
-  fencedPodsOf,
-  fencedPodsValue,
-  fencingPeriodOf,
-  outageOf,
-} from "@trireme/api";
+import { NODES, type Node, PODS, type Pod } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom, sleepOn } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { FENCED_PODS, fencedPodsOf, fencedPodsValue, fencingPeriodOf, outageOf } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import type { AgentInformers } from "../../cluster/informers.ts";
 import type { PodCgroups } from "../../runtime/pod-cgroups.ts";

@@ -1,11 +1,5 @@
-import {
-  HOSTNAME_LABEL,
-  type PersistentVolume,
-  type Pod,
-  controllerOf,
-  isKeptForUndo,
-  isPodTerminal,
-} from "@trireme/api";
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod, controllerOf, isPodTerminal } from "@trireme/api";
+import { isKeptForUndo } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { tolerates } from "@trireme/scheduling";
 

@@ -4,14 +4,9 @@ import { readFile } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
 import {
-  type FirewallChain,
   HTTP_STATUS,
-  INGRESS_SERVICE,
   type Ipv4,
-  NETWORK_CHECK_PATH,
-  type NetworkCheck,
   type Node,
-  type PathResult,
   ipv4Contains,
   parseIpv4Cidr,
   type Service,
@@ -22,6 +17,13 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
+import {
+  type FirewallChain,
+  INGRESS_SERVICE,
+  NETWORK_CHECK_PATH,
+  type NetworkCheck,
+  type PathResult,
+} from "@trireme/extensions";
 import { runTool, tryTool } from "@trireme/machine";
 import type { Logger, PathHandler, ServingTls } from "@trireme/telemetry";
 import type { AgentConfig } from "../../config.ts";

@@ -1,4 +1,5 @@
-import type { FirewallChain, Ipv4, PathResult } from "@trireme/api";
+import type { Ipv4 } from "@trireme/api";
+import type { FirewallChain, PathResult } from "@trireme/extensions";
 import type { Attempt } from "./attempt.ts";
 import { PROBE_PORT } from "./probe-pods.ts";
 

@@ -1,5 +1,6 @@
-import { type Pod, containersOf, referenceOf, repositoryOf } from "@trireme/api";
+import { type Pod, containersOf } from "@trireme/api";
 import type { Container, Image } from "@trireme/cri";
+import { referenceOf, repositoryOf } from "@trireme/extensions";
 import type { PullRecord } from "./pull-records.ts";
 
 /** Kubelet's image GC thresholds: collection starts when disk usage reaches HIGH and stops below LOW. */

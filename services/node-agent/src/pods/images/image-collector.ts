@@ -1,7 +1,8 @@
 import { statfs } from "node:fs/promises";
-import { type Node, type Pod, registryOf } from "@trireme/api";
+import type { Node, Pod } from "@trireme/api";
 import { type Clock, errorFrom, hasCode } from "@trireme/base";
 import type { Cri, Image } from "@trireme/cri";
+import { registryOf } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import { type CollectableImage, bytesToFree, collectableImages } from "./collectable-images.ts";

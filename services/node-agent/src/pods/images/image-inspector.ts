@@ -1,6 +1,6 @@
-import { type NodeInspectRequest, type NodeInspection, referenceOf, repositoryOf } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
+import { type NodeInspectRequest, type NodeInspection, referenceOf, repositoryOf } from "@trireme/extensions";
 import type { ImagePuller } from "./image-puller.ts";
 import { isDigest, readJsonBlob } from "./manifest.ts";
 import { describeDownloads } from "./pull-progress.ts";

@@ -1,6 +1,7 @@
-import { type Pod, type Secret, isImageName, projectImageName, projectOfImage } from "@trireme/api";
+import type { Pod, Secret } from "@trireme/api";
 import { type Clock, Semaphore, type TriremeError, backoffDelay, errorFrom, hasCode } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
+import { isImageName, projectImageName, projectOfImage } from "@trireme/extensions";
 import type { ContainerFact, ImageFact } from "../../model/facts.ts";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import type { StepOf } from "../../model/step.ts";

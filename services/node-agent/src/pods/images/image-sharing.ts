@@ -1,6 +1,7 @@
-import { IMAGES_PATH, type Node, PROJECT_IMAGES_PATH } from "@trireme/api";
+import type { Node } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import { ContentStore, type Cri } from "@trireme/cri";
+import { IMAGES_PATH, PROJECT_IMAGES_PATH } from "@trireme/extensions";
 import type { Logger, PathHandler, ServingTls } from "@trireme/telemetry";
 import type { ConfigWatcher } from "../../cluster/config-watch.ts";
 import { BlobUploads } from "./blob-uploads.ts";

@@ -1,4 +1,5 @@
-import { type Secret, isImageName, referenceOf, repositoryOf } from "@trireme/api";
+import type { Secret } from "@trireme/api";
+import { isImageName, referenceOf, repositoryOf } from "@trireme/extensions";
 import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { findCredentials, keyringEntries } from "./keyring.ts";

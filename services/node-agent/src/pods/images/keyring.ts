@@ -1,7 +1,8 @@
 /** Matches `imagePullSecrets` credentials to images, as kubelet does. */
 import { createHash } from "node:crypto";
-import { type Secret, registryHost, repositoryOf } from "@trireme/api";
+import type { Secret } from "@trireme/api";
 import { ownValue } from "@trireme/base";
+import { registryHost, repositoryOf } from "@trireme/extensions";
 
 /** The subset of CRI's AuthConfig that a Docker config file can set. */
 export interface Credentials {

@@ -1,4 +1,4 @@
-import { pushedImages } from "@trireme/api";
+import { pushedImages } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { parseManifest, referenceLabels } from "./manifest.ts";
 

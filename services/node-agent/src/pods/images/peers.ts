@@ -1,7 +1,8 @@
 import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
-import { IMAGES_PATH, type Node, internalIpv4, isNodeReady } from "@trireme/api";
+import { type Node, internalIpv4, isNodeReady } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { IMAGES_PATH } from "@trireme/extensions";
 import { checkAgent } from "@trireme/pki";
 import type { ServingTls } from "@trireme/telemetry";
 

@@ -1,7 +1,7 @@
 import { type Hash, createHash } from "node:crypto";
-import { projectOfImage } from "@trireme/api";
 import { type Clock, TriremeError, hasCode } from "@trireme/base";
 import type { ContentStore } from "@trireme/cri";
+import { projectOfImage } from "@trireme/extensions";
 import { BlobUploads } from "./blob-uploads.ts";
 import { type Blob, readManifest } from "./manifest.ts";
 import { type PushedImages, SHARED, ownedBy } from "./pushed-images.ts";

@@ -1,5 +1,5 @@
-import { registryOf } from "@trireme/api";
 import { type TriremeError, hasCode } from "@trireme/base";
+import { registryOf } from "@trireme/extensions";
 
 /** A failed pull. */
 export interface PullFailure {

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
-import { referenceOf, repositoryOf } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
+import { referenceOf, repositoryOf } from "@trireme/extensions";
 import { writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { SecretIdentity } from "./keyring.ts";

@@ -1,6 +1,6 @@
-import { PUSHED_IMAGES_CONFIGMAP, projectOfImage, pushedImages, referenceOf } from "@trireme/api";
 import { type Clock, Semaphore, TriremeError, errorFrom, sleep } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
+import { PUSHED_IMAGES_CONFIGMAP, projectOfImage, pushedImages, referenceOf } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { LiveConfig } from "../../cluster/live-config.ts";
 import type { ConfigWatcher } from "../../cluster/config-watch.ts";

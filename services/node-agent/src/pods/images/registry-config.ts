@@ -2,8 +2,8 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { RegistrySetting } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
+import type { RegistrySetting } from "@trireme/extensions";
 import { writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 

@@ -2,8 +2,9 @@
 import { appendFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Pod, clusterSettings } from "@trireme/api";
+import type { Pod } from "@trireme/api";
 import { type Clock, systemClock } from "@trireme/base";
+import { clusterSettings } from "@trireme/extensions";
 import type { NodeQuery } from "@trireme/history";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, expect, it } from "vitest";

@@ -1,7 +1,8 @@
 import { mkdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { ClusterSettings, Pod } from "@trireme/api";
+import type { Pod } from "@trireme/api";
 import { type Clock, Semaphore } from "@trireme/base";
+import type { ClusterSettings } from "@trireme/extensions";
 import { type PodIdentity, type PostMortem, identityOf } from "@trireme/history";
 import type { Logger } from "@trireme/telemetry";
 import { namesIn } from "../../runtime/logs/log-files.ts";

@@ -1,17 +1,10 @@
 import { readFileSync } from "node:fs";
 import { release } from "node:os";
 import { join } from "node:path";
-import {
-  type ClusterSettings,
-  type Container,
-  type EphemeralContainer,
-  type Pod,
-  ULIMITS,
-  formatUlimits,
-  parseUlimits,
-} from "@trireme/api";
+import { type Container, type EphemeralContainer, type Pod, ULIMITS, formatUlimits, parseUlimits } from "@trireme/api";
 import { type Clock, Semaphore, TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
+import type { ClusterSettings } from "@trireme/extensions";
 import type { LogFiles } from "../../runtime/logs/log-files.ts";
 import { findContainer } from "../../model/containers.ts";
 import { containerConfig } from "../../model/spec/cri-config.ts";

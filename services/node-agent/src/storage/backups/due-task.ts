@@ -1,16 +1,12 @@
+import { type CronSchedule, HOSTNAME_LABEL, type PersistentVolume, nextStart, parseTime } from "@trireme/api";
 import {
-  type CronSchedule,
-  HOSTNAME_LABEL,
-  type PersistentVolume,
   type VolumeTask,
   isKeptForUndo,
   isVolumeTaskDone,
-  nextStart,
-  parseTime,
   savedFolderOf,
   snapshotsOf,
   volumeTaskOf,
-} from "@trireme/api";
+} from "@trireme/extensions";
 
 /** Returns the task that the agent of `node` should run now for a volume: a requested one, or a scheduled backup. */
 export function dueTask(

@@ -1,8 +1,9 @@
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type PersistentVolume, clusterSettings } from "@trireme/api";
+import type { PersistentVolume } from "@trireme/api";
 import { systemClock } from "@trireme/base";
+import { clusterSettings } from "@trireme/extensions";
 import { Repository } from "@trireme/machine";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { VolumeBackups, type VolumeBackupsOptions } from "./volume-backups.ts";

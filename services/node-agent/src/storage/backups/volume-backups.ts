@@ -1,27 +1,29 @@
 import { lstat, readdir, realpath, rename } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import {
-  BACKUP_SECRET,
-  type ClusterSettings,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
+  formatTime,
+  parseCronSchedule,
+  parseTime,
+} from "@trireme/api";
+import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import type { EventRecorder, Informer } from "@trireme/controller";
+import {
+  BACKUP_SECRET,
+  type ClusterSettings,
   RESTORE_SOURCE,
   SNAPSHOTS,
   VOLUME_TASK,
   VOLUME_TASK_DONE,
   type VolumeTask,
   extractedPath,
-  formatTime,
-  parseCronSchedule,
-  parseTime,
   savedFolderOf,
-} from "@trireme/api";
-import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode } from "@trireme/base";
-import type { ApiClient } from "@trireme/client";
-import type { EventRecorder, Informer } from "@trireme/controller";
+} from "@trireme/extensions";
 import { Repository, type Snapshot } from "@trireme/machine";
 import { claimNamesOf } from "@trireme/scheduling";
 import type { Logger } from "@trireme/telemetry";

@@ -2,18 +2,17 @@ import { lstat, mkdir, chmod, stat } from "node:fs/promises";
 import { join } from "node:path";
 import {
   HOSTNAME_LABEL,
-  LOCAL_PATH_PROVISIONER,
   type Node,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
-  volumeBlockedReason,
 } from "@trireme/api";
 import { TriremeError, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
+import { LOCAL_PATH_PROVISIONER, volumeBlockedReason } from "@trireme/extensions";
 import { foreignClaimProblem, isBound, nodeCanAccessVolume } from "@trireme/scheduling";
 
 /** Resolves PersistentVolumeClaims to their bound PersistentVolumes. */

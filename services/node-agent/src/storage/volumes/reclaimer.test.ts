@@ -1,8 +1,9 @@
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { HOSTNAME_LABEL, LOCAL_PATH_PROVISIONER, type PersistentVolume, VOLUME_RELEASED_AT } from "@trireme/api";
+import { HOSTNAME_LABEL, type PersistentVolume } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
+import { LOCAL_PATH_PROVISIONER, VOLUME_RELEASED_AT } from "@trireme/extensions";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
 import { Reclaimer, type ReclaimerOptions } from "./reclaimer.ts";

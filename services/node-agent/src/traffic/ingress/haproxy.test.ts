@@ -10,16 +10,8 @@ import { type AddressInfo, createConnection } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "node:tls";
-import {
-  type HostPattern,
-  type Ingress,
-  type Ipv4,
-  NGINX_PREFIX,
-  PROXY_PREFIX,
-  type Port,
-  type Service,
-  planIngresses,
-} from "@trireme/api";
+import type { Ingress, Ipv4, Port, Service } from "@trireme/api";
+import { type HostPattern, NGINX_PREFIX, PROXY_PREFIX, planIngresses } from "@trireme/extensions";
 import { createCa } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { userListsOf } from "./basic-auth.ts";

@@ -1,24 +1,26 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import {
-  ACME_THUMBPRINT,
-  ANY_HOST,
-  type ClusterSettings,
   type EndpointSlice,
   INGRESS_PORTS,
   INGRESSES,
-  INGRESS_SERVICE,
   type Ingress,
   type IngressClass,
-  type IngressPlan,
   type Service,
   apiVersionOf,
-  closedIngress,
-  managedIngresses,
-  planIngresses,
 } from "@trireme/api";
 import { type Clock, TriremeError, backoffDelay } from "@trireme/base";
 import type { EventRecorder, Informer } from "@trireme/controller";
+import {
+  ACME_THUMBPRINT,
+  ANY_HOST,
+  type ClusterSettings,
+  INGRESS_SERVICE,
+  type IngressPlan,
+  closedIngress,
+  managedIngresses,
+  planIngresses,
+} from "@trireme/extensions";
 import { createCa, writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { searchAccepted } from "../network/search-accepted.ts";

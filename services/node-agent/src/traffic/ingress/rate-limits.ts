@@ -1,5 +1,5 @@
 /** Renders the limits for the requests of one client to one Ingress. */
-import type { IngressOptions, IngressTarget } from "@trireme/api";
+import type { IngressOptions, IngressTarget } from "@trireme/extensions";
 import { CLIENT, clientConditions } from "./client.ts";
 
 /**

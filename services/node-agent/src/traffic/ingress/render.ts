@@ -11,7 +11,7 @@ import {
   OTHER_HOSTS,
   type UrlPath,
   prefersLeastBusy,
-} from "@trireme/api";
+} from "@trireme/extensions";
 import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, userSections } from "./basic-auth.ts";
 import { SCHEME, type TrustSettings, clientConditions, clientRules } from "./client.ts";
 import { AUTH_FILE, AUTH_SCRIPT, externalAuthentication } from "./external-auth.ts";

@@ -1,6 +1,7 @@
-import { type Ipv4, type Service, announcedAddresses, parseIpv4 } from "@trireme/api";
+import { type Ipv4, type Service, parseIpv4 } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
+import { announcedAddresses } from "@trireme/extensions";
 import { runTool, tryTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 

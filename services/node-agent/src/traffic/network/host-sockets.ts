@@ -1,18 +1,16 @@
 import { networkInterfaces } from "node:os";
+import { NODES, type Node, isClusterPort } from "@trireme/api";
+import { type Clock, untilNextPeriod } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import type { Informer } from "@trireme/controller";
 import {
   HOST_SOCKETS,
   type HostSockets,
   type Listener,
-  NODES,
-  type Node,
   SHAREABLE_PORTS,
-  isClusterPort,
   isShareablePort,
   overlaps,
-} from "@trireme/api";
-import { type Clock, untilNextPeriod } from "@trireme/base";
-import type { ApiClient } from "@trireme/client";
-import type { Informer } from "@trireme/controller";
+} from "@trireme/extensions";
 import { listenersFingerprint, readListeners } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { BRIDGE, TUNNELS } from "./interfaces.ts";

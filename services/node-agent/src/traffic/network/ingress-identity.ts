@@ -1,5 +1,6 @@
 /** How packet filters tell the connections of the ingress proxy from other traffic of its node. */
-import { AGENT_LEVEL, type Ipv4, type Ipv4Cidr, type Node, formatIpv4, ipv4Bounds } from "@trireme/api";
+import { type Ipv4, type Ipv4Cidr, type Node, formatIpv4, ipv4Bounds } from "@trireme/api";
+import { AGENT_LEVEL } from "@trireme/extensions";
 
 /** Group of haproxy's workers, which identifies their sockets on their own node. Debian assigns no ID in 65000-65533. */
 export const PROXY_GID = 65_084;

@@ -1,5 +1,14 @@
-import type { Endpoint, EndpointSlice, Ipv4, Port, ServicePort } from "@trireme/api";
-import { MAX_WEIGHT, endpointWeights, isUnicastIpv4, parseIpv4, parsePort } from "@trireme/api";
+import {
+  type Endpoint,
+  type EndpointSlice,
+  type Ipv4,
+  type Port,
+  type ServicePort,
+  isUnicastIpv4,
+  parseIpv4,
+  parsePort,
+} from "@trireme/api";
+import { MAX_WEIGHT, endpointWeights } from "@trireme/extensions";
 import type { Report } from "./fault.ts";
 import { type NodeNetwork, isPodAddress, isPrivatePort } from "./node-network.ts";
 

@@ -1,4 +1,5 @@
-import { type EndpointSlice, HOST_IP, type Ipv4, type Ipv4Cidr, type Service } from "@trireme/api";
+import type { EndpointSlice, Ipv4, Ipv4Cidr, Service } from "@trireme/api";
+import { HOST_IP } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { foreignListeners, freePorts } from "../network/host-sockets.ts";
 import { loopbackRoutes } from "./loopback-ports.ts";

@@ -1,6 +1,4 @@
 import {
-  ANNOUNCED,
-  INGRESS_SERVICE,
   type NetworkPolicy,
   type Pod,
   type Service,
@@ -9,6 +7,7 @@ import {
   isClusterPort,
   isPodTerminal,
 } from "@trireme/api";
+import { ANNOUNCED, INGRESS_SERVICE } from "@trireme/extensions";
 import { sourceRangesOf } from "./service-rules.ts";
 
 const isIngress = ({ metadata }: Service): boolean =>

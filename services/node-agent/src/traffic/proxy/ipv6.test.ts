@@ -1,7 +1,8 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { text } from "node:stream/consumers";
-import { INGRESS_SERVICE, type NetworkPolicy, type Pod, type Service } from "@trireme/api";
+import type { NetworkPolicy, Pod, Service } from "@trireme/api";
+import { INGRESS_SERVICE } from "@trireme/extensions";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { ingressIpv6Ports, relayedPorts } from "./ipv6-ports.ts";

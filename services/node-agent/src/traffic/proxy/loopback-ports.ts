@@ -1,4 +1,5 @@
-import { type Service, loopbackPortsOf, parseIpv4 } from "@trireme/api";
+import { type Service, parseIpv4 } from "@trireme/api";
+import { loopbackPortsOf } from "@trireme/extensions";
 import { isOnNodes } from "./ipv6-ports.ts";
 import type { Route } from "./relay.ts";
 import { byAge } from "./service-rules.ts";

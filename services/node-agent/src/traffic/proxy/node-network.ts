@@ -1,5 +1,13 @@
-import type { Ipv4, Ipv4Cidr, Port } from "@trireme/api";
-import { PRIVATE_NODE_PORTS, PRIVATE_SERVER_PORTS, includesPort, ipv4Contains, isInPool } from "@trireme/api";
+import {
+  type Ipv4,
+  type Ipv4Cidr,
+  type Port,
+  PRIVATE_NODE_PORTS,
+  PRIVATE_SERVER_PORTS,
+  includesPort,
+  ipv4Contains,
+} from "@trireme/api";
+import { isInPool } from "@trireme/extensions";
 
 /** Addresses of the cluster's machines and pods. */
 export interface NodeNetwork {

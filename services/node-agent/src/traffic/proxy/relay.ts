@@ -1,5 +1,5 @@
 import { type Server, type Socket, connect, createServer } from "node:net";
-import { type BoundPort, formatBoundPort } from "@trireme/api";
+import { type BoundPort, formatBoundPort } from "@trireme/extensions";
 import { UdpRelay } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 

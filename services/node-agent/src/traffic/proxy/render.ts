@@ -1,13 +1,12 @@
-import type { Ipv4 } from "@trireme/api";
 import {
+  type Ipv4,
   CLUSTER_PORTS,
   INGRESS_PORTS,
-  MAX_WEIGHT,
   PRIVATE_NODE_PORTS,
   PRIVATE_SERVER_PORTS,
   type ProtocolPort,
-  isShareablePort,
 } from "@trireme/api";
+import { MAX_WEIGHT, isShareablePort } from "@trireme/extensions";
 import { PROXY_GID, proxySource } from "../network/ingress-identity.ts";
 import { BRIDGE, TUNNELS } from "../network/interfaces.ts";
 import { type NftChain, type NftSet, type NftTable, mergeTables } from "../network/nft-table.ts";

@@ -1,14 +1,16 @@
-import type { EndpointSlice, Ipv4, Ipv4Cidr, Port, Service } from "@trireme/api";
 import {
-  ALL_PORTS,
-  HOST_IP,
+  type EndpointSlice,
+  type Ipv4,
+  type Ipv4Cidr,
+  type Port,
+  type Service,
   isClusterPort,
-  isShareablePort,
   ipv4RangeOf,
   isUnicastIpv4,
   parseIpv4,
   parsePort,
 } from "@trireme/api";
+import { ALL_PORTS, HOST_IP, isShareablePort } from "@trireme/extensions";
 import type { Target } from "./endpoints.ts";
 import { endpointsOf, podAddressesOf, preferredEndpoints } from "./endpoints.ts";
 import type { Report } from "./fault.ts";

@@ -1,5 +1,5 @@
 import { Link } from "@tanstack/react-router";
-import { shownImageName } from "@trireme/api";
+import { shownImageName } from "@trireme/extensions";
 import { useTraffic } from "../../api/lists.ts";
 import { useUsage } from "../../api/records.ts";
 import { Card, Empty, Facts } from "../../components/page.tsx";

@@ -1,4 +1,4 @@
-import { CLUSTER_PATH, type ServerStatus } from "@trireme/api";
+import { CLUSTER_PATH, type ServerStatus } from "@trireme/extensions";
 import type { ReactNode } from "react";
 import { describeDenial, useCan } from "../../api/access.ts";
 import { useCluster } from "../../api/records.ts";

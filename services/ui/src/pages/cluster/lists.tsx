@@ -1,16 +1,15 @@
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
+import type { ConfigMap, KubeObject } from "@trireme/api";
 import {
   AUDIT_PATH,
   type AuditEvent,
   type AuditSearchResult,
   CLUSTER_SAVED,
-  type ConfigMap,
-  type KubeObject,
   type ServerStatus,
   USERS_NAMESPACE,
   isRefusal,
   snapshotsOf,
-} from "@trireme/api";
+} from "@trireme/extensions";
 import { type ReactNode, useState } from "react";
 import { describeDenial, useCan } from "../../api/access.ts";
 import { request } from "../../api/http.ts";

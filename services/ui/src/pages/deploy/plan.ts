@@ -2,12 +2,8 @@
 import {
   type ConfigMap,
   type Deployment,
-  IMAGE_API_PATH,
-  type InspectRequest,
-  type Inspection,
   type KubeObject,
   type PersistentVolumeClaim,
-  type ProjectImageList,
   type Secret,
   apiVersionOf,
   podSpecOf,
@@ -32,6 +28,7 @@ import {
   pulledPins,
   storedSecretsOf,
 } from "@trireme/compose";
+import { IMAGE_API_PATH, type InspectRequest, type Inspection, type ProjectImageList } from "@trireme/extensions";
 import { can } from "../../api/access.ts";
 import { request } from "../../api/http.ts";
 import { type Deployed, type Plan, type Write, deletionsOf, isReplaceable, verbOf } from "../../model/deploy-plan.ts";

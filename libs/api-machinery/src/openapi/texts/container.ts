@@ -1,0 +1,168 @@
+import {
+  Capabilities,
+  ConfigMapKeySelector,
+  Container,
+  ContainerPort,
+  EnvFromSource,
+  EnvVar,
+  EnvVarSource,
+  ExecAction,
+  GRPCAction,
+  HTTPGetAction,
+  Lifecycle,
+  LifecycleHandler,
+  ObjectFieldSelector,
+  Probe,
+  ResourceFieldSelector,
+  ResourceRequirements,
+  SecretKeySelector,
+  SecurityContext,
+  TCPSocketAction,
+  VolumeMount,
+} from "@trireme/api";
+import { type Text, text } from "./text.ts";
+
+const HANDLERS = {
+  exec: "Runs a command in the container. Exit code 0 is a success.",
+  httpGet: "Sends an HTTP GET request. Status codes from 200 to 399 are a success.",
+  tcpSocket: "Opens a TCP connection.",
+};
+
+const TARGET = {
+  port: "Port: a number or the name of a container port.",
+  host: "Address to connect to. Default: the Pod's IP address.",
+};
+
+const OPTIONAL = "If true, the object may be missing. Otherwise the container does not start without it.";
+
+export const CONTAINER_TEXTS: readonly Text[] = [
+  text(Container, "A container of a Pod.", {
+    name: "Name of the container, unique in the Pod. Immutable.",
+    image: "Image name, such as nginx:1.27.",
+    command: "Command that replaces the image's entrypoint. $(NAME) is replaced with an environment variable.",
+    args: "Arguments that replace the image's command.",
+    workingDir: "Working directory. Default: that of the image.",
+    ports: "Ports of the container. Informational: unlisted ports are reachable as well.",
+    env: "Environment variables.",
+    envFrom: "ConfigMaps and Secrets whose entries are added as environment variables.",
+    resources: "Resource requests and limits.",
+    volumeMounts: "Mounts of the Pod's volumes.",
+    livenessProbe: "Check that restarts the container if it fails.",
+    readinessProbe: "Check that removes the Pod from the endpoints of its Services while it fails.",
+    startupProbe: "Check for slow starts. The other probes begin once it has succeeded.",
+    lifecycle: "Actions after the start and before the termination of the container.",
+    imagePullPolicy: "Always, IfNotPresent or Never. Default: Always for the tag latest, otherwise IfNotPresent.",
+    securityContext: "Security settings of the container.",
+    terminationMessagePath: "File whose content becomes the termination message. Default: /dev/termination-log.",
+    terminationMessagePolicy: "File, or FallbackToLogsOnError, which uses the end of the log if the file is empty.",
+    restartPolicy: "Always makes an init container a sidecar, which keeps running next to the containers.",
+    stdin: "If true, standard input stays open for attach.",
+    tty: "If true, the container has a terminal.",
+    stdinOnce: "If true, standard input is closed after the first attach session.",
+    volumeDevices: "Volumes that are available as block devices.",
+    resizePolicy: "Handling of resource changes at run time.",
+    restartPolicyRules: "Restart rules for specific exit codes.",
+  }),
+  text(ContainerPort, "A port of a container.", {
+    name: "Name to which Services and probes can refer.",
+    containerPort: "Port number in the container.",
+    protocol: "TCP, UDP or SCTP. Default: TCP.",
+    hostPort: "Port of the node that is forwarded to the container.",
+    hostIP: "Address of the node for hostPort. Default: all addresses.",
+  }),
+  text(EnvVar, "An environment variable.", {
+    name: "Name of the variable.",
+    value: "Value of the variable. $(NAME) is replaced with a previously defined variable.",
+    valueFrom: "Source of the value. Exclusive with value.",
+  }),
+  text(EnvVarSource, "Source of the value of an environment variable. Exactly one field must be set.", {
+    fieldRef: "Field of the Pod, such as metadata.name or status.podIP.",
+    resourceFieldRef: "Resource request or limit of a container.",
+    configMapKeyRef: "Entry of a ConfigMap in the same namespace.",
+    secretKeyRef: "Entry of a Secret in the same namespace.",
+  }),
+  text(EnvFromSource, "ConfigMap or Secret whose entries are added as environment variables.", {
+    prefix: "Prefix for the names of the variables.",
+    configMapRef: "Reference to the ConfigMap.",
+    secretRef: "Reference to the Secret.",
+  }),
+  text(ConfigMapKeySelector, "An entry of a ConfigMap.", {
+    name: "Name of the ConfigMap.",
+    key: "Key of the entry.",
+    optional: OPTIONAL,
+  }),
+  text(SecretKeySelector, "An entry of a Secret.", {
+    name: "Name of the Secret.",
+    key: "Key of the entry.",
+    optional: OPTIONAL,
+  }),
+  text(ObjectFieldSelector, "A field of the Pod.", {
+    apiVersion: "API version of the field path. Default: v1.",
+    fieldPath: "Path of the field, such as metadata.name.",
+  }),
+  text(ResourceFieldSelector, "A resource request or limit of a container.", {
+    containerName: "Name of the container. Default: the container of the variable.",
+    resource: "Path of the resource, such as limits.memory.",
+    divisor: "Unit of the value. Default: 1.",
+  }),
+  text(Probe, "Periodic health check of a container.", {
+    ...HANDLERS,
+    grpc: "Calls the gRPC health checking service.",
+    initialDelaySeconds: "Delay of the first check after the start of the container in seconds. Default: 0.",
+    periodSeconds: "Interval between checks in seconds. Default: 10.",
+    timeoutSeconds: "Timeout of a check in seconds. Default: 1.",
+    successThreshold: "Consecutive successes after which a failed probe succeeds again. Default: 1.",
+    failureThreshold: "Consecutive failures after which the probe fails. Default: 3.",
+    terminationGracePeriodSeconds: "Grace period in seconds after a failure. Default: that of the Pod.",
+  }),
+  text(HTTPGetAction, "An HTTP GET request.", {
+    ...TARGET,
+    path: "URL path. Default: /.",
+    scheme: "HTTP or HTTPS. Certificates are not verified. Default: HTTP.",
+    httpHeaders: "Additional request headers.",
+  }),
+  text(TCPSocketAction, "A TCP connection.", TARGET),
+  text(GRPCAction, "A call of the gRPC health checking service.", {
+    port: "Port number.",
+    service: "Service name in the request.",
+  }),
+  text(ExecAction, "A command.", { command: "Command and arguments. Not run in a shell." }),
+  text(Lifecycle, "Hooks for the start and termination of a container.", {
+    postStart: "Hook after the start. The container is terminated if it fails.",
+    preStop: "Hook before the termination. The grace period includes its duration.",
+    stopSignal: "Signal that terminates the container. Default: that of the image.",
+  }),
+  text(LifecycleHandler, "Action of a hook. Exactly one field must be set.", { ...HANDLERS, sleep: "Waits." }),
+  text(ResourceRequirements, "Resource requests and limits.", {
+    requests:
+      "Minimum resources, such as cpu: 100m, memory: 64Mi. Pods are scheduled to nodes that have them available. Default: the limits.",
+    limits: "Maximum resources. CPU above the limit is throttled, memory above the limit terminates the container.",
+    claims: "Resource claims of the Pod that the container uses.",
+  }),
+  text(VolumeMount, "Mount of a volume in a container.", {
+    name: "Name of the volume.",
+    mountPath: "Mount path in the container.",
+    subPath: "Path in the volume to mount. Default: its root.",
+    readOnly: "If true, the volume is mounted read-only.",
+    mountPropagation: "None, HostToContainer or Bidirectional. Default: None.",
+    subPathExpr: "Like subPath, with environment variables as $(NAME).",
+    recursiveReadOnly: "Whether a read-only mount includes mounts below it.",
+  }),
+  text(SecurityContext, "Security settings of a container. They take precedence over those of the Pod.", {
+    runAsUser: "User ID of the processes. Default: that of the image.",
+    runAsGroup: "Group ID of the processes.",
+    runAsNonRoot: "If true, the container does not start as root.",
+    privileged: "If true, the container has all privileges on the node.",
+    readOnlyRootFilesystem: "If true, the root file system is read-only.",
+    allowPrivilegeEscalation: "If false, processes cannot gain more privileges than their parent.",
+    capabilities: "Linux capabilities to add and drop.",
+    seccompProfile: "Seccomp profile of the container.",
+    seLinuxOptions: "SELinux context of the container.",
+    procMount: "Mount of /proc: Default or Unmasked.",
+    appArmorProfile: "AppArmor profile of the container.",
+  }),
+  text(Capabilities, "Changes to the default Linux capabilities.", {
+    add: "Capabilities to add.",
+    drop: "Capabilities to drop. ALL drops all of them.",
+  }),
+];

@@ -1,0 +1,4 @@
+/** Returns the warning if the condition is truthy. */
+export function when(condition: unknown, warning: string): string[] {
+  return condition ? [warning] : [];
+}

@@ -1,7 +1,0 @@
-import type { OwnerReference } from "./kinds.ts";
-import type { KubeObject } from "./resource.ts";
-
-/** Returns the owner reference with `controller: true`. */
-export function controllerOf(object: KubeObject): OwnerReference | undefined {
-  return object.metadata.ownerReferences?.find((owner) => owner.controller === true);
-}

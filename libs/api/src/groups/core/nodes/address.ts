@@ -1,0 +1,30 @@
+import { isConditionTrue } from "../../../objects/conditions.ts";
+import { type Ipv4, isUnicastIpv4, parseIpv4 } from "../../../values/address.ts";
+import type { Node } from "./schema.ts";
+
+/** Node annotation that holds the node's WireGuard public key. Only the node itself can set it. */
+export const WIREGUARD_KEY = "trireme.dev/wireguard-public-key";
+
+/** Returns the node's InternalIP, or undefined if it has none that other machines can reach. */
+export function internalIpv4(node: Node): Ipv4 | undefined {
+  return addressOf(node, "InternalIP");
+}
+
+/** Returns the node's ExternalIP, or undefined if it has none. */
+export function externalIpv4(node: Node): Ipv4 | undefined {
+  return addressOf(node, "ExternalIP");
+}
+
+/** Returns the address at which clients outside the cluster reach the node. */
+export function publishedIpv4(node: Node): Ipv4 | undefined {
+  return externalIpv4(node) ?? internalIpv4(node);
+}
+
+function addressOf(node: Node, type: string): Ipv4 | undefined {
+  const address = parseIpv4(node.status?.addresses?.find((one) => one.type === type)?.address);
+  return address !== undefined && isUnicastIpv4(address) ? address : undefined;
+}
+
+export function isNodeReady({ status }: Node): boolean {
+  return isConditionTrue(status, "Ready");
+}

@@ -1,0 +1,92 @@
+import { isQuantity, parseQuantity } from "../values/quantity.ts";
+import { shorten } from "../values/shorten.ts";
+import { parseTime } from "../values/time.ts";
+import type { Scalar } from "./message.ts";
+
+/** The normalized value, or the reason why it is invalid. */
+export type ScalarResult = { readonly value: unknown } | { readonly problem: string };
+
+const INT32_MAX = 2 ** 31 - 1;
+const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
+/** Length limit for quoted values in errors. */
+const QUOTED_LENGTH = 60;
+
+/** Validates and normalizes a scalar JSON value. */
+export function readScalar(type: Exclude<Scalar, "any">, value: unknown): ScalarResult {
+  switch (type) {
+    case "string":
+      return typeof value === "string" ? { value } : expected("a string", value);
+    case "bool":
+      return typeof value === "boolean" ? { value } : expected("true or false", value);
+    case "int32":
+    case "int64":
+      return readInteger(type, value);
+    case "double":
+      return typeof value === "number" ? { value } : expected("a number", value);
+    case "intOrString":
+      return typeof value === "string" ? { value } : readInteger("int32", value, "an integer or a string");
+    case "quantity":
+      return readQuantity(value);
+    case "time":
+    case "microTime":
+      if (typeof value !== "string") return expected("a time such as 2026-01-31T10:00:00Z", value);
+      return parseTime(value) === undefined ? expected("a time such as 2026-01-31T10:00:00Z", value) : { value };
+    case "bytes":
+      return readBytes(value);
+    case "strings":
+      if (!Array.isArray(value) || value.some((item) => typeof item !== "string"))
+        return expected("a list of strings", value);
+      return { value: [...(value as string[])] };
+  }
+}
+
+function readInteger(type: "int32" | "int64", value: unknown, words = `an integer (${type})`): ScalarResult {
+  if (typeof value !== "number") return expected(words, value);
+  if (!Number.isInteger(value)) return expected(words, value);
+  if (type === "int32" && (value > INT32_MAX || value < -INT32_MAX - 1)) {
+    return { problem: `expected ${words}, got ${value}, which does not fit 32 bits` };
+  }
+  if (!Number.isSafeInteger(value)) {
+    return { problem: `expected ${words}, got a number beyond ±${Number.MAX_SAFE_INTEGER}, which would be rounded` };
+  }
+  return { value: value === 0 ? 0 : value };
+}
+
+function readQuantity(value: unknown): ScalarResult {
+  const text = typeof value === "string" ? value.trim() : value;
+  if ((typeof text !== "string" && typeof text !== "number") || !isQuantity(text)) {
+    return expected("a quantity such as 500m or 1Gi", value);
+  }
+  // Normalized as in Kubernetes, so that 0.5 and 500m compare equal.
+  return { value: parseQuantity(text).toString() };
+}
+
+function readBytes(value: unknown): ScalarResult {
+  if (typeof value !== "string") return expected("base64 text", value);
+  const compact = /[\r\n]/.test(value) ? value.replaceAll(/[\r\n]/g, "") : value;
+  if (compact.length % 4 === 0 && BASE64.test(compact)) return { value: compact };
+  // The value may be a plain-text secret: never include it in the error.
+  return { problem: "expected base64 text; use stringData for plain text, or encode the value" };
+}
+
+function expected(words: string, value: unknown): ScalarResult {
+  return { problem: `expected ${words}, got ${describeValue(value)}` };
+}
+
+/** Describes a value in an error message: `the string "three"`, `an object`, `null`. */
+export function describeValue(value: unknown): string {
+  if (value === null) return "null";
+  if (Array.isArray(value)) return "a list";
+  switch (typeof value) {
+    case "string":
+      return `the string ${JSON.stringify(shorten(value, QUOTED_LENGTH))}`;
+    case "number":
+      return `the number ${value}`;
+    case "boolean":
+      return `the boolean ${value}`;
+    case "object":
+      return "an object";
+    default:
+      return typeof value;
+  }
+}

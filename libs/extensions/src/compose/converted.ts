@@ -1,0 +1,17 @@
+/** Lets the output of `tri compose convert` be applied over a project that `tri apply` has made. */
+import type { KubeObject } from "@trireme/api";
+
+/** The field manager of `tri apply` for compose projects. It distinguishes their objects from others with the same labels. */
+export const COMPOSE_MANAGER = "tri-compose";
+
+/** Annotation of the objects that `tri compose convert` prints. Objects of `tri apply` do not store it. */
+export const CONVERTED = "trireme.dev/converted";
+
+/** Annotation of a Job: a checksum of its service's image name, command and environment, equal for all clusters. */
+export const JOB_DEFINITION = "trireme.dev/definition";
+
+/** Whether an update applies converted output over an object of `tri apply`. */
+export function isConvertedOver(object: KubeObject, old: KubeObject | undefined): boolean {
+  if (object.metadata.annotations?.[CONVERTED] === undefined || old?.metadata.annotations?.[CONVERTED]) return false;
+  return old?.metadata.managedFields?.some(({ manager }) => manager === COMPOSE_MANAGER) ?? false;
+}

@@ -1,0 +1,122 @@
+/** The ports that Services and Ingresses occupy on the nodes, and their conflicts. Pure. */
+import { type Node, type Service, includesPort, isClusterPort, parseIpv4 } from "@trireme/api";
+
+/**
+ * Service annotation that publishes the ports as Docker does: on `0.0.0.0`, on a loopback address, or on one of
+ * `externalIPs`. A node prefers its own pods, which then see the client's address.
+ */
+export const HOST_IP = "trireme.dev/host-ip";
+
+/** Node annotation with the {@link HostSockets} of the machine, as JSON. */
+export const HOST_SOCKETS = "trireme.dev/host-sockets";
+
+export const ANY_ADDRESS = "0.0.0.0";
+export const LOOPBACK = "127.0.0.1";
+
+export interface BoundPort {
+  /** In lower case. */
+  readonly protocol: string;
+  readonly address: string;
+  readonly port: number;
+}
+
+export interface Listener extends BoundPort {
+  /** Empty if unknown. */
+  readonly program: string;
+}
+
+export interface HostSockets {
+  /** The IPv4 addresses of the machine, without loopback. */
+  readonly addresses: readonly string[];
+  /** The sockets of programs other than Trireme. */
+  readonly listeners: readonly Listener[];
+}
+
+/** Only the canonical form, so that equal addresses have equal texts. */
+export const isLoopback = (address: string): boolean =>
+  (address.startsWith("127.") && parseIpv4(address) === address) || address === "::1";
+
+/** The cluster ports that a Service with {@link HOST_IP} may have on a node where no other program listens on them. */
+export const SHAREABLE_PORTS = [
+  { protocol: "tcp", port: 22 },
+  { protocol: "tcp", port: 53 },
+  { protocol: "udp", port: 53 },
+  { protocol: "tcp", port: 8443 },
+] as const;
+
+export const isShareablePort = (protocol: string, port: number): boolean =>
+  includesPort(SHAREABLE_PORTS, protocol, port);
+
+/** Returns whether no Service can have the port. A socket on 127.0.0.1:22 would keep sshd from starting. */
+export function isUnavailable({ address, port, protocol }: BoundPort): boolean {
+  return isClusterPort(protocol, port) && (!isShareablePort(protocol, port) || (port === 22 && isLoopback(address)));
+}
+
+/** The ports that the nodes serve while any Ingress exists. */
+export const INGRESS_BINDINGS: readonly BoundPort[] = [80, 443].map((port) => ({
+  protocol: "tcp",
+  address: ANY_ADDRESS,
+  port,
+}));
+
+/** Returns the ports that a Service requests on the nodes. `index` refers to `spec.ports`. */
+export function boundPortsOf({ metadata, spec }: Service): (BoundPort & { readonly index: number })[] {
+  const hostIp = metadata.annotations?.[HOST_IP] ?? "";
+  const addresses = [
+    ...(spec.type === "LoadBalancer" && !spec.loadBalancerClass ? [ANY_ADDRESS] : []),
+    ...(isLoopback(hostIp) ? [hostIp] : []),
+    ...(spec.externalIPs ?? []),
+  ];
+  return (spec.ports ?? []).flatMap(({ nodePort, port, protocol = "TCP" }, index) => {
+    const common = { protocol: protocol.toLowerCase(), index };
+    const own = addresses.map((address) => ({ ...common, address, port }));
+    return nodePort ? [...own, { ...common, address: ANY_ADDRESS, port: nodePort }] : own;
+  });
+}
+
+/** Returns the ports that a Service with {@link HOST_IP} requests on loopback. As in Docker, 0.0.0.0 includes 127.0.0.1. */
+export function loopbackPortsOf(service: Service): ReturnType<typeof boundPortsOf> {
+  if (!service.metadata.annotations?.[HOST_IP]) return [];
+  return boundPortsOf(service)
+    .map((port) => (service.spec.type === "ClusterIP" ? port : { ...port, address: LOOPBACK }))
+    .filter((port) => isLoopback(port.address) && port.protocol !== "sctp" && !isUnavailable(port));
+}
+
+export function overlaps(a: BoundPort, b: BoundPort): boolean {
+  const sharesAddress = a.address === b.address || a.address === ANY_ADDRESS || b.address === ANY_ADDRESS;
+  return a.port === b.port && a.protocol === b.protocol && sharesAddress;
+}
+
+/** Formats a port as `80/TCP` or `127.0.0.1:80/TCP`. */
+export function formatBoundPort({ address, port, protocol }: BoundPort): string {
+  const host = address === ANY_ADDRESS ? "" : address.includes(":") ? `[${address}]:` : `${address}:`;
+  return `${host}${port}/${protocol.toUpperCase()}`;
+}
+
+/** Returns the report of a node's agent. Undefined if it is malformed, or if the agent is older than 0.3. */
+export function hostSocketsOf({ metadata }: Node): HostSockets | undefined {
+  try {
+    const { addresses, listeners } = JSON.parse(metadata.annotations?.[HOST_SOCKETS] ?? "") as HostSockets;
+    return { addresses: addresses.map(String), listeners: listeners.map((one) => ({ ...one })) };
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Returns the listener that a port would take traffic from. A port on 0.0.0.0 occupies only 127.0.0.1 and the given
+ * addresses of the node, so it can be published beside systemd-resolved on 127.0.0.53.
+ */
+export function listenerOn(
+  wanted: BoundPort,
+  listeners: readonly Listener[],
+  nodeAddresses: readonly string[],
+): Listener | undefined {
+  const addresses = wanted.address === ANY_ADDRESS ? [LOOPBACK, ...nodeAddresses] : [wanted.address];
+  return listeners.find((one) => addresses.some((address) => overlaps(one, { ...wanted, address })));
+}
+
+export const addressesOfNode = ({ status }: Node): string[] => (status?.addresses ?? []).map(({ address }) => address);
+
+/** Starts the warnings with which the apiserver reports a conflict to users who cannot list other namespaces. */
+export const PORT_CONFLICT = "port conflict: ";

@@ -1,0 +1,25 @@
+import type { EndpointSlice, Service } from "@trireme/api";
+
+/** Service annotation. If set to `least-busy`, pods with lower CPU usage receive more connections. */
+export const LOAD_BALANCING = "trireme.dev/load-balancing";
+/** Annotation on an EndpointSlice with the weights of its endpoints, such as `10.244.1.2=100,10.244.2.2=40`. */
+export const ENDPOINT_WEIGHTS = "trireme.dev/endpoint-weights";
+
+/** Default and maximum weight of an endpoint. */
+export const MAX_WEIGHT = 100;
+
+export function prefersLeastBusy({ metadata }: Pick<Service, "metadata">): boolean {
+  return metadata.annotations?.[LOAD_BALANCING] === "least-busy";
+}
+
+/** Returns an EndpointSlice's weights, keyed by endpoint address. Invalid entries are ignored. */
+export function endpointWeights({ metadata }: Pick<EndpointSlice, "metadata">): ReadonlyMap<string, number> {
+  const text = metadata.annotations?.[ENDPOINT_WEIGHTS] ?? "";
+  return new Map(
+    text.split(",").flatMap((part): [string, number][] => {
+      const [, address = "", digits] = /^([^=]+)=(\d{1,3})$/.exec(part) ?? [];
+      const weight = Number(digits);
+      return weight >= 1 && weight <= MAX_WEIGHT ? [[address, weight]] : [];
+    }),
+  );
+}

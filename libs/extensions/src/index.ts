@@ -1,0 +1,97 @@
+/** The annotations, settings and endpoints that Trireme adds to the Kubernetes API. Pure: no I/O and no clock. */
+export {
+  AUDIT_LEVELS,
+  AUDIT_PATH,
+  AUDIT_STAGES,
+  type AuditEvent,
+  type AuditLevel,
+  type AuditObjectRef,
+  type AuditQuery,
+  type AuditSearchResult,
+  type AuditStage,
+  type AuditUser,
+  isRefusal,
+  matchesAuditQuery,
+} from "./audit-event.ts";
+export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
+export * from "./compose/converted.ts";
+export * from "./compose/depends-on.ts";
+export * from "./compose/labels.ts";
+export * from "./compose/published-ports.ts";
+export * from "./compose/published-urls.ts";
+export * from "./compose/releases.ts";
+export { STOPPED, isStopped } from "./compose/stopped.ts";
+export { CONTROLLER_ACCOUNTS, type ControllerAccount, controllerUser } from "./controller-accounts.ts";
+export * from "./endpoint-weights.ts";
+export { isImageName, referenceOf, registryHost, registryOf, repositoryOf } from "./images/image-name.ts";
+export {
+  IMAGES_RESOURCE,
+  IMAGE_API_PATH,
+  type InspectRequest,
+  type InspectedImage,
+  type Inspection,
+  type NodeInspectRequest,
+  type NodeInspection,
+  PROJECT_IMAGES_PATH,
+  type ProjectImageList,
+  isBuiltInImage,
+  isPinnedImageName,
+  pinnedImageName,
+  projectImageName,
+  projectOfImage,
+  shownImageName,
+} from "./images/project-images.ts";
+export { IMAGES_PATH, MAX_BLOB_PART, PUSHED_IMAGES_CONFIGMAP, pushedImages } from "./images/pushed-images.ts";
+export * from "./ingress/class.ts";
+export * from "./ingress/htpasswd.ts";
+export {
+  type IngressOptions,
+  NGINX_PREFIX,
+  PROXY_PREFIX,
+  type Rewrite,
+  parseIngressOptions,
+  parseSourceRange,
+} from "./ingress/options.ts";
+export * from "./ingress/plan.ts";
+export { MAX_REQUEST_PATH } from "./ingress/regex.ts";
+export {
+  ANY_HOST,
+  type CookieName,
+  type HeaderValue,
+  type HostPattern,
+  OTHER_HOSTS,
+  type PlainPath,
+  type UrlPath,
+  type UrlVariable,
+  wildcardOf,
+} from "./ingress/text.ts";
+export { FENCED_PODS, fencedPodsOf, fencedPodsValue, fencingPeriodOf, outageOf } from "./nodes/fencing.ts";
+export { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck, type PathResult } from "./nodes/network-check.ts";
+export { AGENT_RESTARTING, NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown } from "./nodes/node-shutdown.ts";
+export { PODS_WITH_ADDRESS, addressView } from "./nodes/pod-addresses.ts";
+export { BACKUP_SECRET } from "./settings/backup.ts";
+export { type EvictionSignal, type EvictionThreshold, evictionThresholds } from "./settings/eviction.ts";
+export {
+  ANNOUNCED,
+  addressPool,
+  announcedAddresses,
+  announcedBy,
+  firstFree,
+  isInPool,
+} from "./settings/load-balancer.ts";
+export type { RegistrySetting } from "./settings/registries.ts";
+export {
+  type ClusterSettings,
+  SETTINGS_CONFIGMAP,
+  clusterSettings,
+  defaultPodSecurity,
+  describeClusterSettings,
+  isSettingsConfigMap,
+  validateClusterSettings,
+} from "./settings/settings.ts";
+export type { StubDomain } from "./settings/stub-domains.ts";
+export { UNDO_MANAGER } from "./undo-manager.ts";
+export * from "./volumes/deleted-volumes.ts";
+export * from "./volumes/local-path.ts";
+export * from "./volumes/volume-task.ts";
+export * from "./web.ts";

@@ -1,0 +1,39 @@
+import {
+  INGRESS_CLASS_ANNOTATION,
+  IS_DEFAULT_INGRESS_CLASS,
+  type Ingress,
+  type IngressClass,
+  newestOf,
+} from "@trireme/api";
+
+/** `spec.controller` value that assigns an IngressClass to the built-in ingress controller. */
+export const INGRESS_CONTROLLER = "trireme.dev/ingress";
+
+/** The Service that exposes the ingress proxies. */
+export const INGRESS_SERVICE = { namespace: "kube-system", name: "ingress" } as const;
+
+/**
+ * Annotation on {@link INGRESS_SERVICE} that holds the thumbprint of the cluster's ACME account. Proxies answer any
+ * HTTP-01 challenge with the key authorization `<token>.<thumbprint>` (RFC 8555, 8.1).
+ */
+export const ACME_THUMBPRINT = "trireme.dev/acme-thumbprint";
+
+/** The body of the ingress proxy's own response with the status 404. */
+export const NO_INGRESS_TEXT = "no Ingress has this host and path";
+
+/** Returns the default IngressClass. If several are marked as the default, the newest wins. */
+export function defaultIngressClassOf(classes: readonly IngressClass[]): IngressClass | undefined {
+  return newestOf(classes.filter(({ metadata }) => metadata.annotations?.[IS_DEFAULT_INGRESS_CLASS] === "true"));
+}
+
+/** Returns the Ingresses that the built-in controller manages. An Ingress without a class uses the default class. */
+export function managedIngresses(ingresses: readonly Ingress[], classes: readonly IngressClass[]): Ingress[] {
+  const own = new Set(
+    classes.flatMap(({ metadata, spec }) => (spec?.controller === INGRESS_CONTROLLER ? metadata.name : [])),
+  );
+  const fallback = defaultIngressClassOf(classes)?.metadata.name;
+  return ingresses.filter(({ metadata, spec }) => {
+    const name = spec?.ingressClassName ?? metadata.annotations?.[INGRESS_CLASS_ANNOTATION] ?? fallback;
+    return name !== undefined && own.has(name) && metadata.deletionTimestamp === undefined;
+  });
+}

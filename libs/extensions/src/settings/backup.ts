@@ -1,0 +1,24 @@
+import { parseCronSchedule } from "@trireme/api";
+import { limit, pattern } from "./setting.ts";
+
+/** Secret that holds the restic password and S3 credentials. Its keys are restic environment variable names. */
+export const BACKUP_SECRET = { namespace: "kube-system", name: "trireme-backup" } as const;
+
+const DIRECTORY = /^(?:\/[\w.-]+)+$/;
+const S3 = /^s3:https?:\/\/[a-z0-9][a-z0-9.-]*(?::\d{1,5})?(?:\/[\w.-]+)+$/;
+
+export const BACKUP_REPOSITORY = pattern(
+  (text) => !text.split("/").includes("..") && (DIRECTORY.test(text) || S3.test(text)),
+  'a directory that all nodes share, such as "/mnt/backups", or "s3:https://HOST/BUCKET"',
+  "",
+  "Repository for volume backups. If unset, backups are disabled.",
+);
+
+export const BACKUP_SCHEDULE = pattern(
+  (text) => text === "none" || typeof parseCronSchedule(text) !== "string",
+  'a schedule in cron format, in UTC, or "none"',
+  "0 2 * * *",
+  "Schedule on which nodes back up their local-path volumes.",
+);
+
+export const BACKUP_KEEP_DAYS = limit(1, 3650, 30, "Days after which backups are deleted. The latest one is kept.");

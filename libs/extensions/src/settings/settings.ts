@@ -1,0 +1,222 @@
+/**
+ * Cluster-wide settings, stored as keys of a ConfigMap that servers and agents read from their caches. A missing key
+ * takes its default value.
+ */
+import {
+  type ConfigMap,
+  type FieldError,
+  type KubeObject,
+  POD_SECURITY_LEVELS,
+  type PodSecurityPolicy,
+  Problems,
+  closest,
+  dnsLabelProblems,
+  dnsSubdomainProblems,
+  isPodSecurityVersion,
+} from "@trireme/api";
+import { ownValue } from "@trireme/base";
+import { parseSourceRange } from "../ingress/options.ts";
+import { BACKUP_KEEP_DAYS, BACKUP_REPOSITORY, BACKUP_SCHEDULE } from "./backup.ts";
+import { EVICTION_SETTING } from "./eviction.ts";
+import { LOAD_BALANCER_SETTING } from "./load-balancer.ts";
+import { registries } from "./registries.ts";
+import { type Setting, choice, integer, limit, names, pattern, seconds } from "./setting.ts";
+import { stubDomains } from "./stub-domains.ts";
+
+export const SETTINGS_CONFIGMAP = { namespace: "kube-system", name: "trireme-settings" } as const;
+
+/** Lowest allowed PID limit: enough for the container runtime and a shell. */
+const MIN_PIDS = 64;
+/** The Linux kernel's PID_MAX_LIMIT. */
+const MAX_PIDS = 4_194_304;
+/** Default PID limit. Enough for heavily threaded JVMs and databases, but only 1/8 of a small node's 32,768 PIDs. */
+const DEFAULT_PIDS = 4096;
+
+const DAY_SECONDS = 86_400;
+const MAX_TRANSITION_SECONDS = DAY_SECONDS;
+
+/** The minimum outlasts the failover from a dead server. The default also outlasts a crash of a busy agent. */
+const FENCING_SECONDS = { min: 8, default: 15, max: 600 };
+
+/** Matches namespaced sysctls. Pods must not change node-level sysctls. */
+const NAMESPACED_SYSCTL = /^(?:kernel\.(?:shm|msg|sem)[\w.]*|(?:fs\.mqueue|net)\.[\w.-]*)\*?$/;
+
+const isVersion = (help: string): Setting<string> =>
+  pattern(isPodSecurityVersion, '"latest" or "v1.x"', "latest", `The Kubernetes version whose checks ${help}`);
+
+/** Defines a setting that holds a YAML file. The apiserver validates it on its event loop, so it must be small. */
+const yamlFile = (help: string): Setting<string> =>
+  pattern((text) => text.length <= 32 * 1024, "a YAML file of at most 32 KiB", "", help);
+
+export const CLUSTER_SETTINGS = {
+  "pod-security.enforce": choice(
+    POD_SECURITY_LEVELS,
+    "privileged",
+    "Pod Security level that pods must meet in namespaces without an enforce label.",
+  ),
+  "pod-security.enforce-version": isVersion("pod-security.enforce applies."),
+  "pod-security.audit": choice(
+    POD_SECURITY_LEVELS,
+    "privileged",
+    "Pod Security level whose violations are logged, in namespaces without an audit label.",
+  ),
+  "pod-security.audit-version": isVersion("pod-security.audit applies."),
+  "pod-security.warn": choice(
+    POD_SECURITY_LEVELS,
+    "baseline",
+    "Pod Security level whose violations return a warning, in namespaces without a warn label.",
+  ),
+  "pod-security.warn-version": isVersion("pod-security.warn applies."),
+  "pod-security.exempt-namespaces": names(
+    (name) => dnsLabelProblems(name).length === 0,
+    "names of namespaces",
+    "Namespaces that are exempt from Pod Security, regardless of their labels.",
+  ),
+  "pod-security.exempt-usernames": names(
+    () => true,
+    "names of users",
+    "Users whose pods are exempt from Pod Security. Does not apply to workloads, whose pods are created by controllers.",
+  ),
+  "pod-security.exempt-runtime-classes": names(
+    (name) => dnsSubdomainProblems(name).length === 0,
+    "names of runtime classes",
+    "Runtime classes whose pods are exempt from Pod Security.",
+  ),
+  "pods.pids-limit": limit(MIN_PIDS, MAX_PIDS, DEFAULT_PIDS, "Maximum number of processes and threads per pod."),
+  "pods.seccomp-default": choice(
+    ["RuntimeDefault", "Unconfined"],
+    "RuntimeDefault",
+    "Seccomp profile for containers that do not specify one.",
+  ),
+  "network.encryption": choice(
+    ["none", "wireguard"],
+    "none",
+    "Encryption of the traffic between pods of different nodes. Requires WireGuard on all nodes.",
+  ),
+  "network.cloud-metadata": choice(
+    ["deny", "allow"],
+    "deny",
+    "Whether pods may connect to the cloud's metadata service, which returns the credentials of their node.",
+  ),
+  "pods.allowed-unsafe-sysctls": names(
+    (name) => NAMESPACED_SYSCTL.test(name),
+    "namespaced sysctls, or prefixes of them such as net.core.*",
+    "Sysctls that pods may set in addition to the safe ones.",
+  ),
+  "nodes.eviction-hard": EVICTION_SETTING,
+  "nodes.eviction-pressure-transition-seconds": seconds(
+    MAX_TRANSITION_SECONDS,
+    300,
+    "How long a node keeps reporting pressure, and accepts no new pods, after the shortage has ended.",
+  ),
+  "nodes.fencing-seconds": seconds(
+    FENCING_SECONDS.max,
+    FENCING_SECONDS.default,
+    "How long a node without the control plane keeps running the pods that must run at most once.",
+    FENCING_SECONDS.min,
+  ),
+  "volumes.keep-deleted-seconds": seconds(
+    7 * DAY_SECONDS,
+    DAY_SECONDS,
+    "How long the local volume of a deleted claim is kept for an undo, unless its node needs the disk.",
+  ),
+  "services.load-balancer": LOAD_BALANCER_SETTING,
+  "logs.keep-days": integer(0, 365, 7, "How long nodes keep post-mortems and the logs of ended containers."),
+  "logs.keep-mib": integer(0, 1024 * 1024, 1024, "Disk space per node for the logs of ended containers."),
+  "dns.stub-domains": stubDomains(
+    "Domains whose names the cluster DNS forwards to their own servers. Does not apply to the domain of the cluster.",
+  ),
+  "ingress.acme-directory": pattern(
+    (text) => text === "" || (text.startsWith("https://") && URL.canParse(text)),
+    'an HTTPS URL such as "https://acme-v02.api.letsencrypt.org/directory"',
+    "",
+    "ACME directory of the issuer for Ingresses with the annotation kubernetes.io/tls-acme. Setting it accepts the issuer's terms.",
+  ),
+  "ingress.acme-email": pattern(
+    (text) => /^(?:[^\s@,?]+@[^\s@,?]+)?$/.test(text),
+    "an e-mail address",
+    "",
+    "Address to which the ACME issuer sends warnings.",
+  ),
+  "ingress.acme-ca": pattern(
+    (text) => text === "" || /^(?:\s*-----BEGIN CERTIFICATE-----[\w+/=\s]+-----END CERTIFICATE-----)+\s*$/.test(text),
+    "PEM certificates",
+    "",
+    "CAs of the ACME directory's URL, for private issuers.",
+  ),
+  "ingress.trusted-proxies": names(
+    (text) => parseSourceRange(text) !== undefined,
+    "IP addresses or CIDRs",
+    "Proxies and load balancers in front of the Ingresses, which may report the address and scheme of their clients.",
+  ),
+  "ingress.trusted-proxy-protocol": choice(
+    ["x-forwarded", "proxy"],
+    "x-forwarded",
+    "How ingress.trusted-proxies report their clients: with X-Forwarded-* headers, or with the PROXY protocol.",
+  ),
+  "audit.policy": yamlFile("An audit.k8s.io/v1 Policy that replaces the default: writes, and reads of Secrets."),
+  "history.keep-days": integer(1, 365, 7, "Days for which changes and events are kept in the history."),
+  "history.changes-mib": integer(1, 4096, 256, "Disk space for the history of changes on each server, in MiB."),
+  "history.events-mib": integer(1, 4096, 64, "Disk space for the history of events on each server, in MiB."),
+  "authentication.config": yamlFile("An AuthenticationConfiguration with the OIDC issuers whose tokens are accepted."),
+  "images.registries": registries("Mirrors and private CAs of image registries."),
+  "backup.repository": BACKUP_REPOSITORY,
+  "backup.schedule": BACKUP_SCHEDULE,
+  "backup.keep-days": BACKUP_KEEP_DAYS,
+} as const satisfies Readonly<Record<string, Setting<unknown>>>;
+
+type SettingKey = keyof typeof CLUSTER_SETTINGS;
+
+export type ClusterSettings = { readonly [K in SettingKey]: (typeof CLUSTER_SETTINGS)[K]["default"] };
+
+/** Reads the settings from the ConfigMap's data. Invalid values are ignored. */
+export function clusterSettings(data: ConfigMap["data"]): ClusterSettings {
+  const entries = Object.entries<Setting<unknown>>(CLUSTER_SETTINGS).map(([key, setting]) => {
+    const text = ownValue(data, key);
+    return [key, (text === undefined ? undefined : setting.parse(text)) ?? setting.default];
+  });
+  return Object.fromEntries(entries) as ClusterSettings;
+}
+
+export function isSettingsConfigMap({ metadata }: KubeObject): boolean {
+  return metadata.namespace === SETTINGS_CONFIGMAP.namespace && metadata.name === SETTINGS_CONFIGMAP.name;
+}
+
+/** Validates the settings. Entries that did not change are accepted, since a newer server may have written them. */
+export function validateClusterSettings(next: ConfigMap, old: ConfigMap | undefined): readonly FieldError[] {
+  const problems = new Problems();
+  const keys = Object.keys(CLUSTER_SETTINGS);
+  for (const [key, text] of Object.entries(next.data ?? {})) {
+    if (old?.data?.[key] === text) continue;
+    const field = `data[${key}]`;
+    const setting: Setting<unknown> | undefined = keys.includes(key) ? CLUSTER_SETTINGS[key as SettingKey] : undefined;
+    if (setting !== undefined) {
+      if (setting.parse(text) === undefined) problems.invalid(field, text, `must be ${setting.format}`);
+      continue;
+    }
+    const suggested = closest(key, keys);
+    if (suggested === undefined) problems.notSupported(field, key, keys);
+    else problems.invalid(field, key, `unknown setting, did you mean "${suggested}"?`);
+  }
+  if (Object.keys(next.binaryData ?? {}).length > 0) problems.forbidden("binaryData", "settings must be in `data`");
+  return problems.list;
+}
+
+/** Returns the default policy for namespaces that have no Pod Security labels. */
+export function defaultPodSecurity(settings: ClusterSettings): PodSecurityPolicy {
+  return {
+    enforce: { level: settings["pod-security.enforce"], version: settings["pod-security.enforce-version"] },
+    audit: { level: settings["pod-security.audit"], version: settings["pod-security.audit-version"] },
+    warn: { level: settings["pod-security.warn"], version: settings["pod-security.warn-version"] },
+  };
+}
+
+/** Describes all settings, one per line. */
+export function describeClusterSettings(): string {
+  return Object.entries<Setting<unknown>>(CLUSTER_SETTINGS)
+    .map(([key, { format, help, default: fallback }]) => {
+      const shown = Array.isArray(fallback) || fallback === "" ? "none" : String(fallback);
+      return `${key}: ${help} Must be ${format}. Default: ${shown}.`;
+    })
+    .join("\n");
+}

@@ -1,0 +1,30 @@
+/** Keeps the local-path volume of a deleted claim for a while, so that an undo can bind it again. */
+import type { KubeObject, PersistentVolume } from "@trireme/api";
+
+/**
+ * Set by the undo of a deletion. On a claim it is the uid of the deleted claim, and requests that claim's volume. On a
+ * Namespace it is the {@link namespaceIdentity} of the deleted one.
+ */
+export const RESTORED_FROM = "trireme.dev/restored-from";
+/** PV annotation: the {@link namespaceIdentity} of its claim's namespace. No other namespace can restore the volume. */
+export const VOLUME_NAMESPACE = "trireme.dev/namespace-uid";
+/** PV annotation: when the controller found the claim deleted. Removed by the write that binds the volume again. */
+export const VOLUME_RELEASED_AT = "trireme.dev/released-at";
+/** PV annotation that the agent sets before it removes the data of a released volume to free its disk. */
+export const VOLUME_DISCARDED = "trireme.dev/discarded";
+
+/** Distinguishes namespaces of the same name. It stays the same if the deletion of a namespace is undone. */
+export function namespaceIdentity({ metadata }: KubeObject): string {
+  return metadata.annotations?.[RESTORED_FROM] ?? metadata.uid ?? "";
+}
+
+/** Whether the data of a volume is removed or about to be. */
+export function isDiscarded({ metadata }: PersistentVolume): boolean {
+  return metadata.deletionTimestamp !== undefined || metadata.annotations?.[VOLUME_DISCARDED] !== undefined;
+}
+
+/** Whether a volume exists only for the undo of its claim's deletion. */
+export function isKeptForUndo({ metadata, spec, status }: PersistentVolume): boolean {
+  const isReleased = status?.phase === "Released" && metadata.annotations?.[VOLUME_RELEASED_AT] !== undefined;
+  return isReleased && spec.persistentVolumeReclaimPolicy === "Delete";
+}

@@ -1,0 +1,85 @@
+import { type PersistentVolume, parseTime } from "@trireme/api";
+import { VOLUME_DISCARDED } from "./deleted-volumes.ts";
+
+/** PVC annotation. Setting it to a new value triggers a backup. */
+export const BACKUP_REQUEST = "backup.trireme.dev/request";
+/** Annotation on a claim that requests a restore from the given snapshot, or `latest`. Removed on completion. */
+export const RESTORE_REQUEST = "backup.trireme.dev/restore";
+/** Annotation on a claim that requests moving its volume to the given node. Removed on completion. */
+export const MOVE_REQUEST = "trireme.dev/move-to";
+/**
+ * Annotation that names the source node of a move. Set on the claim during the move, and on the new volume. The source
+ * node deletes its directory once the new volume is restored.
+ */
+export const MOVED_FROM = "trireme.dev/moved-from";
+
+/** PV annotation that the volume controller sets to assign a task to the agent on the volume's node. */
+export const VOLUME_TASK = "trireme.dev/volume-task";
+/** PV annotation that records the last completed task. */
+export const VOLUME_TASK_DONE = "trireme.dev/volume-task-done";
+/** PV annotation that lists the most recent snapshots. See {@link snapshotsOf}. */
+export const SNAPSHOTS = "backup.trireme.dev/snapshots";
+/** Admin-only annotation that allows a volume to be restored from snapshots of the claim `NAMESPACE/NAME`. */
+export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
+/** Annotation of a hostPath volume. If it is "true", the node that the volume's label names backs up the path. */
+export const BACKUP_FOLDER = "backup.trireme.dev/folder";
+/** Annotation of the settings: the time at which the cluster's state was last saved in the repository. */
+export const CLUSTER_SAVED = "backup.trireme.dev/cluster-saved";
+
+/** Volume annotations that are written by the node agent. */
+export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [VOLUME_TASK_DONE, SNAPSHOTS, VOLUME_DISCARDED];
+
+/** An operation that the node agent performs on a volume. */
+export type VolumeTask =
+  | { readonly type: "backup"; readonly request: string }
+  /** Takes a final backup before the volume is moved. Pods cannot use the volume once this task is assigned. */
+  | { readonly type: "archive"; readonly request: string }
+  | { readonly type: "restore"; readonly snapshot: string }
+  /** Writes a snapshot to {@link extractedPath}. Leaves the volume and its pods untouched. */
+  | { readonly type: "extract"; readonly snapshot: string };
+
+/** Returns the path of a hostPath volume that is backed up, or undefined for all other volumes. */
+export function savedFolderOf({ metadata, spec }: PersistentVolume): string | undefined {
+  return metadata.annotations?.[BACKUP_FOLDER] === "true" ? spec.hostPath?.path : undefined;
+}
+
+/** Returns the place of a volume's extracted snapshot. No pod can reach it, so none can redirect the writes by a link. */
+export function extractedPath({ metadata }: PersistentVolume, localPathRoot: string): string {
+  return `${localPathRoot}/${metadata.name}.snapshot`;
+}
+
+/** Returns the task in the volume's annotation, even if it has already been completed. */
+export function volumeTaskOf({ metadata }: PersistentVolume): VolumeTask | undefined {
+  const [type, ...rest] = (metadata.annotations?.[VOLUME_TASK] ?? "").split(" ");
+  const argument = rest.join(" ");
+  if (type === "restore" || type === "extract") return { type, snapshot: argument };
+  return type === "backup" || type === "archive" ? { type, request: argument } : undefined;
+}
+
+export function isVolumeTaskDone({ metadata: { annotations = {} } }: PersistentVolume): boolean {
+  return annotations[VOLUME_TASK] === annotations[VOLUME_TASK_DONE];
+}
+
+/** Returns the reason why pods cannot currently use the volume, or undefined if they can. */
+export function volumeBlockedReason(volume: PersistentVolume): string | undefined {
+  const task = volumeTaskOf(volume);
+  if (task?.type === "archive") return "the volume is moving to another node";
+  if (task?.type !== "restore" || isVolumeTaskDone(volume)) return undefined;
+  return `the volume is being restored from snapshot "${task.snapshot}"`;
+}
+
+/** A backup of a volume. */
+export interface VolumeSnapshot {
+  readonly id: string;
+  /** Creation time, in milliseconds since the epoch. */
+  readonly at: number;
+}
+
+/** Returns the snapshots that a volume's annotation lists, newest first. */
+export function snapshotsOf({ metadata }: PersistentVolume): readonly VolumeSnapshot[] {
+  return (metadata.annotations?.[SNAPSHOTS] ?? "").split(",").flatMap((entry) => {
+    const [id = "", time = ""] = entry.split("@");
+    const at = parseTime(time);
+    return at === undefined ? [] : [{ id, at }];
+  });
+}
