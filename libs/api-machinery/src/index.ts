@@ -53,6 +53,7 @@ export {
   readAuthenticationConfig,
 } from "./server-config/authentication-config.ts";
 export { mapClaims } from "./server-config/map-claims.ts";
+export { validateBuiltIn } from "./write/built-in.ts";
 export { applyDefaults } from "./write/defaults.ts";
 export { withEmptyFields } from "./write/empty-fields.ts";
 export { withoutOmittedFields } from "./write/omitted-fields.ts";

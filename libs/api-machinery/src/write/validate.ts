@@ -18,10 +18,10 @@ import {
 import { checkSchemas, validateDefinition, validateDefinitionUpdate } from "../custom-resources/validation.ts";
 import { validateAdmissionPolicy, validateAdmissionPolicyBinding } from "../rules/policy-validation.ts";
 import { validateWebhooks } from "../rules/webhook-validation.ts";
+import { stateProblems, validateBuiltIn } from "./built-in.ts";
 import { withEmptyFields } from "./empty-fields.ts";
 import { newErrors } from "./ratchet.ts";
 import { fillRequiredFields } from "./required-fields.ts";
-import { checkStructure } from "./structure.ts";
 import { withoutZeroValues } from "./zero-values.ts";
 
 /** Validation of the kinds that contain schemas or CEL expressions, which only this package compiles. */
@@ -47,14 +47,10 @@ export function validationSteps(resource: Resource, object: KubeObject): Iterabl
 
 /** Validates a new object. Defaults must already be applied. */
 export function validateCreate<T extends KubeObject>(resource: Resource<T>, object: T): FieldError[] {
+  if (resource.custom === undefined) return validateBuiltIn(resource, object, validationOf(resource));
   const problems = new Problems();
-  if (resource.custom !== undefined) {
-    validateMetadata(resource, object, problems);
-    return [...problems.list, ...resource.custom.validate(object)];
-  }
-  validateState(resource, object, problems);
-  validationOf(resource).validateCreate?.(object, problems);
-  return problems.list;
+  validateMetadata(resource, object, problems);
+  return [...problems.list, ...resource.custom.validate(object)];
 }
 
 /**
@@ -74,15 +70,14 @@ export function validateUpdate<T extends KubeObject>(
     validateMetadataUpdate(object, old, problems);
     return [...problems.list, ...resource.custom.validate(object, old)];
   }
-  const state = new Problems();
-  validateState(resource, object, state);
+  const validation = validationOf(resource);
+  const state = stateProblems(resource, object, validation);
   const problems = new Problems();
   validateMetadataUpdate(object, old, problems);
-  const update = validationOf(resource)[subresource === "resize" ? "validateResize" : "validateUpdate"];
+  const update = validation[subresource === "resize" ? "validateResize" : "validateUpdate"];
   validateChanges(resource, update, object, old, problems);
   if (state.list.length === 0) return problems.list;
-  const before = new Problems();
-  validateState(resource, completed(resource, old), before);
+  const before = stateProblems(resource, completed(resource, old), validation);
   return [...newErrors(object, state.list, old, before.list), ...problems.list];
 }
 
@@ -113,11 +108,4 @@ function completed<T extends KubeObject>({ schema }: Resource, object: T): T {
 
 function validationOf(resource: Resource): Behavior {
   return COMPILING.get(groupKind(resource)) ?? behaviorOf(resource);
-}
-
-function validateState<T extends KubeObject>(resource: Resource<T>, object: T, problems: Problems): void {
-  validateMetadata(resource, object, problems);
-  // Newer components may write values to the status that this version does not support.
-  checkStructure(resource.schema, object, "", problems, "status");
-  validationOf(resource).validate?.(object, problems);
 }

@@ -6,10 +6,11 @@ import {
   type PodSpec,
   RESOURCES,
   apiVersionOf,
+  behaviorOf,
   decodeStrict,
   qualifiedNameProblems,
 } from "@trireme/api";
-import { applyDefaults, validateCreate } from "@trireme/api-machinery";
+import { applyDefaults, validateBuiltIn } from "@trireme/api-machinery";
 import { assert } from "@trireme/base";
 import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
 import type { ConvertOptions, ImageInfo, NodeFolder, ProjectVolume } from "../conversion.ts";
@@ -141,7 +142,7 @@ export class Context {
     const stored = applyDefaults(resource, decodeStrict(resource, JSON.parse(json)).object);
     // Add a Job's selector for validation, as the apiserver would.
     if (kind === "Job" && pod) (stored as Job).spec.selector = { matchLabels: this.selector(pod) };
-    const [error] = validateCreate(resource, stored);
+    const [error] = validateBuiltIn(resource, stored, behaviorOf(resource));
     if (error !== undefined) {
       source.fail(
         `${kind} "${name}" is invalid: ${error.field}: ${error.message}`,
