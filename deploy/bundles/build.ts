@@ -1,6 +1,7 @@
 // Bundles the services, the command line and the web interface into the directory given as the argument.
 import { writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
+import { deflateSync } from "node:zlib";
 import { type BuildOptions, type Plugin, build } from "esbuild";
 import { buildUi } from "./ui.ts";
 
@@ -34,6 +35,22 @@ const lazyBuiltins: Plugin = {
   },
 };
 
+const DESCRIPTIONS = /\/openapi\/gen\/descriptions\.ts$/;
+
+/** Compresses the field descriptions to a third, because V8 keeps the source of a program in memory. */
+const packedDescriptions: Plugin = {
+  name: "packed-descriptions",
+  setup(plugin) {
+    plugin.onLoad({ filter: DESCRIPTIONS }, async ({ path }) => {
+      const { descriptions } = (await import(path)) as { descriptions: () => object };
+      const packed = deflateSync(JSON.stringify(descriptions())).toString("base64");
+      const contents = `import { inflateSync } from "node:zlib";
+        export const descriptions = () => JSON.parse(inflateSync(Buffer.from("${packed}", "base64")));`;
+      return { contents };
+    });
+  },
+};
+
 const common = {
   outdir,
   bundle: true,
@@ -45,7 +62,7 @@ const common = {
   sourcemap: "external",
   metafile: true,
   logLevel: "warning",
-  plugins: [lazyBuiltins],
+  plugins: [lazyBuiltins, packedDescriptions],
 } satisfies BuildOptions;
 
 /** Defines the variables that CommonJS packages use. */
@@ -87,5 +104,7 @@ const loaders = await build({
 
 // The source files of each bundle. A release derives its bill of materials from them.
 const outputs = [programs.metafile, cli.metafile, loaders.metafile, ui].flatMap((one) => Object.entries(one.outputs));
-const inputs = Object.fromEntries(outputs.map(([path, output]) => [path, Object.keys(output.inputs)]));
+const origin = (source: string): string =>
+  DESCRIPTIONS.test(source) ? "node_modules/@kubernetes/client-node/dist/gen/models" : source;
+const inputs = Object.fromEntries(outputs.map(([path, output]) => [path, Object.keys(output.inputs).map(origin)]));
 writeFileSync(`${outdir}/inputs.json`, JSON.stringify(inputs));

@@ -1,88 +1,77 @@
+/** The descriptions that `kubectl explain` shows. `./tri` extracts those of Kubernetes into `gen/`. */
 import type { Message } from "@trireme/api";
-import { ACCESS_TEXTS } from "./texts/access.ts";
-import { APIEXTENSIONS_TEXTS } from "./texts/apiextensions.ts";
-import { AUTHORIZATION_TEXTS } from "./texts/authorization.ts";
-import { AUTOSCALING_TEXTS } from "./texts/autoscaling.ts";
-import { BATCH_TEXTS } from "./texts/batch.ts";
-import { CERTIFICATE_TEXTS } from "./texts/certificates.ts";
-import { CLUSTER_TEXTS } from "./texts/cluster.ts";
-import { CONTAINER_TEXTS } from "./texts/container.ts";
-import { DETAIL_TEXTS } from "./texts/details.ts";
-import { DEVICE_TEXTS } from "./texts/devices.ts";
-import { META_TEXTS } from "./texts/meta.ts";
-import { NETWORKING_TEXTS } from "./texts/networking.ts";
-import { POD_TEXTS } from "./texts/pod.ts";
-import { REQUEST_POLICY_TEXTS } from "./texts/policies.ts";
-import { POLICY_TEXTS } from "./texts/policy.ts";
-import { QUOTA_TEXTS } from "./texts/quota.ts";
-import { SCHEDULING_TEXTS } from "./texts/scheduling.ts";
-import { SET_TEXTS } from "./texts/sets.ts";
-import { DRIVER_TEXTS } from "./texts/storage-drivers.ts";
-import { STORAGE_TEXTS } from "./texts/storage.ts";
-import type { Text } from "./texts/text.ts";
-import { WORKLOAD_TEXTS } from "./texts/workloads.ts";
+import { descriptions } from "./gen/descriptions.ts";
 
-const texts: ReadonlyMap<Message, Text> = new Map(
-  [
-    META_TEXTS,
-    WORKLOAD_TEXTS,
-    SET_TEXTS,
-    BATCH_TEXTS,
-    POD_TEXTS,
-    CONTAINER_TEXTS,
-    CLUSTER_TEXTS,
-    AUTOSCALING_TEXTS,
-    STORAGE_TEXTS,
-    POLICY_TEXTS,
-    QUOTA_TEXTS,
-    SCHEDULING_TEXTS,
-    NETWORKING_TEXTS,
-    REQUEST_POLICY_TEXTS,
-    DRIVER_TEXTS,
-    DEVICE_TEXTS,
-    CERTIFICATE_TEXTS,
-    AUTHORIZATION_TEXTS,
-    DETAIL_TEXTS,
-    ACCESS_TEXTS,
-    APIEXTENSIONS_TEXTS,
-  ]
-    .flat()
-    .map((text) => [text.message, text]),
-);
-
-/** Descriptions of the fields common to all kinds. */
-const OBJECT: Readonly<Record<string, string>> = {
-  apiVersion: "API version of the object's schema.",
-  kind: "Kind of the object.",
-  metadata: "Standard object metadata.",
-  spec: "Desired state of the object.",
-  status: "Observed state of the object. Set by the cluster.",
-  items: "Objects in the list.",
+/** Descriptions of the types and fields that the published package lacks. */
+const OWN: Readonly<Record<string, string>> = {
+  ContainerMetrics: "Current resource usage of a container.",
+  "ContainerMetrics.name": "Name of the container.",
+  "ContainerMetrics.usage": "CPU and memory usage.",
+  NodeMetrics: "Current resource usage of a node.",
+  "NodeMetrics.timestamp": "Time of the sample.",
+  "NodeMetrics.window": "Period over which CPU usage is averaged.",
+  "NodeMetrics.usage": "CPU and memory usage.",
+  PodMetrics: "Current resource usage of a Pod.",
+  "PodMetrics.timestamp": "Time of the sample.",
+  "PodMetrics.window": "Period over which CPU usage is averaged.",
+  "PodMetrics.containers": "Usage of each container.",
+  "CSIDriverSpec.serviceAccountTokenInSecrets": "Whether the driver receives tokens as secrets of the request.",
+  "CustomResourceDefinitionCondition.observedGeneration": "Generation to which this condition applies.",
+  "CustomResourceDefinitionStatus.observedGeneration": "Generation to which this status applies.",
+  "CustomResourceValidation.openAPIV3Schema": "OpenAPI v3 schema for validation and pruning.",
+  "PodStatus.allocatedResources": "Total requests that the node has allocated to the Pod.",
+  "HTTPGetAction.port": "Port: a number or the name of a container port.",
+  "TCPSocketAction.port": "Port: a number or the name of a container port.",
+  "NetworkPolicyPort.port": "Number or name of the port. Default: all ports.",
+  "ServicePort.targetPort": "Port of the Pods: a number or the name of a container port. Default: the value of port.",
+  "PodDisruptionBudgetSpec.minAvailable": "Minimum number or percentage of healthy Pods.",
+  "PodDisruptionBudgetSpec.maxUnavailable": "Maximum number or percentage of unavailable Pods. Excludes minAvailable.",
+  "RollingUpdateDaemonSet.maxUnavailable":
+    "Maximum number or percentage of nodes without an available Pod. Default: 1.",
+  "RollingUpdateDaemonSet.maxSurge": "Maximum number or percentage of nodes with an old and a new Pod. Default: 0.",
+  "RollingUpdateDeployment.maxUnavailable":
+    "Maximum number or percentage of unavailable Pods, rounded down. Default: 25%.",
+  "RollingUpdateDeployment.maxSurge": "Maximum number or percentage of Pods above replicas, rounded up. Default: 25%.",
+  "RollingUpdateStatefulSetStrategy.maxUnavailable": "Maximum number or percentage of unavailable Pods. Default: 1.",
 };
 
-/** Descriptions of the fields common to all condition types. */
-const CONDITION: Readonly<Record<string, string>> = {
-  type: "Type of the condition.",
-  status: "True, False or Unknown.",
-  reason: "Reason for the status in CamelCase.",
-  message: "Description of the status.",
-  lastTransitionTime: "Time at which the status last changed.",
-};
+/** Kinds that are stored but have no effect, contrary to Kubernetes' description. */
+const STORED_ONLY: ReadonlySet<string> = new Set([
+  ...["CSIDriver", "CSIStorageCapacity", "VolumeAttachment", "VolumeAttributesClass"],
+  ...["DeviceClass", "ResourceClaim", "ResourceClaimTemplate", "ResourceSlice"],
+  ...["FlowSchema", "PriorityLevelConfiguration"],
+]);
 
-/** Descriptions of the fields common to all status types. */
-const STATUS: Readonly<Record<string, string>> = {
-  conditions: "Current conditions.",
-  observedGeneration: "Generation of the object to which this status applies.",
-};
+/** Created on first use, since most servers never send an OpenAPI document. */
+let published: ReturnType<typeof descriptions> | undefined;
 
-/** Returns the type description shown by `kubectl explain`. */
-export function describeMessage(message: Message): string | undefined {
-  return texts.get(message)?.about;
+/** Returns the name that a message has among `models`, such as `V1Pod` or `CoreV1Event`. */
+export function modelName(message: Message, models: object): string | undefined {
+  const [group, version] = message.package
+    .split(".")
+    .slice(-2)
+    .map((part) => part.charAt(0).toUpperCase() + part.slice(1));
+  return [`${group}${version}${message.name}`, `${version}${message.name}`].find((name) => Object.hasOwn(models, name));
 }
 
-/** Returns the field description shown by `kubectl explain`. */
+function publishedFor(message: Message): ReturnType<typeof descriptions>[string] | undefined {
+  published ??= descriptions();
+  return published[modelName(message, published) ?? ""];
+}
+
+/** Returns the description of a type. */
+export function describeMessage(message: Message): string | undefined {
+  const about = OWN[message.name] ?? (publishedFor(message)?.about || undefined);
+  const isStoredOnly = message.kind !== undefined && STORED_ONLY.has(message.name);
+  return isStoredOnly ? `${about}\n\nTrireme stores these objects, but they have no effect.` : about;
+}
+
+/** Returns the description of a field. The package has none for fields whose type is a message: these get the type's. */
 export function describeField(message: Message, field: string): string | undefined {
-  const isCondition = message.name.endsWith("Condition");
-  const common = message.kind !== undefined ? OBJECT : isCondition ? { ...CONDITION, ...STATUS } : STATUS;
-  return texts.get(message)?.fields[field] ?? common[field];
+  const own = OWN[`${message.name}.${field}`] ?? publishedFor(message)?.fields[field];
+  if (own !== undefined) return own;
+  const { of } = message.fields[field]!.definition;
+  if (typeof of !== "string") return describeMessage(of);
+  // The kinds of the metrics API have the same `apiVersion` and `kind` as all others.
+  return field === "apiVersion" || field === "kind" ? published!["V1Pod"]!.fields[field] : undefined;
 }

@@ -1,6 +1,7 @@
 import { BUILT_IN, type Message, SERVED_RESOURCES } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { openApiV3, openApiV3Index } from "../index.ts";
+import { Container, FlowSchema, HTTPGetAction } from "../kinds.ts";
 import { describeField, describeMessage } from "./descriptions.ts";
 
 type Doc = Record<string, never> & { paths: Record<string, Record<string, unknown>> };
@@ -123,4 +124,11 @@ it("describes all served kinds and their supported fields", () => {
   }
   expect(missing).toEqual([]);
   expect(seen.size).toBeGreaterThan(200);
+});
+
+it("takes descriptions from Kubernetes, and marks kinds that have no effect", () => {
+  expect(describeField(HTTPGetAction, "host")).toContain('set "Host" in httpHeaders');
+  expect(describeField(HTTPGetAction, "port")).toMatch(/^Port: /);
+  expect(describeField(Container, "livenessProbe")).toMatch(/^Probe describes a health check/);
+  expect(describeMessage(FlowSchema)).toMatch(/^FlowSchema defines .* they have no effect\.$/s);
 });
