@@ -90,7 +90,11 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
     audit: (record) => log.info("admission policy audit", { ...record }),
     auditPodSecurity: (violation) => log.info("pod security audit violation", { ...violation }),
   });
-  const admission = withWebhooks(plugins, createWebhookClient(webhooks), authorizer);
+  const admission = withWebhooks(plugins, {
+    call: createWebhookClient(webhooks),
+    authorizer,
+    catalog: () => catalog.current,
+  });
   const pipeline = new RequestPipeline({
     authorizer,
     tokens,
@@ -99,7 +103,7 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
     catalog,
     lists,
     objects,
-    registry: new Registry(objects, ranges, clock, admission, rootCa),
+    registry: new Registry({ objects, ranges, clock, admission, conversions, rootCa }),
     bindings: new Bindings(objects, store, clock),
     logs: new PodLogs(agents),
     streams: new PodStreams(agents),

@@ -20,8 +20,16 @@ export interface AdmissionPlugin {
   readonly validateSubresource?: (request: SubresourceRequest) => readonly string[];
 }
 
+/** Admission without webhooks, which is synchronous. */
+export interface AdmissionChain extends Admission {
+  mutate(request: AdmissionRequest): KubeObject;
+  validate(request: AdmissionRequest): readonly string[];
+  validateDeletion(request: DeletionRequest): readonly string[];
+  validateSubresource(request: SubresourceRequest): readonly string[];
+}
+
 /** Chains plugins in order. Each mutating plugin sees earlier mutations; validating plugins see the final object. */
-export function admissionChain(plugins: readonly AdmissionPlugin[]): Admission {
+export function admissionChain(plugins: readonly AdmissionPlugin[]): AdmissionChain {
   return {
     reads: (request) =>
       plugins.flatMap(({ appliesTo, reads }) => (reads !== undefined && appliesTo(request) ? reads(request) : [])),

@@ -1,4 +1,3 @@
-import type { Admission } from "../registry/admission.ts";
 import { appArmorAnnotations } from "./plugins/app-armor.ts";
 import { customResources, schemaFields } from "./plugins/custom-resources.ts";
 import { certificateApproval, certificateSigning } from "./plugins/certificates.ts";
@@ -13,7 +12,7 @@ import { defaultIngressClass } from "./plugins/ingress-class.ts";
 import { ingressHosts } from "./plugins/ingress-hosts.ts";
 import { namespaceLifecycle } from "./plugins/namespace-lifecycle.ts";
 import { nodeRestriction } from "./plugins/node-restriction.ts";
-import { admissionChain } from "./plugin.ts";
+import { type AdmissionChain, admissionChain } from "./plugin.ts";
 import { paramPermissions } from "./policies/param-permissions.ts";
 import { type PolicyParts, validatingPolicies } from "./policies/validating-policies.ts";
 import { podSecurityLabels } from "./plugins/pod-security-labels.ts";
@@ -34,7 +33,7 @@ export interface AdmissionParts extends PolicyParts {
 }
 
 /** Builds the admission chain. Plugins run in the order listed. */
-export function createAdmission(parts: AdmissionParts): Admission {
+export function createAdmission(parts: AdmissionParts): AdmissionChain {
   const { authorizer, auditPodSecurity } = parts;
   return admissionChain([
     namespaceLifecycle,

@@ -162,7 +162,6 @@ describe("a mutating webhook", () => {
     await configure("mutating", { path: "/pods.x", ...rule("pods") });
     const created = await send("POST", "/api/v1/namespaces/default/pods", podNamed("defaulted"));
     expect(created.body.spec).toMatchObject({ initContainers: [{ name, terminationMessagePolicy: "File" }] });
-    // The webhook is called only once, because its request is identical when admission is re-run.
     expect(calls).toHaveLength(1);
     name = "Invalid!";
     const refused = await send("POST", "/api/v1/namespaces/default/pods", podNamed("invalid"));
@@ -315,6 +314,41 @@ describe("a validating webhook", () => {
       { a: "1", b: "2" },
       { a: "2", b: "2" },
     ]);
+  });
+
+  it("delays no other create under a quota, which is charged once for each, and is not called again", async () => {
+    const path = "/api/v1/namespaces/limited";
+    await send("POST", "/api/v1/namespaces", { metadata: { name: "limited" } });
+    const hard = { configmaps: "2" };
+    await send("POST", `${path}/resourcequotas`, { metadata: { name: "q" }, spec: { hard } });
+    await send("PATCH", `${path}/resourcequotas/q/status`, { status: { hard, used: { configmaps: "0" } } }, MERGE);
+    await configure("validating", { path: "/quota.x" });
+    const allCalled = Promise.withResolvers<Decision>();
+    decide = () => {
+      if (calls.length === 3) allCalled.resolve({ allowed: true });
+      return allCalled.promise;
+    };
+    const create = (name: string): Promise<Answer> => send("POST", `${path}/configmaps`, { metadata: { name } });
+    const answers = await Promise.all(["a", "b", "c"].map(create));
+    expect(answers.map(({ code }) => String(code)).toSorted()).toEqual(["201", "201", "403"]);
+    expect(calls).toHaveLength(3);
+    const quota = await send("GET", `${path}/resourcequotas/q`);
+    expect(quota.body).toMatchObject({ status: { used: { configmaps: "2" } } });
+  });
+
+  it("runs concurrently with others, and cannot admit into a namespace that is deleted during the call", async () => {
+    const path = "/api/v1/namespaces/ending";
+    await send("POST", "/api/v1/namespaces", { metadata: { name: "ending" } });
+    await configure("validating", { path: "/first.x" }, { path: "/second.x" });
+    const bothCalled = Promise.withResolvers<Decision>();
+    decide = async () => {
+      if (calls.length < 2) return bothCalled.promise;
+      await send("DELETE", path);
+      bothCalled.resolve({ allowed: true });
+      return { allowed: true };
+    };
+    const { code, body } = await send("POST", `${path}/configmaps`, { metadata: { name: "late" } });
+    expect([code, body.message, calls.length]).toEqual([403, expect.stringContaining("being terminated"), 2]);
   });
 
   it("is only called for matching objects, and never for configurations", async () => {

@@ -105,9 +105,9 @@ export class ResourceOperations {
     await this.parts.catalog.conversions.prepare(webhook, own, api.apiVersionOf(served));
   }
 
-  /** Runs a write, calling conversion webhooks as needed for the object and for admission policy parameters. */
-  private async write(target: Target, work: () => Promise<Written>): Promise<Written> {
-    const written = await this.parts.catalog.conversions.run(work);
+  /** Runs a write, and prepares its result for the response. */
+  private async write(target: Target, options: WriteOptions, work: () => Promise<Written>): Promise<Written> {
+    const written = await this.onFreshPolicy(options, work);
     await this.prepare(target, [written]);
     return written;
   }
@@ -172,7 +172,7 @@ export class ResourceOperations {
       return this.createEviction(caller, named, body, options);
     }
     await checkCertificateRequest(target, body);
-    return this.write(target, () => this.onFreshPolicy(options, () => registry.create(caller, target, body, options)));
+    return this.write(target, options, () => registry.create(caller, target, body, options));
   }
 
   async update(caller: Caller, target: NamedTarget, body: unknown, options: WriteOptions): Promise<Written> {
@@ -182,9 +182,7 @@ export class ResourceOperations {
       return { object: await replaceScale(registry, caller, target, body, options), created: false, warnings: [] };
     }
     try {
-      return await this.write(target, () =>
-        this.onFreshPolicy(options, () => registry.update(caller, target, body, options)),
-      );
+      return await this.write(target, options, () => registry.update(caller, target, body, options));
     } catch (thrown) {
       if (!hasCode(thrown, "NotFound") || !createsOnUpdate(target, body)) throw thrown;
       await this.access.authorize(caller, "create", target);
@@ -197,12 +195,10 @@ export class ResourceOperations {
     await this.catchUp(options.body);
     if (target.subresource !== "scale") {
       if (options.type === "apply") await checkCertificateRequest(target, options.body);
-      // An apply may create the object. The registry decides synchronously, so the permission is checked beforehand.
+      // An apply may create the object. The permission is determined beforehand, since the registry cannot authorize.
       const mayCreate =
         options.type === "apply" ? await this.access.prepare(caller.user, "create", target) : (): void => {};
-      return this.write(target, () =>
-        this.onFreshPolicy(options, () => registry.patch(caller, target, options, mayCreate)),
-      );
+      return this.write(target, options, () => registry.patch(caller, target, options, mayCreate));
     }
     const at = { ...target, namespace: target.resource.namespaced ? target.namespace : undefined };
     const current = await objects.cachedOrFresh(at);
@@ -211,14 +207,9 @@ export class ResourceOperations {
   }
 
   async delete(caller: Caller, target: NamedTarget, options: DeletionOptions): Promise<Deleted> {
-    const deleted = await this.remove(caller, target, options);
+    const deleted = await this.parts.registry.delete(caller, target, options);
     if (!deleted.gone) await this.prepare(target, [deleted]);
     return deleted;
-  }
-
-  private remove(caller: Caller, target: NamedTarget, options: DeletionOptions): Promise<Deleted> {
-    const { catalog, registry } = this.parts;
-    return catalog.conversions.run(() => registry.delete(caller, target, options));
   }
 
   /** Deletes all objects that match the list options and returns them. */
@@ -235,7 +226,7 @@ export class ResourceOperations {
         const { name, namespace, uid } = state.object.metadata;
         try {
           const named: NamedTarget = { resource: target.resource, namespace, name };
-          await this.remove(caller, named, { ...options, uid });
+          await this.parts.registry.delete(caller, named, { ...options, uid });
         } catch (thrown) {
           // Already deleted, or replaced by another object of the same name.
           if (!hasCode(thrown, "NotFound") && !hasCode(thrown, "Conflict")) throw thrown;

@@ -3,7 +3,7 @@ import type { Compare, KeyValue, TxnOp } from "@trireme/store-client";
 import type { User } from "../request/user.ts";
 import { decodeObject, encodeObject } from "../storage/codec.ts";
 import { keyOfObject } from "../storage/keys.ts";
-import type { ExternalResults } from "./external-calls.ts";
+import type { ExternalCalls } from "./external-calls.ts";
 import type { Location, ObjectStore, Observed } from "./object-store.ts";
 
 interface Attributes {
@@ -11,7 +11,7 @@ interface Attributes {
   readonly user: User;
   readonly dryRun: boolean;
   readonly cluster: ClusterReads;
-  readonly calls: ExternalResults;
+  readonly calls: ExternalCalls;
 }
 
 /** An admission request for a create or update. */
@@ -40,9 +40,10 @@ export interface SubresourceRequest extends Attributes {
   readonly object: KubeObject;
 }
 
+export type Warnings = readonly string[];
+
 /**
- * Admits or rejects writes. Synchronous and pure, since it runs again when a write is retried after a conflict, and
- * after each call of a webhook ({@link ExternalResults}).
+ * Admits or rejects writes. It runs again when a write is retried, so its only side effects are the request's `calls`.
  */
 export interface Admission {
   /** Returns the objects that admission depends on. Any that are not cached are read from the store first. */
@@ -50,13 +51,13 @@ export interface Admission {
   /** Throws if the user may not change the stored object. Runs before any step whose error could quote the object. */
   checkAccess(user: User, resource: Resource, stored: KubeObject): void;
   /** Mutates the object before validation. Throws to reject the request. */
-  mutate(request: AdmissionRequest): KubeObject;
+  mutate(request: AdmissionRequest): KubeObject | Promise<KubeObject>;
   /** Checks the final object after schema validation. Returns warnings for the client. Throws to reject the request. */
-  validate(request: AdmissionRequest): readonly string[];
+  validate(request: AdmissionRequest): Warnings | Promise<Warnings>;
   /** Returns warnings for the client. Throws to reject a deletion. */
-  validateDeletion(request: DeletionRequest): readonly string[];
+  validateDeletion(request: DeletionRequest): Warnings | Promise<Warnings>;
   /** Returns warnings for the client. Throws to reject the request. */
-  validateSubresource(request: SubresourceRequest): readonly string[];
+  validateSubresource(request: SubresourceRequest): Warnings | Promise<Warnings>;
 }
 
 /**
@@ -80,7 +81,8 @@ export class ClusterReads {
     const { object, revision } = this.observed.has(key)
       ? decode(this.observed.get(key))
       : (this.objects.cached({ resource, namespace, name }) ?? { object: undefined, revision: 0 });
-    this.revisions.set(key, revision);
+    // The object may change during a webhook call. The write then depends on the older revision too, and must fail.
+    if (!this.revisions.has(key)) this.revisions.set(key, revision);
     return object;
   }
 

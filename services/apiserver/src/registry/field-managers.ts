@@ -49,25 +49,31 @@ export function tracked(
  * Merges an applied configuration into the live object. The manager `kubectl` takes over the fields of the last
  * client-side apply, and keeps that annotation up to date so that users can switch back.
  */
-export function applyTo(
-  { subresource, nowMs }: WriteContext,
+export async function applyTo(
+  write: WriteContext,
   target: Target,
   options: PatchOptions,
   live: KubeObject | undefined,
   applied: KubeObject,
-): KubeObject {
+): Promise<KubeObject> {
+  const { subresource, nowMs } = write;
   const { fieldManager: manager = "", force = false } = options;
   const request = { resource: target.resource, live, applied, manager, force, subresource, now: rfc3339(nowMs) };
   if (manager !== "kubectl") return serverSideApply(request);
-  const merged = serverSideApply({ ...request, lastApplied: force ? undefined : lastAppliedOf(target, live) });
+  const lastApplied = force ? undefined : await lastAppliedOf(write, target, live);
+  const merged = serverSideApply({ ...request, lastApplied });
   return merged.metadata.annotations?.[LAST_APPLIED] ? withLastApplied(merged, options.body as KubeObject) : merged;
 }
 
 /** Returns the configuration of the last client-side apply, or undefined if it is missing or malformed. */
-function lastAppliedOf(target: Target, live: KubeObject | undefined): KubeObject | undefined {
+async function lastAppliedOf(
+  write: WriteContext,
+  target: Target,
+  live: KubeObject | undefined,
+): Promise<KubeObject | undefined> {
   const text = live?.metadata.annotations?.[LAST_APPLIED];
   try {
-    return text ? readBody(target, JSON.parse(text), {}).object : undefined;
+    return text ? (await readBody(write, target, JSON.parse(text), {})).object : undefined;
   } catch (thrown) {
     if (thrown instanceof SyntaxError || hasCode(thrown, "BadRequest")) return undefined;
     throw thrown;

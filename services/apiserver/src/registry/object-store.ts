@@ -1,7 +1,6 @@
 import { TriremeError, assert } from "@trireme/base";
 import { CUSTOMRESOURCEDEFINITIONS, type KubeObject, type Resource, alreadyExists, conflict } from "@trireme/api";
 import type { Compare, KeyValue, StoreClient, TxnOp, TxnResult } from "@trireme/store-client";
-import { withResults } from "./external-calls.ts";
 import { fenceCompare, fencedError } from "./fence.ts";
 import type { Fence } from "../request/request.ts";
 import type { Author, AuthoredTxn } from "../storage/authors.ts";
@@ -47,9 +46,8 @@ export type Change =
   | "unchanged";
 
 /**
- * Computes a write from the current state, or throws to reject it. Must be pure, because it may be retried. It may be
- * async only in order to yield to other requests. That is safe because the transaction checks the revision of every
- * object that was read.
+ * Computes a write from the current state, or throws to reject it. It may be retried, so its only side effects are
+ * webhook calls, whose results are cached. Waiting is safe: no transaction is open, and the commit checks revisions.
  */
 export type Decide = (current: StoredObject | undefined, observed: Observed) => Change | Promise<Change>;
 
@@ -125,7 +123,7 @@ export class ObjectStore {
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       let change: Change | undefined;
       try {
-        change = await decided(decide, current, observed);
+        change = await decide(current, observed);
       } catch (thrown) {
         // A rejection may be due to a stale cache, so retry it on fresh state. Any other error is a bug.
         if (isFresh || !(thrown instanceof Error) || thrown.name !== "TriremeError") throw thrown;
@@ -187,10 +185,6 @@ export class ObjectStore {
     const result = await this.store.txn(request);
     return result.succeeded ? result.revision : readFailure(result, key, preconditions, fence);
   }
-}
-
-function decided(decide: Decide, current: StoredObject | undefined, observed: Observed): Promise<Change> {
-  return withResults(() => decide(current, observed));
 }
 
 export function mustNotExist(at: Location, current: StoredObject | undefined): void {

@@ -1,91 +1,52 @@
-import { type KubeObject, type Pod, invalidObject, notFound, servedForm } from "@trireme/api";
-import {
-  applyDefaults,
-  validateCreate,
-  validateStatus,
-  validateUpdate,
-  validationSteps,
-  withEmptyFields,
-  withoutOmittedFields,
-} from "@trireme/api-machinery";
+import { type KubeObject, type Pod, applyDefaults, invalidObject, notFound, validateCreate, validateStatus, validateUpdate, validationSteps, withEmptyFields, withoutOmittedFields } from "@trireme/api";
 import { type Clock, TriremeError, hasCode } from "@trireme/base";
-import type {
-  Caller,
-  Deleted,
-  DeletionOptions,
-  NamedTarget,
-  PatchOptions,
-  Target,
-  WriteOptions,
-  Written,
-} from "../request/request.ts";
+import type { Caller, Deleted, DeletionOptions, NamedTarget, PatchOptions, Target, WriteOptions, Written } from "../request/request.ts";
 import type { StoredObject } from "../request/stored-object.ts";
-import { TimeSlice } from "../request/time-slice.ts";
+import type { Conversions } from "../storage/conversions.ts";
 import { type Admission, ClusterReads } from "./admission.ts";
 import type { AllocationRanges } from "./allocation/allocation.ts";
 import { decideDeletion, deletionWarnings, isReadyToRemove } from "./deletion.ts";
-import { withResults } from "./external-calls.ts";
 import { sameObject } from "./equality.ts";
 import { permitEviction } from "./eviction.ts";
 import { applyTo, mustNameManager, tracked } from "./field-managers.ts";
 import { strategyFor } from "./kinds/strategies.ts";
 import { generateName } from "./metadata.ts";
-import {
-  type Change,
-  type Effects,
-  type Location,
-  type ObjectStore,
-  type Observed,
-  mustNotExist,
-} from "./object-store.ts";
+import { type Change, type Effects, type Location, type ObjectStore, type Observed, mustNotExist } from "./object-store.ts";
 import { patched } from "./patching.ts";
 import { prepareForCreate, stampUpdate, withEffects } from "./preparation.ts";
 import { QuotaQueue } from "./quota-queue.ts";
-import {
-  NAME_REQUIRED,
-  VERSION_REQUIRED,
-  type WriteContext,
-  contextOf,
-  guardOf,
-  locate,
-  mustBeValid,
-  readBody,
-  readPatched,
-  requestOf,
-} from "./write-context.ts";
+import { NAME_REQUIRED, VERSION_REQUIRED, type WriteContext, contextOf, guardOf, locate, mustBeValid, readBody, readPatched, readStored, requestOf } from "./write-context.ts";
 
 /** Maximum attempts to generate an unused name. With 14 million suffixes, collisions are rare. */
 const GENERATED_NAME_TRIES = 8;
 
+export interface RegistryParts {
+  readonly objects: ObjectStore;
+  readonly ranges: AllocationRanges;
+  readonly clock: Clock;
+  readonly admission: Admission;
+  readonly conversions: Conversions;
+  /** Returns the PEM-encoded cluster CA certificate, which is published in every namespace. */
+  readonly rootCa: () => string | undefined;
+}
+
 /** Create, update, patch and delete for objects of every kind. The caller must have authorized the request. */
 export class Registry {
+  private readonly parts: RegistryParts;
   private readonly objects: ObjectStore;
-  private readonly ranges: AllocationRanges;
-  private readonly clock: Clock;
   private readonly admission: Admission;
-  private readonly rootCa: (() => string | undefined) | undefined;
   private readonly quotas: QuotaQueue;
 
-  /** `rootCa` returns the PEM-encoded cluster CA certificate, which is published in every namespace. */
-  constructor(
-    objects: ObjectStore,
-    ranges: AllocationRanges,
-    clock: Clock,
-    admission: Admission,
-    rootCa?: () => string | undefined,
-  ) {
-    this.objects = objects;
-    this.ranges = ranges;
-    this.clock = clock;
-    this.admission = admission;
-    this.rootCa = rootCa;
-    this.quotas = new QuotaQueue(objects);
+  constructor(parts: RegistryParts) {
+    this.parts = parts;
+    this.objects = parts.objects;
+    this.admission = parts.admission;
+    this.quotas = new QuotaQueue(parts.objects);
   }
 
   async create(caller: Caller, target: Target, body: unknown, options: WriteOptions): Promise<Written> {
-    const slice = new TimeSlice(this.clock, caller.user);
-    const { object: incoming, warnings } = readBody(target, body, options);
-    await slice.pause();
+    const unnamed = contextOf(this.parts, caller, locate(target, ""), options.dryRun);
+    const { object: incoming, warnings } = await readBody(unnamed, target, body, options);
     const { resource, served } = target;
     mustBeValid(resource, incoming, served?.conversion?.validateNew?.(incoming) ?? []);
     const prefix = incoming.metadata.generateName ?? "";
@@ -110,26 +71,26 @@ export class Registry {
   ): Promise<Pick<Written, "object" | "warnings">> {
     const at = locate(target, named.metadata.name);
     if (at.name === "") throw invalidObject(target.resource, "", [NAME_REQUIRED]);
-    const write = contextOf(this.clock, caller, at, options.dryRun);
+    const write = contextOf(this.parts, caller, at, options.dryRun);
     const known = await this.readForAdmission(write, named, undefined);
-    const object = await withResults(() => this.newObject(write, named, known, options));
+    const object = await this.newObject(write, named, known, options);
     await write.slice.pause();
     const guard = { ...guardOf(write), observed: known };
-    const decide = (current: StoredObject | undefined, observed: Observed): Change => {
+    const decide = async (current: StoredObject | undefined, observed: Observed): Promise<Change> => {
       // Run admission first, so that a rejected caller cannot find out whether the object exists.
-      const insertion = this.insertion(write, object, observed);
+      const insertion = await this.insertion(write, object, observed);
       mustNotExist(at, current);
       return insertion;
     };
-    const outcome = await this.quotas.run(at, () => this.objects.write(at, guard, decide));
+    const outcome = await this.quotas.run(write, () => this.objects.write(at, guard, decide));
     return { object: outcome.after!.object, warnings: write.admissionWarnings };
   }
 
   async update(caller: Caller, target: NamedTarget, body: unknown, options: WriteOptions): Promise<Written> {
     const { resource, subresource } = target;
     const at = locate(target, target.name);
-    const write = contextOf(this.clock, caller, at, options.dryRun, subresource);
-    const { object, warnings } = readBody(target, body, options);
+    const write = contextOf(this.parts, caller, at, options.dryRun, subresource);
+    const { object, warnings } = await readBody(write, target, body, options);
     const incoming = applyDefaults(resource, object);
     await write.slice.pause();
     const result = await this.change(write, (current, observed) => {
@@ -155,14 +116,13 @@ export class Registry {
     if (type === "strategic" && resource.custom !== undefined) throw noStrategicPatch();
     const at = locate(target, target.name);
     let warnings: readonly string[] = [];
-    const write = contextOf(this.clock, caller, at, options.dryRun, subresource);
+    const write = contextOf(this.parts, caller, at, options.dryRun, subresource);
     const object = await this.change(write, async (current, observed) => {
       if (current === undefined) throw notFound(resource, at.name);
-      const live = servedForm(served, current.object);
-      await write.slice.pause();
+      const live = await readStored(write, served, current.object);
       const raw = patched(served.schema, live, type, body);
       await write.slice.pause();
-      const decoded = readPatched(target, raw, options);
+      const decoded = await readPatched(write, target, raw, options);
       warnings = decoded.warnings;
       const incoming = applyDefaults(resource, decoded.object);
       await write.slice.pause();
@@ -183,18 +143,16 @@ export class Registry {
     // Convert to the storage version first, since field ownership is tracked in that version.
     const { fieldValidation = "Strict" } = options;
     const mode = fieldValidation === "Strict" ? "Apply" : fieldValidation;
-    const write = contextOf(this.clock, caller, at, options.dryRun, subresource);
-    const { object: applied, warnings } = readBody(target, options.body, { ...options, mode });
-    await write.slice.pause();
+    const write = contextOf(this.parts, caller, at, options.dryRun, subresource);
+    const { object: applied, warnings } = await readBody(write, target, options.body, { ...options, mode });
     if (applied.metadata.managedFields !== undefined) {
       throw new TriremeError("BadRequest", "metadata.managedFields must be nil");
     }
     const known = await this.readForAdmission(write, applied, this.objects.cached(at)?.object);
     let created = false;
     const decide = async (current: StoredObject | undefined, observed: Observed): Promise<Decision> => {
-      const live = current === undefined ? undefined : servedForm(resource, current.object);
-      await write.slice.pause();
-      const merged = applyTo(write, target, options, live, applied);
+      const live = current && (await readStored(write, resource, current.object));
+      const merged = await applyTo(write, target, options, live, applied);
       await write.slice.pause();
       created = current === undefined;
       if (current !== undefined) {
@@ -206,7 +164,7 @@ export class Registry {
       return this.insertion(write, await this.newObject(write, merged, observed, undefined), observed);
     };
     const run = (): Promise<KubeObject> => this.change(write, decide, known);
-    const object = await (this.objects.cached(at) === undefined ? this.quotas.run(at, run) : run());
+    const object = await (this.objects.cached(at) === undefined ? this.quotas.run(write, run) : run());
     return { object, created, warnings: [...warnings, ...write.admissionWarnings] };
   }
 
@@ -223,7 +181,7 @@ export class Registry {
   }
 
   /** Runs admission for a subresource that stores no object. Returns warnings, or throws if the request is rejected. */
-  review(
+  async review(
     caller: Caller,
     target: NamedTarget,
     operation: "CONNECT" | "CREATE",
@@ -231,10 +189,10 @@ export class Registry {
     isDryRun = false,
   ): Promise<readonly string[]> {
     const { resource, name, subresource = "" } = target;
-    const { calls, dryRun } = contextOf(this.clock, caller, locate(target, name), isDryRun);
+    const { calls, dryRun } = contextOf(this.parts, caller, locate(target, name), isDryRun);
     const cluster = new ClusterReads(this.objects, new Map());
     const request = { resource, subresource, user: caller.user, operation, object, cluster, calls, dryRun };
-    return withResults(() => this.admission.validateSubresource(request));
+    return this.admission.validateSubresource(request);
   }
 
   /** Deletes a pod if the disruption budgets of its namespace allow it. */
@@ -245,7 +203,7 @@ export class Registry {
     budgets: readonly StoredObject[],
   ): Promise<Deleted> {
     return this.end(caller, target, options, (object, observed) =>
-      permitEviction(object as Pod, budgets, observed, this.clock.now()),
+      permitEviction(object as Pod, budgets, observed, this.parts.clock.now()),
     );
   }
 
@@ -258,17 +216,17 @@ export class Registry {
   ): Promise<Deleted> {
     const at = locate(target, target.name);
     const { resource } = at;
-    const write = contextOf(this.clock, caller, at, options.dryRun);
+    const write = contextOf(this.parts, caller, at, options.dryRun);
     const { calls, dryRun } = write;
     const admitted = { resource, user: caller.user, calls, dryRun, isEviction: target.subresource === "eviction" };
     let warnings: readonly string[] = [];
     let gone = false;
-    const outcome = await this.objects.write(at, guardOf(write), (current, observed) => {
+    const outcome = await this.objects.write(at, guardOf(write), async (current, observed) => {
       if (current === undefined) throw notFound(resource, at.name);
       const cluster = new ClusterReads(this.objects, observed);
-      warnings = this.admission.validateDeletion({ ...admitted, object: current.object, cluster });
+      warnings = await this.admission.validateDeletion({ ...admitted, object: current.object, cluster });
       const { next, preconditions, also } = permit(current.object, observed);
-      const deletion = decideDeletion(resource, next, options, this.clock.now());
+      const deletion = decideDeletion(resource, next, options, this.parts.clock.now());
       gone = deletion.kind === "remove";
       if (deletion.kind === "nothing") return "unchanged";
       if (deletion.kind === "mark") return { next: deletion.next, preconditions, also };
@@ -322,7 +280,9 @@ export class Registry {
     const sent = applyDefaults(resource, structuredClone(named));
     await write.slice.pause();
     const cluster = new ClusterReads(this.objects, observed);
-    const admitted = this.admission.mutate(requestOf(write, withoutOmittedFields(resource, sent), undefined, cluster));
+    const admitted = await this.admission.mutate(
+      requestOf(write, withoutOmittedFields(resource, sent), undefined, cluster),
+    );
     // Must run after admission, which may set the resource requests that determine a pod's QoS class.
     const object = prepareForCreate(resource, admitted, write.nowMs, write.newUid);
     await this.validate(write, object, undefined);
@@ -344,19 +304,24 @@ export class Registry {
     mustBeValid(resource, object, errors);
   }
 
-  private insertion(write: WriteContext, object: KubeObject, observed: Observed): Change & object {
+  private async insertion(write: WriteContext, object: KubeObject, observed: Observed): Promise<Effects> {
     const effects = this.effects(write.caller, write.at, object, undefined, observed);
-    const admitted = this.validated(write, effects, undefined, observed);
+    const admitted = await this.validated(write, effects, undefined, observed);
     // As in Kubernetes, a denial by admission takes precedence.
     if (object.metadata.resourceVersion === undefined) return admitted;
     throw new TriremeError("BadRequest", "resourceVersion should not be set on objects to be created");
   }
 
   /** Runs validating admission, and adds the plugins' preconditions and object updates to the transaction. */
-  private validated(write: WriteContext, effects: Effects, old: KubeObject | undefined, observed: Observed): Effects {
+  private async validated(
+    write: WriteContext,
+    effects: Effects,
+    old: KubeObject | undefined,
+    observed: Observed,
+  ): Promise<Effects> {
     const { next, preconditions, also } = effects;
     const cluster = new ClusterReads(this.objects, observed);
-    write.admissionWarnings = this.admission.validate(requestOf(write, next!, old, cluster));
+    write.admissionWarnings = await this.admission.validate(requestOf(write, next!, old, cluster));
     return {
       next,
       preconditions: [...preconditions, ...cluster.compares(preconditions)],
@@ -374,10 +339,9 @@ export class Registry {
   ): Promise<Decision> {
     const { caller, at, subresource, slice } = write;
     const { resource } = at;
-    const live = servedForm(resource, current.object);
-    await slice.pause();
+    const live = await readStored(write, resource, current.object);
     const cluster = new ClusterReads(this.objects, observed);
-    const admitted = this.admission.mutate(
+    const admitted = await this.admission.mutate(
       requestOf(write, withoutOmittedFields(resource, incoming, live), live, cluster),
     );
     const scoped = stampUpdate(resource, admitted, live, subresource);
@@ -387,7 +351,7 @@ export class Registry {
     await this.validate(write, effects.next!, live);
     if (subresource === "status") mustBeValid(resource, stamped, validateStatus(resource, stamped, live));
     const next = withEmptyFields(resource, effects.next!);
-    const admittedEffects = this.validated(write, { ...effects, next }, live, observed);
+    const admittedEffects = await this.validated(write, { ...effects, next }, live, observed);
     const owned = options === undefined ? next : tracked(write, options, live, incoming, next);
     await slice.pause();
     if (sameObject(current.object, owned)) return "unchanged";
@@ -404,8 +368,8 @@ export class Registry {
     current: KubeObject | undefined,
     observed: Observed,
   ): Effects {
-    const { ranges, clock, rootCa } = this;
-    return withEffects(next, current, { at, user, ranges, observed, nowMs: clock.now(), rootCa: rootCa?.() });
+    const { ranges, clock, rootCa } = this.parts;
+    return withEffects(next, current, { at, user, ranges, observed, nowMs: clock.now(), rootCa: rootCa() });
   }
 }
 

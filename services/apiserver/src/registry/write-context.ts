@@ -8,15 +8,17 @@ import {
   decodeStrict,
   Problems,
   invalidObject,
+  servedForm,
 } from "@trireme/api";
 import { type Clock, errorFrom, hasCode } from "@trireme/base";
 import type { Caller, Target, WriteOptions } from "../request/request.ts";
 import { TimeSlice } from "../request/time-slice.ts";
 import { isComponent } from "../request/user.ts";
 import { UNRECORDED } from "../storage/authors.ts";
+import type { Conversions } from "../storage/conversions.ts";
 import { resourceId } from "../storage/keys.ts";
 import type { AdmissionRequest, ClusterReads } from "./admission.ts";
-import { ExternalResults } from "./external-calls.ts";
+import { ExternalCalls } from "./external-calls.ts";
 import { adoptPath } from "./metadata.ts";
 import type { Location, WriteGuard } from "./object-store.ts";
 
@@ -27,7 +29,7 @@ export interface WriteContext {
   readonly subresource?: string | undefined;
   admissionWarnings: readonly string[];
   readonly dryRun: boolean;
-  readonly calls: ExternalResults;
+  readonly calls: ExternalCalls;
   /** UID and creation time for a new object. Chosen once, so that they are stable across retries. */
   readonly newUid: string;
   readonly nowMs: number;
@@ -35,22 +37,23 @@ export interface WriteContext {
 }
 
 export function contextOf(
-  clock: Clock,
+  { clock, conversions }: { readonly clock: Clock; readonly conversions: Conversions },
   caller: Caller,
   at: Location,
   dryRun: boolean | undefined,
   subresource?: string,
 ): WriteContext {
+  const slice = new TimeSlice(clock, caller.user);
   return {
     caller,
     at,
     subresource,
     admissionWarnings: [],
     dryRun: dryRun === true,
-    calls: new ExternalResults(clock),
+    calls: new ExternalCalls(clock, conversions, slice),
     newUid: randomUUID(),
     nowMs: clock.now(),
-    slice: new TimeSlice(clock, caller.user),
+    slice,
   };
 }
 
@@ -87,7 +90,12 @@ export const VERSION_REQUIRED: FieldError = {
 type BodyOptions = WriteOptions & { readonly mode?: FieldValidation | "Apply" };
 
 /** Decodes a body and converts it to the storage version. */
-export function readBody(target: Target, body: unknown, options: BodyOptions): Decoded<KubeObject> {
+export async function readBody(
+  { calls, slice }: WriteContext,
+  target: Target,
+  body: unknown,
+  options: BodyOptions,
+): Promise<Decoded<KubeObject>> {
   const { resource, served = resource, namespace, name } = target;
   const { object, warnings } = decodeStrict(
     served,
@@ -96,19 +104,38 @@ export function readBody(target: Target, body: unknown, options: BodyOptions): D
     options.repeated,
   );
   const placed = adoptPath(served, object, namespace, name);
+  await slice.pause();
+  await calls.convert({ version: resource, objects: [placed] });
   return { object: served.conversion?.toStored(placed) ?? placed, warnings };
 }
 
 /** Like {@link readBody}, for a patched object. Reports decoding errors as an invalid patch, as in Kubernetes. */
-export function readPatched(target: Target, patched: unknown, options: WriteOptions): Decoded<KubeObject> {
+export async function readPatched(
+  write: WriteContext,
+  target: Target,
+  patched: unknown,
+  options: WriteOptions,
+): Promise<Decoded<KubeObject>> {
   try {
-    return readBody(target, patched, options);
+    return await readBody(write, target, patched, options);
   } catch (thrown) {
     if (!hasCode(thrown, "BadRequest")) throw thrown;
     const problems = new Problems();
     problems.invalid("patch", patched, errorFrom(thrown).message);
     throw invalidObject({ group: "", kind: "" }, "", problems.list);
   }
+}
+
+/** Returns a stored object in `version`. */
+export async function readStored(
+  { calls, slice }: WriteContext,
+  version: Resource,
+  object: KubeObject,
+): Promise<KubeObject> {
+  await calls.convert({ version, objects: [object] });
+  const live = servedForm(version, object);
+  await slice.pause();
+  return live;
 }
 
 export function locate(target: Target, name: string): Location {

@@ -5,24 +5,25 @@ import {
   type ValidatingAdmissionPolicyBindingSpec,
   type ValidatingAdmissionPolicySpec,
   labelSelectorMatches,
-  servedForm,
   storedResource,
 } from "@trireme/api";
 import type { ReviewedRequest } from "../reviewed-request.ts";
 
+/** Stored objects, and the version in which the policy reads them. */
+type Params = { readonly version: Resource; readonly objects: readonly KubeObject[] };
 type Problem = { readonly problem: string };
 
 /**
- * Returns the params that a binding selects; the policy is evaluated once for each. A `null` entry means no params.
- * Error messages match Kubernetes.
+ * Returns the params that a binding selects; the policy is evaluated once for each. Returns undefined if the policy
+ * has no params. Error messages match Kubernetes.
  */
 export function paramsOf(
   { paramKind }: ValidatingAdmissionPolicySpec,
   { paramRef }: ValidatingAdmissionPolicyBindingSpec,
   request: ReviewedRequest,
   catalog: ResourceCatalog,
-): readonly (KubeObject | null)[] | Problem {
-  if (paramKind === undefined || paramRef === undefined) return [null];
+): Params | Problem | undefined {
+  if (paramKind === undefined || paramRef === undefined) return undefined;
   const { apiVersion = "", kind = "" } = paramKind;
   const resource = catalog.resourceForKind(apiVersion, kind);
   if (resource === undefined) {
@@ -40,7 +41,7 @@ export function paramsOf(
     ({ metadata }) => selector === undefined || labelSelectorMatches(selector, metadata.labels),
   );
   if (found.length > 0 || paramRef.parameterNotFoundAction !== "Deny") {
-    return found.map((object) => servedForm(resource, object));
+    return { version: resource, objects: found };
   }
   return { problem: "no params found for policy binding with `Deny` parameterNotFoundAction" };
 }

@@ -7,6 +7,7 @@ import {
   type ValidatingAdmissionPolicy,
   type ValidatingAdmissionPolicyBinding,
   groupResource,
+  servedForm,
 } from "@trireme/api";
 import {
   type PolicyResult,
@@ -18,6 +19,7 @@ import {
 import { type ErrorCode, TriremeError } from "@trireme/base";
 import type { Authorizer } from "../../auth/authorizer.ts";
 import { forbidden } from "../../registry/errors.ts";
+import type { Versioned } from "../../registry/external-calls.ts";
 import { matchedVersion, selectorsMatch } from "../matching.ts";
 import { oncePerObject } from "../once-per-object.ts";
 import type { AdmissionPlugin } from "../plugin.ts";
@@ -68,27 +70,42 @@ export function validatingPolicies(parts: PolicyParts): AdmissionPlugin {
   };
 }
 
+/** Returns the objects that the policies of a request read, in the versions that they need. */
+export function policyInputs(request: ReviewedRequest, catalog: PolicyParts["catalog"]): Versioned[] {
+  return applicationsOf(request).flatMap(({ policy, binding, version }) => {
+    const params = paramsOf(policy.spec, binding.spec, request, catalog());
+    const reviewed = { version, objects: [request.object, request.old] };
+    if (params === undefined) return [reviewed];
+    return "problem" in params ? [] : [reviewed, params];
+  });
+}
+
 /** Returns warnings. Throws if a policy denies the request. */
 function review(parts: PolicyParts, request: ReviewedRequest): string[] {
-  if (isExempt(request)) return [];
   const budget = new RuleBudget(REQUEST_BUDGET);
+  return applicationsOf(request).flatMap((one) => enforce(parts, request, one, evaluate(parts, request, one, budget)));
+}
+
+/** A policy with the binding that applies it, and the version in which it evaluates the object. */
+interface Application {
+  readonly policy: ValidatingAdmissionPolicy;
+  readonly binding: ValidatingAdmissionPolicyBinding;
+  readonly version: Resource;
+}
+
+function applicationsOf(request: ReviewedRequest): Application[] {
+  if (isExempt(request)) return [];
   const bindings = request.cluster.list(VALIDATINGADMISSIONPOLICYBINDINGS as Resource);
   return [...bindings].flatMap((one) => {
     const binding = one as ValidatingAdmissionPolicyBinding;
     const { matchResources = {}, policyName } = binding.spec;
-    const policy = request.cluster.peek(VALIDATINGADMISSIONPOLICIES as Resource, undefined, policyName);
-    if (policy === undefined) return [];
-    const application = { policy: policy as ValidatingAdmissionPolicy, binding };
-    const version = matchedBy(application.policy.spec.matchConstraints ?? {}, request);
+    const found = request.cluster.peek(VALIDATINGADMISSIONPOLICIES as Resource, undefined, policyName);
+    if (found === undefined) return [];
+    const policy = found as ValidatingAdmissionPolicy;
+    const version = matchedBy(policy.spec.matchConstraints ?? {}, request);
     if (version === undefined || matchedBy(matchResources, request) === undefined) return [];
-    return enforce(parts, request, application, evaluate(parts, request, version, application, budget));
+    return [{ policy, binding, version }];
   });
-}
-
-/** A policy with the binding that applies it. */
-interface Application {
-  readonly policy: ValidatingAdmissionPolicy;
-  readonly binding: ValidatingAdmissionPolicyBinding;
 }
 
 /** Returns the version in which the object is evaluated, or undefined if the request does not match. */
@@ -107,17 +124,17 @@ const compiled = oncePerObject(compilePolicy);
 function evaluate(
   { authorizer, catalog }: PolicyParts,
   request: ReviewedRequest,
-  version: Resource,
-  { policy: { spec }, binding }: Application,
+  { policy: { spec }, binding, version }: Application,
   budget: RuleBudget,
 ): readonly PolicyResult[] {
   const params = paramsOf(spec, binding.spec, request, catalog());
-  if ("problem" in params) {
+  if (params !== undefined && "problem" in params) {
     const message = `failed to configure binding: ${params.problem}`;
     return [{ violations: spec.failurePolicy === "Ignore" ? [] : [{ message }], annotations: {} }];
   }
   const values = ruleValues(request, reviewBody(version, request), authorizer);
-  return params.map((one) => evaluatePolicy(spec, compiled(spec), new Map([...values, ["params", one]]), budget));
+  const served = params?.objects.map((object) => servedForm(params.version, object)) ?? [null];
+  return served.map((one) => evaluatePolicy(spec, compiled(spec), new Map([...values, ["params", one]]), budget));
 }
 
 /** Applies a binding's `validationActions` to the results. Returns warnings; throws on Deny. */

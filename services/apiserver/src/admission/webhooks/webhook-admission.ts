@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import {
   type KubeObject,
   MUTATINGWEBHOOKCONFIGURATIONS,
@@ -12,13 +11,13 @@ import {
 import { RuleBudget, applyDefaults, compileConditions, conditionsHold, jsonPatch } from "@trireme/api-machinery";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { adoptPath } from "../../registry/metadata.ts";
-import type { Authorizer } from "../../auth/authorizer.ts";
-import type { Admission } from "../../registry/admission.ts";
+import type { Admission, Warnings } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";
-import { type ExternalCall, type ExternalResults, decidedElsewhere } from "../../registry/external-calls.ts";
+import { type ExternalCall, type ExternalCalls, decidedElsewhere, hashJson } from "../../registry/external-calls.ts";
 import { matchedVersion, selectorsMatch } from "../matching.ts";
 import { oncePerObject } from "../once-per-object.ts";
-import { truncateWarnings } from "../plugin.ts";
+import { type AdmissionChain, truncateWarnings } from "../plugin.ts";
+import { type PolicyParts, policyInputs } from "../policies/validating-policies.ts";
 import {
   type ReviewedRequest,
   isExempt,
@@ -40,51 +39,40 @@ interface Match {
   readonly version: Resource;
 }
 
-/**
- * Adds the mutating and validating webhooks to the admission plugins. `authorizer` backs authorization checks in match
- * conditions.
- */
-export function withWebhooks(admission: Admission, call: CallWebhook, authorizer: Authorizer): Admission {
-  const reviewer = new WebhookReviewer(call, authorizer);
+export interface WebhookParts extends Pick<PolicyParts, "authorizer" | "catalog"> {
+  readonly call: CallWebhook;
+}
+
+/** Adds the mutating and validating webhooks to the admission plugins. */
+export function withWebhooks(plugins: AdmissionChain, parts: WebhookParts): Admission {
+  const reviewer = new WebhookReviewer(parts);
   return {
-    reads: (request) => admission.reads(request),
-    checkAccess: (user, resource, stored) => admission.checkAccess(user, resource, stored),
+    ...plugins,
     mutate(request) {
-      const reviewed = reviewedWrite(request);
-      const object = admission.mutate(request);
-      const webhooks = matchesOf(MUTATINGWEBHOOKCONFIGURATIONS, { ...reviewed, object });
+      const object = plugins.mutate(request);
+      const reviewed = reviewedWrite({ ...request, object });
+      const webhooks = matchesOf(MUTATINGWEBHOOKCONFIGURATIONS, reviewed);
       if (webhooks.length === 0) return object;
-      const done: Mutations = { seen: new Map(), warnings: [] };
-      mutationWarnings.set(request.calls, done.warnings);
-      const changed = reviewer.mutateInOrder(reviewed, webhooks, object, done);
-      if (changed === object) return object;
-      // As in Kubernetes, a mutation reinvokes the built-in plugins, then webhooks with reinvocationPolicy IfNeeded.
-      const again = admission.mutate({ ...request, object: changed });
-      const isStale = ({ webhook }: Match): boolean =>
-        webhook.reinvocationPolicy === "IfNeeded" &&
-        done.seen.has(webhook) &&
-        hashOf(done.seen.get(webhook)) !== hashOf(again);
-      return reviewer.mutateInOrder(reviewed, webhooks.filter(isStale), again, done);
+      return reviewer.mutate(reviewed, webhooks, (changed) => plugins.mutate({ ...request, object: changed }));
     },
-    validate(request) {
-      const warnings = admission.validate(request);
-      const earlier = mutationWarnings.get(request.calls) ?? [];
-      const later = reviewer.review(VALIDATINGWEBHOOKCONFIGURATIONS, reviewedWrite(request));
-      return truncateWarnings([...warnings, ...earlier, ...later]);
-    },
-    validateDeletion(request) {
-      const warnings = admission.validateDeletion(request);
-      if (request.isEviction) return warnings;
-      return truncateWarnings([...warnings, ...reviewer.reviewByAll(reviewedDeletion(request))]);
-    },
-    validateSubresource(request) {
-      const warnings = admission.validateSubresource(request);
-      return truncateWarnings([...warnings, ...reviewer.reviewByAll(reviewedSubresource(request))]);
-    },
+    validate: (request) =>
+      reviewer.validate([VALIDATINGWEBHOOKCONFIGURATIONS], reviewedWrite(request), () => [
+        ...plugins.validate(request),
+        ...(mutationWarnings.get(request.calls) ?? []),
+      ]),
+    validateDeletion: (request) =>
+      request.isEviction
+        ? plugins.validateDeletion(request)
+        : reviewer.validate(KINDS, reviewedDeletion(request), () => plugins.validateDeletion(request)),
+    validateSubresource: (request) =>
+      reviewer.validate(KINDS, reviewedSubresource(request), () => plugins.validateSubresource(request)),
   };
 }
 
+/** Both kinds of webhooks review a request that cannot be mutated. Patches are ignored. */
 const KINDS = [MUTATINGWEBHOOKCONFIGURATIONS, VALIDATINGWEBHOOKCONFIGURATIONS] as const;
+
+type Kind = (typeof KINDS)[number];
 
 /** The object after each webhook's mutation, and the accumulated warnings. */
 interface Mutations {
@@ -93,13 +81,10 @@ interface Mutations {
 }
 
 /** Warnings from mutating webhooks per request, held until the validation phase returns them. */
-const mutationWarnings = new WeakMap<ExternalResults, readonly string[]>();
+const mutationWarnings = new WeakMap<ExternalCalls, readonly string[]>();
 
 /** Returns the webhooks that match a request, ordered by configuration name. */
-function matchesOf(
-  kind: typeof MUTATINGWEBHOOKCONFIGURATIONS | typeof VALIDATINGWEBHOOKCONFIGURATIONS,
-  request: ReviewedRequest,
-): Match[] {
+function matchesOf(kind: Kind, request: ReviewedRequest): Match[] {
   if (isExempt(request)) return [];
   const configurations = request.cluster.list(kind as Resource) as Iterable<
     MutatingWebhookConfiguration | ValidatingWebhookConfiguration
@@ -116,30 +101,65 @@ function matchesOf(
 const conditionsOf = oncePerObject((webhook: Webhook) => compileConditions(webhook.matchConditions, "matchConditions"));
 
 class WebhookReviewer {
-  private readonly call: CallWebhook;
-  private readonly authorizer: Authorizer;
+  private readonly parts: WebhookParts;
 
-  constructor(call: CallWebhook, authorizer: Authorizer) {
-    this.call = call;
-    this.authorizer = authorizer;
+  constructor(parts: WebhookParts) {
+    this.parts = parts;
+  }
+
+  /** As in Kubernetes, a mutation reinvokes the plugins, and then the webhooks with reinvocationPolicy IfNeeded. */
+  async mutate(
+    request: ReviewedRequest,
+    webhooks: readonly Match[],
+    reinvokePlugins: (object: KubeObject) => KubeObject,
+  ): Promise<KubeObject> {
+    const done: Mutations = { seen: new Map(), warnings: [] };
+    mutationWarnings.set(request.calls, done.warnings);
+    const changed = await this.mutateInOrder(request, webhooks, request.object!, done);
+    if (changed === request.object) return changed;
+    const again = reinvokePlugins(changed);
+    const isStale = ({ webhook }: Match): boolean =>
+      webhook.reinvocationPolicy === "IfNeeded" &&
+      done.seen.has(webhook) &&
+      hashJson(done.seen.get(webhook)) !== hashJson(again);
+    return this.mutateInOrder(request, webhooks.filter(isStale), again, done);
+  }
+
+  /** Runs the validating plugins, and then the matching webhooks of each kind. */
+  async validate(kinds: readonly Kind[], request: ReviewedRequest, plugins: () => Warnings): Promise<Warnings> {
+    const warnings = await this.runPlugins(request, plugins);
+    if (kinds.every((kind) => matchesOf(kind, request).length === 0)) return warnings;
+    const later: string[] = [];
+    for (const kind of kinds) later.push(...(await this.review(kind, request)));
+    // Some plugins read lists, such as the hosts of other Ingresses, which no precondition guards during the calls.
+    return truncateWarnings([...(await this.runPlugins(request, plugins)), ...later]);
+  }
+
+  /** Runs the plugins once the objects that policies read are converted. Params may change during a conversion. */
+  private runPlugins(request: ReviewedRequest, plugins: () => Warnings): Warnings | Promise<Warnings> {
+    for (const input of policyInputs(request, this.parts.catalog)) {
+      const converting = request.calls.convert(input);
+      if (converting !== undefined) return converting.then(() => this.runPlugins(request, plugins));
+    }
+    return truncateWarnings(plugins());
   }
 
   /** Calls mutating webhooks serially, applying each patch. Returns `object` itself if no webhook patches it. */
-  mutateInOrder(
+  private async mutateInOrder(
     request: ReviewedRequest,
     webhooks: readonly Match[],
     object: KubeObject,
     { seen, warnings }: Mutations,
-  ): KubeObject {
+  ): Promise<KubeObject> {
     const budget = new RuleBudget();
     let current = object;
     for (const match of webhooks) {
-      const [call] = this.callsOf([match], { ...request, object: current }, budget);
-      if (call === undefined) continue;
-      const [result] = request.calls.of([call]);
-      const response = accepted(match.webhook, result!);
+      const calls = await this.callsOf([match], { ...request, object: current }, budget);
+      const [result] = await request.calls.all(calls);
+      if (result === undefined) continue;
+      const response = accepted(match.webhook, result);
       if (response !== undefined && response.patch.length > 0) {
-        current = patched(match, request.resource, current, response.patch);
+        current = await patched(match, request, current, response.patch);
       }
       warnings.push(...(response?.warnings ?? []));
       seen.set(match.webhook, current);
@@ -148,9 +168,9 @@ class WebhookReviewer {
   }
 
   /** Calls all matching webhooks of a kind in parallel. Returns their warnings. Throws if one rejects the request. */
-  review(kind: Parameters<typeof matchesOf>[0], request: ReviewedRequest): string[] {
-    const calls = this.callsOf(matchesOf(kind, request), request, new RuleBudget());
-    const results = request.calls.of(calls);
+  private async review(kind: Kind, request: ReviewedRequest): Promise<string[]> {
+    const calls = await this.callsOf(matchesOf(kind, request), request, new RuleBudget());
+    const results = await request.calls.all(calls);
     return results.flatMap((result, i) => {
       const { webhook } = calls[i]!;
       const { warnings = [], patch = [] } = accepted(webhook, result) ?? {};
@@ -159,27 +179,27 @@ class WebhookReviewer {
     });
   }
 
-  /** Calls both mutating and validating webhooks for a request that cannot be mutated. Patches are ignored. */
-  reviewByAll(request: ReviewedRequest): string[] {
-    return KINDS.flatMap((kind) => this.review(kind, request));
-  }
-
   /**
    * Returns a call for each webhook whose match conditions are true. Throws on an evaluation error unless failurePolicy
    * is Ignore.
    */
-  private callsOf(webhooks: readonly Match[], request: ReviewedRequest, budget: RuleBudget): WebhookCall[] {
+  private async callsOf(
+    webhooks: readonly Match[],
+    request: ReviewedRequest,
+    budget: RuleBudget,
+  ): Promise<WebhookCall[]> {
+    for (const { version } of webhooks)
+      await request.calls.convert({ version, objects: [request.object, request.old] });
     return webhooks.flatMap(({ webhook, version }) => {
       const body = reviewBody(version, request);
       const conditions = conditionsOf(webhook);
       const holds =
-        conditions.length === 0 || conditionsHold(conditions, ruleValues(request, body, this.authorizer), budget);
+        conditions.length === 0 || conditionsHold(conditions, ruleValues(request, body, this.parts.authorizer), budget);
       if (typeof holds === "object" && webhook.failurePolicy !== "Ignore") {
         throw forbidden(request.resource, (request.object ?? request.old)!.metadata.name, holds.error);
       }
       if (holds !== true) return [];
-      const key = `${webhook.name} ${hashOf([webhook.clientConfig, body])}`;
-      return [{ webhook, key, run: () => this.call(webhook, body) }];
+      return [{ webhook, key: [webhook.name, webhook.clientConfig, body], run: () => this.parts.call(webhook, body) }];
     });
   }
 }
@@ -204,27 +224,26 @@ function accepted(
   );
 }
 
-function patched(
+async function patched(
   { webhook, version }: Match,
-  resource: Resource,
+  { resource, calls }: ReviewedRequest,
   object: KubeObject,
   patch: readonly unknown[],
-): KubeObject {
-  try {
-    const raw = jsonPatch(servedForm(version, object), patch);
-    const decoded = decodeStrict(version, raw, "Ignore").object;
+): Promise<KubeObject> {
+  const checked = (step: () => KubeObject): KubeObject => {
+    try {
+      return step();
+    } catch (thrown) {
+      const message = `admission webhook "${webhook.name}" returned an invalid patch: ${errorFrom(thrown).message}`;
+      throw new TriremeError("InternalError", message, { cause: thrown });
+    }
+  };
+  const decoded = checked(() => decodeStrict(version, jsonPatch(servedForm(version, object), patch), "Ignore").object);
+  await calls.convert({ version: resource, objects: [decoded] });
+  return checked(() => {
     const stored = version.conversion?.toStored(decoded) ?? decoded;
     // A patch cannot change the object's name or namespace.
     const { name, namespace } = object.metadata;
     return applyDefaults(resource, adoptPath(resource, stored, namespace, name));
-  } catch (thrown) {
-    const message = `admission webhook "${webhook.name}" returned an invalid patch: ${errorFrom(thrown).message}`;
-    throw new TriremeError("InternalError", message, { cause: thrown });
-  }
-}
-
-function hashOf(value: unknown): string {
-  return createHash("sha256")
-    .update(JSON.stringify(value) ?? "")
-    .digest("base64");
+  });
 }
