@@ -13,6 +13,7 @@ const RUNTIMES = new Set([
   "cri",
   "telemetry",
   "config",
+  "overload",
   "pki",
   "proto",
   "machine",

@@ -20,13 +20,9 @@ export {
   systemClock,
   untilNextPeriod,
 } from "./clock.ts";
-export { type Connection, type ConnectionBounds, ConnectionGuard, connectionKey } from "./connection-guard.ts";
 export { type ErrorCause, type ErrorCode, type ErrorDetails, TriremeError, errorFrom, hasCode } from "./error.ts";
 export { EventQueue } from "./event-queue.ts";
 export { EXIT_REMOVED } from "./exit-codes.ts";
-export { nextBacklogTurn } from "./backlog-turn.ts";
-export { FairSet, type FairSetBounds } from "./fair-set.ts";
-export { FairStack } from "./fair-stack.ts";
 export { fnv1a } from "./fnv1a.ts";
 export { collectWhenIdle } from "./idle-collection.ts";
 export { Keepalive } from "./keepalive.ts";

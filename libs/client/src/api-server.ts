@@ -4,8 +4,8 @@ import { constants } from "node:http2";
 import { type Agent, request as httpsRequest } from "node:https";
 import { isIP } from "node:net";
 import { type ConnectionOptions, type TLSSocket, connect } from "node:tls";
+import { type ConnectionRequest, Handshakes, LimitedAgent } from "@trireme/overload";
 import { type ClientTls, checkServer, secureContextOf } from "./client-tls.ts";
-import { type ConnectionRequest, Handshakes, LimitedAgent } from "./handshakes.ts";
 import { Multiplexer, type Response, responseOf } from "./multiplexer.ts";
 import type { ClientTiming } from "./timing.ts";
 

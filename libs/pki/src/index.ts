@@ -79,7 +79,6 @@ export {
   isOfNodeAuthority,
 } from "./node-authority.ts";
 export { APISERVER_NAME, checkAgent, checkApiserver, checkApiserverName } from "./server-identity.ts";
-export { PortListener } from "./port-listener.ts";
 export { readSharedFolder, sharedFolderOf, writeSharedFolder } from "./shared-folder.ts";
 export {
   CA_PATH,

@@ -1,7 +1,6 @@
 import { type Server, type TLSSocket, createServer } from "node:tls";
-import { ConnectionGuard } from "@trireme/base";
+import { ConnectionGuard, PortListener } from "@trireme/overload";
 import type { TlsFiles } from "./live-identity.ts";
-import { PortListener } from "./port-listener.ts";
 
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 

@@ -3,7 +3,8 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Server, createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { ConnectionGuard, hasCode } from "@trireme/base";
+import { hasCode } from "@trireme/base";
+import { ConnectionGuard } from "@trireme/overload";
 import type { Logger } from "./log.ts";
 import type { Page } from "./pages.ts";
 

@@ -1,8 +1,9 @@
 import { ACTORS_PATH, actorsPage } from "@trireme/actor";
 import { CUSTOMRESOURCEDEFINITIONS, type EndpointSlice, LEASES, type Lease, RESOURCES } from "@trireme/api";
-import { type Clock, ConnectionGuard, sleep, systemClock } from "@trireme/base";
+import { type Clock, sleep, systemClock } from "@trireme/base";
 import { type Bus, UsageCache } from "@trireme/bus";
 import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
+import { ConnectionGuard, InFlightLimits, RequestPacer } from "@trireme/overload";
 import { CONNECTION_BOUNDS, LiveIdentity, clientAuthoritiesOf, sharedFolderOf } from "@trireme/pki";
 import type { StoreClient } from "@trireme/store-client";
 import {
@@ -46,8 +47,6 @@ import type { RequestPipeline } from "./pipeline/pipeline.ts";
 import { DefinitionCleanup } from "./relay/definition-cleanup.ts";
 import { EventExpiry } from "./relay/event-expiry.ts";
 import { Relay } from "./relay/relay.ts";
-import { InFlightLimits } from "./request/in-flight-limits.ts";
-import { RequestPacer } from "./request/request-pacer.ts";
 import { withAppliedOnce } from "./storage/applied-once.ts";
 import { withStoreErrors } from "./storage/store-errors.ts";
 import { auditRoutes } from "./trust/audit-routes.ts";

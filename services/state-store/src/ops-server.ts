@@ -1,5 +1,5 @@
 import { type Server, createServer } from "node:https";
-import { ConnectionGuard } from "@trireme/base";
+import { ConnectionGuard } from "@trireme/overload";
 import { type TlsFiles, followTls } from "@trireme/pki";
 import type { Registry } from "@trireme/telemetry";
 

@@ -1,5 +1,6 @@
 import type { TLSSocket } from "node:tls";
-import { ConnectionGuard, ManualClock } from "@trireme/base";
+import { ManualClock } from "@trireme/base";
+import { ConnectionGuard } from "@trireme/overload";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it } from "vitest";
 import { Authenticator } from "./authenticator.ts";

@@ -1,11 +1,12 @@
 import type { TLSSocket } from "node:tls";
-import { type Clock, type ConnectionGuard, TriremeError, hasCode } from "@trireme/base";
-import { USERS_NAMESPACE } from "@trireme/extensions";
+import { USERS_NAMESPACE } from "@trireme/api";
+import { type Clock, TriremeError, hasCode } from "@trireme/base";
+import type { ConnectionGuard } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
+import { ANONYMOUS, type User, accountNamespace, flowOf } from "../request/user.ts";
 import { expiryOf, userOfConnection } from "./client-certificate.ts";
 import type { Credential } from "./tokens/claims.ts";
 import type { TokenAuthority } from "./tokens/token-authority.ts";
-import { ANONYMOUS, type User, accountNamespace, flowOf } from "../request/user.ts";
 
 /** Interval at which the open requests of a project's user are authenticated again. */
 const RECHECK_MS = 1000;
@@ -41,7 +42,7 @@ export class Authenticator {
     try {
       const user = await this.authenticate(socket, authorization, allowsStale);
       if (user === ANONYMOUS) this.connections.touch(socket);
-      else this.connections.authenticate(socket, flowOf(user));
+      else this.connections.authenticate(socket, flowOf(user).key);
       return user;
     } catch (thrown) {
       if (hasCode(thrown, "Unauthorized")) this.connections.refuse(socket);

@@ -1,5 +1,6 @@
 import type { Metadata } from "@grpc/grpc-js";
-import { type Clock, type ConnectionGuard, TriremeError } from "@trireme/base";
+import { type Clock, TriremeError } from "@trireme/base";
+import type { ConnectionGuard, InFlightLimits, RequestPacer } from "@trireme/overload";
 import type { TlsFiles, TlsListener } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audit.ts";
@@ -7,11 +8,9 @@ import type { Authenticator } from "../auth/authenticator.ts";
 import { parseFence } from "../registry/fence.ts";
 import { requestedUser } from "../auth/impersonation.ts";
 import { unauthenticated } from "../request/policy.ts";
-import { ANONYMOUS } from "../request/user.ts";
+import { ANONYMOUS, flowOf } from "../request/user.ts";
 import type { Readiness } from "../http/health.ts";
-import type { InFlightLimits } from "../request/in-flight-limits.ts";
 import type { ApiMetrics } from "../http/metrics.ts";
-import type { RequestPacer } from "../request/request-pacer.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { Caller } from "../request/request.ts";
 
@@ -72,7 +71,7 @@ export class CallAuthenticator {
     try {
       const user = await this.parts.authenticator.userOf(socket, text("authorization"));
       refusal.user = user;
-      await this.parts.pacer.start(user, shed);
+      await this.parts.pacer.start(flowOf(user), shed);
       if (user === ANONYMOUS) throw unauthenticated();
       const caller = { user, fence: parseFence(text("trireme-fence")), userAgent: origin.userAgent, audit };
       const names = Object.keys(call.metadata.getMap());

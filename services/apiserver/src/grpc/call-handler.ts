@@ -2,9 +2,10 @@ import type { Deadline, Metadata, ServerDuplexStream, ServerWritableStream, hand
 import { once } from "node:events";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { HTTP_STATUS } from "@trireme/api";
+import type { Seat } from "@trireme/overload";
 import { REQUEST_TIMEOUT_MS } from "../http/request-handler.ts";
-import type { Seat } from "../request/in-flight-limits.ts";
 import type { Caller } from "../request/request.ts";
+import { flowOf } from "../request/user.ts";
 import type { GrpcParts } from "./call-authenticator.ts";
 import { toGrpcError } from "./errors.ts";
 import type { CallReceiver } from "./call-receiver.ts";
@@ -129,9 +130,9 @@ export class CallHandler {
       throwIfCancelled();
       const { caller, hold } = this.receiver.of(call);
       const user = caller.actor ?? caller.user;
-      hold(limits.admit(user, seat));
-      const buffer = (bytes: number): void => hold(limits.admit(user, "bufferedBytes", bytes));
-      const turn = (): Promise<void> | undefined => pacer.turn(user);
+      hold(limits.admit(flowOf(user), seat));
+      const buffer = (bytes: number): void => hold(limits.admit(flowOf(user), "bufferedBytes", bytes));
+      const turn = (): Promise<void> | undefined => pacer.turn(flowOf(user));
       await turn();
       const signal = AbortSignal.any([disconnected.signal, this.stopping.signal]);
       return await this.untilStopped(seat, act({ caller, buffer, turn, signal, throwIfCancelled }));

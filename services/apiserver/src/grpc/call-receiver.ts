@@ -6,11 +6,12 @@ import {
   type ServerInterceptor,
   type ServerListener,
 } from "@grpc/grpc-js";
-import { FairSet, TriremeError, assert, errorFrom } from "@trireme/base";
+import { TriremeError, assert, errorFrom } from "@trireme/base";
 import { HTTP_STATUS } from "@trireme/api";
+import { FairSet, type InFlightLimits } from "@trireme/overload";
 import { resetHalfClosed } from "../http/half-closed.ts";
-import type { InFlightLimits } from "../request/in-flight-limits.ts";
 import type { Caller } from "../request/request.ts";
+import { flowOf } from "../request/user.ts";
 import type { CallAuthenticator } from "./call-authenticator.ts";
 import { toGrpcError } from "./errors.ts";
 
@@ -123,10 +124,10 @@ export class CallReceiver {
     refuse: (thrown: unknown) => void,
     limits: InFlightLimits,
   ): () => void {
-    const release = limits.admit(actor, "receiving");
+    const release = limits.admit(flowOf(actor), "receiving");
     const count = (chunk: Buffer): void => {
       try {
-        hold(limits.admit(actor, "bufferedBytes", chunk.length));
+        hold(limits.admit(flowOf(actor), "bufferedBytes", chunk.length));
       } catch (thrown) {
         refuse(thrown);
       }

@@ -1,9 +1,8 @@
 import type { Readable } from "node:stream";
+import { type RepeatedKeys, decodeProtobuf } from "@trireme/api";
 import { TriremeError, systemClock } from "@trireme/base";
-import type { RepeatedKeys } from "@trireme/api";
-import { decodeProtobuf } from "@trireme/api-machinery";
-import { TimeSlice } from "../request/time-slice.ts";
-import type { User } from "../request/user.ts";
+import { TimeSlice } from "@trireme/overload";
+import { type User, flowOf } from "../request/user.ts";
 import { parseYaml } from "../yaml/yaml-thread.ts";
 import { repeatedJsonKeys } from "./json-keys.ts";
 
@@ -96,7 +95,7 @@ const PROTOBUF_TYPE = "application/vnd.kubernetes.protobuf";
 export async function parseAnyBody(body: Buffer, contentType: string | undefined, user: User): Promise<ParsedBody> {
   if (body.length === 0) return { value: undefined };
   const type = mediaTypeOf(contentType);
-  const slice = body.length > LARGE_BODY_BYTES ? new TimeSlice(systemClock, user) : undefined;
+  const slice = body.length > LARGE_BODY_BYTES ? new TimeSlice(systemClock, flowOf(user)) : undefined;
   await slice?.next();
   const parsed =
     type === PROTOBUF_TYPE ? { value: decodeProtobuf(body) } : await parseText(body.toString(), type, user);

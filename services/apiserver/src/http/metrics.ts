@@ -1,7 +1,7 @@
 import { KUBERNETES_VERSION, VERSION, ownValue } from "@trireme/base";
 import { type Resource, groupResource } from "@trireme/api";
+import type { PriorityLevel, Seat } from "@trireme/overload";
 import { Exposition, type Registry } from "@trireme/telemetry";
-import type { PriorityLevel, Seat } from "../request/in-flight-limits.ts";
 import { isLongRunningSubresource } from "../egress/pod-streams.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { sendBytes } from "./exchange.ts";

@@ -1,6 +1,7 @@
 import type { ServerHttp2Session } from "node:http2";
 import type { TLSSocket } from "node:tls";
-import { type Clock, type ConnectionGuard, connectionKey } from "@trireme/base";
+import type { Clock } from "@trireme/base";
+import { type ConnectionGuard, connectionKey } from "@trireme/overload";
 
 /** Idle timeout of unauthenticated connections. Load balancers probe every few seconds. */
 const UNAUTHENTICATED_IDLE_MS = 30_000;

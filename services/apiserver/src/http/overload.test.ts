@@ -8,10 +8,10 @@ import { type AddressInfo, connect as connectTcp } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { connect as connectTls } from "node:tls";
+import { LEVELS } from "@trireme/overload";
 import { readKeyPair } from "@trireme/pki";
 import { type Attack, type Attacker, attackWithConnections, attackWithStreams } from "@trireme/testkit";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { LEVELS } from "../request/in-flight-limits.ts";
 import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 import { write } from "./exchange.ts";
 

@@ -1,31 +1,21 @@
 import type { TLSSocket } from "node:tls";
-import { type Clock, type ConnectionGuard, FairSet, TriremeError, errorFrom } from "@trireme/base";
-import { UI_PATH } from "@trireme/extensions";
+import { UI_PATH } from "@trireme/api";
+import { type Clock, TriremeError, errorFrom } from "@trireme/base";
+import { type ConnectionGuard, FairSet, type InFlightLimits, type RequestPacer } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audit.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { type Headers, requestedUser } from "../auth/impersonation.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { parseFence } from "../registry/fence.ts";
-import type { InFlightLimits } from "../request/in-flight-limits.ts";
-import type { RequestPacer } from "../request/request-pacer.ts";
-import type { Caller } from "../request/request.ts";
 import { unauthenticated } from "../request/policy.ts";
 import { isTrue, timeoutOf } from "../request/query.ts";
-import { ANONYMOUS, type User } from "../request/user.ts";
+import type { Caller } from "../request/request.ts";
+import { ANONYMOUS, type User, flowOf } from "../request/user.ts";
 import type { AggregatedApi, AggregatedApis } from "./aggregation/aggregated-apis.ts";
 import { auditedPath } from "./audited-path.ts";
 import { readBody } from "./body.ts";
-import {
-  type Exchange,
-  type Request,
-  type Response,
-  type Upgrade,
-  headerOf,
-  paceWrites,
-  sendBytes,
-  sendError,
-} from "./exchange.ts";
+import { type Exchange, type Request, type Response, type Upgrade, headerOf, paceWrites, sendBytes, sendError } from "./exchange.ts";
 import type { ApiMetrics, RequestLabels } from "./metrics.ts";
 import { type RequestInfo, noSuchPath, resolveRequest, targetOfRequest } from "./request-info.ts";
 import { type ResourceHandler, hasBody, isLongRunning, verbOf } from "./resource-handler.ts";
@@ -99,9 +89,9 @@ export class RequestHandler {
       const route = this.parts.routes.find(exchange.method, exchange.path);
       if ("stream" in request) {
         // After a GOAWAY, open streams continue and new ones are refused, which clients retry (RFC 9113, 8.7).
-        await pacer.start(exchange.caller.user, () => request.stream.session?.close());
+        await pacer.start(flowOf(exchange.caller.user), () => request.stream.session?.close());
       } else if (route?.authorize !== "public") {
-        await pacer.turn(exchange.caller.user);
+        await pacer.turn(flowOf(exchange.caller.user));
       }
       closed.signal.throwIfAborted();
       if (route?.timeoutMs !== undefined && route.timeoutMs !== Infinity) resources.limitTime(route.timeoutMs);
@@ -172,10 +162,10 @@ export class RequestHandler {
   /** Reads a body. Its memory counts against the user's limits until the response is complete. */
   private async receive(request: Request, user: User, resources: RequestResources): Promise<Buffer> {
     const { limits } = this.parts;
-    const arrived = limits.admit(user, "receiving");
+    const arrived = limits.admit(flowOf(user), "receiving");
     try {
       return await readBody(request, headerOf(request, "content-length"), {
-        reserve: (bytes) => resources.add(limits.admit(user, "bufferedBytes", bytes)),
+        reserve: (bytes) => resources.add(limits.admit(flowOf(user), "bufferedBytes", bytes)),
       });
     } finally {
       arrived();
@@ -221,7 +211,7 @@ export class RequestHandler {
     const { limits, pacer, pipeline } = this.parts;
     const { user } = received.caller;
     if (user === ANONYMOUS) throw unauthenticated();
-    paceWrites(received.response, () => pacer.turn(user));
+    paceWrites(received.response, () => pacer.turn(flowOf(user)));
     const impersonated = requestedUser(headersOf(received.request), Object.keys(received.request.headers));
     received.audit.impersonated = impersonated;
     const exchange =
@@ -238,7 +228,7 @@ export class RequestHandler {
       return this.serveResource(exchange, info, verb, resources);
     }
     const isLong = route?.timeoutMs === Infinity;
-    resources.add(limits.admit(user, isLong ? "longRunning" : "readOnly"));
+    resources.add(limits.admit(flowOf(user), isLong ? "longRunning" : "readOnly"));
     if (isLong) resources.limitTime(undefined);
     await this.serveRoute(route, exchange);
   }
@@ -248,7 +238,7 @@ export class RequestHandler {
     const { caller, query } = exchange;
     exchange.audit.received(...auditedPath(exchange.method, exchange.request.url ?? "/"));
     await aggregated.authorize(exchange);
-    resources.add(limits.admit(caller.actor ?? caller.user, "longRunning"));
+    resources.add(limits.admit(flowOf(caller.actor ?? caller.user), "longRunning"));
     if (isTrue(query, "watch") || exchange.upgrade !== undefined) resources.limitTime(undefined);
     await aggregated.serve(exchange, api);
   }
@@ -277,7 +267,7 @@ export class RequestHandler {
     const seat = isLong ? "longRunning" : verb === "get" || verb === "list" ? "readOnly" : "mutating";
     // Charge seats to the authenticated user, so that impersonation cannot bypass per-user limits.
     const user = exchange.caller.actor ?? exchange.caller.user;
-    const takeSeat = (): void => resources.add(limits.admit(user, seat));
+    const takeSeat = (): void => resources.add(limits.admit(flowOf(user), seat));
     if (hasBody(verb, info)) {
       // Take the seat only after the body has arrived, so that slow clients cannot occupy seats.
       await handler.receive(exchange, info, verb);

@@ -1,8 +1,9 @@
 import { type IncomingMessage, STATUS_CODES, ServerResponse } from "node:http";
 import { type Http2SecureServer, type ServerHttp2Stream, createSecureServer } from "node:http2";
 import type { TLSSocket } from "node:tls";
-import { type ConnectionGuard, systemClock } from "@trireme/base";
-import { MIN_TLS_VERSION, PortListener, type TlsFiles, followTls } from "@trireme/pki";
+import { systemClock } from "@trireme/base";
+import { type ConnectionGuard, PortListener } from "@trireme/overload";
+import { MIN_TLS_VERSION, type TlsFiles, followTls } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { Request, Response, Upgrade } from "./exchange.ts";
 import { resetHalfClosed } from "./half-closed.ts";

@@ -1,8 +1,9 @@
 import type { KubeObject, Resource } from "@trireme/api";
 import { systemClock } from "@trireme/base";
 import { type Diagnosis, diagnose, gatherFacts } from "@trireme/diagnosis";
+import { TimeSlice } from "@trireme/overload";
 import type { Caller } from "../request/request.ts";
-import { TimeSlice } from "../request/time-slice.ts";
+import { flowOf } from "../request/user.ts";
 import type { RequestPipeline } from "./pipeline.ts";
 
 /**
@@ -15,7 +16,7 @@ export async function diagnoseAs(
   subjects: readonly { readonly resource: Resource; readonly object: KubeObject }[],
   turn: () => Promise<void> | undefined,
 ): Promise<Diagnosis[]> {
-  const slice = new TimeSlice(systemClock, caller.user);
+  const slice = new TimeSlice(systemClock, flowOf(caller.user));
   const facts = await gatherFacts(
     async (resource, namespace, options) => {
       await turn();

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { type KubeObject, type Resource, apiVersionOf } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
-import type { TimeSlice } from "../request/time-slice.ts";
+import type { TimeSlice } from "@trireme/overload";
 import type { Conversions } from "../storage/conversions.ts";
 
 /** Maximum time that one write waits for external calls; equal to the request timeout. */

@@ -11,9 +11,9 @@ import {
   servedForm,
 } from "@trireme/api";
 import { type Clock, errorFrom, hasCode } from "@trireme/base";
+import { TimeSlice } from "@trireme/overload";
 import type { Caller, Target, WriteOptions } from "../request/request.ts";
-import { TimeSlice } from "../request/time-slice.ts";
-import { isComponent } from "../request/user.ts";
+import { isComponent, flowOf } from "../request/user.ts";
 import { UNRECORDED } from "../storage/authors.ts";
 import type { Conversions } from "../storage/conversions.ts";
 import { resourceId } from "../storage/keys.ts";
@@ -43,7 +43,7 @@ export function contextOf(
   dryRun: boolean | undefined,
   subresource?: string,
 ): WriteContext {
-  const slice = new TimeSlice(clock, caller.user);
+  const slice = new TimeSlice(clock, flowOf(caller.user));
   return {
     caller,
     at,

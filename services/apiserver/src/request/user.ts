@@ -1,4 +1,5 @@
-import { USERS_NAMESPACE } from "@trireme/extensions";
+import { USERS_NAMESPACE } from "@trireme/api";
+import type { Flow, PriorityLevel } from "@trireme/overload";
 
 /** An authenticated user. For a client certificate, `name` is the common name and `groups` are the organizations. */
 export interface User {
@@ -51,10 +52,25 @@ export function isComponent({ name }: User): boolean {
 }
 
 /**
- * Returns the flow key that per-user limits are tracked by. All ServiceAccounts of a namespace share one, since a user
- * with write access to the namespace can create any number of them. Users of projects have one each.
+ * Classifies a user for the limits per user. All ServiceAccounts of a namespace share one key, since a user with write
+ * access to the namespace can create any number of them. Users of projects have one each.
  */
-export function flowOf({ name }: User): string {
+export function flowOf(user: User): Flow {
+  const { name } = user;
   const namespace = accountNamespace(name);
-  return namespace === undefined || namespace === USERS_NAMESPACE ? name : `system:serviceaccounts:${namespace}`;
+  const key = namespace === undefined || namespace === USERS_NAMESPACE ? name : `system:serviceaccounts:${namespace}`;
+  return { key, level: levelOf(user), user: name, isAnonymous: user === ANONYMOUS };
 }
+
+function levelOf({ name, groups }: User): PriorityLevel {
+  if (groups.includes("system:masters") || groups.includes("system:apiservers")) return "system";
+  if (groups.includes("system:nodes") || groups.includes("system:dns")) return "nodes";
+  if (accountNamespace(name) === "kube-system" || COMPONENTS.has(name)) return "controllers";
+  return "others";
+}
+
+const COMPONENTS: ReadonlySet<string> = new Set([
+  "system:kube-controller-manager",
+  "system:kube-scheduler",
+  "system:trireme-balancer",
+]);

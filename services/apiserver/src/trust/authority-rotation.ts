@@ -2,7 +2,8 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CONFIGMAPS, type Resource } from "@trireme/api";
-import { type ConnectionGuard, TriremeError, hasCode } from "@trireme/base";
+import { TriremeError, hasCode } from "@trireme/base";
+import type { ConnectionGuard } from "@trireme/overload";
 import {
   AUTHORITY_FILES,
   ROTATION_PATH,

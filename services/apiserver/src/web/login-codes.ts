@@ -78,7 +78,7 @@ export class LoginCodes {
     const { kvs } = await this.store.range({ key: PREFIX, rangeEnd: prefixEnd(PREFIX) });
     const records = kvs.map((kv) => ({ key: kv.key, ...decode(kv.value) }));
     const valid = records.filter((one) => now < one.expiresAt);
-    if (valid.filter((one) => flowOf(one.grant.user) === flowOf(user)).length >= MAX_PER_USER) {
+    if (valid.filter((one) => flowOf(one.grant.user).key === flowOf(user).key).length >= MAX_PER_USER) {
       throw tooMany(`User "${user.name}" has ${MAX_PER_USER}`);
     }
     if (valid.length >= MAX_CODES && !user.groups.includes(MASTERS)) throw tooMany(`the cluster has ${MAX_CODES}`);

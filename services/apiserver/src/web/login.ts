@@ -1,5 +1,6 @@
-import { type Clock, FairSet, TriremeError } from "@trireme/base";
-import { LOGIN_CODES_PATH, LOGIN_OPTIONS_PATH, type LoginCode, SESSIONS_PATH, type Session } from "@trireme/extensions";
+import { LOGIN_CODES_PATH, LOGIN_OPTIONS_PATH, type LoginCode, SESSIONS_PATH, type Session } from "@trireme/api";
+import { type Clock, TriremeError } from "@trireme/base";
+import { FairSet } from "@trireme/overload";
 import type { OidcAuthenticator } from "../auth/oidc/oidc-authenticator.ts";
 import type { TokenAuthority } from "../auth/tokens/token-authority.ts";
 import { parseBody } from "../http/body.ts";

@@ -1,6 +1,6 @@
-import { NAMESPACES, RESOURCES, groupResource } from "@trireme/api";
+import { NAMESPACES, NAMESPACES_PATH, RESOURCES, type VisibleNamespaces, WHY_PATH, groupResource } from "@trireme/api";
 import { TriremeError, hasCode, systemClock } from "@trireme/base";
-import { NAMESPACES_PATH, type VisibleNamespaces, WHY_PATH } from "@trireme/extensions";
+import { TimeSlice } from "@trireme/overload";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { nextTurn, sendJson } from "../http/exchange.ts";
 import { decodePart } from "../http/request-info.ts";
@@ -8,7 +8,7 @@ import { type Route, anyUser, get } from "../http/routes.ts";
 import { diagnoseAs } from "../pipeline/diagnoses.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { NamedTarget } from "../request/request.ts";
-import { TimeSlice } from "../request/time-slice.ts";
+import { flowOf } from "../request/user.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
 const MAX_DIAGNOSED = 50;
@@ -20,7 +20,7 @@ export function namespacesRoute(pipeline: RequestPipeline, authorizer: Authorize
     // A denial brings the cache up to date, so the result includes a project that was just granted.
     const { allowed: all } = await pipeline.access.decide(user, listPods);
     const names = Array.from(cache.of(NAMESPACES).range(""), ({ path }) => path);
-    const slice = new TimeSlice(systemClock, user);
+    const slice = new TimeSlice(systemClock, flowOf(user));
     const namespaces: string[] = [];
     for (const namespace of names) {
       if (all || authorizer.authorize(user, { ...listPods, namespace }).allowed) namespaces.push(namespace);

@@ -1,8 +1,8 @@
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
-import { statusOf } from "@trireme/api";
+import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest, statusOf } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom } from "@trireme/base";
-import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest } from "@trireme/extensions";
+import type { InFlightLimits, RequestPacer } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { objectRefOf } from "../audit/request-audit.ts";
 import type { Credential } from "../auth/tokens/claims.ts";
@@ -13,9 +13,7 @@ import { noSuchPath, resolveRequest, targetOfRequest } from "../http/request-inf
 import type { ResourceHandler } from "../http/resource-handler.ts";
 import type { WatchBatches } from "../http/watch-stream.ts";
 import { acceptWebSocket, offeredProtocols, wantsWebSocket } from "../http/web-socket.ts";
-import type { InFlightLimits } from "../request/in-flight-limits.ts";
-import type { RequestPacer } from "../request/request-pacer.ts";
-import type { User } from "../request/user.ts";
+import { type User, flowOf } from "../request/user.ts";
 import type { LiveCatalog } from "../storage/catalog.ts";
 
 /** Maximum watches per socket, including stopped ones that have not ended yet. */
@@ -81,7 +79,7 @@ export class WatchSocket {
     this.schedulePing();
     try {
       for await (const message of this.client as AsyncIterable<Buffer | string>) {
-        await this.parts.pacer.turn(this.user);
+        await this.parts.pacer.turn(flowOf(this.user));
         if (!this.isClosed) await this.handle(parseRequest(message.toString()));
       }
     } catch (err) {
@@ -133,7 +131,7 @@ export class WatchSocket {
     const audit = this.exchange.audit.nested(request.path, "watch");
     let release: (() => void) | undefined;
     try {
-      release = limits.admit(this.user, "longRunning");
+      release = limits.admit(flowOf(this.user), "longRunning");
       if ((await tokens.problemOf(this.credential)) !== undefined)
         throw new TriremeError("Unauthorized", "Unauthorized");
       const { path, query } = targetOfRequest("GET", request.path);
@@ -172,7 +170,7 @@ export class WatchSocket {
           return `{"id":${id},${event.slice(1, -1)}`;
         }, signal);
       }
-      await this.parts.pacer.turn(this.user);
+      await this.parts.pacer.turn(flowOf(this.user));
     }
   }
 

@@ -26,7 +26,7 @@ export class YamlThread {
 
   /** Parses all documents. Throws BadRequest for invalid YAML, or TooManyRequests if the user's queue is full. */
   async parse(text: string, user: User): Promise<YamlDocument[]> {
-    if (this.isBusy) await this.turn(flowOf(user));
+    if (this.isBusy) await this.turn(flowOf(user).key);
     this.isBusy = true;
     clearTimeout(this.idle);
     try {

@@ -57,7 +57,7 @@ export class ResourceProxy {
     }
     const { targets, tls } = await this.locate(target);
     await this.operations.connect(caller, target, path === "" ? {} : { path });
-    const release = this.admit(targets[0]!.node, flowOf(caller.actor ?? caller.user));
+    const release = this.admit(targets[0]!.node, flowOf(caller.actor ?? caller.user).key);
     let connection: Duplex | undefined;
     try {
       connection = await this.dialer.dial(targets, signal);

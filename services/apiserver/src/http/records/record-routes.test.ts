@@ -56,7 +56,7 @@ function create(agents: Readonly<Record<string, object>>) {
   const get = async (path: string, query: string, name = "tenant") => {
     let body = "";
     const response = { req: { headers: {} }, setHeader: () => response, end: (text: unknown) => (body = String(text)) };
-    const exchange = { caller: { user: { name } }, query: new URLSearchParams(query), response };
+    const exchange = { caller: { user: { name, groups: [] } }, query: new URLSearchParams(query), response };
     sent.clear();
     await routes
       .find((one) => one.path === path)!

@@ -57,7 +57,7 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
       ({ metadata: { name } }) => (node === "*" || node === name) && mayHave(name),
     );
     const merged = merge(query);
-    const request = { path: basename(path), query, nodes, flow: flowOf(caller.actor ?? caller.user), signal };
+    const request = { path: basename(path), query, nodes, flow: flowOf(caller.actor ?? caller.user).key, signal };
     sendJson(response, 200, merged.result(await fanOut.run(request, merged.add)));
   };
 

@@ -1,4 +1,4 @@
-import { type Clock, cpuTime, systemClock } from "./clock.ts";
+import { type Clock, cpuTime, systemClock } from "@trireme/base";
 
 /** An event loop iteration that uses at least this much CPU time indicates overload. */
 const LONG_ITERATION_MS = 20;

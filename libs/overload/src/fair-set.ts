@@ -1,4 +1,4 @@
-import { assert } from "./assert.ts";
+import { assert } from "@trireme/base";
 
 /** Size limits for a {@link FairSet}. */
 export interface FairSetBounds {

@@ -1,14 +1,11 @@
 import { TriremeError } from "@trireme/base";
-import { type User, accountNamespace, flowOf } from "./user.ts";
+import type { Flow, PriorityLevel } from "./flow.ts";
 
 /**
  * The kinds of capacity that are limited. `receiving` counts requests whose body is still arriving, `bufferedBytes` the
  * request body bytes held until the response completes, and `longRunning` watches, logs and pod streams.
  */
 export type Seat = "readOnly" | "mutating" | "longRunning" | "receiving" | "bufferedBytes";
-
-/** Each priority level has seats of its own, as in API Priority and Fairness. */
-export type PriorityLevel = "system" | "controllers" | "nodes" | "others";
 
 interface Bounds {
   readonly seats: Readonly<Record<Seat, number>>;
@@ -62,20 +59,20 @@ export class InFlightLimits {
   }
 
   /**
-   * Acquires seats and returns an idempotent release function. Throws TooManyRequests. `user` must be the authenticated
-   * user, not an impersonated one.
+   * Acquires seats and returns an idempotent release function. Throws TooManyRequests. `flow` must be that of the
+   * authenticated user, not of an impersonated one.
    */
-  admit(user: User, seat: Seat, wanted = 1): () => void {
-    const level = levelOf(user);
+  admit(flow: Flow, seat: Seat, wanted = 1): () => void {
+    const { level } = flow;
     const { seats, share } = LEVELS[level];
     const ofLevel = `${level} ${seat}`;
-    const ofUser = `${ofLevel} ${flowOf(user)}`;
+    const ofUser = `${ofLevel} ${flow.key}`;
     const perUser = Math.floor(seats[seat] * share);
     // Cap an oversized request at the user's full share, so that it can still run on its own.
     const amount = Math.min(wanted, perUser);
     if (this.exceeds(ofUser, amount, perUser) || this.exceeds(ofLevel, amount, seats[seat])) {
       this.onRejected(level, seat);
-      throw tooManyRequests(user, seat, perUser);
+      throw tooManyRequests(flow, seat, perUser);
     }
     this.add(ofLevel, amount);
     this.add(ofUser, amount);
@@ -99,19 +96,6 @@ export class InFlightLimits {
   }
 }
 
-export function levelOf({ name, groups }: User): PriorityLevel {
-  if (groups.includes("system:masters") || groups.includes("system:apiservers")) return "system";
-  if (groups.includes("system:nodes") || groups.includes("system:dns")) return "nodes";
-  if (accountNamespace(name) === "kube-system" || COMPONENTS.has(name)) return "controllers";
-  return "others";
-}
-
-const COMPONENTS: ReadonlySet<string> = new Set([
-  "system:kube-controller-manager",
-  "system:kube-scheduler",
-  "system:trireme-balancer",
-]);
-
 const DESCRIPTIONS: Readonly<Record<Seat, string>> = {
   readOnly: "reads in flight",
   mutating: "writes in flight",
@@ -120,10 +104,10 @@ const DESCRIPTIONS: Readonly<Record<Seat, string>> = {
   bufferedBytes: "bytes of requests in flight",
 };
 
-function tooManyRequests({ name }: User, seat: Seat, perUser: number): TriremeError {
+function tooManyRequests({ user }: Flow, seat: Seat, perUser: number): TriremeError {
   return new TriremeError(
     "TooManyRequests",
-    `too many requests, please try again later: this server allows ${perUser} ${DESCRIPTIONS[seat]} for User "${name}", ` +
+    `too many requests, please try again later: this server allows ${perUser} ${DESCRIPTIONS[seat]} for User "${user}", ` +
       "or fewer under load from other users",
     { details: { retryAfterSeconds: RETRY_AFTER_SECONDS } },
   );

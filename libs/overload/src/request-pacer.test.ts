@@ -6,7 +6,7 @@ it("limits the steps of a user per turn, and runs the others in order", async ()
   const pacer = new RequestPacer((run) => void turns.push(run));
   const written: string[] = [];
   const write = async (name: string, label: string): Promise<void> => {
-    await pacer.turn({ name, groups: [] });
+    await pacer.turn({ key: name, level: "others", user: name, isAnonymous: false });
     written.push(label);
   };
   const next = async (): Promise<string[]> => {

@@ -1,6 +1,6 @@
+import { systemClock } from "@trireme/base";
 import { expect, it } from "vitest";
 import { nextBacklogTurn } from "./backlog-turn.ts";
-import { systemClock } from "./clock.ts";
 
 it.each([
   [5, []],

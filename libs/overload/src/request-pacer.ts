@@ -1,6 +1,5 @@
-import { nextBacklogTurn } from "@trireme/base";
-import { levelOf } from "./in-flight-limits.ts";
-import { ANONYMOUS, type User, flowOf } from "./user.ts";
+import { nextBacklogTurn } from "./backlog-turn.ts";
+import type { Flow } from "./flow.ts";
 
 /**
  * Maximum steps per user in one event loop iteration. A step either starts a request or writes one response slice. 16
@@ -35,17 +34,16 @@ export class RequestPacer {
    * Like {@link turn}, for the first step of a request. Calls `shed` if the user has too many requests waiting to
    * start; `shed` must stop further requests on that connection. Administrators are exempt.
    */
-  start(user: User, shed: () => void): Promise<void> | undefined {
-    const turn = this.turn(user);
-    if (turn === undefined || levelOf(user) === "system") return turn;
-    const flow = flowOf(user);
-    if (this.countStarting(flow, 1) > (user === ANONYMOUS ? MAX_STARTING_ANONYMOUS : MAX_STARTING)) shed();
-    return turn.then(() => void this.countStarting(flow, -1));
+  start(flow: Flow, shed: () => void): Promise<void> | undefined {
+    const turn = this.turn(flow);
+    if (turn === undefined || flow.level === "system") return turn;
+    if (this.countStarting(flow.key, 1) > (flow.isAnonymous ? MAX_STARTING_ANONYMOUS : MAX_STARTING)) shed();
+    return turn.then(() => void this.countStarting(flow.key, -1));
   }
 
   /** Resolves when the user's request may take its next step. Returns undefined if there is no need to wait. */
-  turn(user: User): Promise<void> | undefined {
-    return (levelOf(user) === "others" ? this.tenants : this.system).take(flowOf(user));
+  turn(flow: Flow): Promise<void> | undefined {
+    return (flow.level === "others" ? this.tenants : this.system).take(flow.key);
   }
 
   private countStarting(flow: string, change: number): number {

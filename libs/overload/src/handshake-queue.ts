@@ -1,5 +1,7 @@
 import type { Socket } from "node:net";
-import { FairSet, FairStack, nextBacklogTurn } from "@trireme/base";
+import { nextBacklogTurn } from "./backlog-turn.ts";
+import { FairSet } from "./fair-set.ts";
+import { FairStack } from "./fair-stack.ts";
 
 /** Handshakes started per event loop iteration. Each takes a millisecond or two of CPU time. */
 const HANDSHAKES_PER_TURN = 4;

@@ -1,6 +1,5 @@
 import { type Clock, cpuTime } from "@trireme/base";
-import { levelOf } from "./in-flight-limits.ts";
-import { type User, flowOf } from "./user.ts";
+import type { Flow } from "./flow.ts";
 
 /** Maximum CPU time that one request uses before yielding. Typical requests take far less. */
 const SLICE_MS = 20;
@@ -12,7 +11,7 @@ const MAX_REST_MS = 200;
  * Pause multiplier for a user with several large requests in flight. It cuts the user's share of the event loop from a
  * half to a tenth for tenants, and to a fifth for everyone else.
  */
-const concurrentRestFactor = (user: User): number => (levelOf(user) === "others" ? 9 : 4);
+const concurrentRestFactor = ({ level }: Flow): number => (level === "others" ? 9 : 4);
 
 /** Paused computations, keyed by flow. Process-wide, because they all share one event loop. */
 const queues = new Map<string, (() => void)[]>();
@@ -29,12 +28,12 @@ let stepEndedAt = 0;
  */
 export class TimeSlice {
   private readonly clock: Clock;
-  private readonly user: User;
+  private readonly flow: Flow;
   private usedMs = 0;
 
-  constructor(clock: Clock, user: User) {
+  constructor(clock: Clock, flow: Flow) {
     this.clock = clock;
-    this.user = user;
+    this.flow = flow;
     this.restart();
   }
 
@@ -54,26 +53,26 @@ export class TimeSlice {
 
   /** Waits for the user's next slice. `usedMs` is the length of the current one. */
   async next(usedMs = 0): Promise<void> {
-    const flow = flowOf(this.user);
-    if (!queues.has(flow)) {
-      queues.set(flow, []);
-      this.resumeAfter(flow, usedMs);
+    const { key } = this.flow;
+    if (!queues.has(key)) {
+      queues.set(key, []);
+      this.resumeAfter(key, usedMs);
     }
-    await new Promise<void>((resolve) => queues.get(flow)!.push(resolve));
+    await new Promise<void>((resolve) => queues.get(key)!.push(resolve));
     this.restart();
   }
 
-  private resumeAfter(flow: string, usedMs: number): void {
+  private resumeAfter(key: string, usedMs: number): void {
     const { clock } = this;
-    const queue = queues.get(flow)!;
-    const restMs = Math.min(usedMs, MAX_REST_MS) * (queue.length > 1 ? concurrentRestFactor(this.user) : 1);
+    const queue = queues.get(key)!;
+    const restMs = Math.min(usedMs, MAX_REST_MS) * (queue.length > 1 ? concurrentRestFactor(this.flow) : 1);
     clock.after(restMs, () => {
       const resume = queue.shift();
-      if (resume === undefined) return void queues.delete(flow);
+      if (resume === undefined) return void queues.delete(key);
       const started = clock.monotonic();
       resume();
       // A nextTick scheduled from a microtask runs once the microtask queue has drained, i.e. after the slice.
-      queueMicrotask(() => process.nextTick(() => this.resumeAfter(flow, clock.monotonic() - started)));
+      queueMicrotask(() => process.nextTick(() => this.resumeAfter(key, clock.monotonic() - started)));
     });
   }
 }
