@@ -27,6 +27,8 @@ const ISOLATED: Readonly<Record<string, string>> = {
   "@peculiar/x509": "libs/pki",
   "dns-packet": "services/dns",
   "tar-stream": "services/cli",
+  "age-encryption": "services/cli",
+  "@scure/base": "services/cli",
   commander: "services/cli",
   re2js: "libs/cel",
 };

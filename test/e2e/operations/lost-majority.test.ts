@@ -98,7 +98,7 @@ describe("a cluster that loses its majority", { timeout: 400_000 }, () => {
     const backup = await type("server1", "tri backup");
     expect(backup.stderr).toContain("from the files of server1");
     expect(Number(/at revision (\d+)/.exec(backup.stdout)?.[1])).toBeGreaterThanOrEqual(Number(before.revision));
-    recoveryKey = /TRIREC(-[0-9A-Z]{4}){14}/.exec(backup.stdout)![0];
+    recoveryKey = /AGE-SECRET-KEY-1[0-9A-Z]{58}/.exec(backup.stdout)![0];
   });
 
   it("shows what may be lost, and changes nothing without confirmation", async () => {

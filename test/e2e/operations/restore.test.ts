@@ -104,7 +104,7 @@ describe("a backup", () => {
     stopped = true;
     await load;
     const revision = Number(/at revision (\d+)/.exec(made)?.[1]);
-    const key = /TRIREC(-[0-9A-Z]{4}){14}/.exec(made)?.[0];
+    const key = /AGE-SECRET-KEY-1[0-9A-Z]{58}/.exec(made)?.[0];
     expect(key, made).toBeDefined();
     backup = { revision, key: key! };
     // The backup includes all writes that were acknowledged before it started.
@@ -113,14 +113,14 @@ describe("a backup", () => {
     const bytes = readFileSync(FILE);
     for (const text of [PLAIN, base64(PLAIN), "BEGIN PRIVATE KEY", "sealing"]) expect(bytes.includes(text)).toBe(false);
     const again = await tri(["backup", join(work, "second")]);
-    expect(again.stdout).not.toContain("TRIREC");
+    expect(again.stdout).not.toContain("AGE-SECRET-KEY");
     expect((await tri(["backup", FILE])).stderr).toContain("already exists");
     before = { tasks: await running(), pods: (await getJson("pods")).items };
     expect(before.pods).toHaveLength(3);
   });
 
   it("is not restored with a wrong key, if it is truncated, or while servers are running", async () => {
-    const other = /TRIREC(-[0-9A-Z]{4}){14}/.exec(await triOk("backup", "recovery-key", "--new"))![0];
+    const other = /AGE-SECRET-KEY-1[0-9A-Z]{58}/.exec(await triOk("backup", "recovery-key", "--new"))![0];
     const cut = join(work, "cut");
     writeFileSync(cut, readFileSync(FILE));
     truncateSync(cut, 100_000);
@@ -132,7 +132,7 @@ describe("a backup", () => {
       [
         await restore(
           FILE,
-          backup.key.replace(/.$/, (last) => (last === "0" ? "1" : "0")),
+          backup.key.replace(/.$/, (last) => (last === "0" ? "2" : "0")),
           "--force",
         ),
         "checksum is wrong",

@@ -183,7 +183,7 @@ it("names a node that is off, and continues after a restart of all machines", as
 it("names a server that is off, and finishes after a recovery and after a restore", async () => {
   expect(await tri("certs", "rotate", "--prepare")).toMatchObject({ code: 0 });
   const backup = `${DIR}/unfinished.backup`;
-  writePrivateFile(`${backup}.key`, /TRIREC(-[0-9A-Z]{4}){14}/.exec(await machines.tri("backup", backup))![0]);
+  writePrivateFile(`${backup}.key`, /AGE-SECRET-KEY-1[0-9A-Z]{58}/.exec(await machines.tri("backup", backup))![0]);
   await machines.tri("host", "kill", "server1");
   const paused = await tri("certs", "rotate", "--yes", "--timeout", "5");
   expect(paused.stderr).toContain('server "server1" has not confirmed');

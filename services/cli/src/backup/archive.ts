@@ -1,18 +1,23 @@
+import { Readable, type Writable, pipeline } from "node:stream";
+import { buffer } from "node:stream/consumers";
 import { TriremeError } from "@trireme/base";
+import { extract, pack } from "tar-stream";
 
 /*
- * Format of the decrypted content: (type u8 | length u32, big endian | body)*. A manifest, then files, each as its name
- * and its content in one or more records, then an end record. Integrity is ensured by the encryption.
+ * The decrypted content of a backup is a tar archive:
+ *
+ *   manifest.json
+ *   shared/NAME ...    the key files that all servers share
+ *   store/000000 ...   the store's snapshot
+ *
+ * The snapshot is in parts, because a tar header holds the size of its file, and that of the snapshot is unknown until
+ * its end. Buffering it in a file would leave it unencrypted next to the backup.
  */
-const TYPE = { manifest: 1, file: 2, data: 3, end: 4 } as const;
+export const MANIFEST_FILE = "manifest.json";
+export const SHARED_PREFIX = "shared/";
 
-/** Maximum record size. Larger files are split across records. */
-const MAX_RECORD_BYTES = 1024 * 1024;
-
-/** Valid file names: one or two plain path segments, which prevents path traversal on restore. */
-const NAME = /^([a-z]+\/)?[a-z0-9][a-z0-9.-]*$/;
-
-const FORMAT = 1;
+/** The size of a part of the snapshot, and the limit for any file. */
+export const PART_BYTES = 4 * 1024 * 1024;
 
 /** Describes a backup. */
 export interface Manifest {
@@ -26,106 +31,77 @@ export interface Manifest {
   readonly facts: Readonly<Record<string, unknown>>;
 }
 
-/** Encodes the manifest record, which starts the archive. */
-export function manifestRecord(manifest: Manifest): Buffer {
-  return record(TYPE.manifest, Buffer.from(JSON.stringify(manifest)));
+export interface ArchiveFile {
+  readonly name: string;
+  readonly content: Buffer;
 }
 
-/** Encodes the record that starts a file and holds its name. */
-export function fileRecord(name: string): Buffer {
-  if (!NAME.test(name)) throw new TriremeError("BadRequest", `invalid file name in a backup: "${name}"`);
-  return record(TYPE.file, Buffer.from(name));
+export function partName(index: number): string {
+  return `store/${String(index).padStart(6, "0")}`;
 }
 
-/** Encodes a record holding the next chunk of the current file. */
-export function dataRecord(bytes: Uint8Array): Buffer {
-  return record(TYPE.data, bytes);
-}
-
-/** Encodes the end-of-archive record. */
-export function endRecord(): Buffer {
-  return record(TYPE.end, new Uint8Array());
-}
-
-/** Callbacks for the records of an archive, invoked in archive order. */
-export interface ArchiveHandlers {
-  onManifest(manifest: Manifest): void;
-  onFile(name: string): void;
-  onData(bytes: Buffer): void;
-}
-
-/** Parses the decrypted content incrementally. */
-export class ArchiveReader {
-  private readonly handlers: ArchiveHandlers;
-  private buffered: Buffer = Buffer.alloc(0);
-  private stage: "manifest" | "files" | "content" | "end" = "manifest";
-
-  constructor(handlers: ArchiveHandlers) {
-    this.handlers = handlers;
+/** Returns the files of a backup. `shared` has the key files in base64, by name. */
+export async function* backupFiles(
+  manifest: Manifest,
+  shared: Readonly<Record<string, string>>,
+  snapshot: AsyncIterable<Uint8Array>,
+): AsyncGenerator<ArchiveFile> {
+  yield { name: MANIFEST_FILE, content: Buffer.from(`${JSON.stringify(manifest)}\n`) };
+  for (const [name, base64] of Object.entries(shared)) {
+    yield { name: SHARED_PREFIX + name, content: Buffer.from(base64, "base64") };
   }
-
-  push(bytes: Uint8Array): void {
-    this.buffered = this.buffered.length === 0 ? Buffer.from(bytes) : Buffer.concat([this.buffered, bytes]);
-    while (this.buffered.length >= 5) {
-      const length = this.buffered.readUInt32BE(1);
-      if (length > MAX_RECORD_BYTES) throw invalid(`record of ${length} bytes`);
-      if (this.buffered.length < 5 + length) return;
-      this.take(this.buffered[0]!, this.buffered.subarray(5, 5 + length));
-      this.buffered = this.buffered.subarray(5 + length);
+  let index = 0;
+  let pieces: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const piece of snapshot) {
+    pieces.push(piece);
+    for (bytes += piece.length; bytes > PART_BYTES; bytes -= PART_BYTES) {
+      const all = Buffer.concat(pieces);
+      pieces = [all.subarray(PART_BYTES)];
+      yield { name: partName(index++), content: all.subarray(0, PART_BYTES) };
     }
   }
+  yield { name: partName(index), content: Buffer.concat(pieces) };
+}
 
-  finish(): void {
-    if (this.stage !== "end" || this.buffered.length > 0) throw invalid("missing end record");
-  }
-
-  private take(type: number, body: Buffer): void {
-    switch (type) {
-      case TYPE.manifest:
-        if (this.stage !== "manifest") throw invalid("more than one manifest");
-        this.stage = "files";
-        this.handlers.onManifest(parseManifest(body));
-        return;
-      case TYPE.file: {
-        const name = body.toString();
-        if ((this.stage !== "files" && this.stage !== "content") || !NAME.test(name))
-          throw invalid(`unexpected file "${name}"`);
-        this.stage = "content";
-        this.handlers.onFile(name);
-        return;
-      }
-      case TYPE.data:
-        if (this.stage !== "content") throw invalid("content without a file");
-        this.handlers.onData(body);
-        return;
-      case TYPE.end:
-        if (this.stage === "manifest" || this.stage === "end") throw invalid("unexpected end record");
-        this.stage = "end";
-        return;
-      default:
-        throw invalid(`unknown record type ${type}`);
+/** Streams a tar archive. Requests the next file only when the reader has caught up. */
+export async function* packFiles(files: AsyncIterable<ArchiveFile>): AsyncGenerator<Uint8Array> {
+  const archive = pack();
+  const output = archive as unknown as Readable;
+  const addAll = async (): Promise<void> => {
+    for await (const { name, content } of files) {
+      await new Promise<void>((resolve, reject) => {
+        archive.entry({ name, mode: 0o600 }, content, (error) => (error ? reject(error) : resolve()));
+      });
     }
+    archive.finalize();
+  };
+  addAll().catch((error: Error) => output.destroy(error));
+  yield* output;
+}
+
+/** Reads the files of a tar archive. Returns only after the end of `input`, so that no error of it is missed. */
+export async function* unpackFiles(input: AsyncIterable<Uint8Array>): AsyncGenerator<ArchiveFile> {
+  const entries = extract();
+  // The pipeline destroys `entries` with the error, which the loop then throws.
+  pipeline(Readable.from(input), entries as unknown as Writable, () => {});
+  try {
+    for await (const entry of entries) {
+      const { name, type, size } = entry.header;
+      if (type !== "file" || size > PART_BYTES) throw unsupported(`unexpected ${type} "${name}" of ${size} bytes`);
+      yield { name, content: await buffer(entry as unknown as Readable) };
+    }
+  } catch (cause) {
+    if (cause instanceof TriremeError || (cause instanceof Error && "syscall" in cause)) throw cause;
+    throw notABackup();
   }
 }
 
-function parseManifest(body: Buffer): Manifest {
-  const manifest = JSON.parse(body.toString()) as Manifest;
-  if (manifest.format !== FORMAT)
-    throw invalid(`archive format ${String(manifest.format)} is not supported, expected ${FORMAT}`);
-  return manifest;
+export function notABackup(): TriremeError {
+  return new TriremeError("Invalid", "the file is not a backup written by tri backup");
 }
 
-function record(type: number, body: Uint8Array): Buffer {
-  if (body.length > MAX_RECORD_BYTES)
-    throw new TriremeError("RequestEntityTooLarge", `a record of ${body.length} bytes`);
-  const all = Buffer.allocUnsafe(5 + body.length);
-  all[0] = type;
-  all.writeUInt32BE(body.length, 1);
-  all.set(body, 5);
-  return all;
-}
-
-function invalid(problem: string): TriremeError {
+export function unsupported(problem: string): TriremeError {
   return new TriremeError(
     "Invalid",
     `the backup was written by another release: ${problem}; restore it with the release that made it`,

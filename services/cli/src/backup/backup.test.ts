@@ -1,46 +1,66 @@
 /**
- * Goal: a backup is decrypted unchanged with its own key, or rejected with the reason; typing errors in a recovery key
- * are detected. Method: property tests with random contents and chunk sizes, and every kind of damage to a real file.
+ * Goal: a backup is decrypted unchanged with its own key, also by age and tar, or rejected with the reason; typing
+ * errors in a recovery key are detected; backups and keys of release 0.2.0 stay usable. Method: property tests with
+ * random contents and chunk sizes, every kind of damage to a real file, and a file that the old code wrote.
  */
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
+import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Readable } from "node:stream";
+import { buffer } from "node:stream/consumers";
+import { bech32 } from "@scure/base";
+import { TriremeError, sleep } from "@trireme/base";
 import fc from "fast-check";
-import { describe, expect, it } from "vitest";
-import {
-  type ArchiveHandlers,
-  type Manifest,
-  ArchiveReader,
-  dataRecord,
-  endRecord,
-  fileRecord,
-  manifestRecord,
-} from "./archive.ts";
-import { BackupDecryptor, BackupEncryptor, CHUNK_BYTES } from "./cipher.ts";
-import { createRecoveryKey, formatSecret, parsePublic, parseSecret } from "./recovery-key.ts";
+import { pack } from "tar-stream";
+import { afterAll, describe, expect, it } from "vitest";
+import { type ArchiveFile, type Manifest, PART_BYTES, backupFiles, packFiles, unpackFiles } from "./archive.ts";
+import { CHUNK_BYTES, decrypt, encrypt } from "./cipher.ts";
+import { type BackupSource, createBackup } from "./create.ts";
+import { createRecoveryKey, parsePublic, parseSecret } from "./recovery-key.ts";
+import { type Unpacked, unpackBackup } from "./unpack.ts";
 
 const made = createRecoveryKey();
-const secret = parseSecret(made.typed);
+const secret = parseSecret(made.identity);
 const pub = parsePublic(made.file, "recovery.pub");
-const HEAD = 50;
+/** The header with its two stanzas, and the nonce. */
+const HEAD = 226;
 const SEALED = CHUNK_BYTES + 16;
 
-function sealed(plain: Uint8Array, cuts: readonly number[] = []): Buffer {
-  const sealer = new BackupEncryptor(pub);
-  const out = [sealer.head];
-  for (const piece of pieces(plain, cuts)) out.push(sealer.push(piece));
-  return Buffer.concat([...out, sealer.finish()]);
-}
+/** A backup in the format of release 0.2.0, and its key. */
+const OLD_FILE = readFileSync(join(import.meta.dirname, "../../testdata/release-0.2.0.backup"));
+const OLD_KEY = "TRIREC-P3K5-KK11-K70P-5D4H-EWYJ-M6G1-B30N-EEZF-7F4G-BWDG-DH9G-E7NY-SSYG-W5J8";
+const OLD_PUBLIC = "trireme-recovery-x25519 b45f13ee025332c5 Mw5H+ENEyRm8tw5g6ihWbG45yWgLXUecILWytfBIjmA=\n";
 
-function opened(file: Uint8Array, cuts: readonly number[] = [], by = secret): Buffer {
-  const opener = new BackupDecryptor(by);
-  const out: Buffer[] = [];
-  for (const piece of pieces(file, cuts)) out.push(opener.push(piece));
-  return Buffer.concat([...out, opener.finish()]);
-}
+const about = { cluster: "c", createdAt: "2026-12-01T00:00:00Z", facts: { a: 1 } };
+const manifest: Manifest = { format: 1, ...about, revision: 7 };
+const dir = mkdtempSync(join(tmpdir(), "trireme-backup-"));
+afterAll(() => rmSync(dir, { recursive: true }));
 
-function pieces(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
+function pieces(bytes: Uint8Array, cuts: readonly number[] = []): Readable {
   const at = [0, ...cuts.map((cut) => cut % (bytes.length + 1)).toSorted((a, b) => a - b), bytes.length];
-  return at.slice(1).map((end, i) => bytes.subarray(at[i], end));
+  return Readable.from(at.slice(1).map((end, i) => bytes.subarray(at[i], end)));
 }
+
+const sealed = (plain: Uint8Array, cuts?: number[]): Promise<Buffer> => buffer(encrypt(pieces(plain, cuts), pub));
+
+const opened = (file: Uint8Array, cuts?: number[]): Promise<Buffer> =>
+  buffer(decrypt(pieces(file, cuts), file.length, secret));
+
+function unpacked(file: Uint8Array, by = secret): Promise<Unpacked> {
+  writeFileSync(join(dir, "input"), file);
+  return unpackBackup(join(dir, "input"), by, join(dir, "staging"));
+}
+
+const archived = (files: readonly ArchiveFile[]): Promise<Buffer> =>
+  buffer(encrypt(packFiles(Readable.from(files)), pub));
+
+const entry = (name: string, content = "x"): ArchiveFile => ({ name, content: Buffer.from(content) });
+const first = entry("manifest.json", JSON.stringify(manifest));
+
+const plain = randomBytes(3 * CHUNK_BYTES + 100);
+const file = await archived([first, { name: "store/000000", content: plain }]);
 
 describe("encryption", () => {
   const sizes = fc.oneof(
@@ -48,42 +68,33 @@ describe("encryption", () => {
     fc.constantFrom(CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, 2 * CHUNK_BYTES, 2 * CHUNK_BYTES + 5),
   );
 
-  it("decrypts to the original, for any split of both", () => {
-    fc.assert(
-      fc.property(sizes, fc.array(fc.nat()), fc.array(fc.nat()), (size, cuts, others) => {
-        // A backup is never empty: it has an end record.
-        const plain = randomBytes(size + 1);
-        expect(opened(sealed(plain, cuts), others).equals(plain)).toBe(true);
+  it("decrypts to the original, for any split of both", async () => {
+    await fc.assert(
+      fc.asyncProperty(sizes, fc.array(fc.nat()), fc.array(fc.nat()), async (size, cuts, others) => {
+        const content = randomBytes(size);
+        expect((await opened(await sealed(content, cuts), others)).equals(content)).toBe(true);
       }),
       { numRuns: 40 },
     );
   });
 
-  it("produces different files for the same content", () => {
-    expect(sealed(Buffer.from("same")).equals(sealed(Buffer.from("same")))).toBe(false);
-    expect(sealed(Buffer.from("plainly seen")).includes("plainly seen")).toBe(false);
+  it("produces different files for the same content", async () => {
+    expect((await sealed(Buffer.from("same"))).equals(await sealed(Buffer.from("same")))).toBe(false);
+    expect((await sealed(Buffer.from("plainly seen"))).includes("plainly seen")).toBe(false);
   });
 
-  const plain = randomBytes(3 * CHUNK_BYTES + 100);
-  const file = sealed(plain);
-  const chunk = (i: number): Buffer => file.subarray(HEAD + i * SEALED, Math.min(file.length, HEAD + (i + 1) * SEALED));
+  const chunk = (i: number): Buffer => file.subarray(HEAD + i * SEALED, HEAD + (i + 1) * SEALED);
   const head = file.subarray(0, HEAD);
 
-  it("detects truncation at any byte", () => {
-    for (const length of [
-      HEAD,
-      HEAD + 1,
-      HEAD + 16,
-      HEAD + SEALED,
-      HEAD + 2 * SEALED,
-      HEAD + 3 * SEALED,
-      file.length - 1,
-    ]) {
-      expect(() => opened(file.subarray(0, length)), `length ${length}`).toThrow("truncated");
+  it("detects truncation at any byte", async () => {
+    expect(await sealed(Buffer.alloc(0))).toHaveLength(HEAD + 16);
+    const payloads = [-100, 0, 1, 16, SEALED, 2 * SEALED, 3 * SEALED];
+    for (const length of [...payloads.map((bytes) => HEAD + bytes), file.length - 1]) {
+      await expect(unpacked(file.subarray(0, length)), `length ${length}`).rejects.toThrow("truncated");
     }
-    fc.assert(
-      fc.property(fc.integer({ min: HEAD, max: file.length - 1 }), (length) => {
-        expect(() => opened(file.subarray(0, length))).toThrow(/truncated|damaged/);
+    await fc.assert(
+      fc.asyncProperty(fc.integer({ min: HEAD, max: file.length - 1 }), async (length) => {
+        await expect(unpacked(file.subarray(0, length))).rejects.toThrow("truncated");
       }),
       { numRuns: 30 },
     );
@@ -94,125 +105,211 @@ describe("encryption", () => {
     ["missing", [0, 2, 3]],
     ["repeated", [0, 1, 1, 2, 3]],
     ["behind the end", [0, 1, 2, 3, 0]],
-  ])("detects chunks that are %s", (_, order) => {
-    expect(() => opened(Buffer.concat([head, ...order.map(chunk)]))).toThrow(/damaged|truncated/);
+  ])("detects chunks that are %s", async (_, order) => {
+    await expect(unpacked(Buffer.concat([head, ...order.map(chunk)]))).rejects.toThrow("the backup is damaged");
   });
 
-  it("detects chunks of another backup and changed bytes", () => {
-    const other = sealed(plain);
-    expect(() => opened(Buffer.concat([head, chunk(0), other.subarray(HEAD + SEALED)]))).toThrow("damaged");
-    fc.assert(
-      fc.property(fc.integer({ min: 0, max: file.length - 1 }), fc.integer({ min: 1, max: 255 }), (at, by) => {
+  it("detects chunks of another backup and changed bytes", async () => {
+    const other = await sealed(plain);
+    await expect(unpacked(Buffer.concat([head, chunk(0), other.subarray(HEAD + SEALED)]))).rejects.toThrow(
+      `damaged: authentication failed after ${CHUNK_BYTES} bytes`,
+    );
+    await fc.assert(
+      fc.asyncProperty(fc.oneof(fc.nat(HEAD), fc.nat(file.length - 1)), fc.nat(254), async (at, by) => {
         const bent = Buffer.from(file);
-        bent[at]! ^= by;
-        expect(() => opened(bent)).toThrow(/damaged|truncated|not a backup|format|recovery key/);
+        bent[at]! ^= by + 1;
+        await expect(unpacked(bent)).rejects.toThrow(/damaged|not a backup/);
       }),
       { numRuns: 60 },
     );
   });
 
-  it("reports a wrong key, another format, and other files", () => {
+  it("detects damage after the end of the archive", async () => {
+    const padded = await sealed(Buffer.concat([await opened(file), Buffer.alloc(4 * CHUNK_BYTES)]));
+    expect((await unpacked(padded)).manifest).toEqual(manifest);
+    await expect(unpacked(padded.subarray(0, -1))).rejects.toThrow("truncated");
+  });
+
+  it("reports a wrong key and other files", async () => {
     const other = createRecoveryKey();
-    expect(() => opened(file, [], parseSecret(other.typed))).toThrow(
-      `encrypted for recovery key ${made.id}, but the provided key is ${other.id}`,
+    await expect(unpacked(file, other)).rejects.toThrow(
+      `encrypted for recovery key ${pub.id}, but the provided key is ${other.public.id}`,
     );
-    const later = Buffer.from(file);
-    later.writeUInt16BE(7, 8);
-    expect(() => opened(later)).toThrow("format 7, but this release reads format 1");
-    for (const none of [Buffer.alloc(0), Buffer.from("TRI"), Buffer.from("apiVersion: v1\nkind: Secret\n")]) {
-      expect(() => opened(none)).toThrow("not a backup");
-    }
+    const texts = ["", "TRI", "apiVersion: v1\nkind: Secret\n"].map((text) => Buffer.from(text));
+    for (const none of [...texts, await sealed(plain)]) await expect(unpacked(none)).rejects.toThrow("not a backup");
+  });
+
+  it("stops reading an endless header", async () => {
+    const endless = Readable.from(
+      (function* () {
+        for (;;) yield Buffer.alloc(CHUNK_BYTES, "a");
+      })(),
+    );
+    await expect(buffer(decrypt(endless, Infinity, secret))).rejects.toThrow("its header is invalid");
   });
 });
 
 describe("recovery key", () => {
-  it("accepts spaces, lower case and similar letters", () => {
-    expect(made.typed).toMatch(/^TRIREC(-[0-9A-HJKMNP-TV-Z]{4}){14}$/);
-    expect(secret.public.id).toBe(made.id);
-    expect(pub.id).toBe(made.id);
-    const loose = ` ${made.typed.toLowerCase().replaceAll("-", " ").replaceAll("0", "o").replaceAll("1", "l")}\n`;
-    expect(parseSecret(loose).public.id).toBe(made.id);
+  it("accepts spaces, lower case, similar letters and comments", () => {
+    expect(made.identity).toMatch(/^AGE-SECRET-KEY-1[0-9A-Z]{58}$/);
+    expect(secret.public).toEqual(made.public);
+    expect(pub).toEqual(made.public);
+    const digits = made.identity.slice(16).toLowerCase().replaceAll("0", "o").replaceAll("l", "1");
+    expect(parseSecret(`# created: today\n age secret key 1 ${digits}\n`).public).toEqual(pub);
+    const loose = ` ${OLD_KEY.toLowerCase().replaceAll("-", " ").replaceAll("0", "o").replaceAll("1", "l")}\n`;
+    expect(parseSecret(loose).public).toEqual(parsePublic(OLD_PUBLIC, "recovery.pub"));
   });
 
   it("has one text for each secret", () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), (raw) => {
-        const typed = formatSecret(raw);
-        const der = parseSecret(typed).key.export({ type: "pkcs8", format: "der" });
-        expect(der.subarray(-32).equals(Buffer.from(raw))).toBe(true);
+        const typed = bech32.encodeFromBytes("age-secret-key-", raw).toUpperCase();
+        const { key, identity } = parseSecret(typed);
+        expect(key.export({ type: "pkcs8", format: "der" }).subarray(-32).equals(raw)).toBe(true);
+        expect(identity).toBe(typed);
       }),
     );
   });
 
-  it("detects typing errors", () => {
-    const digits = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
-    let unnoticed = 0;
-    for (let at = 7; at < made.typed.length; at++) {
-      if (made.typed[at] === "-") continue;
-      for (const digit of digits) {
-        if (digit === made.typed[at]) continue;
-        try {
-          parseSecret(made.typed.slice(0, at) + digit + made.typed.slice(at + 1));
-          unnoticed += 1;
-        } catch (thrown) {
-          expect((thrown as Error).message).toContain("checksum is wrong");
-        }
+  it.each([
+    [made.identity, 16, "023456789ACDEFGHJKLMNPQRSTUVWXYZ", "57 characters", "B"],
+    [OLD_KEY, 7, "0123456789ABCDEFGHJKMNPQRSTVWXYZ", "55 characters", "U"],
+  ])("detects typing errors (%#)", (typed, start, digits, short, invalid) => {
+    for (let at = start; at < typed.length; at++) {
+      if (typed[at] === "-") continue;
+      for (const digit of digits.replace(typed[at]!, "")) {
+        expect(() => parseSecret(typed.slice(0, at) + digit + typed.slice(at + 1))).toThrow("checksum is wrong");
       }
     }
-    // Each of the 1736 single-digit typos has a one-in-a-million chance of going undetected.
-    expect(unnoticed).toBeLessThanOrEqual(1);
-    expect(() => parseSecret(made.typed.slice(0, -1))).toThrow("55 characters");
-    expect(() => parseSecret("hello")).toThrow("does not begin with TRIREC");
-    expect(() => parseSecret(`${made.typed.slice(0, -1)}U`)).toThrow('invalid character "U"');
+    expect(() => parseSecret(typed.slice(0, -1))).toThrow(short);
+    expect(() => parseSecret(typed.slice(0, -1) + invalid)).toThrow(`invalid character "${invalid}"`);
+  });
+
+  it("rejects other texts", () => {
+    expect(() => parseSecret("hello")).toThrow("does not begin with AGE-SECRET-KEY-1 or TRIREC");
     expect(() => parsePublic("ssh-ed25519 AAAA", "/x/recovery.pub")).toThrow("/x/recovery.pub");
   });
 });
 
 describe("archive", () => {
-  const manifest: Manifest = { format: 1, cluster: "c", createdAt: "now", revision: 7, facts: { a: 1 } };
-  function read(bytes: Uint8Array, cuts: readonly number[] = []): Record<string, string> {
-    const files: Record<string, string> = {};
-    let name = "";
-    const handlers: ArchiveHandlers = {
-      onManifest: (found) => (files["manifest"] = JSON.stringify(found)),
-      onFile: (file) => {
-        name = file;
-        files[name] = "";
-      },
-      onData: (data) => (files[name] += data.toString("latin1")),
-    };
-    const reader = new ArchiveReader(handlers);
-    for (const piece of pieces(bytes, cuts)) reader.push(piece);
-    reader.finish();
-    return files;
-  }
-
-  it("returns the original records, for any split of the input", () => {
+  it("returns the original files, for any split of the input", async () => {
     const name = fc.stringMatching(/^shared\/[a-z0-9][a-z0-9.-]{0,10}$/);
-    fc.assert(
-      fc.property(fc.dictionary(name, fc.array(fc.uint8Array())), fc.array(fc.nat()), (files, cuts) => {
-        const records = Object.entries(files).flatMap(([file, data]) => [fileRecord(file), ...data.map(dataRecord)]);
-        const result = read(Buffer.concat([manifestRecord(manifest), ...records, endRecord()]), cuts);
-        const expected = Object.entries(files).map(([file, data]) => [file, Buffer.concat(data).toString("latin1")]);
-        expect(result).toEqual({ manifest: JSON.stringify(manifest), ...Object.fromEntries(expected) });
+    const files = fc.array(fc.record({ name, content: fc.uint8Array().map((bytes) => Buffer.from(bytes)) }));
+    await fc.assert(
+      fc.asyncProperty(files, fc.array(fc.nat()), async (original, cuts) => {
+        const tar = await buffer(packFiles(Readable.from(original)));
+        expect(await Readable.from(unpackFiles(pieces(tar, cuts))).toArray()).toEqual(original);
       }),
     );
   });
 
-  it.each(["../x", "/etc/passwd", "shared/../x", "shared/a/b", ".hidden", ""])(
-    "rejects a file name that is a path: %s",
-    (name) => {
-      expect(() => fileRecord(name)).toThrow("invalid file name");
-      const forged = Buffer.concat([Buffer.from([2, 0, 0, 0, name.length]), Buffer.from(name)]);
-      expect(() => read(Buffer.concat([manifestRecord(manifest), forged]))).toThrow("another release");
+  it.each(["../x", "/etc/passwd", "shared/../x", "shared/a/b", ".hidden", "other"])(
+    "rejects an unknown file name or a path: %s",
+    async (name) => {
+      await expect(unpacked(await archived([first, entry(name)]))).rejects.toThrow("another release");
     },
   );
 
-  it("rejects missing and reordered records", () => {
-    const whole = [manifestRecord(manifest), fileRecord("a"), dataRecord(Buffer.from("x")), endRecord()];
-    for (const order of [[], [0], [0, 1], [1, 2, 3], [0, 2, 3], [0, 1, 2], [0, 0, 3], [0, 3, 1, 3], [0, 3, 3], [3]]) {
-      expect(() => read(Buffer.concat(order.map((i) => whole[i]!))), order.join()).toThrow("another release");
+  it.each(["symlink", "link", "directory"] as const)("rejects a %s with a valid name", async (type) => {
+    const archive = pack();
+    archive.entry({ name: first.name }, first.content);
+    archive.entry({ name: "shared/a", type, linkname: "/etc/passwd" });
+    archive.entry({ name: "store/000000" }, "x");
+    archive.finalize();
+    const tar = await buffer(archive as unknown as Readable);
+    await expect(unpacked(await sealed(tar))).rejects.toThrow(`unexpected ${type}`);
+  });
+
+  it("rejects missing, reordered and oversized files, and another format", async () => {
+    const whole = [first, entry("shared/a"), entry("store/000000"), entry("store/000001")];
+    for (const order of [[], [0], [0, 1], [1, 2, 3], [0, 3], [0, 3, 2], [0, 0, 2], [0, 2, 2], [2, 0]]) {
+      const rejected = unpacked(await archived(order.map((i) => whole[i]!)));
+      await expect(rejected, order.join()).rejects.toThrow(/another release|not a backup/);
     }
-    expect(() => read(manifestRecord({ ...manifest, format: 2 as 1 }))).toThrow("format 2");
+    for (const [files, problem] of [
+      [[entry("manifest.json", '{"format":2}')], "format 2"],
+      [[first, entry("shared/a", "x".repeat(2 ** 20 + 1))], "keys are too large"],
+      [[first, entry("store/000000", "x".repeat(PART_BYTES + 1))], "another release"],
+    ] as const) {
+      await expect(unpacked(await archived(files))).rejects.toThrow(problem);
+    }
+  });
+
+  it("reads only a few parts ahead of a slow writer", async () => {
+    let produced = 0;
+    const snapshot = Readable.from(
+      (function* () {
+        for (; produced < 16 * PART_BYTES; produced += CHUNK_BYTES) yield Buffer.alloc(CHUNK_BYTES);
+      })(),
+    );
+    const output = encrypt(packFiles(backupFiles(manifest, {}, snapshot)), pub);
+    for (let i = 0; i < 5; i++) await output.next();
+    await sleep(200);
+    expect(produced).toBeLessThan(5 * PART_BYTES);
+    await output.return(undefined);
+  });
+});
+
+describe("a backup file", () => {
+  const pkiDir = join(dir, "pki");
+  mkdirSync(join(pkiDir, "shared"), { recursive: true });
+  writeFileSync(join(pkiDir, "shared/ca.crt"), "a certificate\n");
+  const source = (input: AsyncIterable<Uint8Array>): BackupSource => ({
+    pkiDir,
+    withSnapshot: (use) => use({ revision: 7, pieces: input }),
+  });
+
+  it("is opened by age and tar, with a key of release 0.2.0, and is restored", async () => {
+    const snapshot = randomBytes(2 * PART_BYTES + 100);
+    const path = join(dir, "standard");
+    const report = await createBackup(path, [source(pieces(snapshot, [5]))], parsePublic(OLD_PUBLIC, "old"), about);
+    expect(report).toEqual({ revision: 7, bytes: statSync(path).size });
+    writeFileSync(join(dir, "key"), `${parseSecret(OLD_KEY).identity}\n`);
+    const script = "age -d -i key standard | tar x; cat store/* >snapshot";
+    execFileSync("bash", ["-eo", "pipefail", "-c", script], { cwd: dir });
+    expect(JSON.parse(readFileSync(join(dir, "manifest.json"), "utf8"))).toEqual(manifest);
+    expect(readFileSync(join(dir, "shared/ca.crt"), "utf8")).toBe("a certificate\n");
+    expect(statSync(join(dir, "shared/ca.crt")).mode & 0o777).toBe(0o600);
+    expect(readFileSync(join(dir, "snapshot")).equals(snapshot)).toBe(true);
+
+    const restored = await unpacked(readFileSync(path), parseSecret(OLD_KEY));
+    expect(restored).toMatchObject({ manifest, shared: { "ca.crt": btoa("a certificate\n") } });
+    expect(readFileSync(restored.storeFile).equals(snapshot)).toBe(true);
+  });
+
+  it("is made from the next server if a snapshot breaks off", async () => {
+    async function* broken(): AsyncGenerator<Uint8Array> {
+      yield Buffer.alloc(PART_BYTES + 1);
+      await sleep(1);
+      throw new TriremeError("ServiceUnavailable", "connection lost");
+    }
+    const path = join(dir, "second");
+    await expect(createBackup(path, [source(broken())], pub, about)).rejects.toThrow("backed up: connection lost");
+    expect(readdirSync(dir).filter((name) => name.startsWith("second"))).toEqual([]);
+    await createBackup(path, [source(broken()), source(pieces(plain))], pub, about);
+    expect(readFileSync((await unpacked(readFileSync(path))).storeFile).equals(plain)).toBe(true);
+  });
+});
+
+describe("a backup of release 0.2.0", () => {
+  const old = parseSecret(OLD_KEY);
+
+  it.each([OLD_KEY, old.identity])("is restored with either text of its key (%#)", async (typed) => {
+    const restored = await unpacked(OLD_FILE, parseSecret(typed));
+    expect(restored.manifest).toEqual(manifest);
+    expect(restored.shared).toEqual({ "ca.crt": btoa("a certificate\n"), "recovery.pub": btoa(OLD_PUBLIC) });
+    expect(readFileSync(restored.storeFile, "utf8")).toBe(`head ${"store ".repeat(11_000)}`);
+  });
+
+  it("is rejected if it is truncated or changed, or the key is wrong", async () => {
+    for (const length of [10, 50, 51, 66, 50 + SEALED, OLD_FILE.length - 1]) {
+      await expect(unpacked(OLD_FILE.subarray(0, length), old), `length ${length}`).rejects.toThrow("truncated");
+    }
+    for (const at of [20, 60, OLD_FILE.length - 1]) {
+      const bent = Buffer.from(OLD_FILE);
+      bent[at]! ^= 1;
+      await expect(unpacked(bent, old)).rejects.toThrow("damaged");
+    }
+    await expect(unpacked(OLD_FILE)).rejects.toThrow(`encrypted for recovery key ${old.public.id}`);
   });
 });

@@ -1,17 +1,12 @@
 import { existsSync } from "node:fs";
-import { type FileHandle, open, rename, rm } from "node:fs/promises";
+import { open, rename, rm, writeFile } from "node:fs/promises";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { readSharedFolder } from "@trireme/pki";
 import { cliError } from "../errors/problem.ts";
-import { type Manifest, dataRecord, endRecord, fileRecord, manifestRecord } from "./archive.ts";
-import { BackupEncryptor, CHUNK_BYTES } from "./cipher.ts";
+import { type Manifest, backupFiles, packFiles } from "./archive.ts";
+import { encrypt } from "./cipher.ts";
 import type { RecoveryPublic } from "./recovery-key.ts";
 import type { SnapshotStream } from "./store-snapshot.ts";
-
-/** File name of the store snapshot within a backup. */
-export const STORE_FILE = "store.snapshot";
-/** Path prefix, within a backup, of the key files shared by all servers. */
-export const SHARED_PREFIX = "shared/";
 
 /** Maximum attempts per server. A concurrent key rotation, which takes about a second, forces a retry. */
 const MAX_ATTEMPTS = 3;
@@ -68,20 +63,9 @@ async function fromSource(
     try {
       const shared = readSharedFolder(source.pkiDir);
       const written = await source.withSnapshot(async ({ revision, pieces }) => {
-        const out = new Output(handle, new BackupEncryptor(to));
-        await out.write(manifestRecord({ format: 1, ...about, revision }));
-        for (const [name, content] of Object.entries({ ...shared, ...source.pending })) {
-          await out.write(fileRecord(SHARED_PREFIX + name));
-          await out.write(dataRecord(Buffer.from(content, "base64")));
-        }
-        await out.write(fileRecord(STORE_FILE));
-        for await (const piece of pieces) {
-          for (let at = 0; at < piece.length; at += CHUNK_BYTES) {
-            await out.write(dataRecord(piece.subarray(at, at + CHUNK_BYTES)));
-          }
-        }
-        await out.write(endRecord());
-        return { revision, bytes: await out.finish() };
+        const files = backupFiles({ format: 1, ...about, revision }, { ...shared, ...source.pending }, pieces);
+        await writeFile(handle, encrypt(packFiles(files), to));
+        return { revision, bytes: (await handle.stat()).size };
       });
       // A concurrent key rotation could encrypt Secrets in the snapshot with a key that is not in the backup.
       if (JSON.stringify(readSharedFolder(source.pkiDir)) !== JSON.stringify(shared)) continue;
@@ -94,33 +78,4 @@ async function fromSource(
     }
   }
   throw new TriremeError("Conflict", "the servers' keys kept changing during the backup; try again");
-}
-
-/** Encrypts records and writes them to the file. */
-class Output {
-  private readonly handle: FileHandle;
-  private readonly sealer: BackupEncryptor;
-  private bytes = 0;
-  private headWritten = false;
-
-  constructor(handle: FileHandle, sealer: BackupEncryptor) {
-    this.handle = handle;
-    this.sealer = sealer;
-  }
-
-  async write(record: Uint8Array): Promise<void> {
-    if (!this.headWritten) await this.put(this.sealer.head);
-    this.headWritten = true;
-    await this.put(this.sealer.push(record));
-  }
-
-  async finish(): Promise<number> {
-    await this.put(this.sealer.finish());
-    return this.bytes;
-  }
-
-  private async put(bytes: Uint8Array): Promise<void> {
-    for (let done = 0; done < bytes.length;) done += (await this.handle.write(bytes, done)).bytesWritten;
-    this.bytes += bytes.length;
-  }
 }

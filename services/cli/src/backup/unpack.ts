@@ -1,14 +1,25 @@
-import { createReadStream, existsSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { type FileHandle, open, rm } from "node:fs/promises";
 import { TriremeError } from "@trireme/base";
 import { mkdirPrivate } from "@trireme/pki";
-import { ArchiveReader, type Manifest } from "./archive.ts";
-import { BackupDecryptor } from "./cipher.ts";
-import { SHARED_PREFIX, STORE_FILE } from "./create.ts";
+import {
+  type ArchiveFile,
+  MANIFEST_FILE,
+  type Manifest,
+  notABackup,
+  partName,
+  unpackFiles,
+  unsupported,
+} from "./archive.ts";
+import { AGE_MAGIC, decrypt } from "./cipher.ts";
+import { LEGACY_MAGIC, readLegacyBackup } from "./legacy-format.ts";
 import type { RecoveryPrivate } from "./recovery-key.ts";
 
 /** Size limit for shared files. These are keys and certificates, normally a few kilobytes each. */
 const MAX_SHARED_BYTES = 1024 * 1024;
+
+/** Matches a plain name only, which prevents path traversal on restore. */
+const SHARED_FILE = /^shared\/([a-z0-9][a-z0-9.-]*)$/;
 
 /** The content of a backup. */
 export interface Unpacked {
@@ -27,68 +38,40 @@ export async function unpackBackup(file: string, secret: RecoveryPrivate, stagin
   if (!existsSync(file)) throw new TriremeError("NotFound", `no such file: ${file}`);
   await rm(staging, { recursive: true, force: true });
   mkdirPrivate(staging);
-  const storeFile = `${staging}/${STORE_FILE}`;
-  const store = await open(storeFile, "wx", 0o600);
-  try {
-    const contents = new Contents();
-    const opener = new BackupDecryptor(secret);
-    const reader = new ArchiveReader(contents);
-    for await (const piece of createReadStream(file) as AsyncIterable<Buffer>) {
-      reader.push(opener.push(piece));
-      await drain(contents, store);
+  const storeFile = `${staging}/store.snapshot`;
+  await using input = await open(file);
+  await using store = await open(storeFile, "wx", 0o600);
+  let manifest: Manifest | undefined;
+  const shared: Record<string, string> = {};
+  let sharedBytes = 0;
+  let parts = 0;
+  for await (const { name, content } of await readFiles(input, secret)) {
+    const sharedName = SHARED_FILE.exec(name)?.[1];
+    if (manifest === undefined) {
+      if (name !== MANIFEST_FILE) throw notABackup();
+      manifest = JSON.parse(content.toString()) as Manifest;
+      if (manifest.format !== 1) throw unsupported(`format ${String(manifest.format)} is not supported, expected 1`);
+    } else if (name === partName(parts)) {
+      await store.appendFile(content);
+      parts += 1;
+    } else if (sharedName !== undefined) {
+      sharedBytes += content.length;
+      if (sharedBytes > MAX_SHARED_BYTES) throw new TriremeError("Invalid", "the backup's keys are too large");
+      shared[sharedName] = content.toString("base64");
+    } else {
+      // Reject unknown files. They may come from a newer release, and skipping them could lose data.
+      throw unsupported(`unexpected file "${name}"`);
     }
-    reader.push(opener.finish());
-    reader.finish();
-    await drain(contents, store);
-    await store.sync();
-    const { manifest, shared } = contents;
-    if (manifest === undefined || !contents.hasStore) {
-      throw new TriremeError("Invalid", `${file}: not a tri backup: store data or keys are missing`);
-    }
-    const texts = [...shared].map(([name, parts]) => [name, Buffer.concat(parts).toString("base64")] as const);
-    return { manifest, storeFile, shared: Object.fromEntries(texts) };
-  } finally {
-    await store.close();
   }
+  if (manifest === undefined || parts === 0) throw notABackup();
+  await store.sync();
+  return { manifest, storeFile, shared };
 }
 
-async function drain(contents: Contents, store: FileHandle): Promise<void> {
-  for (const piece of contents.storePieces.splice(0)) {
-    for (let done = 0; done < piece.length;) done += (await store.write(piece, done)).bytesWritten;
-  }
-}
-
-class Contents {
-  manifest: Manifest | undefined;
-  readonly shared = new Map<string, Buffer[]>();
-  readonly storePieces: Buffer[] = [];
-  hasStore = false;
-  private into: Buffer[] = [];
-  private sharedBytes = 0;
-
-  onManifest(manifest: Manifest): void {
-    this.manifest = manifest;
-  }
-
-  onFile(name: string): void {
-    if (name === STORE_FILE) {
-      this.hasStore = true;
-      this.into = this.storePieces;
-      return;
-    }
-    // Reject unknown files. They may come from a newer release, and skipping them could lose data.
-    if (!name.startsWith(SHARED_PREFIX)) {
-      throw new TriremeError("Invalid", `the backup contains "${name}", which this release does not support`);
-    }
-    this.into = [];
-    this.shared.set(name.slice(SHARED_PREFIX.length), this.into);
-  }
-
-  onData(bytes: Buffer): void {
-    if (this.into !== this.storePieces) {
-      this.sharedBytes += bytes.length;
-      if (this.sharedBytes > MAX_SHARED_BYTES) throw new TriremeError("Invalid", "the backup's keys are too large");
-    }
-    this.into.push(Buffer.from(bytes));
-  }
+async function readFiles(input: FileHandle, secret: RecoveryPrivate): Promise<AsyncIterable<ArchiveFile>> {
+  const start = (await input.read({ buffer: Buffer.alloc(AGE_MAGIC.length), position: 0 })).buffer.toString("latin1");
+  if (start.startsWith(LEGACY_MAGIC)) return readLegacyBackup(input, secret);
+  if (start !== AGE_MAGIC) throw notABackup();
+  const { size } = await input.stat();
+  return unpackFiles(decrypt(input.createReadStream({ autoClose: false }), size, secret));
 }

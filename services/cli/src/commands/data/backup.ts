@@ -7,8 +7,8 @@ import { sharedFolderOf } from "@trireme/pki";
 import { Command, Option } from "commander";
 import { type BackupSource, createBackup } from "../../backup/create.ts";
 import { type Schedule, backUpVolumes, configureRepository, setTimer } from "../../backup/enable.ts";
-import { readRecoveryPublic, replaceRecoveryKey } from "../../backup/recovery-files.ts";
-import { RECOVERY_FILE, type RecoveryPublic } from "../../backup/recovery-key.ts";
+import { readRecoveryPublic, readSecret, replaceRecoveryKey } from "../../backup/recovery-files.ts";
+import { RECOVERY_FILE, type RecoveryPrivate, type RecoveryPublic } from "../../backup/recovery-key.ts";
 import { describeSettings, patchSettings, readBackupSettings } from "../../volumes/backup-settings.ts";
 import { type StoreHost, newestServer, withStoreFiles } from "../../backup/store-files.ts";
 import { withSnapshot } from "../../backup/store-snapshot.ts";
@@ -26,7 +26,8 @@ const BACKUP_HELP = `
 The file contains a snapshot of the store and all keys of the servers, encrypted to the recovery
 key. The first backup creates that key and prints its private half once; the servers store only the
 public half. Write it down and keep it separate from the backups: both together give full access to
-the cluster, and a backup cannot be restored without it.
+the cluster, and a backup cannot be restored without it. The file is a tar archive in the age
+format: \`age -d -i KEY FILE | tar x\` opens it.
 
 If the store is stopped or has no quorum, the backup is made from the server's files, with a warning.
 Without FILE, the backup is saved in the repository that \`tri backup enable\` has selected.`;
@@ -94,10 +95,19 @@ export function backupCommand(): Command {
     withServers(
       new Command("recovery-key")
         .description("show the id of the current recovery key, or create a new key")
-        .option("--new", "create a new key; existing backups still need their old key", false),
+        .option("--new", "create a new key; existing backups still need their old key", false)
+        .addOption(
+          new Option("--to-age <file>", "print the TRIREC key in this file as an age identity; - for stdin").conflicts(
+            "new",
+          ),
+        ),
     ).action(async (_: object, sub: Command) => {
       // The parent command defines the same options and consumes them, so read them from there too.
-      const options = sub.optsWithGlobals<ServersOptions & { new: boolean }>();
+      const options = sub.optsWithGlobals<ServersOptions & { new: boolean; toAge?: string }>();
+      if (options.toAge !== undefined) {
+        process.stdout.write(`${readSecret(options.toAge, "--to-age").identity}\n`);
+        return;
+      }
       const { hosts } = serversOf(options);
       const pkiDirs = hosts.map((host) => `${host.dir}/pki`);
       if (options.new) {
@@ -215,9 +225,9 @@ function fromFiles(host: StoreHost): BackupSource["withSnapshot"] {
 }
 
 /** Prints a new key. Fails if stdout is closed or on a full disk. */
-function showKey(key: { readonly typed: string; readonly public: RecoveryPublic }, report = ""): Promise<void> {
+function showKey(key: RecoveryPrivate, report = ""): Promise<void> {
   const advice = "It is shown only this once; write it down and keep it separate from backups";
-  const text = `recovery key ${key.public.id}. ${advice}:\n\n  ${key.typed}\n\n${report}`;
+  const text = `recovery key ${key.public.id}. ${advice}:\n\n  ${key.identity}\n\n${report}`;
   return withPlace("stdout", () => writeFileSync(process.stdout.fd, text));
 }
 

@@ -1,9 +1,10 @@
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 import { type Machine, readHostFile, readLivePid, stopProcesses } from "@trireme/machine";
 import { Command } from "commander";
 import type { Manifest } from "../../backup/archive.ts";
-import { type RecoveryPrivate, parseSecret } from "../../backup/recovery-key.ts";
+import { readSecret } from "../../backup/recovery-files.ts";
+import type { RecoveryPrivate } from "../../backup/recovery-key.ts";
 import { checkServersStopped, restoreServers } from "../../backup/restore-local.ts";
 import { deleteServerData, restoreServer } from "../../backup/restore-server.ts";
 import { type Unpacked, unpackBackup } from "../../backup/unpack.ts";
@@ -47,16 +48,10 @@ export function restoreCommand(): Command {
       .option("--force", "replace the data of existing servers", false)
       .addHelpText("after", RESTORE_HELP),
   ).action(async (file: string, options: RestoreOptions) => {
-    const secret = readSecret(options.recoveryKeyFile);
+    const secret = readSecret(options.recoveryKeyFile, "--recovery-key-file");
     if (options.name !== undefined || options.address !== undefined) await restoreMachine(file, secret, options);
     else await restoreCluster(file, secret, options.cluster ?? "local", options.force);
   });
-}
-
-function readSecret(file: string): RecoveryPrivate {
-  if (file !== "-" && !existsSync(file))
-    throw new TriremeError("NotFound", `no such file: ${file} (--recovery-key-file)`);
-  return parseSecret(readFileSync(file === "-" ? 0 : file, "utf8").trim());
 }
 
 async function restoreCluster(file: string, secret: RecoveryPrivate, cluster: string, force: boolean): Promise<void> {
