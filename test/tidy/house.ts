@@ -32,6 +32,21 @@ export function checkVersions(manifests: readonly RepoFile[]): Violation[] {
   return out;
 }
 
+/** Checks that `page` has one line, "- `name`: reason", for each runtime dependency of the product, and no other. */
+export function checkReasons(page: RepoFile, manifests: readonly RepoFile[]): Violation[] {
+  const used = new Set(
+    manifests
+      .filter(({ path }) => /^(libs|services)\/(?!testkit\/)/.test(path))
+      .flatMap(({ text }) => Object.keys((JSON.parse(text) as Manifest).dependencies ?? {}))
+      .filter((name) => !name.startsWith("@trireme/")),
+  );
+  const listed = new Set(page.text.match(/(?<=^- `)[^`]+(?=`: \S)/gm));
+  return [
+    ...[...used].filter((name) => !listed.has(name)).map((name) => `add a line with the reason for ${name}`),
+    ...[...listed].filter((name) => !used.has(name)).map((name) => `remove ${name}, which is not a runtime dependency`),
+  ].map((message) => ({ path: page.path, rule: "dependencies", message }));
+}
+
 const VAGUE_NAMES = /(^|\/)(utils?|helpers?|managers?|misc|common)\.ts$/;
 
 /** Reports file names that are vague or not in kebab case. */

@@ -7,7 +7,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { checkFolderLayers, checkSizes, findCycles, findMutualFolders } from "./folders.ts";
-import { checkLinks, checkName, checkTopLevel, checkVersions, dependenciesOf } from "./house.ts";
+import { checkLinks, checkName, checkReasons, checkTopLevel, checkVersions, dependenciesOf } from "./house.ts";
 import { LABELS_PATH, checkLabels, definedLabels } from "./labels.ts";
 import { checkLayers, importsOf } from "./layers.ts";
 import { ROOT, type Violation, readRepo } from "./repo.ts";
@@ -87,6 +87,17 @@ describe("the repository", () => {
       { path: "b/package.json", text: `{"dependencies":{"x":"1.0.1"}}` },
     ];
     expect(checkVersions(two).map((violation) => violation.rule)).toEqual(["pinned", "one version"]);
+  });
+
+  it("documents the reason for each runtime dependency", () => {
+    const page = files.find((file) => file.path === "docs/dependencies.md")!;
+    expect(describeAll(checkReasons(page, manifests))).toEqual([]);
+    const text = `{"dependencies":{"x":"1.0.0","y":"1.0.0"},"devDependencies":{"z":"1.0.0"}}`;
+    const planted = { path: "a.md", text: "- `x`: a reason.\n- `y`:\n- `z`: a reason.\n" };
+    expect(checkReasons(planted, [{ path: "libs/a/package.json", text }]).map(({ message }) => message)).toEqual([
+      "add a line with the reason for y",
+      "remove z, which is not a runtime dependency",
+    ]);
   });
 
   it("has specific file names in kebab case", () => {
