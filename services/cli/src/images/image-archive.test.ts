@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, truncateSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type ArchivedImage, ImageArchive } from "./image-archive.ts";
@@ -81,6 +81,13 @@ describe("ImageArchive", () => {
   ])("rejects an archive that %s", async (_, prepare, message) => {
     prepare();
     await expect(read("gnu")).rejects.toThrow(message);
+  });
+
+  it("rejects a truncated archive", async () => {
+    write("file", "x".repeat(2000));
+    execFileSync("tar", ["-cf", join(dir, "cut"), "-C", join(dir, "files"), "file"]);
+    truncateSync(join(dir, "cut"), 1024);
+    await expect(ImageArchive.open(join(dir, "cut"))).rejects.toThrow("truncated or damaged");
   });
 
   it("rejects other files", async () => {

@@ -1,23 +1,16 @@
 import type { FileHandle } from "node:fs/promises";
 import { join, normalize } from "node:path";
+import type { Writable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import { type Header, extract } from "tar-stream";
 import { cliError } from "../errors/problem.ts";
 
-const BLOCK = 512;
-
-/** Maximum size of an extended header, in bytes. */
-const MAX_EXTENSION = 1024 * 1024;
+const READ_BYTES = 1024 * 1024;
 
 /** A file in a tar archive. */
 export interface TarFile {
   readonly offset: number;
   readonly size: number;
-}
-
-/** Attributes of an entry that do not fit into its header. */
-interface Extension {
-  readonly path?: string;
-  readonly linkpath?: string;
-  readonly size?: string;
 }
 
 /**
@@ -26,28 +19,23 @@ interface Extension {
 export async function indexTar(archive: FileHandle): Promise<ReadonlyMap<string, TarFile>> {
   const files = new Map<string, TarFile>();
   const links = new Map<string, string>();
-  let extension: Extension = {};
-  for (let at = 0; ;) {
-    const header = await readAt(archive, at, BLOCK);
-    if (header.length < BLOCK || header[0] === 0) break;
-    if (textOf(header, 257, 5) !== "ustar") throw cliError("invalid-archive", "the file is not a tar archive");
-    const type = textOf(header, 156, 1);
-    const size = Number(extension.size ?? sizeOf(header));
-    const offset = at + BLOCK;
-    at = offset + Math.ceil(size / BLOCK) * BLOCK;
-    if (type === "x" || type === "L" || type === "K") {
-      if (size > MAX_EXTENSION) throw cliError("invalid-archive", "the tar archive has an oversized header");
-      extension = { ...extension, ...parseExtension(type, await readAt(archive, offset, size)) };
-      continue;
-    }
-    const prefix = textOf(header, 345, 155);
-    const path = normalize(extension.path ?? join(prefix, textOf(header, 0, 100)));
-    const target = extension.linkpath ?? textOf(header, 157, 100);
+  const entries = extract();
+  entries.on("entry", (header, content, next) => {
+    const { type, size, linkname, byteOffset } = header as Header & { byteOffset: number };
+    const path = normalize(header.name);
     // Hard link targets are relative to the archive root, symlink targets to the link's directory.
-    if (type === "1") links.set(path, normalize(target));
-    else if (type === "2") links.set(path, join(path, "..", target));
-    else if (type === "0" || type === "") files.set(path, { offset, size });
-    extension = {};
+    if (type === "link") links.set(path, normalize(linkname ?? ""));
+    else if (type === "symlink") links.set(path, join(path, "..", linkname ?? ""));
+    else if (type === "file") files.set(path, { offset: byteOffset, size });
+    content.on("end", () => next()).resume();
+  });
+  try {
+    const input = archive.createReadStream({ start: 0, autoClose: false, highWaterMark: READ_BYTES });
+    await pipeline(input, entries as unknown as Writable);
+  } catch (cause) {
+    if (cause instanceof Error && "syscall" in cause) throw cause;
+    const problem = files.size === 0 ? "the file is not a tar archive" : "the archive is truncated or damaged";
+    throw cliError("invalid-archive", problem, { cause });
   }
   for (const [path, target] of links) {
     const file = files.get(target);
@@ -66,31 +54,4 @@ export async function readAt(file: FileHandle, offset: number, size: number): Pr
     done += bytesRead;
   }
   return buffer.subarray(0, done);
-}
-
-/** Parses a PAX extended header (`x`) or a GNU long name (`L`, `K`). */
-function parseExtension(type: string, data: Buffer): Extension {
-  if (type !== "x") return { [type === "L" ? "path" : "linkpath"]: textOf(data, 0, data.length) };
-  const entries: [string, string][] = [];
-  for (let at = 0; at < data.length;) {
-    // Each record is `LENGTH KEY=VALUE\n`, where LENGTH counts the whole record.
-    const length = Number.parseInt(data.toString("latin1", at, at + 20), 10);
-    if (!(length > 0)) break;
-    const [, key = "", value = ""] = /^\d+ ([^=]+)=(.*)\n$/s.exec(data.toString("utf8", at, at + length)) ?? [];
-    entries.push([key, value]);
-    at += length;
-  }
-  return Object.fromEntries(entries.filter(([key]) => ["path", "linkpath", "size"].includes(key)));
-}
-
-function textOf(data: Buffer, offset: number, length: number): string {
-  const field = data.subarray(offset, offset + length);
-  const end = field.indexOf(0);
-  return field.toString("utf8", 0, end === -1 ? length : end);
-}
-
-/** Parses the size field. Sizes of 8 GiB or more use base-256 encoding, marked by the high bit. */
-function sizeOf(header: Buffer): number {
-  if ((header[124]! & 0x80) !== 0) return Number(header.readBigUInt64BE(128));
-  return Number.parseInt(textOf(header, 124, 12).trim() || "0", 8);
 }
