@@ -35,12 +35,12 @@ if (!existsSync(join(cache, "images.tar")) || !existsSync(stamp) || readFileSync
   const debian = join(cache, "debian");
   try {
     try {
-      build(module.images, debian);
+      await build(module.images, debian);
     } catch (thrown) {
       if (!isStaleList(thrown)) throw thrown;
       // The cached package lists are stale. Refresh them and retry.
       refreshLists(debian);
-      build(module.images, debian);
+      await build(module.images, debian);
     }
     writeFileSync(stamp, inputs);
   } catch (thrown) {
@@ -79,16 +79,16 @@ function copiedFromElsewhere(recipes: readonly ImageRecipe[]): string[] {
   return outside.flatMap((path) => filesBelow(path).map((name) => join(path, name)));
 }
 
-function build(recipes: readonly ImageRecipe[], debianDir: string): void {
+async function build(recipes: readonly ImageRecipe[], debianDir: string): Promise<void> {
   const archive = openDebianArchive(debianDir, note);
   const planned = planLayers(recipes, archive);
   const packages = [...new Set(planned.flatMap(({ layers }) => layers.flatMap((it) => it.packages)))].toSorted();
   const versions = archive.files(packages);
-  timed("download", () => archive.fetch(packages, versions));
+  await timed("download", () => archive.fetch(packages, versions));
 
   const layerCache = openLayerCache(join(cache, "layers"));
   const program = hashProgram();
-  const make = ({ layer, packages: names }: PlannedLayer): CachedLayer => {
+  const make = ({ layer, packages: names }: PlannedLayer): Promise<CachedLayer> => {
     if (layer.from === "debian") {
       const debs = names.map((name) => versionOf(versions, name));
       const drop = layer.drop ?? [];
@@ -100,14 +100,20 @@ function build(recipes: readonly ImageRecipe[], debianDir: string): void {
     );
     return layerCache.get([program, from], () => withFolders(entries));
   };
-  const images = timed("layers", () =>
-    planned.map(({ recipe, layers }) => ({ ...recipe, layers: layers.map((layer) => make(layer)) })),
-  );
+  const images: (Omit<ImageRecipe, "layers"> & { layers: CachedLayer[] })[] = [];
+  await timed("layers", async () => {
+    // One layer at a time: images share layers, which are then cached.
+    for (const { recipe, layers } of planned) {
+      const made: CachedLayer[] = [];
+      for (const layer of layers) made.push(await make(layer));
+      images.push({ ...recipe, layers: made });
+    }
+  });
   for (const { name, layers } of images) {
     const missing = unmetNeeds(layers).map(({ path, library }) => `${path} needs ${library}`);
     if (missing.length > 0) throw new Error(`${name}: missing libraries: ${missing.join(", ")}`);
   }
-  timed("archive", () => writeImages(cache, images, process.arch));
+  await timed("archive", () => writeImages(cache, images, process.arch));
   layerCache.prune();
   pruneDownloads(debianDir, new Set(versions.values()));
 }
@@ -186,9 +192,9 @@ function note(text: string): void {
   process.stderr.write(`  ${text}\n`);
 }
 
-function timed<T>(name: string, work: () => T): T {
+async function timed<T>(name: string, work: () => T | Promise<T>): Promise<T> {
   const start = performance.now();
-  const result = work();
+  const result = await work();
   const seconds = (performance.now() - start) / 1000;
   if (seconds > 0.15) process.stderr.write(`  ${`images: ${name}`.padEnd(48)} ${seconds.toFixed(1).padStart(5)} s\n`);
   return result;

@@ -8,4 +8,4 @@ const dir = process.argv[2];
 if (dir === undefined) throw new Error("usage: node build.ts DIR");
 rmSync(dir, { recursive: true, force: true });
 mkdirSync(dir, { recursive: true });
-writeImages(dir, builtinImages(process.arch, findBusybox()), process.arch);
+await writeImages(dir, await builtinImages(process.arch, findBusybox()), process.arch);

@@ -3,7 +3,6 @@ import { describe, expect, it } from "vitest";
 import { closureOf, parseDepends } from "./debian-closure.ts";
 import { isIncluded, mergedPath } from "./debian-files.ts";
 import { needsOf, neededLibraries, unmetNeeds } from "./elf.ts";
-import { packTar } from "./tar.ts";
 
 const DEPENDS = `web
   Depends: libc
@@ -77,7 +76,7 @@ describe("libraries that programs need", () => {
     // The running Node.js binary is dynamically linked.
     expect(neededLibraries(readFileSync(process.execPath))).toContain("libc.so.6");
     expect(neededLibraries(Buffer.from("#!/bin/sh\n".repeat(20)))).toEqual([]);
-    expect(neededLibraries(packTar([]))).toEqual([]);
+    expect(neededLibraries(Buffer.alloc(1024))).toEqual([]);
   });
 
   it("may be in any layer of the image", () => {

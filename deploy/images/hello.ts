@@ -101,8 +101,8 @@ env
 `;
 
 /** Returns the example web server images, which tests also use. There are two versions, to allow rolling updates. */
-export function helloImages(busybox = findBusybox()): Image[] {
-  const layers = [layerOf(rootFilesystem(busybox))];
+export async function helloImages(busybox = findBusybox()): Promise<Image[]> {
+  const layers = [await layerOf(rootFilesystem(busybox))];
   return ["1", "2"].map((version) => ({
     name: `trireme.local/hello:${version}`,
     layers,
@@ -111,8 +111,8 @@ export function helloImages(busybox = findBusybox()): Image[] {
 }
 
 /** Returns the image whose init containers fill the volumes of compose projects. It shares the layer of hello. */
-export function busyboxImage(busybox = findBusybox()): Image {
-  return { name: BUSYBOX_IMAGE, layers: [layerOf(rootFilesystem(busybox))], config: { entrypoint: [] } };
+export async function busyboxImage(busybox = findBusybox()): Promise<Image> {
+  return { name: BUSYBOX_IMAGE, layers: [await layerOf(rootFilesystem(busybox))], config: { entrypoint: [] } };
 }
 
 function rootFilesystem({ content, applets }: Busybox): TarEntry[] {

@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { buffer } from "node:stream/consumers";
 import { type TarEntry, packTar, tarChunks } from "./tar.ts";
 
 /** Default settings for containers started from an image. */
@@ -43,8 +44,8 @@ export interface Image {
 }
 
 /** Builds a layer in memory. Only suitable for small layers. */
-export function layerOf(files: Iterable<TarEntry>): Layer {
-  const tar = packTar(files);
+export async function layerOf(files: Iterable<TarEntry>): Promise<Layer> {
+  const tar = await packTar(files);
   return { digest: digestOf(tar), size: tar.length, read: () => tar };
 }
 
@@ -57,15 +58,15 @@ export function imageDigest(image: Image, arch: string): string {
 }
 
 /** Returns the archive as one buffer; see {@link archiveChunks}. */
-export function packImages(images: readonly Image[], arch: string): Buffer {
-  return Buffer.concat([...archiveChunks(images, arch)]);
+export function packImages(images: readonly Image[], arch: string): Promise<Buffer> {
+  return buffer(archiveChunks(images, arch));
 }
 
 /**
  * Streams the images as one archive that `ctr`, `docker load` and skopeo can read. The archive is valid in both Docker
  * (`manifest.json`) and OCI (`index.json`) format, with shared blobs. Holds one layer in memory at a time.
  */
-export function archiveChunks(images: readonly Image[], arch: string): Generator<Uint8Array> {
+export function archiveChunks(images: readonly Image[], arch: string): AsyncIterable<Uint8Array> {
   const blobs = new Map<string, () => Uint8Array>();
   const docker: unknown[] = [];
   const manifests: unknown[] = [];

@@ -18,8 +18,8 @@ function extract(archive: Buffer): string {
 }
 
 describe("packTar", () => {
-  it("writes archives that tar reads: files, modes, directories, links", () => {
-    const archive = packTar([
+  it("writes archives that tar reads: files, modes, directories, links", async () => {
+    const archive = await packTar([
       { type: "directory", path: "bin", mode: 0o755 },
       { type: "file", path: "bin/run", content: Buffer.from("#!/bin/sh\n"), mode: 0o755 },
       { type: "symlink", path: "bin/alias", target: "run" },
@@ -38,22 +38,23 @@ describe("packTar", () => {
     expect(readFileSync(join(extract(archive), "block"))).toEqual(Buffer.alloc(512, 1));
   });
 
-  it("splits a long path into prefix and name", () => {
+  it("splits a long path into prefix and name", async () => {
     const path = `${"d/".repeat(40)}${"f".repeat(90)}`;
-    const archive = packTar([{ type: "file", path, content: Buffer.from("deep") }]);
+    const archive = await packTar([{ type: "file", path, content: Buffer.from("deep") }]);
     expect(readFileSync(join(extract(archive), path), "utf8")).toBe("deep");
   });
 
-  it("rejects values that do not fit into the header", () => {
-    const path = `${"a".repeat(101)}`;
-    expect(() => packTar([{ type: "file", path, content: new Uint8Array() }])).toThrow("exceeds the 100 bytes");
+  it("keeps a name that does not fit into the header", async () => {
+    const path = "a".repeat(101);
+    const archive = await packTar([{ type: "file", path, content: Buffer.from("long") }]);
+    expect(readFileSync(join(extract(archive), path), "utf8")).toBe("long");
   });
 });
 
 describe("packImages", () => {
-  it("describes each image in Docker's and OCI's format with the same blobs", () => {
-    const image = { ...pauseImage("x64"), name: "trireme.local/pause:2" };
-    const root = extract(packImages([pauseImage("x64"), image], "x64"));
+  it("describes each image in Docker's and OCI's format with the same blobs", async () => {
+    const image = { ...(await pauseImage("x64")), name: "trireme.local/pause:2" };
+    const root = extract(await packImages([await pauseImage("x64"), image], "x64"));
     const json = (path: string): unknown => JSON.parse(readFileSync(join(root, path), "utf8"));
     const docker = json("manifest.json") as { RepoTags: string[]; Config: string; Layers: string[] }[];
     expect(docker.map((entry) => entry.RepoTags)).toEqual([["trireme.local/pause:1"], ["trireme.local/pause:2"]]);
@@ -68,8 +69,10 @@ describe("packImages", () => {
     expect(`blobs/sha256/${config.rootfs.diff_ids[0]?.slice(7)}`).toBe(docker[0]?.Layers[0]);
   });
 
-  it("is deterministic", () => {
-    expect(packImages([pauseImage("x64")], "x64")).toEqual(packImages([pauseImage("x64")], "x64"));
+  it("is deterministic", async () => {
+    expect(await packImages([await pauseImage("x64")], "x64")).toEqual(
+      await packImages([await pauseImage("x64")], "x64"),
+    );
   });
 });
 

@@ -14,7 +14,7 @@ export interface CachedLayer extends Layer {
 /** On-disk layer cache, keyed by the hash of each layer's inputs. */
 export interface LayerCache {
   /** Returns the cached layer for `inputs` (any JSON value), calling `create` on a cache miss. */
-  get(inputs: unknown, create: () => readonly TarEntry[]): CachedLayer;
+  get(inputs: unknown, create: () => readonly TarEntry[]): Promise<CachedLayer>;
   /** Deletes the layers that were not used since the cache was opened. */
   prune(): void;
 }
@@ -23,13 +23,13 @@ export function openLayerCache(dir: string): LayerCache {
   mkdirSync(dir, { recursive: true });
   const used = new Set<string>();
   return {
-    get(inputs, create) {
+    async get(inputs, create) {
       const key = createHash("sha256").update(JSON.stringify(inputs)).digest("hex");
       const [tarFile, metadataFile] = [join(dir, `${key}.tar`), join(dir, `${key}.json`)];
       used.add(`${key}.tar`).add(`${key}.json`);
       if (!existsSync(metadataFile)) {
         const entries = create();
-        const tar = packTar(entries);
+        const tar = await packTar(entries);
         const paths = entries.map((entry) => entry.path);
         const metadata = { digest: digestOf(tar), size: tar.length, paths, needs: needsOf(entries) };
         writeAtomically(tarFile, tar);

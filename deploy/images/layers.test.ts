@@ -12,18 +12,23 @@ afterAll(() => rmSync(dir, { recursive: true }));
 describe("a layer", () => {
   const entries = (text: string): TarEntry[] => [{ type: "file", path: "f", content: Buffer.from(text) }];
 
-  it("is created once per inputs, and kept while it is requested", () => {
+  it("is created once per inputs, and kept while it is requested", async () => {
     const cache = join(dir, "cache");
     let made = 0;
     const make = (): TarEntry[] => entries(`made ${++made}`);
-    const first = openLayerCache(cache).get(["v1"], make);
+    const first = await openLayerCache(cache).get(["v1"], make);
     const again = openLayerCache(cache);
-    expect(again.get(["v1"], make)).toMatchObject({ digest: first.digest, size: first.size, paths: ["f"], needs: [] });
-    expect(again.get(["v2"], make).digest).not.toBe(first.digest);
+    expect(await again.get(["v1"], make)).toMatchObject({
+      digest: first.digest,
+      size: first.size,
+      paths: ["f"],
+      needs: [],
+    });
+    expect((await again.get(["v2"], make)).digest).not.toBe(first.digest);
     expect(made).toBe(2);
 
     const later = openLayerCache(cache);
-    later.get(["v2"], make);
+    await later.get(["v2"], make);
     later.prune();
     expect(readdirSync(cache)).toHaveLength(2);
     expect(made).toBe(2);

@@ -68,10 +68,10 @@ export function pauseBinary(arch: string): Buffer {
 }
 
 /** Returns the pause image. The pause container holds a pod's Linux namespaces. */
-export function pauseImage(arch: string): Image {
+export async function pauseImage(arch: string): Promise<Image> {
   return {
     name: "trireme.local/pause:1",
-    layers: [layerOf([{ type: "file", path: "pause", content: pauseBinary(arch), mode: 0o755 }])],
+    layers: [await layerOf([{ type: "file", path: "pause", content: pauseBinary(arch), mode: 0o755 }])],
     config: { entrypoint: ["/pause"] },
   };
 }

@@ -60,24 +60,24 @@ for (const arch of architectures) {
   const nodeArch = Object.keys(ARCHITECTURES).find((name) => ARCHITECTURES[name] === arch)!;
   const [node, busybox] = [readNode(nodeArch), findBusybox(nodeArch)];
   const programs = [nodeComponent(node), busyboxComponent(busybox, arch)];
-  const images = builtinImages(nodeArch, busybox);
+  const images = await builtinImages(nodeArch, busybox);
   const digests = images.map((image) => `${image.name} ${imageDigest(image, nodeArch)}\n`);
   const own = [
     fileEntry("THIRD-PARTY-LICENSES", renderLicenses([...programs, ...libraries])),
-    fileEntry(".build/images/images.tar", packImages(images, nodeArch)),
+    fileEntry(".build/images/images.tar", await packImages(images, nodeArch)),
     fileEntry(".build/images/images.txt", digests.join("")),
     fileEntry("node", node.binary, 0o755),
   ];
   const files = withManifest([...portable, ...own], arch);
-  write(`trireme-${version}-linux-${arch}.tar.gz`, packArchive(files, build));
-  write(`trireme_${version}_${arch}.deb`, packDeb(files, arch, build));
+  write(`trireme-${version}-linux-${arch}.tar.gz`, await packArchive(files, build));
+  write(`trireme_${version}_${arch}.deb`, await packDeb(files, arch, build));
   components.push(...programs);
 }
 
 const licenses = fileEntry("THIRD-PARTY-LICENSES", renderLicenses(librariesIn(clientBundles)));
 write(
   `trireme-${version}.tgz`,
-  packClient(withManifest([...common, ...clientBundles.map(readBundle), licenses]), build),
+  await packClient(withManifest([...common, ...clientBundles.map(readBundle), licenses]), build),
 );
 write(`trireme-${version}.cdx.json`, Buffer.from(renderBom(version, build.commit, build.time, components)));
 write("install.sh", installer.content);

@@ -32,12 +32,12 @@ export function renderScript(path: string, { version }: Build): string {
     .replace("@VERSION@", version);
 }
 
-export function packArchive(files: readonly FileEntry[], { time }: Build): Buffer {
+export function packArchive(files: readonly FileEntry[], { time }: Build): Promise<Buffer> {
   return packTarGz(withFolders(below("trireme", files)), time, CACHE);
 }
 
 /** `files` begin with release.json. */
-export function packDeb(files: readonly FileEntry[], arch: string, build: Build): Buffer {
+export async function packDeb(files: readonly FileEntry[], arch: string, build: Build): Promise<Buffer> {
   const shared = files.filter(({ path }) => path.startsWith("share/"));
   const content = (path: string): Uint8Array => files.find((file) => file.path === path)!.content;
   const installed = [
@@ -61,11 +61,12 @@ export function packDeb(files: readonly FileEntry[], arch: string, build: Build)
       fileEntry(name, renderScript(`debian/${name}`, build), 0o755),
     ),
   ];
-  const pack = (entries: readonly TarEntry[]): Buffer => packTarGz(withFolders(below(".", entries)), build.time, CACHE);
+  const pack = (entries: readonly TarEntry[]): Promise<Buffer> =>
+    packTarGz(withFolders(below(".", entries)), build.time, CACHE);
   const members = [
     fileEntry("debian-binary", "2.0\n"),
-    fileEntry("control.tar.gz", pack(control)),
-    fileEntry("data.tar.gz", pack([...installed, link])),
+    fileEntry("control.tar.gz", await pack(control)),
+    fileEntry("data.tar.gz", await pack([...installed, link])),
   ];
   return packAr(members, build.time);
 }
@@ -94,7 +95,7 @@ function renderControl(version: string, arch: string, files: readonly FileEntry[
     .join("");
 }
 
-export function packClient(files: readonly FileEntry[], { version, time }: Build): Buffer {
+export function packClient(files: readonly FileEntry[], { version, time }: Build): Promise<Buffer> {
   const manifest = {
     name: "trireme",
     version,

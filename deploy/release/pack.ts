@@ -31,10 +31,10 @@ export function withFolders(entries: readonly TarEntry[]): TarEntry[] {
 }
 
 /** Returns a .tar.gz. A large file is a gzip member of its own (RFC 1952, 2.2), which is kept in `cache`. */
-export function packTarGz(entries: readonly TarEntry[], mtime: number, cache: string): Buffer {
+export async function packTarGz(entries: readonly TarEntry[], mtime: number, cache: string): Promise<Buffer> {
   const members: Buffer[] = [];
   let pending: Uint8Array[] = [];
-  for (const chunk of tarChunks(entries, mtime)) {
+  for await (const chunk of tarChunks(entries, mtime)) {
     if (chunk.length < CACHED_BYTES) pending.push(chunk);
     else {
       members.push(gzipSync(Buffer.concat(pending)), gzipCached(chunk, cache));

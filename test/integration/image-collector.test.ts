@@ -19,8 +19,8 @@ describe.runIf(canRunPods && hasRegistry)("image garbage collection", () => {
   const clock = new ManualClock(0);
 
   /** Loads an image from an archive. */
-  const load = (name: string): void => {
-    writeFileSync(`${host.dir}/small.tar`, smallImage(name));
+  const load = async (name: string): Promise<void> => {
+    writeFileSync(`${host.dir}/small.tar`, await smallImage(name));
     host.ctr("images", "import", `${host.dir}/small.tar`);
   };
   const names = async (): Promise<string[]> => (await cri.listImages()).flatMap(({ repoTags }) => repoTags).toSorted();
@@ -41,7 +41,7 @@ describe.runIf(canRunPods && hasRegistry)("image garbage collection", () => {
     const records = new PullRecords(`${host.dir}/pulls.json`, clock, silentLogger);
     const pulled: string[] = [];
     for (const path of ["old:1", "used:1", "new:1", "last:1"]) {
-      load(`local.test/${path}`);
+      await load(`local.test/${path}`);
       const name = await registry.push(host.ctr, `local.test/${path}`, path);
       host.ctr("images", "rm", `local.test/${path}`);
       const id = await cri.pullImage(name, registry.credentials);
@@ -49,7 +49,7 @@ describe.runIf(canRunPods && hasRegistry)("image garbage collection", () => {
       clock.advance(1000);
       pulled.push(name);
     }
-    load("local.test/by-hand:1");
+    await load("local.test/by-hand:1");
     clock.advance(600_000);
     const [old = "", used = "", fresh = "", last = ""] = pulled;
     const before = await names();

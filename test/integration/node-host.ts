@@ -5,6 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { findCniFolder } from "@trireme/machine";
+import { type TarEntry, packTar } from "../../deploy/images/tar.ts";
 
 const sh = (command: string, ...args: string[]): string =>
   execFileSync(command, args, { encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });
@@ -24,43 +25,19 @@ export interface NodeHost {
   destroy(): void;
 }
 
-/** Writes a ustar archive of regular files, directories and symbolic links. */
-function tar(entries: { name: string; data?: Buffer; mode?: number; link?: string; dir?: boolean }[]): Buffer {
-  const blocks: Buffer[] = [];
-  for (const entry of entries) {
-    const header = Buffer.alloc(512);
-    const data = entry.data ?? Buffer.alloc(0);
-    header.write(entry.name, 0);
-    header.write(`${(entry.mode ?? 0o644).toString(8).padStart(7, "0")}\0`, 100);
-    header.write("0000000\0", 108);
-    header.write("0000000\0", 116);
-    header.write(`${data.length.toString(8).padStart(11, "0")}\0`, 124);
-    header.write("00000000000\0", 136);
-    header.write("        ", 148);
-    header.write(entry.dir ? "5" : entry.link === undefined ? "0" : "2", 156);
-    if (entry.link !== undefined) header.write(entry.link, 157);
-    header.write("ustar\0", 257);
-    header.write("00", 263);
-    const sum = header.reduce((a, b) => a + b, 0);
-    header.write(`${sum.toString(8).padStart(6, "0")}\0 `, 148);
-    blocks.push(header, data, Buffer.alloc((512 - (data.length % 512)) % 512));
-  }
-  blocks.push(Buffer.alloc(1024));
-  return Buffer.concat(blocks);
-}
-
 /** Builds a Docker image archive with a single layer. */
-function image(name: string, layer: Buffer, config: object): Buffer {
+async function image(name: string, files: readonly TarEntry[], config: object): Promise<Buffer> {
+  const layer = await packTar(files);
   const diff = `sha256:${createHash("sha256").update(layer).digest("hex")}`;
   const body = Buffer.from(
     JSON.stringify({ architecture: "amd64", os: "linux", config, rootfs: { type: "layers", diff_ids: [diff] } }),
   );
   const id = createHash("sha256").update(body).digest("hex");
   const manifest = [{ Config: `${id}.json`, RepoTags: [name], Layers: ["layer.tar"] }];
-  return tar([
-    { name: "layer.tar", data: layer },
-    { name: `${id}.json`, data: body },
-    { name: "manifest.json", data: Buffer.from(JSON.stringify(manifest)) },
+  return packTar([
+    { type: "file", path: "layer.tar", content: layer },
+    { type: "file", path: `${id}.json`, content: body },
+    { type: "file", path: "manifest.json", content: Buffer.from(JSON.stringify(manifest)) },
   ]);
 }
 
@@ -68,7 +45,7 @@ function image(name: string, layer: Buffer, config: object): Buffer {
  * Builds an image whose binary calls pause(2) in a loop: a 64-byte ELF header, a 56-byte program header and 9 bytes of
  * code.
  */
-function pauseImage(): Buffer {
+function pauseImage(): Promise<Buffer> {
   const code = Buffer.from("b8220000000f05ebf7", "hex");
   const elf = Buffer.alloc(120);
   Buffer.from("7f454c46020101", "hex").copy(elf);
@@ -87,26 +64,32 @@ function pauseImage(): Buffer {
   elf.writeBigUInt64LE(BigInt(120 + code.length), 96);
   elf.writeBigUInt64LE(BigInt(120 + code.length), 104);
   elf.writeBigUInt64LE(0x1000n, 112);
-  const layer = tar([{ name: "pause", data: Buffer.concat([elf, code]), mode: 0o755 }]);
+  const layer: TarEntry[] = [{ type: "file", path: "pause", content: Buffer.concat([elf, code]), mode: 0o755 }];
   return image("local.test/pause:1", layer, { Entrypoint: ["/pause"] });
 }
 
 /** An image with one file, which contains the image's name. */
-export function smallImage(name: string): Buffer {
-  return image(name, tar([{ name: "name", data: Buffer.from(name) }]), {});
+export function smallImage(name: string): Promise<Buffer> {
+  return image(name, [{ type: "file", path: "name", content: Buffer.from(name) }], {});
 }
 
-function busyboxImage(): Buffer {
+function busyboxImage(): Promise<Buffer> {
   const names = sh("/bin/busybox", "--list").trim().split("\n");
-  const layer = tar([
-    { name: "bin/", dir: true, mode: 0o755 },
-    { name: "tmp/", dir: true, mode: 0o1777 },
-    { name: "etc/", dir: true, mode: 0o755 },
-    { name: "etc/passwd", data: Buffer.from("root:x:0:0::/:/bin/sh\nmember:x:1234:1234::/:/bin/sh\n") },
-    { name: "etc/group", data: Buffer.from("root:x:0:\nextra:x:50000:member\n") },
-    { name: "bin/busybox", data: readFileSync("/bin/busybox"), mode: 0o755 },
-    ...names.filter((n) => n !== "busybox").map((n) => ({ name: `bin/${n}`, link: "busybox", mode: 0o777 })),
-  ]);
+  const layer: TarEntry[] = [
+    { type: "directory", path: "bin/", mode: 0o755 },
+    { type: "directory", path: "tmp/", mode: 0o1777 },
+    { type: "directory", path: "etc/", mode: 0o755 },
+    {
+      type: "file",
+      path: "etc/passwd",
+      content: Buffer.from("root:x:0:0::/:/bin/sh\nmember:x:1234:1234::/:/bin/sh\n"),
+    },
+    { type: "file", path: "etc/group", content: Buffer.from("root:x:0:\nextra:x:50000:member\n") },
+    { type: "file", path: "bin/busybox", content: readFileSync("/bin/busybox"), mode: 0o755 },
+    ...names
+      .filter((n) => n !== "busybox")
+      .map((n) => ({ type: "symlink", path: `bin/${n}`, target: "busybox" }) as const),
+  ];
   return image("local.test/busybox:1", layer, { Cmd: ["sh"], Env: ["PATH=/bin"] });
 }
 
@@ -169,8 +152,8 @@ state = "${dir}/state"
     }
   }
   for (const [file, bytes] of [
-    ["pause.tar", pauseImage()],
-    ["busybox.tar", busyboxImage()],
+    ["pause.tar", await pauseImage()],
+    ["busybox.tar", await busyboxImage()],
   ] as const) {
     writeFileSync(join(dir, file), bytes);
     ctr("images", "import", join(dir, file));

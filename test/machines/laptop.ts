@@ -173,8 +173,16 @@ async function writeServerFiles(dir: string): Promise<void> {
   const ca = await createCa("test internet");
   const { cert, key } = await issue({ ca, cn: "registry", sans: [...REGISTRY_NAMES, "proxied.example"], server: true });
   // Another configuration than that of the built-in image, so that the nodes do not have this one.
-  const images = helloImages().map((image) => ({ ...image, config: { ...image.config, env: ["VERSION=pulled"] } }));
-  const files = { "ca.crt": ca.cert, "tls.crt": cert, "tls.key": key, "image.tar": packImages(images, process.arch) };
+  const images = (await helloImages()).map((image) => ({
+    ...image,
+    config: { ...image.config, env: ["VERSION=pulled"] },
+  }));
+  const files = {
+    "ca.crt": ca.cert,
+    "tls.crt": cert,
+    "tls.key": key,
+    "image.tar": await packImages(images, process.arch),
+  };
   for (const [name, content] of Object.entries(files)) writeFileSync(join(dir, name), content);
   await must("tar", ["-xf", "image.tar"], { cwd: dir });
 }

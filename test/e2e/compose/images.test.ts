@@ -38,14 +38,14 @@ function write(name: string, content: string | Buffer): string {
   return join(dir, name);
 }
 
-function imageOf(name: string, version: string): Image {
-  const [hello] = helloImages();
-  const own = layerOf([{ type: "file", path: "version", content: Buffer.from(version) }]);
+async function imageOf(name: string, version: string): Promise<Image> {
+  const [hello] = await helloImages();
+  const own = await layerOf([{ type: "file", path: "version", content: Buffer.from(version) }]);
   return { name, layers: [...hello!.layers, own], config: { ...hello!.config, user: "0:0" } };
 }
 
-const archiveOf = (name: string, version: string, arch: string = process.arch): string =>
-  write("image.tar", packImages([imageOf(name, version)], arch));
+const archiveOf = async (name: string, version: string, arch: string = process.arch): Promise<string> =>
+  write("image.tar", await packImages([await imageOf(name, version)], arch));
 
 /** Returns the options that select a project with one service. */
 function project(image: string): string[] {
@@ -100,10 +100,10 @@ describe("images without a registry", () => {
   });
 
   it("rolls out new content under the same tag, and returns to the old one", async () => {
-    expect((await as(own, "image", "push", archiveOf("app:1", "a"))).stdout).toContain(`pushed app:1 for ${OWN}`);
+    expect((await as(own, "image", "push", await archiveOf("app:1", "a"))).stdout).toContain(`pushed app:1 for ${OWN}`);
     await triOk("apply", "-d", ...project("app:1"));
     await runs("a");
-    expect((await as(own, "image", "push", archiveOf("app:1", "b"))).stdout).toContain("(1 of 2 layers");
+    expect((await as(own, "image", "push", await archiveOf("app:1", "b"))).stdout).toContain("(1 of 2 layers");
     await triOk("apply", "-d", ...project("app:1"));
     await runs("b");
     await triOk("rollback", "-d", OWN);
@@ -113,7 +113,7 @@ describe("images without a registry", () => {
   it("lets another namespace neither list, inspect, remove nor replace them", async () => {
     const name = await deployed();
     expect(await as(other, "image", "ls")).toMatchObject({ code: 0, stdout: "" });
-    for (const command of [["ls"], ["rm", "app:1"], ["push", archiveOf("app:1", "c")]]) {
+    for (const command of [["ls"], ["rm", "app:1"], ["push", await archiveOf("app:1", "c")]]) {
       expect((await as(other, "image", ...command, "-n", OWN)).stderr).toContain("forbidden");
     }
     expect((await as(other, "image", "rm", name)).stderr).toContain("was not pushed");
@@ -126,12 +126,12 @@ describe("images without a registry", () => {
       );
     expect((await post("inspect?", { image: name, pull: "never" })).stdout).toContain('"missing"');
     // The digest of a manifest or a layer is not enough to obtain it.
-    const digest = imageDigest(imageOf("app:1", "a"), process.arch);
+    const digest = imageDigest(await imageOf("app:1", "a"), process.arch);
     expect((await post(`commit?name=stolen&digest=${digest}`, {})).stderr).toContain("has not received");
-    const layer = { digest: imageOf("app:1", "a").layers.at(-1)!.digest, size: 2 };
+    const layer = { digest: (await imageOf("app:1", "a")).layers.at(-1)!.digest, size: 2 };
     expect((await post(`begin?lease=${digestOf(Buffer.from("any"))}`, [layer])).stdout).toContain(layer.digest);
     expect((await post(`upload?digest=${layer.digest}&offset=0`, {})).stderr).toContain("does not match");
-    expect((await as(other, "image", "push", archiveOf("app:1", "b"), "--name", name)).stdout).toContain(
+    expect((await as(other, "image", "push", await archiveOf("app:1", "b"), "--name", name)).stdout).toContain(
       "(2 of 2 layers",
     );
     expect((await as(own, "image", "ls")).stdout).toContain(`${name}  ${digest}`);
@@ -167,7 +167,7 @@ describe("images without a registry", () => {
   });
 
   it("runs an image that was loaded onto one node, but a plan does not pin it", async () => {
-    await ctr("images", "import", archiveOf("trireme.local/loaded:1", "loaded"));
+    await ctr("images", "import", await archiveOf("trireme.local/loaded:1", "loaded"));
     await triOk("plan", ...project("trireme.local/loaded:1"));
     expect(await triOk("image", "ls", "-n", OWN)).not.toContain("loaded");
     await triOk("apply", "-d", ...project("trireme.local/loaded:1"));
@@ -181,7 +181,7 @@ describe.runIf(hasRegistry)("images in a private registry", () => {
   let registry: PrivateRegistry;
 
   const publish = async (version: string): Promise<string> => {
-    await ctr("images", "import", archiveOf("trireme.local/upload:1", version));
+    await ctr("images", "import", await archiveOf("trireme.local/upload:1", version));
     const name = await registry.push(ctr, "trireme.local/upload:1", "team/app:latest");
     await ctr("images", "rm", "trireme.local/upload:1");
     return name;
@@ -203,9 +203,10 @@ describe.runIf(hasRegistry)("images in a private registry", () => {
 
   it("keeps a tag's digest until it is pulled, and returns to the old one without the registry", async () => {
     const image = await publish("1");
-    const digestOfVersion = (version: string): string => imageDigest(imageOf(image, version), process.arch);
+    const digestOfVersion = async (version: string): Promise<string> =>
+      imageDigest(await imageOf(image, version), process.arch);
     await triOk("apply", "-d", ...project(image));
-    expect(await deployed()).toBe(`${image}@${digestOfVersion("1")}`);
+    expect(await deployed()).toBe(`${image}@${await digestOfVersion("1")}`);
     await runs("1");
     const unauthorized = await tri(["plan", ...project(image).with(1, OTHER)]);
     expect(unauthorized).toMatchObject({ code: 1, stderr: expect.stringContaining("requires credentials") });
@@ -213,16 +214,16 @@ describe.runIf(hasRegistry)("images in a private registry", () => {
     await publish("2");
     expect(await triOk("apply", "-d", ...project(image))).toContain("unchanged");
     await triOk("apply", "-d", "--pull", ...project(image));
-    expect(await deployed()).toBe(`${image}@${digestOfVersion("2")}`);
+    expect(await deployed()).toBe(`${image}@${await digestOfVersion("2")}`);
 
     await publish("3");
-    expect(await triOk("pull", ...project(image))).toContain(`is now ${digestOfVersion("3").slice(0, 19)}`);
+    expect(await triOk("pull", ...project(image))).toContain(`is now ${(await digestOfVersion("3")).slice(0, 19)}`);
     await registry.stop();
     await triOk("apply", "-d", ...project(image));
-    expect(await deployed()).toBe(`${image}@${digestOfVersion("3")}`);
+    expect(await deployed()).toBe(`${image}@${await digestOfVersion("3")}`);
     await triOk("rollback", "-d", OWN);
     await triOk("apply", "-d", ...project(image));
-    expect(await deployed()).toBe(`${image}@${digestOfVersion("2")}`);
+    expect(await deployed()).toBe(`${image}@${await digestOfVersion("2")}`);
   }, 180_000);
 });
 

@@ -95,10 +95,13 @@ beforeAll(async () => {
   write("web/app.conf", "first");
   write("web/site/old.txt", "old");
   mkdirSync(join(dir, "files"));
-  const [hello] = helloImages();
+  const [hello] = await helloImages();
   for (const version of ["one", "two"]) {
-    const layers = [...hello!.layers, layerOf([{ type: "file", path: "version", content: Buffer.from(version) }])];
-    write(`${version}.tar`, packImages([{ ...hello!, name: "loop-web", layers }], process.arch));
+    const layers = [
+      ...hello!.layers,
+      await layerOf([{ type: "file", path: "version", content: Buffer.from(version) }]),
+    ];
+    write(`${version}.tar`, await packImages([{ ...hello!, name: "loop-web", layers }], process.arch));
   }
   await ensureCluster();
 }, 300_000);

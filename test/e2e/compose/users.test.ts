@@ -81,11 +81,11 @@ async function request(kubeconfig: string, method: string, path: string, body?: 
 }
 
 /** Prepares the image that the next build produces. */
-function nextBuild(version: string): void {
-  const [hello] = helloImages();
-  const own = layerOf([{ type: "file", path: "version", content: Buffer.from(`version ${version}\n`) }]);
+async function nextBuild(version: string): Promise<void> {
+  const [hello] = await helloImages();
+  const own = await layerOf([{ type: "file", path: "version", content: Buffer.from(`version ${version}\n`) }]);
   const image = { ...hello!, name: "shop-web", layers: [...hello!.layers, own] };
-  writeFileSync(join(dir, "image.tar"), packImages([image], process.arch));
+  writeFileSync(join(dir, "image.tar"), await packImages([image], process.arch));
 }
 
 const runs = (version: string): Promise<void> =>
@@ -119,7 +119,7 @@ it("deploys a project with build: as docs/ci.md says", async () => {
   const [add = [], set = []] = once.split("\n").map((line) => line.replace(/ > .*/, "").split(" ").slice(1));
   expect(await addUser(add[2]!, ...add.slice(3))).toContain('enforces Pod Security "baseline"');
   expect((await tri(set, { input: `${PASSWORD}\n` })).code).toBe(0);
-  nextBuild("1");
+  await nextBuild("1");
   const before = await getJson("namespace", SHOP);
 
   const missing = await sh("ci", job);
@@ -138,7 +138,7 @@ it("deploys a project with build: as docs/ci.md says", async () => {
 }, 300_000);
 
 it("lets the user update, inspect and roll back, in any folder", async () => {
-  nextBuild("2");
+  await nextBuild("2");
   await ok("ci", `tri apply -p ${SHOP}`);
   await runs("2");
   expect(await ok("ci", "tri ps; tri why web; tri events; tri secret list", { cwd: "." })).toMatch(
@@ -151,7 +151,7 @@ it("lets the user update, inspect and roll back, in any folder", async () => {
 it("restarts a service whose secret has changed", async () => {
   await ok("ci", `tri secret set token -p ${SHOP}`, { input: "def" });
   const [old] = await livePods("app.kubernetes.io/name=web", SHOP);
-  nextBuild("1");
+  await nextBuild("1");
   await ok("ci", `tri apply -p ${SHOP}`);
   expect((await livePods("app.kubernetes.io/name=web", SHOP)).map((pod) => pod.metadata.uid)).not.toContain(
     old.metadata.uid,
@@ -171,7 +171,7 @@ it("lets the role view read, and says why it cannot plan", async () => {
 
 it("rejects every attempt on another project or its images", async () => {
   await addUser("rival", "--project", OTHER, "--role", "admin");
-  nextBuild("evil");
+  await nextBuild("evil");
   const [victim] = await livePods("app.kubernetes.io/name=web", SHOP);
   const { image } = victim.spec.containers[0];
   const commands = ["plan", "apply", "ps", "logs web", "exec -T web true", "rollback", "secret list", "down -f ."];

@@ -57,10 +57,10 @@ const shell = async (name: string, script: string): Promise<string> =>
 
 beforeAll(async () => {
   await ensureCluster();
-  const [hello] = helloImages();
-  const layers = [...hello!.layers, layerOf([{ type: "file", path: "data/seed", content: Buffer.from("seed") }])];
+  const [hello] = await helloImages();
+  const layers = [...hello!.layers, await layerOf([{ type: "file", path: "data/seed", content: Buffer.from("seed") }])];
   const config = { ...hello!.config, user: "0:0", volumes: ["/data"] };
-  writeFileSync(join(HOME, "image.tar"), packImages([{ name: IMAGE, layers, config }], process.arch));
+  writeFileSync(join(HOME, "image.tar"), await packImages([{ name: IMAGE, layers, config }], process.arch));
   await triOk("image", "load", join(HOME, "image.tar"));
 }, TIMEOUT_MS);
 

@@ -30,9 +30,9 @@ export async function adoptOldProject(cluster: string): Promise<void> {
     must("bash", ["-eo", "pipefail", "-c", script], { cwd: folder, env, timeoutMs: 300_000 });
   const inside = (service: string, script: string): Promise<string> => sh(`tri exec -T ${service} sh -ec '${script}'`);
 
-  const [hello] = helloImages();
+  const [hello] = await helloImages();
   const image = { ...hello!, name: "trireme.local/with-volume:1", config: { ...hello!.config, volumes: ["/data"] } };
-  writeFileSync(join(folder, "images.tar"), packImages([image, busyboxImage()], process.arch));
+  writeFileSync(join(folder, "images.tar"), await packImages([image, await busyboxImage()], process.arch));
   writeFileSync(join(folder, "objects.json"), JSON.stringify(oldObjects(readFileSync(join(folder, "revision.json")))));
   const kubectl = await kubectlPath();
   await sh(`tri image load images.tar

@@ -46,12 +46,12 @@ afterAll(async () => {
 
 describe("tri image push", () => {
   /** Writes an image archive for `version`, which adds one version-specific layer to the shared base. */
-  const archiveOf = (version: string): string => {
-    const [hello] = helloImages();
-    const own = layerOf([{ type: "file", path: "version", content: Buffer.from(`shop ${version}\n`) }]);
+  const archiveOf = async (version: string): Promise<string> => {
+    const [hello] = await helloImages();
+    const own = await layerOf([{ type: "file", path: "version", content: Buffer.from(`shop ${version}\n`) }]);
     const image = { ...hello!, name: "shop", layers: [...hello!.layers, own] };
     const path = join(dir, `${version}.tar`);
-    writeFileSync(path, packImages([image], process.arch));
+    writeFileSync(path, await packImages([image], process.arch));
     return path;
   };
 
@@ -67,7 +67,7 @@ describe("tri image push", () => {
     });
 
   it("sends an image to every node", async () => {
-    expect(await triOk("image", "push", archiveOf("1"))).toMatch(
+    expect(await triOk("image", "push", await archiveOf("1"))).toMatch(
       new RegExp(`^pushed shop \\([12] of 2 layers, .* MB\\) to ${nodes.length} nodes\n$`),
     );
     // The tag `latest` implies the pull policy Always, but no registry has the image.
@@ -85,7 +85,7 @@ describe("tri image push", () => {
   });
 
   it("sends only changed layers of the next version, which a node that lacks it copies from another one", async () => {
-    expect(await triOk("image", "push", archiveOf("2"))).toContain("pushed shop (1 of 2 layers, 0.0 MB)");
+    expect(await triOk("image", "push", await archiveOf("2"))).toContain("pushed shop (1 of 2 layers, 0.0 MB)");
     const node = nodes.at(-1)!;
     // Simulate a node that was down during the push.
     await ctr(node, "images", "rm", "--sync", IMAGE);
@@ -112,7 +112,7 @@ describe("tri image push", () => {
   });
 
   it("removes images that no container uses", async () => {
-    await triOk("image", "push", archiveOf("1"), "--name", "spare:1");
+    await triOk("image", "push", await archiveOf("1"), "--name", "spare:1");
     expect(await triOk("image", "ls")).toMatch(/library\/shop:latest .*\n.*library\/spare:1 /);
     await triOk("image", "rm", "shop", "spare:1");
     await eventually("only the used image is on the nodes", async () => {
