@@ -1,9 +1,9 @@
 import { VERSION } from "@trireme/base";
 import { Command, Option } from "commander";
-import { stringify } from "yaml";
 import { problemsOf } from "../errors/classify.ts";
 import { parseResponse } from "../local/api.ts";
 import { installedRelease } from "../machine/release.ts";
+import { formatYaml } from "../objects/output.ts";
 import { type AccessOptions, withAccess, withClient } from "./options/access-options.ts";
 
 const TIMEOUT_MS = 10_000;
@@ -24,7 +24,7 @@ export function versionCommand(): Command {
     const server = options.client === true ? {} : await requestVersion(options);
     const versions = { clientVersion, ...server };
     if (options.output === "json") return void process.stdout.write(`${JSON.stringify(versions, null, 2)}\n`);
-    if (options.output === "yaml") return void process.stdout.write(stringify(versions));
+    if (options.output === "yaml") return void process.stdout.write(formatYaml(versions));
     process.stdout.write(`Client Version: ${clientVersion.gitVersion}\n`);
     if (release !== undefined) process.stdout.write(`Client Commit: ${release.commit}\n`);
     if (options.client === true) return;

@@ -1,9 +1,8 @@
-import { YAML_OPTIONS } from "@trireme/api";
 import { type Project, configOf } from "@trireme/compose";
 import { Command, Option } from "commander";
-import { stringify } from "yaml";
 import type { Access } from "../../access/access.ts";
 import { announceAccess } from "../../compose/announce.ts";
+import { formatDocument } from "../../compose/manifests.ts";
 import {
   type ComposeOptions,
   convertProject,
@@ -76,7 +75,7 @@ function config(names: string[], options: ConfigOptions): void {
   if (options.quiet) return;
   if (list !== undefined || options.profiles) for (const name of new Set(list ?? profilesOf(project))) printLine(name);
   else if (options.format === "json") process.stdout.write(`${JSON.stringify(configOf(project, keys), null, 2)}\n`);
-  else process.stdout.write(stringify(configOf(project, keys), { compat: YAML_OPTIONS.customTags, lineWidth: 0 }));
+  else process.stdout.write(formatDocument(configOf(project, keys)));
 }
 
 function profilesOf({ root }: Project): string[] {

@@ -5,10 +5,9 @@ import { type Diagnosis, type Fix, diagnose, gatherFacts, nodesToCheck, withNetw
 import type { NetworkCheck } from "@trireme/extensions";
 import type { PodQuery } from "@trireme/history";
 import { Command, Option } from "commander";
-import { stringify } from "yaml";
 import { type Paint, painter, plainLine } from "../../colour.ts";
 import { checkNodeNetwork } from "../../doctor/network.ts";
-import { printNote } from "../../objects/output.ts";
+import { formatYaml, printNote } from "../../objects/output.ts";
 import { type Target, listApplications } from "../../objects/resolve.ts";
 import { type MissingName, podQueryOf, resolvePresentAndPast } from "../../pods/past-pods.ts";
 import { type Failure, formatFailure, latestFailure } from "../../pods/post-mortems.ts";
@@ -57,7 +56,7 @@ export function whyCommand(): Command {
         if (diagnoses.length === 0) printNote("No resources found.");
         for (const problem of failures.problems) printNote(`Failures may be missing: ${plainLine(problem)}`);
         if (options.output === "json") process.stdout.write(`${JSON.stringify(diagnoses, null, 2)}\n`);
-        else if (options.output === "yaml") process.stdout.write(stringify(diagnoses));
+        else if (options.output === "yaml") process.stdout.write(formatYaml(diagnoses));
         else process.stdout.write(diagnoses.map((one) => render(one, painter(process.stdout))).join("\n"));
       }),
   );
