@@ -90,3 +90,16 @@ export function errorFrom(thrown: unknown, fallback: ErrorCode = "InternalError"
 export function hasCode(thrown: unknown, code: ErrorCode): boolean {
   return typeof thrown === "object" && thrown !== null && (thrown as { code?: unknown }).code === code;
 }
+
+/** Awaits `request`, and returns undefined if it rejects with one of `codes`. */
+export async function ignoring<T>(
+  codes: ErrorCode | readonly ErrorCode[],
+  request: Promise<T>,
+): Promise<T | undefined> {
+  try {
+    return await request;
+  } catch (thrown) {
+    if ([codes].flat().some((code) => hasCode(thrown, code))) return undefined;
+    throw thrown;
+  }
+}

@@ -20,7 +20,15 @@ export {
   systemClock,
   untilNextPeriod,
 } from "./clock.ts";
-export { type ErrorCause, type ErrorCode, type ErrorDetails, TriremeError, errorFrom, hasCode } from "./error.ts";
+export {
+  type ErrorCause,
+  type ErrorCode,
+  type ErrorDetails,
+  TriremeError,
+  errorFrom,
+  hasCode,
+  ignoring,
+} from "./error.ts";
 export { EventQueue } from "./event-queue.ts";
 export { EXIT_REMOVED } from "./exit-codes.ts";
 export { fnv1a } from "./fnv1a.ts";

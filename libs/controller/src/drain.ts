@@ -11,7 +11,7 @@ import {
   keyOf,
   resourceForKind,
 } from "@trireme/api";
-import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { TriremeError, errorFrom, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 
 /** The flags of `kubectl drain` that select pods and control their eviction. */
@@ -172,7 +172,7 @@ async function waitUntilGone(context: DrainContext, pod: Pod, withinMs: number, 
   const { name, namespace, uid } = pod.metadata;
   const skipAfterMs = (options.skipWaitForDeleteTimeout || Infinity) * 1000;
   await poll(context, `the termination of pod ${keyOf(pod)}`, withinMs, async () => {
-    const live = await unlessNotFound(context.client.resource<Pod>(PODS, namespace).get(name));
+    const live = await ignoring("NotFound", context.client.resource<Pod>(PODS, namespace).get(name));
     return (
       live?.metadata.uid !== uid || context.now() - Date.parse(live?.metadata.deletionTimestamp ?? "") > skipAfterMs
     );
@@ -186,7 +186,7 @@ async function siblingsOf(client: ApiClient, pod: Pod): Promise<readonly Pod[]> 
   const resource = reference && resourceForKind(reference.apiVersion, reference.kind);
   if (reference === undefined || resource === undefined || isPodTerminal(pod)) return [];
   const owners = client.resource<KubeObject & { spec?: { selector?: LabelSelector } }>(resource, namespace);
-  const selector = (await unlessNotFound(owners.get(reference.name)))?.spec?.selector;
+  const selector = (await ignoring("NotFound", owners.get(reference.name)))?.spec?.selector;
   if (selector === undefined) return [];
   const { items } = await client.resource<Pod>(PODS, namespace).list({ labelSelector: formatLabelSelector(selector) });
   return items.filter((one) => controllerOf(one)?.uid === reference.uid);
@@ -206,13 +206,4 @@ async function poll(
     await sleep(POLL_MS);
   }
   return true;
-}
-
-async function unlessNotFound<T>(request: Promise<T>): Promise<T | undefined> {
-  try {
-    return await request;
-  } catch (thrown) {
-    if (hasCode(thrown, "NotFound")) return undefined;
-    throw thrown;
-  }
 }

@@ -1,5 +1,5 @@
 import { type ClientDuplexStream, type ServiceError, credentials } from "@grpc/grpc-js";
-import { TriremeError, hasCode } from "@trireme/base";
+import { TriremeError, hasCode, ignoring } from "@trireme/base";
 import {
   ContentClient,
   WriteAction,
@@ -219,11 +219,4 @@ export class BlobWriter {
   }
 }
 
-async function ignoreNotFound<T>(response: Promise<T>): Promise<T | undefined> {
-  try {
-    return await response;
-  } catch (thrown) {
-    if (hasCode(thrown, "NotFound")) return undefined;
-    throw thrown;
-  }
-}
+const ignoreNotFound = <T>(response: Promise<T>): Promise<T | undefined> => ignoring("NotFound", response);

@@ -1,5 +1,5 @@
 import type { KubeObject } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import type { ObjectRef } from "../changes.ts";
 import type { Send } from "./types.ts";
 
@@ -21,10 +21,5 @@ export function objectPath(object: Located): string {
 
 /** Returns undefined instead of throwing NotFound. */
 export async function read<T = KubeObject>(send: Send, path: string): Promise<T | undefined> {
-  try {
-    return (await send("GET", path)) as T;
-  } catch (thrown) {
-    if (hasCode(thrown, "NotFound")) return undefined;
-    throw thrown;
-  }
+  return (await ignoring("NotFound", send("GET", path))) as T | undefined;
 }

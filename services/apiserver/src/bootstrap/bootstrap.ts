@@ -1,4 +1,4 @@
-import { TriremeError, backoffDelay, errorFrom, hasCode, sleep } from "@trireme/base";
+import { TriremeError, backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
 import {
   CONFIGMAPS,
   ENDPOINTSLICES,
@@ -196,12 +196,8 @@ async function createOnce(
 ): Promise<void> {
   const name = object.metadata.name!;
   if (cache.of(resource).get(namespace === undefined ? name : `${namespace}/${name}`) !== undefined) return;
-  try {
-    await pipeline.create(CALLER, { resource, namespace }, object, {});
-  } catch (thrown) {
-    // Another server may have created it concurrently.
-    if (!hasCode(thrown, "AlreadyExists")) throw thrown;
-  }
+  // Another server may have created it concurrently.
+  await ignoring("AlreadyExists", pipeline.create(CALLER, { resource, namespace }, object, {}));
 }
 
 function kubernetesService(serviceCidr: string): Service {

@@ -8,7 +8,7 @@ import {
   type Role,
   type RoleBinding,
 } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { hasCode, ignoring } from "@trireme/base";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { Caller } from "../request/request.ts";
 import { defaultPolicy } from "./default-roles.ts";
@@ -41,12 +41,8 @@ async function ensure<T extends KubeObject>(
   const { name, namespace } = wanted.metadata;
   const target = { resource, namespace, name };
   const create = async (): Promise<void> => {
-    try {
-      await pipeline.create(caller, { resource, namespace }, wanted, {});
-    } catch (thrown) {
-      // Another server may have created it concurrently.
-      if (!hasCode(thrown, "AlreadyExists")) throw thrown;
-    }
+    // Another server may have created it concurrently.
+    await ignoring("AlreadyExists", pipeline.create(caller, { resource, namespace }, wanted, {}));
   };
   let present: T;
   try {

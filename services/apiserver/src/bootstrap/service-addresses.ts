@@ -8,7 +8,7 @@ import {
   type ServiceCIDR,
   type Service,
 } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { rfc3339 } from "../registry/metadata.ts";
 import { addressOf } from "../registry/kinds/services.ts";
@@ -55,7 +55,7 @@ export async function ensureIpAddresses(pipeline: RequestPipeline, cache: WatchC
     present.add(name);
     const isOwn = labels?.["ipaddress.kubernetes.io/managed-by"] !== undefined;
     if (wanted.has(name) || !isOwn) continue;
-    await pipeline.delete(caller, { resource, name }, { uid }).catch(ignore("NotFound", "Conflict"));
+    await ignoring(["NotFound", "Conflict"], pipeline.delete(caller, { resource, name }, { uid }));
   }
   for (const [name, address] of wanted) if (!present.has(name)) await createOnce(pipeline, caller, resource, address);
 }
@@ -67,11 +67,5 @@ async function createOnce(
   object: KubeObject,
 ): Promise<void> {
   // Another server may have created it concurrently.
-  await pipeline.create(caller, { resource }, object, {}).catch(ignore("AlreadyExists"));
+  await ignoring("AlreadyExists", pipeline.create(caller, { resource }, object, {}));
 }
-
-const ignore =
-  (...codes: Parameters<typeof hasCode>[1][]) =>
-  (thrown: unknown): void => {
-    if (!codes.some((code) => hasCode(thrown, code))) throw thrown;
-  };

@@ -1,4 +1,4 @@
-import { hasCode } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import { LEASES, type Resource } from "@trireme/api";
 import { ELECTION_NAMESPACE, type LeaseObject, type LeasePort } from "@trireme/controller";
 import { RELAY } from "../request/user.ts";
@@ -12,12 +12,8 @@ export function pipelineLeases(pipeline: RequestPipeline): LeasePort {
   const at = (name: string): NamedTarget => ({ resource: LEASES as Resource, namespace: ELECTION_NAMESPACE, name });
   return {
     async get(name, options) {
-      try {
-        return (await pipeline.get(CALLER, at(name), options?.allowStale === true ? "0" : "")).object as LeaseObject;
-      } catch (thrown) {
-        if (hasCode(thrown, "NotFound")) return undefined;
-        throw thrown;
-      }
+      const read = pipeline.get(CALLER, at(name), options?.allowStale === true ? "0" : "");
+      return (await ignoring("NotFound", read))?.object as LeaseObject | undefined;
     },
     async create(lease) {
       const { resource, namespace } = at(lease.metadata.name);

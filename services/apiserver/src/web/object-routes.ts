@@ -1,5 +1,5 @@
 import { NAMESPACES, NAMESPACES_PATH, RESOURCES, type VisibleNamespaces, WHY_PATH, groupResource } from "@trireme/api";
-import { TriremeError, hasCode, systemClock } from "@trireme/base";
+import { TriremeError, ignoring, systemClock } from "@trireme/base";
 import { TimeSlice } from "@trireme/overload";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { nextTurn, sendJson } from "../http/exchange.ts";
@@ -39,12 +39,8 @@ export function whyRoute(pipeline: RequestPipeline): Route {
     }
     const targets = references.map((reference) => targetOf(reference, query.get("namespace") ?? ""));
     const read = async (target: NamedTarget) => {
-      try {
-        return [{ resource: target.resource, object: (await pipeline.get(caller, target)).object }];
-      } catch (thrown) {
-        if (hasCode(thrown, "NotFound")) return [];
-        throw thrown;
-      }
+      const found = await ignoring("NotFound", pipeline.get(caller, target));
+      return found === undefined ? [] : [{ resource: target.resource, object: found.object }];
     };
     // Concurrent reads share one request to the store.
     const subjects = (await Promise.all(targets.map(read))).flat();

@@ -1,5 +1,5 @@
 import { X509Certificate } from "node:crypto";
-import { hasCode } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import { type ApiClient, type ContextSettings, type StreamingClient, createApiClient } from "@trireme/client";
 import { cliError } from "../errors/problem.ts";
 
@@ -45,11 +45,4 @@ function rejectExpired({ subject, validToDate }: X509Certificate): void {
 }
 
 /** Returns undefined instead of throwing NotFound. */
-export async function ignoreNotFound<T>(request: Promise<T>): Promise<T | undefined> {
-  try {
-    return await request;
-  } catch (thrown) {
-    if (hasCode(thrown, "NotFound")) return undefined;
-    throw thrown;
-  }
-}
+export const ignoreNotFound = <T>(request: Promise<T>): Promise<T | undefined> => ignoring("NotFound", request);

@@ -1,7 +1,6 @@
-import { type KubeObject, NAMESPACES, SERVICES } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { type KubeObject, NAMESPACES, PART_OF_LABEL, SERVICES } from "@trireme/api";
+import { ignoring } from "@trireme/base";
 import type { ListOptions, ResourceRef } from "@trireme/client";
-import { PART_OF_LABEL } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 
 /** The part of a cluster that a command works on. */
@@ -113,11 +112,4 @@ export async function listIn<T extends KubeObject>(
 }
 
 /** Returns undefined instead of throwing Forbidden, for lookups that the user did not request. */
-export async function ignoreForbidden<T>(request: Promise<T>): Promise<T | undefined> {
-  try {
-    return await request;
-  } catch (thrown) {
-    if (hasCode(thrown, "Forbidden")) return undefined;
-    throw thrown;
-  }
-}
+export const ignoreForbidden = <T>(request: Promise<T>): Promise<T | undefined> => ignoring("Forbidden", request);

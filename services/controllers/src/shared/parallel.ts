@@ -1,4 +1,4 @@
-import { type ErrorCode, type TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { type TriremeError, errorFrom } from "@trireme/base";
 
 /** Maximum concurrent writes per reconciled object. Enough to hide commit latency without starving other objects. */
 export const MAX_PARALLEL_WRITES = 16;
@@ -43,14 +43,4 @@ export async function inParallel<T>(items: readonly T[], task: (item: T) => Prom
   };
   await Promise.all(Array.from({ length: Math.min(MAX_PARALLEL_WRITES, items.length) }, worker));
   return failures;
-}
-
-/** Awaits `promise`, returning undefined instead of throwing if it rejects with `code`. */
-export async function ignoring<T>(code: ErrorCode, promise: Promise<T>): Promise<T | undefined> {
-  try {
-    return await promise;
-  } catch (thrown) {
-    if (hasCode(thrown, code)) return undefined;
-    throw thrown;
-  }
 }

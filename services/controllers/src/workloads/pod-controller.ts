@@ -8,7 +8,7 @@ import {
   labelSelectorMatches,
   splitKey,
 } from "@trireme/api";
-import { type TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { type TriremeError, errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { CachedResource, Informer } from "@trireme/controller";
 import { canonical } from "../shared/canonical.ts";
 import {
@@ -24,7 +24,7 @@ import {
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../shared/expectations.ts";
 import { Freshness, cacheOf } from "../shared/freshness.ts";
 import { controllerOf, controllerReference, isLost, withKind } from "../shared/ownership.ts";
-import { ignoring, inParallel, slowStart } from "../shared/parallel.ts";
+import { inParallel, slowStart } from "../shared/parallel.ts";
 
 /** An object that controls pods. */
 export interface PodOwner extends KubeObject {

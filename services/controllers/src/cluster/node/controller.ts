@@ -11,14 +11,14 @@ import {
   isPodTerminal,
   splitKey,
 } from "@trireme/api";
-import { RunningClock, errorFrom, hasCode } from "@trireme/base";
+import { RunningClock, errorFrom, hasCode, ignoring } from "@trireme/base";
 import { ALL, type Bus, heartbeatCodec, nodeOfSubject } from "@trireme/bus";
 import type { Informer } from "@trireme/controller";
 import { isAgentRestarting } from "@trireme/extensions";
 import { BY_NODE, type ControllerContext, type Outcome, type ReconcilerSpec } from "../../shared/context.ts";
 import { Freshness, cacheOf } from "../../shared/freshness.ts";
 import { withKind } from "../../shared/ownership.ts";
-import { ignoring, inParallel } from "../../shared/parallel.ts";
+import { inParallel } from "../../shared/parallel.ts";
 import { type NodeAction, decideNode, isShutdownLeftover } from "./decide.ts";
 import { EvictionLimiter } from "./eviction.ts";
 import { FenceTimers } from "./fencing.ts";

@@ -1,4 +1,5 @@
 import { RESOURCEQUOTAS, type ResourceQuota, keyOf, splitKey } from "@trireme/api";
+import { ignoring } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import type { Collected, CustomResources } from "../../shared/custom-resources.ts";
 import { canonical } from "../../shared/canonical.ts";
@@ -10,7 +11,6 @@ import {
 } from "../../shared/context.ts";
 import { STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import { withKind } from "../../shared/ownership.ts";
-import { ignoring } from "../../shared/parallel.ts";
 import { countUsage, mayCount, releasesQuota } from "./decide.ts";
 
 /**

@@ -1,5 +1,5 @@
 import { type KubeObject, SECRETS, SERVICEACCOUNTS, type Secret, type ServiceAccount, splitKey } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { hasCode, ignoring } from "@trireme/base";
 import type { ResourceClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
@@ -85,10 +85,7 @@ export class TokenController implements ReconcilerSpec {
     if (isSame(cached)) return cached;
     // Do a live read: a ServiceAccount created together with its Secret may not be cached yet.
     const api = this.context.client.resource<ServiceAccount>(SERVICEACCOUNTS, namespace);
-    const found = await api.get(name).catch((thrown: unknown) => {
-      if (hasCode(thrown, "NotFound")) return undefined;
-      throw thrown;
-    });
+    const found = await ignoring("NotFound", api.get(name));
     return isSame(found) ? found : undefined;
   }
 

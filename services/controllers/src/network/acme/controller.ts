@@ -11,7 +11,7 @@ import {
   internalIpv4,
   isNodeReady,
 } from "@trireme/api";
-import { backoffDelay, errorFrom, sleep } from "@trireme/base";
+import { backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import {
   SETTINGS_CONFIGMAP,
@@ -28,7 +28,6 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
-import { ignoring } from "../../shared/parallel.ts";
 import { ACCOUNT, accountKeyOf } from "./account.ts";
 import { AcmeClient, thumbprintOf } from "./client.ts";
 import { ISSUED, type PresentCertificate, type WantedCertificate, dueAt, wantedCertificates } from "./decide.ts";

@@ -1,4 +1,5 @@
 import { ENDPOINTS, type Endpoints, type Service, keyOf, splitKey } from "@trireme/api";
+import { ignoring } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import {
   BY_SERVICE,
@@ -8,7 +9,6 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
-import { ignoring } from "../../shared/parallel.ts";
 import { type ServiceEndpoints, endpointGroups } from "../pod-endpoints.ts";
 import { hasSelector, podsOf, watchServices } from "../service-pods.ts";
 import { MANAGED_ENDPOINTS, decideEndpoints } from "./decide.ts";

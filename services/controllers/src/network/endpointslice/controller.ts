@@ -1,15 +1,8 @@
-import { ENDPOINTSLICES, type EndpointSlice, type Endpoints, type Service, keyOf, splitKey } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { ENDPOINTSLICES, type EndpointSlice, type Endpoints, type Service, keyOf, prefersLeastBusy, splitKey } from "@trireme/api";
+import { ignoring } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Informer } from "@trireme/controller";
-import { prefersLeastBusy } from "@trireme/extensions";
-import {
-  BY_SERVICE,
-  type ControllerContext,
-  type Outcome,
-  type ReconcilerSpec,
-  combineSubscriptions,
-} from "../../shared/context.ts";
+import { BY_SERVICE, type ControllerContext, type Outcome, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import { inParallel } from "../../shared/parallel.ts";
 import { type ServiceEndpoints, endpointGroups } from "../pod-endpoints.ts";
@@ -73,11 +66,10 @@ export class EndpointSliceController implements ReconcilerSpec {
       const api = this.context.client.resource<EndpointSlice>(ENDPOINTSLICES, namespace);
       if (type === "delete") {
         const { uid } = slice.metadata;
-        try {
-          await api.delete(slice.metadata.name, uid === undefined ? {} : { preconditions: { uid } });
-        } catch (thrown) {
-          if (!hasCode(thrown, "NotFound")) throw thrown;
-        }
+        await ignoring(
+          "NotFound",
+          api.delete(slice.metadata.name, uid === undefined ? {} : { preconditions: { uid } }),
+        );
         return;
       }
       const written = await (type === "create" ? api.create(slice) : api.update(slice));

@@ -1,15 +1,7 @@
-import { SERVICES, type ConfigMap, type Service, keyOf } from "@trireme/api";
-import { errorFrom } from "@trireme/base";
+import { ANNOUNCED, type ConfigMap, SERVICES, SETTINGS_CONFIGMAP, type Service, announcedBy, clusterSettings, keyOf } from "@trireme/api";
+import { errorFrom, ignoring } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
-import { ANNOUNCED, announcedBy, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
-import {
-  BY_SERVICE,
-  type ControllerContext,
-  type Outcome,
-  type ReconcilerSpec,
-  combineSubscriptions,
-} from "../../shared/context.ts";
-import { ignoring } from "../../shared/parallel.ts";
+import { BY_SERVICE, type ControllerContext, type Outcome, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
 import { decideLoadBalancers } from "./decide.ts";
 

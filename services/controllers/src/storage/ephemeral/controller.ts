@@ -1,10 +1,9 @@
 import { PERSISTENTVOLUMECLAIMS, PODS, type PersistentVolumeClaim, type Pod, keyOf, splitKey } from "@trireme/api";
-import { errorFrom } from "@trireme/base";
+import { errorFrom, ignoring } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { claimNameOf, foreignClaimProblem } from "@trireme/scheduling";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { controllerReference, isActive, withKind } from "../../shared/ownership.ts";
-import { ignoring } from "../../shared/parallel.ts";
 
 /** Indexes pods by the keys of the claims of their ephemeral volumes. */
 const BY_EPHEMERAL_CLAIM = "ephemeral claim";

@@ -14,6 +14,7 @@ import {
   keyOf,
   splitKey,
 } from "@trireme/api";
+import { ignoring } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { SETTINGS_CONFIGMAP, clusterSettings, isKeptForUndo, isSettingsConfigMap } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
@@ -27,7 +28,6 @@ import {
 } from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import { controllerOf, withKind } from "../../shared/ownership.ts";
-import { ignoring } from "../../shared/parallel.ts";
 import type { ClaimAction } from "./claim-decision.ts";
 import { CLAIM_PROTECTION, decideClaim } from "./decide-claim.ts";
 import { type VolumeAction, decideVolume } from "./decide-volume.ts";

@@ -1,5 +1,5 @@
 import { CRONJOBS, type CronJob, type CronJobStatus, JOBS, type Job, splitKey } from "@trireme/api";
-import { errorFrom, hasCode } from "@trireme/base";
+import { errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { canonical } from "../../shared/canonical.ts";
 import {
@@ -14,7 +14,6 @@ import {
 } from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import { controllerOf, controllerReference, withKind } from "../../shared/ownership.ts";
-import { ignoring } from "../../shared/parallel.ts";
 import { type CronJobDecision, decideCronJob, withStarted } from "./decide.ts";
 
 // Timers are limited to 2^31 - 1 ms, so split long waits into several requeues.

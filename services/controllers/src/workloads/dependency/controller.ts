@@ -1,14 +1,8 @@
-import { type KubeObject, PODS, type Pod, findCondition, formatTime, keyOf, splitKey } from "@trireme/api";
-import { DEPENDS_ON } from "@trireme/extensions";
-import {
-  type ControllerContext,
-  type Outcome,
-  type ReconcilerSpec,
-  combineSubscriptions,
-} from "../../shared/context.ts";
+import { DEPENDS_ON, type KubeObject, PODS, type Pod, findCondition, formatTime, keyOf, splitKey } from "@trireme/api";
+import { ignoring } from "@trireme/base";
+import { type ControllerContext, type Outcome, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import type { Informers } from "../../shared/informers.ts";
-import { ignoring } from "../../shared/parallel.ts";
 import { decideGate, isGated } from "./decide.ts";
 
 /** Indexes gated pods by namespace. */
@@ -71,6 +65,6 @@ export class DependencyController implements ReconcilerSpec {
     const body = { ...change, metadata: { resourceVersion: metadata.resourceVersion } };
     const pods = this.context.client.resource<Pod>(PODS, metadata.namespace);
     // The watch event of a conflicting write requeues the pod.
-    await ignoring("NotFound", ignoring("Conflict", pods.patch(metadata.name, { type: "strategic", body, ...target })));
+    await ignoring(["NotFound", "Conflict"], pods.patch(metadata.name, { type: "strategic", body, ...target }));
   }
 }

@@ -8,7 +8,7 @@ import {
   labelSelectorMatches,
   splitKey,
 } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { hasCode, ignoring } from "@trireme/base";
 import { canonical } from "../../shared/canonical.ts";
 import {
   controlledBy,
@@ -22,7 +22,6 @@ import {
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import { Freshness, cacheOf } from "../../shared/freshness.ts";
 import { controllerOf, controllerReference, withKind } from "../../shared/ownership.ts";
-import { ignoring } from "../../shared/parallel.ts";
 import { revisionOf } from "./annotations.ts";
 import { type DeploymentAction, decideDeployment } from "./decide.ts";
 import { replicasOf } from "./limits.ts";

@@ -14,6 +14,7 @@ import {
   labelSelectorMatches,
   splitKey,
 } from "@trireme/api";
+import { ignoring } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { canonical } from "../../shared/canonical.ts";
 import {
@@ -25,7 +26,6 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { controllerOf, isLost, withKind } from "../../shared/ownership.ts";
-import { ignoring } from "../../shared/parallel.ts";
 import { type Scale, decideDisruptions } from "./decide.ts";
 
 export interface DisruptionOptions {

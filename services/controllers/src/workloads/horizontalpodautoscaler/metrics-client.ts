@@ -6,10 +6,9 @@ import {
   parseQuantity,
   resourceForKind,
 } from "@trireme/api";
-import { type Clock, TriremeError, errorFrom } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, ignoring } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
 import type { CustomResources } from "../../shared/custom-resources.ts";
-import { ignoring } from "../../shared/parallel.ts";
 import type { Reading, Sample } from "./custom-metrics.ts";
 
 const CUSTOM = { group: "custom.metrics.k8s.io", versions: ["v1beta2", "v1beta1"] };

@@ -1,4 +1,5 @@
 import { JOBS, type Job, PODS, type Pod, apiVersionOf, keyOf, splitKey } from "@trireme/api";
+import { ignoring } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import {
   type ControllerContext,
@@ -7,7 +8,6 @@ import {
   controlledBy,
 } from "../../shared/context.ts";
 import { controllerOf } from "../../shared/ownership.ts";
-import { ignoring } from "../../shared/parallel.ts";
 import { finalizersOf, isTracked } from "./tracking.ts";
 
 /** Removes the tracking finalizer from pods that no longer belong to a Job, so that they can be deleted. */

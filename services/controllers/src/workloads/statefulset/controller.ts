@@ -10,11 +10,11 @@ import {
   type StatefulSet,
   keyOf,
 } from "@trireme/api";
-import { errorFrom } from "@trireme/base";
+import { errorFrom, ignoring } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { type ControllerContext, combineSubscriptions } from "../../shared/context.ts";
 import { controllerOf, controllerReference, withKind } from "../../shared/ownership.ts";
-import { ignoring, inParallel } from "../../shared/parallel.ts";
+import { inParallel } from "../../shared/parallel.ts";
 import { PodController, type SyncResult } from "../pod-controller.ts";
 import {
   REVISION_LABEL,

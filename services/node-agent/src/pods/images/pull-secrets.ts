@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { type Pod, SECRETS, type Secret } from "@trireme/api";
-import { errorFrom, hasCode } from "@trireme/base";
+import { errorFrom, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Logger } from "@trireme/telemetry";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
@@ -12,12 +12,7 @@ export type SecretReader = (namespace: string, name: string) => Promise<Secret |
 /** Reads Secrets from the API. */
 export function apiSecretReader(client: ApiClient): SecretReader {
   return async (namespace, name) => {
-    try {
-      return await client.resource<Secret>(SECRETS, namespace).get(name);
-    } catch (error) {
-      if (hasCode(error, "NotFound")) return undefined;
-      throw error;
-    }
+    return ignoring("NotFound", client.resource<Secret>(SECRETS, namespace).get(name));
   };
 }
 

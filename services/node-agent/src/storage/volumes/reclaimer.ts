@@ -1,17 +1,9 @@
 import { lstat } from "node:fs/promises";
 import { join } from "node:path";
-import { HOSTNAME_LABEL, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
-import { type Clock, backoffDelay } from "@trireme/base";
-import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { HOSTNAME_LABEL, LOCAL_PATH_FINALIZER, MOVED_FROM, PERSISTENTVOLUMES, type PersistentVolume, VOLUME_DISCARDED, isKeptForUndo, volumeBlockedReason } from "@trireme/api";
+import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
-import {
-  LOCAL_PATH_FINALIZER,
-  MOVED_FROM,
-  VOLUME_DISCARDED,
-  isKeptForUndo,
-  volumeBlockedReason,
-} from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "./claims.ts";
 import { diskUsage } from "./disk-usage.ts";
@@ -136,11 +128,10 @@ export class Reclaimer {
     if (path !== undefined && reclaimStep(volume, node) === "remove") await this.removeDirectory(path);
     const remaining = finalizers.filter((finalizer) => finalizer !== LOCAL_PATH_FINALIZER);
     const body = { metadata: { uid, resourceVersion, finalizers: remaining } };
-    try {
-      await client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, { type: "merge", body });
-    } catch (error) {
-      if (!hasCode(error, "NotFound")) throw error;
-    }
+    await ignoring(
+      "NotFound",
+      client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, { type: "merge", body }),
+    );
     log.info("volume reclaimed", { volume: name, path });
   }
 

@@ -8,7 +8,7 @@ import {
   apiVersionOf,
   podSpecOf,
 } from "@trireme/api";
-import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { TriremeError, errorFrom, hasCode, ignoring } from "@trireme/base";
 import {
   ComposeError,
   type Conversion,
@@ -34,7 +34,7 @@ import { request } from "../../api/http.ts";
 import { type Deployed, type Plan, type Write, deletionsOf, isReplaceable, verbOf } from "../../model/deploy-plan.ts";
 import { CLAIMS, CONFIGMAPS, type Kind, PODS, SECRETS, pathOf } from "../../model/kinds.ts";
 import { type Pasted, convertPasted, loadPasted } from "../../model/pasted-project.ts";
-import { type Report, applyObject, ignoring, readLive } from "./requests.ts";
+import { type Report, applyObject, readLive } from "./requests.ts";
 import { readRevisions } from "./revisions.ts";
 
 /** Longer than the timeout of an apiserver, whose error is the more precise one. */
@@ -125,7 +125,7 @@ async function pinImages(
       body,
       timeoutMs: INSPECT_REQUEST_MS,
     });
-  const pulled = await ignoring(["NotFound"], request<ConfigMap>(pathOf(CONFIGMAPS, name, PULLED)));
+  const pulled = await ignoring("NotFound", request<ConfigMap>(pathOf(CONFIGMAPS, name, PULLED)));
   const known = pinsByImage(
     history.map(({ application }) => application),
     pulledPins(pulled),

@@ -1,22 +1,13 @@
-import { type KubeObject, parseWarnings } from "@trireme/api";
-import { type ErrorCode, errorFrom } from "@trireme/base";
-import { COMPOSE_MANAGER } from "@trireme/extensions";
+import { COMPOSE_MANAGER, type KubeObject, parseWarnings } from "@trireme/api";
+import { ignoring } from "@trireme/base";
 import { request } from "../../api/http.ts";
 import { pathOfObject } from "../../model/deploy-plan.ts";
 
 /** Receives a description of the present step. */
 export type Report = (step: string) => void;
 
-/** Returns undefined if the request fails with one of the codes. */
-export function ignoring<T>(codes: readonly ErrorCode[], result: Promise<T>): Promise<T | undefined> {
-  return result.catch((thrown: unknown) => {
-    if (codes.includes(errorFrom(thrown).code)) return undefined;
-    throw thrown;
-  });
-}
-
 export const readLive = (object: KubeObject): Promise<KubeObject | undefined> =>
-  ignoring(["NotFound"], request<KubeObject>(pathOfObject(object)));
+  ignoring("NotFound", request<KubeObject>(pathOfObject(object)));
 
 /** Applies an object as the field manager of `tri apply`, so that either removes the fields that the other has set. */
 export async function applyObject(object: KubeObject, dryRun?: "All") {

@@ -1,6 +1,6 @@
 /** Reads and extends the history that `tri rollback` uses. */
 import { type Secret, formatTime, fromBase64 } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, ignoring } from "@trireme/base";
 import {
   MAX_INFLATED_BYTES,
   MAX_REVISION_BYTES,
@@ -17,7 +17,6 @@ import {
 import { patch, request } from "../../api/http.ts";
 import { type Deployed, type Plan, provenRevision } from "../../model/deploy-plan.ts";
 import { SECRETS, pathOf } from "../../model/kinds.ts";
-import { ignoring } from "./requests.ts";
 
 /** Skips malformed and forged revisions. */
 export async function readRevisions(project: string): Promise<Pick<Deployed, "stored" | "history">> {
@@ -66,6 +65,6 @@ export async function recordRevision({ application, deployed }: Plan): Promise<v
   }
   await request(pathOf(SECRETS, application.name), { method: "POST", body: revisionSecret(next, content) });
   for (const revision of expiredRevisions([...history, next])) {
-    await ignoring(["NotFound"], request(pathTo(revision), { method: "DELETE" }));
+    await ignoring("NotFound", request(pathTo(revision), { method: "DELETE" }));
   }
 }

@@ -1,13 +1,13 @@
 /** Runs a plan in the order of `tri apply --detach`. */
 import { type KubeObject, podSpecOf } from "@trireme/api";
-import { TriremeError, errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom, ignoring } from "@trireme/base";
 import { PULLED } from "@trireme/compose";
 import { request } from "../../api/http.ts";
 import { type Plan, isSamePlan, newNamespaceOf, obstaclesOf, pathOfObject, titleOf } from "../../model/deploy-plan.ts";
 import { ACCOUNTS, CONFIGMAPS, pathOf } from "../../model/kinds.ts";
 import type { Pasted } from "../../model/pasted-project.ts";
 import { planProject } from "./plan.ts";
-import { type Report, applyObject, ignoring, readLive } from "./requests.ts";
+import { type Report, applyObject, readLive } from "./requests.ts";
 import { recordRevision } from "./revisions.ts";
 
 const WAIT_MS = 300_000;
@@ -22,7 +22,7 @@ export async function deployProject(pasted: Pasted, reviewed: Plan, report: Repo
     await applyObject(namespace);
     // Without it, the dry run of a pod fails before Pod Security checks it.
     const account = pathOf(ACCOUNTS, name, "default");
-    await waitUntil(`${name} has no service account yet`, () => ignoring(["NotFound"], request(account)));
+    await waitUntil(`${name} has no service account yet`, () => ignoring("NotFound", request(account)));
   }
   const plan = await planProject(pasted, { pins: true, report });
   const obstacles = obstaclesOf(plan);
@@ -43,7 +43,7 @@ export async function deployProject(pasted: Pasted, reviewed: Plan, report: Repo
 }
 
 async function write({ application, writes }: Plan, report: Report): Promise<void> {
-  await ignoring(["NotFound"], request(pathOf(CONFIGMAPS, application.name, PULLED), { method: "DELETE" }));
+  await ignoring("NotFound", request(pathOf(CONFIGMAPS, application.name, PULLED), { method: "DELETE" }));
   // Deletions come first: a renamed database must stop before its successor opens the same volume.
   const leaving = writes.flatMap(({ verb, current }) => (verb === "delete" || verb === "replace" ? current! : []));
   if (leaving.length > 0) report(`Deleting ${leaving.map(titleOf).join(", ")}`);
@@ -59,7 +59,7 @@ async function write({ application, writes }: Plan, report: Report): Promise<voi
 async function remove(object: KubeObject): Promise<void> {
   const { uid } = object.metadata;
   const body = { preconditions: { uid }, propagationPolicy: podSpecOf(object) ? "Foreground" : "Background" };
-  await ignoring(["NotFound"], request(pathOfObject(object), { method: "DELETE", body }));
+  await ignoring("NotFound", request(pathOfObject(object), { method: "DELETE", body }));
   await waitUntil(
     `${titleOf(object)} is still terminating`,
     async () => (await readLive(object))?.metadata.uid !== uid,
