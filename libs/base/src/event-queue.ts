@@ -1,6 +1,7 @@
 interface Timed {
   readonly at: number;
-  readonly sequence: number;
+  /** Orders events of the same time. Without it, their order is unspecified. */
+  readonly sequence?: number;
 }
 
 /** A binary heap, ordered by time, then by sequence number. */
@@ -41,5 +42,5 @@ export class EventQueue<E extends Timed> {
 }
 
 function before(a: Timed, b: Timed): boolean {
-  return a.at < b.at || (a.at === b.at && a.sequence < b.sequence);
+  return a.at < b.at || (a.at === b.at && (a.sequence ?? 0) < (b.sequence ?? 0));
 }

@@ -1,4 +1,4 @@
-import { assert } from "@trireme/base";
+import { EventQueue, assert } from "@trireme/base";
 import type { Leases } from "./leases.ts";
 
 /**
@@ -48,7 +48,7 @@ export class Lessor {
   /** Leases returned by {@link takeExpired}. */
   private readonly expiring = new Set<bigint>();
   /** One item per timer. A renewal updates only the timer; an item popped before the new expiry is requeued. */
-  private readonly queue = new ExpiryQueue();
+  private queue = new EventQueue<QueueItem>();
   /** Leases that this leader has checkpointed and whose checkpoint has not been cleared yet. */
   private readonly checkpointed = new Set<bigint>();
   private toCheckpoint: bigint[] = [];
@@ -102,7 +102,7 @@ export class Lessor {
   demote(): void {
     this.timers = undefined;
     this.expiring.clear();
-    this.queue.clear();
+    this.queue = new EventQueue();
     this.checkpointed.clear();
     this.toCheckpoint = [];
   }
@@ -243,46 +243,5 @@ export class Lessor {
       expired.push(timer.id);
     }
     return expired;
-  }
-}
-
-/** A binary heap ordered by time. */
-class ExpiryQueue {
-  private heap: QueueItem[] = [];
-
-  peek(): QueueItem | undefined {
-    return this.heap[0];
-  }
-
-  clear(): void {
-    this.heap = [];
-  }
-
-  push(item: QueueItem): void {
-    const { heap } = this;
-    let at = heap.push(item) - 1;
-    while (at > 0) {
-      const parent = (at - 1) >> 1;
-      if (heap[parent]!.at <= item.at) break;
-      heap[at] = heap[parent]!;
-      at = parent;
-    }
-    heap[at] = item;
-  }
-
-  pop(): void {
-    const { heap } = this;
-    const last = heap.pop();
-    if (last === undefined || heap.length === 0) return;
-    let at = 0;
-    for (;;) {
-      let child = 2 * at + 1;
-      if (child >= heap.length) break;
-      if (child + 1 < heap.length && heap[child + 1]!.at < heap[child]!.at) child += 1;
-      if (heap[child]!.at >= last.at) break;
-      heap[at] = heap[child]!;
-      at = child;
-    }
-    heap[at] = last;
   }
 }
