@@ -8,6 +8,7 @@
  * - read the object before repeating a write after `Unknown`: the write was sent, but no response arrived. The client
  *   retries only reads and requests that were never sent.
  */
+export { checkServer } from "./client-tls.ts";
 export { type ClientOptions, createApiClient } from "./client.ts";
 export { delegatedAuthorizer } from "./delegated-authorizer.ts";
 export {
@@ -26,6 +27,7 @@ export {
 export { type LogLine, LogLines } from "./log-lines.ts";
 export { collectionPath, objectPath, queryString } from "./paths.ts";
 export { pushedImageKey } from "./pushed-images.ts";
+export { ServerPool } from "./server-pool.ts";
 export { errorFromResponse, errorFromStatus } from "./status-error.ts";
 export { type ClientTiming, DEFAULT_TIMING } from "./timing.ts";
 export type {

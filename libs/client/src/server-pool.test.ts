@@ -17,6 +17,15 @@ describe("ServerPool", () => {
     expect(pool.order()).toEqual(["a", "c", "b"]);
   });
 
+  it("stays with the next server after repeated and late failures of the first", () => {
+    const pool = new ServerPool(["a", "b", "c"]);
+    for (let i = 0; i < 5; i++) pool.markDown("a");
+    expect(pool.order()).toEqual(["b", "c", "a"]);
+    pool.markUp("b");
+    pool.markDown("a");
+    expect(pool.order()).toEqual(["b", "c", "a"]);
+  });
+
   it("keeps the order of remaining servers in a new list, adds new ones at the end and removes others", () => {
     const pool = new ServerPool(["a", "b", "c"]);
     pool.markDown("b");

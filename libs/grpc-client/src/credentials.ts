@@ -1,7 +1,8 @@
 import { isIP } from "node:net";
-import { type PeerCertificate, checkServerIdentity } from "node:tls";
+import type { PeerCertificate } from "node:tls";
 import { type ChannelCredentials, type ChannelOptions, credentials } from "@grpc/grpc-js";
 import { TriremeError } from "@trireme/base";
+import { checkServer } from "@trireme/client";
 
 /** Client identity: a certificate (PEM), a bearer token, or a function that returns the current token. */
 export type Identity =
@@ -64,14 +65,4 @@ export function channelTo(address: string, ca: string | Buffer, identity: Identi
         : credentials.createSsl(Buffer.from(ca), Buffer.from(key), Buffer.from(cert), verify),
     options: isAddress ? { ...CHANNEL, "grpc.ssl_target_name_override": SERVER_NAME } : CHANNEL,
   };
-}
-
-/**
- * Runs Node's server identity check and also rejects `system:` common names. Older releases signed node serving
- * certificates with the cluster CA, and a node must not be able to impersonate an apiserver.
- */
-function checkServer(host: string, certificate: PeerCertificate): Error | undefined {
-  const name = String(certificate.subject?.CN ?? "");
-  if (name.startsWith("system:")) return new Error(`the certificate belongs to "${name}", not to an apiserver`);
-  return checkServerIdentity(host, certificate);
 }

@@ -13,7 +13,7 @@ it.each<[string, (transport: Transport, settings: CallSettings, open: () => Call
   const cancelling = new AbortController();
   vi.spyOn(transport, "connect").mockImplementation(() => {
     cancelling.abort();
-    return Promise.resolve(0);
+    return Promise.resolve("127.0.0.1:1");
   });
   const open = vi.fn<() => Call>(() => Object.assign(new PassThrough().end(), { cancel() {} }) as unknown as Call);
   await expect(run(transport, { signal: cancelling.signal }, open)).rejects.toMatchObject({ code: "Cancelled" });

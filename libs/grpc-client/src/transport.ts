@@ -10,10 +10,10 @@ import {
   status,
 } from "@grpc/grpc-js";
 import { TriremeError, sleep } from "@trireme/base";
+import { ServerPool } from "@trireme/client";
 import { HealthClient } from "@trireme/proto/grpc/health/v1/health";
 import { ManifestServiceClient } from "@trireme/proto/trireme/api/v1/manifest";
 import { type Identity, SLOW_KEEPALIVE, channelTo } from "./credentials.ts";
-import { ServerOrder } from "./server-order.ts";
 import { StatusError, errorFromCall, isUnavailable } from "./status-error.ts";
 
 /** Addresses and credentials for the apiservers. */
@@ -60,47 +60,49 @@ export class Transport {
   readonly servers: readonly string[];
   private readonly options: TransportOptions;
   /** One client per server for reads, which fail over quickly, and one for writes and exec. */
-  private readonly clients: Readonly<Record<CallKind, readonly ManifestServiceClient[]>>;
-  private readonly order: ServerOrder;
+  private readonly clients: Readonly<Record<CallKind, ReadonlyMap<string, ManifestServiceClient>>>;
+  private readonly pool: ServerPool;
 
   constructor(options: TransportOptions) {
     if (options.servers.length === 0)
       throw new TriremeError("BadRequest", "servers must contain at least one host:port");
     this.options = options;
     this.servers = options.servers;
-    this.order = new ServerOrder(options.servers.length);
-    const clientsWith = (keepalive: ChannelOptions): ManifestServiceClient[] =>
-      options.servers.map((address) => {
-        const channel = channelTo(address, options.ca, options);
-        return new ManifestServiceClient(address, channel.credentials, { ...channel.options, ...keepalive });
-      });
+    this.pool = new ServerPool(options.servers);
+    const clientsWith = (keepalive: ChannelOptions): Map<string, ManifestServiceClient> =>
+      new Map(
+        options.servers.map((address) => {
+          const { credentials, options: defaults } = channelTo(address, options.ca, options);
+          return [address, new ManifestServiceClient(address, credentials, { ...defaults, ...keepalive })];
+        }),
+      );
     this.clients = { read: clientsWith({}), write: clientsWith(SLOW_KEEPALIVE) };
   }
 
   /** `host:port` of the currently preferred server. */
   get currentServer(): string {
-    return this.servers[this.order.order()[0]!]!;
+    return this.pool.order()[0]!;
   }
 
   /** Closes all connections. Calls in flight fail. */
   close(): void {
-    for (const client of Object.values(this.clients).flat()) client.close();
+    for (const clients of Object.values(this.clients)) clients.forEach((client) => client.close());
   }
 
   /** Makes a unary call. Reads are retried on other servers; writes only if they were never sent. */
   async unary<A>(what: string, kind: CallKind, settings: CallSettings, run: Run<A>): Promise<A> {
     const deadline = Date.now() + (settings.timeoutMs ?? this.options.timeoutMs ?? TIMEOUT_MS);
     for (;;) {
-      const index = await this.connect(what, kind, deadline, settings.signal);
+      const server = await this.connect(what, kind, deadline, settings.signal);
       try {
-        const response = await this.callOnce(this.clients[kind][index]!, what, deadline, settings.signal, run);
-        this.order.succeeded(index);
+        const response = await this.callOnce(this.clients[kind].get(server)!, what, deadline, settings.signal, run);
+        this.pool.markUp(server);
         return response;
       } catch (thrown) {
         const error = thrown as StatusError;
-        if (error.grpcCode === status.DEADLINE_EXCEEDED && !error.fromServer) this.order.failed(index);
+        if (error.grpcCode === status.DEADLINE_EXCEEDED && !error.fromServer) this.pool.markDown(server);
         if (settings.signal?.aborted === true || !isUnavailable(error)) throw error;
-        this.order.failed(index);
+        this.pool.markDown(server);
         const wasSent = error.fromServer || !error.message.includes(NEVER_SENT);
         if (kind === "write" && wasSent) throw error.fromServer ? error : unknown(what, error);
         await retryDelay(what, deadline, settings.signal, error);
@@ -116,25 +118,25 @@ export class Transport {
   ): AsyncGenerator<A, void, undefined> {
     const until = settings.timeoutMs === undefined ? undefined : Date.now() + settings.timeoutMs;
     const connectDeadline = Date.now() + (this.options.timeoutMs ?? TIMEOUT_MS);
-    const index = await this.connect(
+    const server = await this.connect(
       what,
       "read",
       Math.min(until ?? connectDeadline, connectDeadline),
       settings.signal,
     );
     if (settings.signal?.aborted) throw cancelled(what);
-    const call = open(this.clients.read[index]!, this.metadata(), until === undefined ? {} : { deadline: until });
+    const call = open(this.clients.read.get(server)!, this.metadata(), until === undefined ? {} : { deadline: until });
     // The iterator throws the error; an error event without a listener would end the process.
     call.on("error", () => undefined);
     const onAbort = (): void => call.cancel();
     settings.signal?.addEventListener("abort", onAbort, { once: true });
     try {
       for await (const message of call as AsyncIterable<A>) yield message;
-      this.order.succeeded(index);
+      this.pool.markUp(server);
     } catch (thrown) {
       const error = errorFromCall(thrown as ServiceError, what);
       if (settings.signal?.aborted) throw cancelled(what);
-      if (isUnavailable(error)) this.order.failed(index);
+      if (isUnavailable(error)) this.pool.markDown(server);
       throw error;
     } finally {
       settings.signal?.removeEventListener("abort", onAbort);
@@ -155,9 +157,9 @@ export class Transport {
     const { signal, timeoutMs } = settings;
     const until = timeoutMs === undefined ? undefined : Date.now() + timeoutMs;
     const connectDeadline = Date.now() + (this.options.timeoutMs ?? TIMEOUT_MS);
-    const index = await this.connect(what, "write", Math.min(until ?? connectDeadline, connectDeadline), signal);
+    const server = await this.connect(what, "write", Math.min(until ?? connectDeadline, connectDeadline), signal);
     if (signal?.aborted) throw cancelled(what);
-    const call = open(this.clients.write[index]!, this.metadata(), until === undefined ? {} : { deadline: until });
+    const call = open(this.clients.write.get(server)!, this.metadata(), until === undefined ? {} : { deadline: until });
     call.on("error", () => undefined);
     const onAbort = (): void => call.cancel();
     signal?.addEventListener("abort", onAbort, { once: true });
@@ -209,14 +211,14 @@ export class Transport {
     );
   }
 
-  /** Returns the index of a connected server, preferably the current one. Tries all servers until the deadline. */
-  async connect(what: string, kind: CallKind, deadline: number, signal: AbortSignal | undefined): Promise<number> {
+  /** Returns the address of a connected server, preferably the current one. Tries all servers until the deadline. */
+  async connect(what: string, kind: CallKind, deadline: number, signal: AbortSignal | undefined): Promise<string> {
     for (;;) {
-      for (const index of this.order.order()) {
+      for (const server of this.pool.order()) {
         if (signal?.aborted === true) throw cancelled(what);
         const connectDeadline = Math.min(deadline, Date.now() + CONNECT_MS);
-        if (await isConnected(this.clients[kind][index]!, connectDeadline)) return index;
-        this.order.failed(index);
+        if (await isConnected(this.clients[kind].get(server)!, connectDeadline)) return server;
+        this.pool.markDown(server);
       }
       await retryDelay(what, deadline, signal, undefined, `no apiserver is reachable at ${this.servers.join(", ")}`);
     }
