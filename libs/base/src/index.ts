@@ -35,7 +35,7 @@ export { fnv1a } from "./fnv1a.ts";
 export { collectWhenIdle } from "./idle-collection.ts";
 export { Keepalive } from "./keepalive.ts";
 export { ManualClock } from "./manual-clock.ts";
-export { ownValue } from "./own-value.ts";
+export { isRecord, ownValue } from "./own-value.ts";
 export { PingTimeout } from "./ping-timeout.ts";
 export { type Prng, createPrng } from "./prng.ts";
 export { RunningClock } from "./running-clock.ts";

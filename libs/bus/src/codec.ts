@@ -1,4 +1,4 @@
-import { TriremeError } from "@trireme/base";
+import { TriremeError, isRecord } from "@trireme/base";
 import { Packr } from "msgpackr";
 
 // Disable msgpackr records: they require shared structures, without which a peer silently decodes wrong values.
@@ -16,10 +16,6 @@ export interface Codec<T> {
   encode(message: T): Uint8Array;
   /** Throws `BadRequest` unless the bytes are a valid message of this version. */
   decode(bytes: Uint8Array): T;
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 /** Creates a codec for version 1 messages that validates them with `check`. */
@@ -54,8 +50,4 @@ export function isText(value: unknown, max = 1024): value is string {
 
 export function isCount(value: unknown, min = 0): value is number {
   return Number.isSafeInteger(value) && (value as number) >= min;
-}
-
-export function isMap(value: unknown): value is Record<string, unknown> {
-  return isRecord(value);
 }

@@ -1,4 +1,5 @@
-import { type Codec, createCodec, isCount, isMap, isText } from "./codec.ts";
+import { isRecord } from "@trireme/base";
+import { type Codec, createCodec, isCount, isText } from "./codec.ts";
 
 /** Kubernetes watch event types. */
 export type EventType = "ADDED" | "MODIFIED" | "DELETED";
@@ -60,7 +61,7 @@ export const streamCodec: Codec<StreamMessage> = createCodec<StreamMessage>("str
   if (m["kind"] !== "event") return "kind must be event or bookmark";
   if (!EVENT_TYPES.has(m["type"])) return "type must be ADDED, MODIFIED or DELETED";
   if (!isText(m["key"], 512) || !m["key"].includes("/")) return "key must be <namespace>/<name>";
-  if (m["object"] !== undefined && !(isMap(m["object"]) && isMap(m["object"]["metadata"])))
+  if (m["object"] !== undefined && !(isRecord(m["object"]) && isRecord(m["object"]["metadata"])))
     return "object must have metadata";
   return undefined;
 });
@@ -101,7 +102,7 @@ export interface Sample extends Usage {
 }
 
 function isUsage(value: unknown): value is Record<string, unknown> {
-  return isMap(value) && isCount(value["cpuMillis"]) && isCount(value["memoryBytes"]);
+  return isRecord(value) && isCount(value["cpuMillis"]) && isCount(value["memoryBytes"]);
 }
 
 export const sampleCodec: Codec<Sample> = createCodec<Sample>("sample", (m) => {
@@ -109,9 +110,9 @@ export const sampleCodec: Codec<Sample> = createCodec<Sample>("sample", (m) => {
   for (const name of ["atMs", "windowMs", "cpuMillis", "memoryBytes"]) {
     if (!isCount(m[name])) return `${name} must be a non-negative integer`;
   }
-  if (!isMap(m["pods"])) return "pods must be a map";
+  if (!isRecord(m["pods"])) return "pods must be a map";
   for (const [key, pod] of Object.entries(m["pods"])) {
-    if (!isUsage(pod) || !isCount(pod["windowMs"]) || !isMap(pod["containers"]))
+    if (!isUsage(pod) || !isCount(pod["windowMs"]) || !isRecord(pod["containers"]))
       return `pods[${key}] must be a usage sample`;
     if (!Object.values(pod["containers"]).every(isUsage))
       return `pods[${key}].containers must be a map of usage samples`;
@@ -133,7 +134,7 @@ const MAX_KEY_LENGTH = 2 * 253 + 1;
 
 export const ackCodec: Codec<Ack> = createCodec<Ack>("ack", (m) => {
   if (!isText(m["node"], 253) || m["node"] === "") return "node must be a node name";
-  if (!isMap(m["applied"])) return "applied must be a map";
+  if (!isRecord(m["applied"])) return "applied must be a map";
   if (Object.keys(m["applied"]).length > MAX_APPLIED) return `applied must have at most ${MAX_APPLIED} keys`;
   for (const [key, revision] of Object.entries(m["applied"])) {
     if (key.length > MAX_KEY_LENGTH || !isCount(revision)) return `applied[${key}] must be a revision`;

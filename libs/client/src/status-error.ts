@@ -1,4 +1,4 @@
-import { type ErrorCause, type ErrorCode, type ErrorDetails, TriremeError } from "@trireme/base";
+import { type ErrorCause, type ErrorCode, type ErrorDetails, TriremeError, isRecord } from "@trireme/base";
 
 /** Status reasons that map directly to an {@link ErrorCode}. */
 const REASONS: ReadonlySet<string> = new Set<ErrorCode>([
@@ -50,7 +50,7 @@ const MAX_QUOTE = 200;
 type Json = Readonly<Record<string, unknown>>;
 
 function asRecord(value: unknown): Json | undefined {
-  return typeof value === "object" && value !== null && !Array.isArray(value) ? (value as Json) : undefined;
+  return isRecord(value) ? value : undefined;
 }
 
 function text(value: unknown): string | undefined {

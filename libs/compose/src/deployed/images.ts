@@ -1,6 +1,6 @@
 /** The versions of the images that a project uses. */
-import type { ConfigMap } from "@trireme/api";
-import { type InspectedImage, isImageName } from "@trireme/extensions";
+import { type ConfigMap, type InspectedImage, isImageName } from "@trireme/api";
+import { isRecord } from "@trireme/base";
 import type { ImageHealthcheck, ImageInfo, ServiceImage } from "../conversion.ts";
 import { resolvePath } from "../files.ts";
 
@@ -82,7 +82,7 @@ export function imageInfoOf({ architectures, config, reference }: InspectedImage
 }
 
 function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value) ? { ...value } : {};
+  return isRecord(value) ? { ...value } : {};
 }
 
 function portOf(text: string): ImageInfo["ports"] {

@@ -1,15 +1,12 @@
 /** Compares and edits JSON by field. Lists are atomic, since custom resources declare no merge keys to a client. */
+import { isRecord } from "@trireme/base";
 
 export type Path = readonly string[];
 
 type JsonObject = Readonly<Record<string, unknown>>;
 
-function isObject(value: unknown): value is JsonObject {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
 export function fieldAt(value: unknown, path: Path): unknown {
-  return path.reduce((at, key) => (isObject(at) && Object.hasOwn(at, key) ? at[key] : undefined), value);
+  return path.reduce((at, key) => (isRecord(at) && Object.hasOwn(at, key) ? at[key] : undefined), value);
 }
 
 /** Returns a copy with the field set, or without the field if `value` is undefined. */
@@ -35,7 +32,7 @@ export function withFieldsOf<T>(target: T, source: T, paths: readonly Path[]): T
 export function differences(a: unknown, b: unknown, path: Path = []): Path[] {
   const isMap = path.length === 2 && path[0] === "metadata" && ["labels", "annotations"].includes(path[1]!);
   const [left, right] = isMap ? [a ?? {}, b ?? {}] : [a, b];
-  if (!isObject(left) || !isObject(right)) return isSame(left, right) ? [] : [path];
+  if (!isRecord(left) || !isRecord(right)) return isSame(left, right) ? [] : [path];
   const keys = new Set([...Object.keys(left), ...Object.keys(right)]);
   return [...keys].flatMap((key) => differences(fieldAt(left, [key]), fieldAt(right, [key]), [...path, key]));
 }

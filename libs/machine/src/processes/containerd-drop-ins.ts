@@ -6,7 +6,7 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { TriremeError, errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom, isRecord } from "@trireme/base";
 import { writePrivateFile } from "@trireme/pki";
 import { parse, stringify } from "smol-toml";
 
@@ -69,5 +69,5 @@ function merge(base: Table, added: Table, own: Table, parents: readonly string[]
 }
 
 function isTable(value: unknown): value is Table {
-  return typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Date);
+  return isRecord(value) && !(value instanceof Date);
 }

@@ -1,5 +1,6 @@
 /** Decides which writes the history keeps, and describes them. */
 import { type Event, type KubeObject, type Pod, type ResourceCatalog, stringifyObject } from "@trireme/api";
+import { isRecord } from "@trireme/base";
 import type { Change, EventEntry, HistoryEntry } from "@trireme/history";
 import { deepEqual } from "../registry/equality.ts";
 import type { StoredEvent } from "../request/stored-object.ts";
@@ -139,7 +140,7 @@ function addChangedFields(fields: string[], path: string, before: unknown, after
     for (let i = 0; i < Math.max(left.length, right.length); i++) {
       if (left[i] !== right[i]) addChangedFields(fields, `${path}[${i}]`, left[i], right[i]);
     }
-  } else if (isShort && isMap(left) && isMap(right)) {
+  } else if (isShort && isRecord(left) && isRecord(right)) {
     for (const key of Object.keys({ ...left, ...right })) {
       if (left[key] === right[key]) continue;
       // Most writes are status updates, so compare the spec without building paths.
@@ -148,10 +149,6 @@ function addChangedFields(fields: string[], path: string, before: unknown, after
       addChangedFields(fields, inner, left[key], right[key]);
     }
   } else if (!deepEqual(left, right)) fields.push(clip(path));
-}
-
-function isMap(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function firstLabels(labels: Readonly<Record<string, string>>): Readonly<Record<string, string>> {

@@ -1,7 +1,9 @@
+import { isRecord } from "@trireme/base";
+
 /** Serializes a value for comparison: sorts keys and omits fields that are undefined, null or empty lists. */
 export function canonical(value: unknown): string {
   return JSON.stringify(value, (_key, item: unknown) =>
-    typeof item === "object" && item !== null && !Array.isArray(item)
+    isRecord(item)
       ? Object.fromEntries(
           Object.entries(item)
             .filter(

@@ -1,4 +1,5 @@
 import { type KubeObject, fromBase64 } from "@trireme/api";
+import { isRecord } from "@trireme/base";
 import { desiredState } from "@trireme/history";
 
 const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
@@ -13,9 +14,6 @@ export function desiredOf(object: KubeObject): KubeObject {
   return JSON.parse(JSON.stringify({ apiVersion, kind, metadata: kept, ...rest })) as KubeObject;
 }
 
-const isMap = (value: unknown): value is Record<string, unknown> =>
-  typeof value === "object" && value !== null && !Array.isArray(value);
-
 /** Returns the JSON merge patch (RFC 7386) from `before` to `after`, or undefined if they are equal. */
 export function mergePatch(before: unknown, after: unknown): unknown {
   if (Array.isArray(before) && Array.isArray(after)) {
@@ -23,7 +21,7 @@ export function mergePatch(before: unknown, after: unknown): unknown {
       before.length === after.length && before.every((item, i) => mergePatch(item, after[i]) === undefined);
     return isEqual ? undefined : after;
   }
-  if (!isMap(before) || !isMap(after)) return before === after ? undefined : after;
+  if (!isRecord(before) || !isRecord(after)) return before === after ? undefined : after;
   const own = (map: Record<string, unknown>, key: string): unknown => (Object.hasOwn(map, key) ? map[key] : undefined);
   const entries = Object.keys({ ...before, ...after })
     .map((key) => [key, Object.hasOwn(after, key) ? mergePatch(own(before, key), after[key]) : null] as const)

@@ -3,7 +3,7 @@
  * confusion attacks that use the public key as an HMAC secret.
  */
 import { type KeyObject, createHash, createPrivateKey, createPublicKey, sign, verify } from "node:crypto";
-import { BoundedMap, TriremeError } from "@trireme/base";
+import { BoundedMap, TriremeError, isRecord } from "@trireme/base";
 
 const ALGORITHM = "ES256";
 /** P-256 signatures in JWTs are two 32-byte numbers, not DER. */
@@ -85,9 +85,7 @@ function encode(value: object): string {
 function decode(part: string): Record<string, unknown> | undefined {
   try {
     const value: unknown = JSON.parse(Buffer.from(part, "base64url").toString("utf8"));
-    return typeof value === "object" && value !== null && !Array.isArray(value)
-      ? (value as Record<string, unknown>)
-      : undefined;
+    return isRecord(value) ? value : undefined;
   } catch {
     return undefined;
   }

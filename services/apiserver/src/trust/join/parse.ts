@@ -1,4 +1,4 @@
-import { TriremeError } from "@trireme/base";
+import { TriremeError, isRecord } from "@trireme/base";
 import type { HostProof, IdentityRequests, JoinRequest } from "@trireme/pki";
 
 /** Parses a join request. Throws BadRequest. */
@@ -39,7 +39,7 @@ export function parseMove(body: unknown): IdentityRequests & { readonly address:
 type Fields = Readonly<Record<string, unknown>>;
 
 function objectOf(value: unknown, what: string): Fields {
-  if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Fields;
+  if (isRecord(value)) return value;
   throw new TriremeError("BadRequest", `${what} must be a JSON object`);
 }
 
