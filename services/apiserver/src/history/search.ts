@@ -1,3 +1,4 @@
+import { formatTime } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import { type HistoryPage, type HistoryQuery, qualifiedResource } from "@trireme/history";
 import type { Archive } from "./archive.ts";
@@ -127,17 +128,13 @@ function lossesOf(archive: Archive, reader: Reader, query: Query & { readonly si
     ...evictions.map(({ source, namespace, time }) => {
       const [what, setting] = source === "event" ? ["events", "events"] : [`${source} changes`, "changes"];
       const where = namespace === "" ? "of cluster-scoped objects" : `in namespace ${namespace}`;
-      return `${what} ${where} until ${timeOf(time)} were removed to stay within the setting history.${setting}-mib`;
+      return `${what} ${where} until ${formatTime(time)} were removed to stay within the setting history.${setting}-mib`;
     }),
   ];
 }
 
 function describeGap({ after, until, from, to }: Gap): string {
   return until - after > RESTORED_REVISIONS
-    ? `the cluster was restored before ${timeOf(to)}: earlier changes may have been reverted without an entry`
-    : `entries between ${timeOf(from)} and ${timeOf(to)} may be missing: no reachable server has recorded them`;
-}
-
-function timeOf(ms: number): string {
-  return `${new Date(ms).toISOString().slice(0, 19)}Z`;
+    ? `the cluster was restored before ${formatTime(to)}: earlier changes may have been reverted without an entry`
+    : `entries between ${formatTime(from)} and ${formatTime(to)} may be missing: no reachable server has recorded them`;
 }

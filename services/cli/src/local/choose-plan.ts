@@ -1,4 +1,4 @@
-import { TriremeError } from "@trireme/base";
+import { TriremeError, sleep } from "@trireme/base";
 import { createCgroup } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { readRoutes } from "../addresses/ranges.ts";
@@ -100,7 +100,7 @@ async function waitForLock(name: string): Promise<() => void> {
   for (let i = 0; i < LOCK_TRIES; i++) {
     const release = await tryLock(name);
     if (release !== undefined) return release;
-    await new Promise((resolve) => setTimeout(resolve, LOCK_POLL_MS));
+    await sleep(LOCK_POLL_MS);
   }
   throw new TriremeError("Timeout", `timed out waiting for lock "${name}", which another tri command holds`);
 }

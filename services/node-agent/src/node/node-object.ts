@@ -1,16 +1,6 @@
-import {
-  type Node,
-  type NodeCondition,
-  type NodeStatus,
-  type WireguardKey,
-  findCondition,
-  Quantity,
-  WIREGUARD_KEY,
-} from "@trireme/api";
-import { AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN } from "@trireme/extensions";
-import type { Pressure } from "./eviction/pressure.ts";
-import { timeOf } from "../model/lifecycle/pod-status.ts";
+import { AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, type Node, type NodeCondition, type NodeStatus, Quantity, WIREGUARD_KEY, type WireguardKey, findCondition, formatTime } from "@trireme/api";
 import type { Compute } from "./allocatable.ts";
+import type { Pressure } from "./eviction/pressure.ts";
 
 /** Machine properties, read once at startup. */
 export interface MachineFacts {
@@ -139,7 +129,14 @@ function conditionsOf(health: NodeHealth, last: NodeStatus | undefined, now: num
     const old = findCondition(last, type);
     const since = old?.status === status ? old.lastTransitionTime : undefined;
     const [reason, message] = bad ? poor : good;
-    return { type, status, reason, message, lastHeartbeatTime: timeOf(now), lastTransitionTime: since ?? timeOf(now) };
+    return {
+      type,
+      status,
+      reason,
+      message,
+      lastHeartbeatTime: formatTime(now),
+      lastTransitionTime: since ?? formatTime(now),
+    };
   };
   const ready =
     health.runtimeReady && health.networkReady && !health.isShuttingDown && health.kernelProblem === undefined;

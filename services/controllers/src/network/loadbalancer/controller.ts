@@ -1,4 +1,4 @@
-import { ANNOUNCED, type ConfigMap, SERVICES, SETTINGS_CONFIGMAP, type Service, announcedBy, clusterSettings, keyOf } from "@trireme/api";
+import { ANNOUNCED, type ConfigMap, SERVICES, SETTINGS_CONFIGMAP, type Service, announcedBy, clusterSettings, formatTime, keyOf } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { BY_SERVICE, type ControllerContext, type Outcome, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
@@ -60,7 +60,7 @@ export class LoadBalancerController implements ReconcilerSpec {
     for (const { addresses, node, service } of updates) {
       const conditions = (service.status?.conditions ?? []).filter(({ type }) => type !== ANNOUNCED);
       if (node !== undefined) {
-        const lastTransitionTime = new Date(clock.now()).toISOString().replace(/\.\d+/, "");
+        const lastTransitionTime = formatTime(clock.now());
         const message = announcedBy(node);
         conditions.push({ type: ANNOUNCED, status: "True", reason: "NodeSelected", message, lastTransitionTime });
       }

@@ -1,31 +1,12 @@
-import {
-  type Container,
-  type ContainerState,
-  type ContainerStatus,
-  type Pod,
-  type PodCondition,
-  type PodStatus,
-  RESIZE_IN_PROGRESS,
-  RESIZE_PENDING,
-  findCondition,
-  qosClassOf,
-} from "@trireme/api";
-import { onSuccessOf } from "@trireme/extensions";
+import { type Container, type ContainerState, type ContainerStatus, type Pod, type PodCondition, type PodStatus, RESIZE_IN_PROGRESS, RESIZE_PENDING, findCondition, formatTime, onSuccessOf, qosClassOf } from "@trireme/api";
+import { type ContainerFact, type NodeIdentity, PULL_FAILURE_SHOWN_MS, type PodFacts, hasHadInstance, newestOf, previousOf } from "../facts.ts";
 import { reportedCompletion, staysEnded } from "./completion.ts";
 import { restartOf } from "./crash-delay.ts";
-import type { ContainerFact, NodeIdentity, PodFacts } from "../facts.ts";
-import { PULL_FAILURE_SHOWN_MS, hasHadInstance, newestOf, previousOf } from "../facts.ts";
-import { probeFact } from "./probe-state.ts";
 import { hookOf } from "./hooks.ts";
 import { isRunning, isSidecar } from "./killing.ts";
-import type { Role } from "./next-step.ts";
-import { restarts } from "./next-step.ts";
+import { type Role, restarts } from "./next-step.ts";
+import { probeFact } from "./probe-state.ts";
 import { RESIZE_FAILURE, actualResources } from "./resize.ts";
-
-/** Converts milliseconds since the epoch to the API's time format. */
-export function timeOf(ms: number): string {
-  return `${new Date(ms).toISOString().slice(0, 19)}Z`;
-}
 
 /**
  * Computes a pod's status. `last` is the previously reported status, from which the phase, transition times and
@@ -53,7 +34,7 @@ export function podStatus(
     hostIP: node.address,
     hostIPs: [{ ip: node.address }],
     ...(ip === "" ? {} : { podIP: ip, podIPs: [{ ip }] }),
-    startTime: last?.startTime ?? timeOf(facts.acceptedAt || now),
+    startTime: last?.startTime ?? formatTime(facts.acceptedAt || now),
     qosClass: last?.qosClass ?? qosClassOf(pod),
     ...(inits.length === 0 ? {} : { initContainerStatuses: inits }),
     containerStatuses: containers,
@@ -183,8 +164,8 @@ function terminated(fact: ContainerFact): NonNullable<ContainerState["terminated
     exitCode: fact.exitCode,
     reason,
     ...(fact.message === "" ? {} : { message: fact.message }),
-    startedAt: timeOf(fact.startedAt || fact.createdAt),
-    finishedAt: timeOf(fact.finishedAt),
+    startedAt: formatTime(fact.startedAt || fact.createdAt),
+    finishedAt: formatTime(fact.finishedAt),
     containerID: `containerd://${fact.id}`,
   };
 }
@@ -200,7 +181,7 @@ function stateOf(
     const failed = facts.hooks[newest.id] === "failed";
     return { waiting: failed ? { reason: "PostStartHookError", message: "PostStartHook failed" } : usualWait(facts) };
   }
-  if (newest?.state === "running") return { running: { startedAt: timeOf(newest.startedAt) } };
+  if (newest?.state === "running") return { running: { startedAt: formatTime(newest.startedAt) } };
   const over = facts.ended !== undefined || facts.endingSince !== 0;
   if (newest?.state === "exited") {
     if (over || !restarts(facts, newest, role)) return { terminated: terminated(newest) };
@@ -283,7 +264,7 @@ function conditionsOf(
     const status = ok ? "True" : "False";
     const old = previous.find((condition) => condition.type === type);
     const since = old?.status === status ? old.lastTransitionTime : undefined;
-    return { type, status, ...observed, ...reason, lastTransitionTime: since ?? timeOf(now) };
+    return { type, status, ...observed, ...reason, lastTransitionTime: since ?? formatTime(now) };
   };
   const { graceSeconds, message = "" } = facts.ended ?? {};
   const disruption = { reason: "TerminationByKubelet", message };

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
+import { sendJson } from "../../cluster/http-json.ts";
 import {
   HTTP_STATUS,
   type Ipv4,
@@ -103,7 +104,7 @@ export class NetworkChecker implements PathHandler {
       await this.route(`${request.method} ${path}`, request, response);
     } catch (thrown) {
       if (response.headersSent) response.destroy();
-      else sendJson(response, HTTP_STATUS[errorFrom(thrown).code], statusOf(thrown));
+      else sendJson(response, statusOf(thrown), HTTP_STATUS[errorFrom(thrown).code]);
     } finally {
       this.requests -= 1;
     }
@@ -120,7 +121,7 @@ export class NetworkChecker implements PathHandler {
     const hasOutside = new URL(request.url ?? "/", "https://node").searchParams.get("outside") === "true";
     const check = this.queue.then(() => this.withCleanup((defer) => this.check(hasOutside, defer)));
     this.queue = check.catch(() => undefined);
-    sendJson(response, 200, await check);
+    sendJson(response, await check);
   }
 
   private serveTarget(response: ServerResponse): Promise<void> {
@@ -252,8 +253,4 @@ async function startTrace(addresses: readonly string[], defer: Defer): Promise<(
     if (output.length < MAX_TRACE_BYTES) output += text;
   });
   return () => droppingChains(output, addresses);
-}
-
-function sendJson(response: ServerResponse, status: number, body: object): void {
-  response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
 }
