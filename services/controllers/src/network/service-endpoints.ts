@@ -12,6 +12,7 @@ import { type Clock, hasCode } from "@trireme/base";
 import { canonical } from "../shared/canonical.ts";
 import type { ControllerContext, Outcome } from "../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../shared/expectations.ts";
+import { controllerReference } from "../shared/ownership.ts";
 
 /** Maintains selectorless Services, each with a single EndpointSlice that the caller computes. */
 export class ServiceEndpoints {
@@ -54,8 +55,35 @@ export class ServiceEndpoints {
   }
 }
 
-/** Returns the slice to write, or undefined if `present` has the same endpoints, ports and owner. */
-export function sliceUpdate(slice: EndpointSlice, present: EndpointSlice | undefined): EndpointSlice | undefined {
+interface SliceContent extends Required<Pick<EndpointSlice, "ports" | "endpoints">> {
+  readonly name: string;
+  /** Value of the `managed-by` label. */
+  readonly manager: string;
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
+/** Returns the slice to write for a Service, or undefined if `present` has the same endpoints, ports and owner. */
+export function sliceUpdate(
+  service: Service,
+  { name, manager, labels, ...content }: SliceContent,
+  present: EndpointSlice | undefined,
+): EndpointSlice | undefined {
+  const slice: EndpointSlice = {
+    apiVersion: "discovery.k8s.io/v1",
+    kind: "EndpointSlice",
+    metadata: {
+      name,
+      namespace: service.metadata.namespace ?? "",
+      labels: {
+        "kubernetes.io/service-name": service.metadata.name,
+        "endpointslice.kubernetes.io/managed-by": manager,
+        ...labels,
+      },
+      ownerReferences: [controllerReference(SERVICES, service)],
+    },
+    addressType: "IPv4",
+    ...content,
+  };
   if (present === undefined) return slice;
   const relevant = ({ endpoints, ports, metadata }: EndpointSlice): string =>
     canonical([endpoints ?? [], ports ?? [], metadata.ownerReferences?.[0]?.uid]);

@@ -1,5 +1,4 @@
-import { type Endpoint, type EndpointSlice, type Node, type Service, SERVICES, internalIpv4 } from "@trireme/api";
-import { controllerReference } from "../../shared/ownership.ts";
+import { type Endpoint, type EndpointSlice, type Node, type Service, internalIpv4 } from "@trireme/api";
 import { sliceUpdate } from "../../network/service-endpoints.ts";
 
 /** Namespace in which monitoring tools look for the control plane. */
@@ -67,24 +66,14 @@ export function sliceOf(
   const endpoints = found
     .toSorted((a, b) => ((a.addresses[0] ?? "") < (b.addresses[0] ?? "") ? -1 : 1))
     .slice(0, MAX_ENDPOINTS);
-  const slice: EndpointSlice = {
-    apiVersion: "discovery.k8s.io/v1",
-    kind: "EndpointSlice",
-    metadata: {
-      name: sliceName(component),
-      namespace: MONITORING_NAMESPACE,
-      labels: {
-        "kubernetes.io/service-name": component.name,
-        "endpointslice.kubernetes.io/managed-by": "monitoring-controller.trireme",
-        "app.kubernetes.io/name": component.app,
-      },
-      ownerReferences: [controllerReference(SERVICES, service)],
-    },
-    addressType: "IPv4",
+  const content = {
+    name: sliceName(component),
+    manager: "monitoring-controller.trireme",
+    labels: { "app.kubernetes.io/name": component.app },
     ports: [{ name: component.portName, port: component.port, protocol: "TCP" }],
     endpoints,
   };
-  return sliceUpdate(slice, present);
+  return sliceUpdate(service, content, present);
 }
 
 export function sliceName({ name }: Component): string {

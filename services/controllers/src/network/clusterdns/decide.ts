@@ -1,6 +1,4 @@
-import { type EndpointSlice, type Node, type Service, SERVICES } from "@trireme/api";
-import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "@trireme/extensions";
-import { controllerReference } from "../../shared/ownership.ts";
+import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE, type EndpointSlice, type Node, type Service } from "@trireme/api";
 import { nodeEndpoints, sliceUpdate } from "../service-endpoints.ts";
 
 const PORTS = [
@@ -32,23 +30,8 @@ export function dnsSlice(
   nodes: readonly Node[],
   present: EndpointSlice | undefined,
 ): EndpointSlice | undefined {
-  const slice: EndpointSlice = {
-    apiVersion: "discovery.k8s.io/v1",
-    kind: "EndpointSlice",
-    metadata: {
-      name: DNS_SLICE,
-      namespace: DNS_NAMESPACE,
-      labels: {
-        "kubernetes.io/service-name": DNS_SERVICE,
-        "endpointslice.kubernetes.io/managed-by": "cluster-dns-controller.trireme",
-      },
-      ownerReferences: [controllerReference(SERVICES, service)],
-    },
-    addressType: "IPv4",
-    ports: PORTS,
-    endpoints: nodeEndpoints(nodes),
-  };
-  return sliceUpdate(slice, present);
+  const manager = "cluster-dns-controller.trireme";
+  return sliceUpdate(service, { name: DNS_SLICE, manager, ports: PORTS, endpoints: nodeEndpoints(nodes) }, present);
 }
 
 function tenthAddress(cidr: string): string {

@@ -1,6 +1,4 @@
-import { type EndpointSlice, INGRESS_PORTS, type Ingress, type Node, SERVICES, type Service } from "@trireme/api";
-import { INGRESS_SERVICE } from "@trireme/extensions";
-import { controllerReference } from "../../shared/ownership.ts";
+import { type EndpointSlice, INGRESS_PORTS, INGRESS_SERVICE, type Ingress, type Node, type Service } from "@trireme/api";
 import { nodeEndpoints, sliceUpdate } from "../service-endpoints.ts";
 
 export const INGRESS_SLICE = "ingress-nodes";
@@ -43,23 +41,12 @@ export function ingressSlice(
   nodes: readonly Node[],
   present: EndpointSlice | undefined,
 ): EndpointSlice | undefined {
-  const slice: EndpointSlice = {
-    apiVersion: "discovery.k8s.io/v1",
-    kind: "EndpointSlice",
-    metadata: {
-      name: INGRESS_SLICE,
-      namespace: INGRESS_SERVICE.namespace,
-      labels: {
-        "kubernetes.io/service-name": INGRESS_SERVICE.name,
-        "endpointslice.kubernetes.io/managed-by": "ingress-controller.trireme",
-      },
-      ownerReferences: [controllerReference(SERVICES, service)],
-    },
-    addressType: "IPv4",
-    ports: PORTS.map(({ name, target }) => ({ name, protocol: "TCP", port: target })),
-    endpoints: nodeEndpoints(nodes).map((one) => (one.conditions?.ready ? one : { ...one, conditions: LAST_RESORT })),
-  };
-  return sliceUpdate(slice, present);
+  const ports = PORTS.map(({ name, target }) => ({ name, protocol: "TCP", port: target }));
+  const endpoints = nodeEndpoints(nodes).map((one) =>
+    one.conditions?.ready ? one : { ...one, conditions: LAST_RESORT },
+  );
+  const content = { name: INGRESS_SLICE, manager: "ingress-controller.trireme", ports, endpoints };
+  return sliceUpdate(service, content, present);
 }
 
 /** How long to wait for a backend Service before publishing the address anyway. Redirect-only Ingresses have none. */
