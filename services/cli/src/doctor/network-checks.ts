@@ -1,7 +1,7 @@
 import type { TriremeError } from "@trireme/base";
 import type { FirewallChain, NetworkCheck } from "@trireme/extensions";
 import { type Firewall, POD_BRIDGE } from "@trireme/machine";
-import { type CheckResult, fail, ok, warn } from "./result.ts";
+import { type CheckResult, fail, ok } from "./result.ts";
 
 /** The outcome of a node's network check, or why it did not run. */
 export type NetworkFact = NetworkCheck | { readonly error: Pick<TriremeError, "code" | "message"> };
@@ -25,7 +25,7 @@ const isForeign = ({ table }: FirewallChain): boolean => !table.startsWith("trir
 
 /** Whether a failure can end by itself: the agent is starting, or only the Ingress fails and no firewall is the cause. */
 export function mayConverge(fact: NetworkFact): boolean {
-  if ("error" in fact) return !["BadGateway", "Timeout", "MethodNotAllowed"].includes(fact.error.code);
+  if ("error" in fact) return !["BadGateway", "Timeout"].includes(fact.error.code);
   const failed = fact.paths.filter(({ status }) => status === "failed").map(({ path }) => path);
   return failed.join() === "client to Ingress" && !fact.droppedBy.some(isForeign);
 }
@@ -35,7 +35,6 @@ export function checkNetwork(fact: NetworkFact, context: NetworkContext): CheckR
   const named = (check: string): string => (context.node === undefined ? check : `${context.node}: ${check}`);
   if ("error" in fact) {
     const message = `not checked: ${fact.error.message}`;
-    if (fact.error.code === "MethodNotAllowed") return [warn(named("network"), message, "run tri upgrade")];
     return [fail(named("network"), message, "see agent.log of the node, or restart its agent", context.restart)];
   }
   const results = fact.paths.map(({ message, path, status }): CheckResult => {

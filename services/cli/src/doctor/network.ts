@@ -12,7 +12,7 @@ const CONNECT_TIMEOUT_MS = 10_000;
 
 const pathOf = (hasOutside: boolean): string => `${NETWORK_CHECK_PATH}check?outside=${hasOutside}`;
 
-/** Runs the network check of a node through the API. Throws MethodNotAllowed if its agent is of an older release. */
+/** Runs the network check of a node through the API. */
 export async function checkNodeNetwork(client: ApiClient, node: string, hasOutside: boolean): Promise<NetworkCheck> {
   const url = `/api/v1/nodes/${encodeURIComponent(node)}/proxy${pathOf(hasOutside)}`;
   const { status, body } = await client.raw("POST", url, { timeoutMs: CHECK_TIMEOUT_MS });
@@ -52,7 +52,6 @@ export function checkOwnNetwork(host: Pick<Machine, "dir" | "address">, hasOutsi
 }
 
 function parse(status: number, body: Buffer): NetworkCheck {
-  if (status === 405) throw new TriremeError("MethodNotAllowed", "the agent is of an older release");
   if (status !== 200) throw errorFromResponse(status, body);
   const { paths, droppedBy } = JSON.parse(body.toString()) as NetworkCheck;
   // The names become part of a command that an administrator pastes, and the node may be compromised.

@@ -46,17 +46,6 @@ export function isLegacy(plan: ClusterPlan): boolean {
   return existsSync(`${plan.dir}/pki/ca.key`);
 }
 
-/** Throws Conflict, with migration instructions, if an old release created the cluster. */
-export function rejectLegacy(plan: ClusterPlan): void {
-  if (!isLegacy(plan)) return;
-  const of = `--cluster ${plan.name}`;
-  throw new TriremeError(
-    "Conflict",
-    `cluster "${plan.name}" was created by an old release and cannot be started. Migrate it while it runs with ./tri backup FILE ${of} ` +
-      `and ./tri restore FILE ${of} --force, or delete it with ./tri down --purge ${of}`,
-  );
-}
-
 /** Returns a server with the newest CA. A server that was lost before a rotation still has the old one. */
 function serverWithKeys(plan: ClusterPlan): HostPlan | undefined {
   const createdMs = ({ dir }: HostPlan): number => validityOf(readTrusted(`${dir}/pki`, "ca")).fromMs;

@@ -11,7 +11,7 @@ import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { shareCredentials } from "./docker-credentials.ts";
 import { requireRoot } from "./guards.ts";
 import { clearMarks, clearVolatileState, restoreHosts } from "./hosts.ts";
-import { createIdentities, rejectLegacy } from "./identities.ts";
+import { createIdentities } from "./identities.ts";
 import { copyImageStore } from "./image-store.ts";
 import { joinHosts } from "./joining.ts";
 import { hostPid, keeperPid, localCgroup, refreshProxies, startProcesses } from "./keeper.ts";
@@ -30,7 +30,6 @@ export async function up(options: UpOptions, progress: Progress): Promise<Cluste
   if (!isOffline(options, process.env.TRIREME_OFFLINE, findCluster(options.cluster)?.shape)) requireUplink();
   const plan = await choosePlan(options);
   for (const warning of overlapWarnings(plan, await readRoutes())) progress.note(warning);
-  rejectLegacy(plan);
   enterClusterCgroup(plan);
   const fresh = keeperPid(plan) === undefined;
   if (fresh) await requireApiPorts(plan);

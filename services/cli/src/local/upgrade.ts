@@ -5,7 +5,7 @@ import { findPrograms } from "../machine/programs.ts";
 import { upgradeHost } from "../machine/upgrade-host.ts";
 import type { Progress } from "../progress.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
-import { createIdentities, rejectLegacy } from "./identities.ts";
+import { createIdentities } from "./identities.ts";
 import { keeperPid, keeperSpecFile, startProcesses, stopKeeper } from "./keeper.ts";
 import { observe } from "./observe.ts";
 import { waitForNodes } from "./readiness.ts";
@@ -15,7 +15,6 @@ import { waitForNodes } from "./readiness.ts";
  * Containers keep running. Idempotent: running it again resumes an interrupted upgrade.
  */
 export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<void> {
-  rejectLegacy(plan);
   if (keeperPid(plan) === undefined) {
     throw new TriremeError("Conflict", `cluster "${plan.name}" is not running; ./tri up starts it with this release`);
   }

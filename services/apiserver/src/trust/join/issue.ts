@@ -23,9 +23,6 @@ export interface NodeHost {
   readonly hostId: string;
 }
 
-/** A SAN that older agents request. It is tolerated but left out of the certificate. */
-const IGNORED_SAN = "127.0.0.1";
-
 /**
  * Issues a node's certificates and NATS credentials. Throws Forbidden if a CSR contains a name, group or address that
  * does not belong to the node (attack A24). Unless `nodeAuthority` is set, signs with the cluster CA, because some
@@ -88,6 +85,6 @@ function checkRequest(host: NodeHost, request: ParsedRequest, identity: NodeIden
   if (request.cn !== identity.cn) refuse("name", request.cn, identity.cn);
   const group = request.o.find((one) => one !== identity.o);
   if (group !== undefined) refuse("group", group, identity.o);
-  const san = request.sans.find((one) => one !== IGNORED_SAN && !identity.sans.includes(one));
+  const san = request.sans.find((one) => !identity.sans.includes(one));
   if (san !== undefined) refuse("address or host name", san, identity.sans.join(", "));
 }
