@@ -68,3 +68,9 @@ function formatEvent(event: ProgressEvent): string | undefined {
   if (status === "failed") return `  ${name}: failed after ${seconds}: ${message.split("\n")[0]}`;
   return status === "done" && ms >= QUIET_MS ? `  ${name.padEnd(48)} ${seconds.padStart(7)}` : undefined;
 }
+
+/** Formats the size of a transfer in decimal units, as Docker does. */
+export function formatBytes(bytes: number): string {
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
+  return power === 0 ? `${bytes} B` : `${(bytes / 1000 ** power).toFixed(1)} ${"kMGT"[power - 1]}B`;
+}

@@ -65,6 +65,6 @@ it("serves both hosts with a certificate of the issuer, and renews it", async ()
 
 it("pushes images of the example, of which the nodes have all layers", async () => {
   expect(await triOk("image", "push", EXAMPLE)).toMatch(
-    /^pushed trireme.local\/shop-store:1 \(0 of \d layers, 0.0 MB\)/,
+    /^pushed trireme.local\/shop-store:1 \(0 of \d layers, (\d+ |[1-4]?\d\.\d k)B\)/,
   );
 });

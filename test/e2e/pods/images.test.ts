@@ -10,19 +10,8 @@ import { helloImages } from "../../../deploy/images/hello.ts";
 import { layerOf, packImages } from "../../../deploy/images/image.ts";
 import { PrivateRegistry, hasRegistry } from "../../integration/registry.ts";
 import { apiRequest, serverIdentity, towardsNodes } from "../api-request.ts";
-import {
-  CLUSTER,
-  type NodeStatus,
-  applyText,
-  ensureCluster,
-  freshNamespace,
-  getJson,
-  kubectl,
-  leaveNamespace,
-  livePods,
-  triOk,
-} from "../cluster.ts";
-import { expectThat, must, eventually } from "../process.ts";
+import { CLUSTER, type NodeStatus, applyText, ensureCluster, freshNamespace, getJson, kubectl, leaveNamespace, livePods, triOk } from "../cluster.ts";
+import { eventually, expectThat, must } from "../process.ts";
 
 const NS = "images";
 const IMAGE = "docker.io/library/shop:latest";
@@ -68,7 +57,7 @@ describe("tri image push", () => {
 
   it("sends an image to every node", async () => {
     expect(await triOk("image", "push", await archiveOf("1"))).toMatch(
-      new RegExp(`^pushed shop \\([12] of 2 layers, .* MB\\) to ${nodes.length} nodes\n$`),
+      new RegExp(`^pushed shop \\([12] of 2 layers, .* [kM]?B\\) to ${nodes.length} nodes\n$`),
     );
     // The tag `latest` implies the pull policy Always, but no registry has the image.
     const container = { name: "shop", image: "shop", command: ["sh", "-c", "cat /version; exec sleep 1000"] };
@@ -85,7 +74,9 @@ describe("tri image push", () => {
   });
 
   it("sends only changed layers of the next version, which a node that lacks it copies from another one", async () => {
-    expect(await triOk("image", "push", await archiveOf("2"))).toContain("pushed shop (1 of 2 layers, 0.0 MB)");
+    expect(await triOk("image", "push", await archiveOf("2"))).toMatch(
+      /pushed shop \(1 of 2 layers, (\d+ |[1-4]?\d\.\d k)B\)/,
+    );
     const node = nodes.at(-1)!;
     // Simulate a node that was down during the push.
     await ctr(node, "images", "rm", "--sync", IMAGE);

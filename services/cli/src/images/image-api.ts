@@ -8,9 +8,9 @@ import {
   type ProjectImageList,
 } from "@trireme/extensions";
 import { printable } from "../objects/output.ts";
-import type { Progress } from "../progress.ts";
+import { type Progress, formatBytes } from "../progress.ts";
 import type { ArchivedImage } from "./image-archive.ts";
-import { type PushResult, checkPushName, megabytes } from "./push.ts";
+import { type PushResult, checkPushName } from "./push.ts";
 
 /** Longer than the timeout of an apiserver, whose error is the more precise one. */
 const REQUEST_MS = 70_000;
@@ -92,7 +92,7 @@ export class ImageApi {
         sentBytes += data.length;
         if (performance.now() - reportedAt < REPORT_MS) continue;
         reportedAt = performance.now();
-        progress.note(`${name}: sent ${megabytes(sentBytes)} of ${megabytes(total)}`);
+        progress.note(`${name}: sent ${formatBytes(sentBytes)} of ${formatBytes(total)}`);
       }
     }
     return { sentBytes, sentLayers: layers.filter(({ digest }) => digest in offsets).length };

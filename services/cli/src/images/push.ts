@@ -1,8 +1,7 @@
-import { NODES, type Node, isNodeReady } from "@trireme/api";
+import { IMAGES_PATH, MAX_BLOB_PART, NODES, type Node, isImageName, isNodeReady, referenceOf } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
-import { IMAGES_PATH, MAX_BLOB_PART, isImageName, referenceOf } from "@trireme/extensions";
-import type { Progress } from "../progress.ts";
+import { type Progress, formatBytes } from "../progress.ts";
 import type { ArchivedImage, Blob } from "./image-archive.ts";
 import { addPushedImage } from "./pushed-list.ts";
 
@@ -155,7 +154,7 @@ async function sendBlobs(
       }
       if (performance.now() - reportedAt < REPORT_MS) continue;
       reportedAt = performance.now();
-      progress.note(`${name}: sent ${megabytes(sent)} of ${megabytes(total)} to ${node}`);
+      progress.note(`${name}: sent ${formatBytes(sent)} of ${formatBytes(total)} to ${node}`);
     }
   }
   return sent;
@@ -175,8 +174,4 @@ async function post<T>(
   if (response.status === 405) throw new TriremeError("Invalid", `${node} runs an older release: upgrade it first`);
   if (response.status !== 200) throw errorFromResponse(response.status, response.body);
   return JSON.parse(response.body.toString()) as T;
-}
-
-export function megabytes(bytes: number): string {
-  return `${(bytes / 1e6).toFixed(1)} MB`;
 }

@@ -8,7 +8,7 @@ import type { Access } from "../access/access.ts";
 import { CliError, cliError } from "../errors/problem.ts";
 import type { Change } from "../manifests/apply.ts";
 import { printLine } from "../objects/output.ts";
-import type { Progress } from "../progress.ts";
+import { type Progress, formatBytes } from "../progress.ts";
 import type { ClaimRef } from "../volumes/copy-pod.ts";
 import {
   type DockerContainer,
@@ -20,7 +20,6 @@ import {
 import { type Source, checkFolderUnused, checkStopped, dockerSource, folderSource } from "../volumes/endpoints.ts";
 import { isMissing, surveyFolder } from "../volumes/folder.ts";
 import { claimsOf, mountsOf, podSpecOf, serviceOf } from "../volumes/mounts.ts";
-import { formatBytes } from "../volumes/progress-bar.ts";
 import { annotate, checkUnused, importVolume, usersOf } from "../volumes/transfer.ts";
 
 export interface FillOptions {

@@ -1,14 +1,9 @@
-import { type Progress, progressMode } from "../progress.ts";
+import { type Progress, formatBytes, progressMode } from "../progress.ts";
 
 const WIDTH = 20;
 const REDRAW_MS = 100;
 /** Interval between the lines of output that is not a terminal. */
 const REPEAT_MS = 3000;
-
-export function formatBytes(bytes: number): string {
-  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
-  return power === 0 ? `${bytes} B` : `${(bytes / 1000 ** power).toFixed(1)} ${"kMGT"[power - 1]}B`;
-}
 
 export function formatBar(name: string, bytes: number, total: number | undefined): string {
   if (!total) return `${name} ${formatBytes(bytes)}`;

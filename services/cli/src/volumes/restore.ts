@@ -14,11 +14,10 @@ import { quote } from "../cluster/ssh.ts";
 import { cliError } from "../errors/problem.ts";
 import { printLine, printable } from "../objects/output.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
-import { createProgress } from "../progress.ts";
+import { createProgress, formatBytes } from "../progress.ts";
 import type { ClaimRef } from "./copy-pod.ts";
 import { folderSource } from "./endpoints.ts";
 import { surveyFolder } from "./folder.ts";
-import { formatBytes } from "./progress-bar.ts";
 import { requestVolumeTask } from "./request.ts";
 import { checkUnused, importVolume } from "./transfer.ts";
 

@@ -16,14 +16,14 @@ import {
   projectTarget,
   pushArchive,
 } from "../../images/push-archive.ts";
-import { type PushResult, megabytes } from "../../images/push.ts";
+import type { PushResult } from "../../images/push.ts";
 import { listPushedImages, removePushedImage } from "../../images/pushed-list.ts";
 import { type Source, withSource } from "../../images/sources.ts";
 import { buildImages, imageFolders } from "../../local/folder-images.ts";
 import { holdFileOf } from "../../local/processes.ts";
 import { readCluster } from "../../local/state.ts";
 import { importImages } from "../../machine/images.ts";
-import { type Progress, createProgress } from "../../progress.ts";
+import { type Progress, createProgress, formatBytes } from "../../progress.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ClusterOption, dataDirOption, withCluster } from "../options/cluster-option.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
@@ -110,7 +110,7 @@ async function noteOverrides(client: ApiClient, images: readonly string[], progr
 function describe(name: string, { failures, layers, nodes, sentBytes, sentLayers }: PushResult): string {
   const count = `${nodes} ${nodes === 1 ? "node" : "nodes"}`;
   const lines = failures.map(({ node, reason }) => `  ${node} will copy it when a pod needs it (${reason})\n`);
-  return `pushed ${name} (${sentLayers} of ${layers} layers, ${megabytes(sentBytes)}) to ${count}\n${lines.join("")}`;
+  return `pushed ${name} (${sentLayers} of ${layers} layers, ${formatBytes(sentBytes)}) to ${count}\n${lines.join("")}`;
 }
 
 function listCommand(): Command {
