@@ -6,17 +6,8 @@
  * - treat every message as a hint that may be lost, duplicated, late or out of order, and rely on the API for state;
  * - not depend on delivery: `publish` drops messages while disconnected.
  */
-export {
-  type Bus,
-  type BusHandler,
-  type PermissionViolation,
-  type BusStatus,
-  MAX_PAYLOAD_BYTES,
-  MAX_STREAM_OBJECT_BYTES,
-  type SubscribeOptions,
-  type Subscription,
-} from "./bus.ts";
-export { type Codec, PAYLOAD_VERSION, createCodec } from "./codec.ts";
+export type { Bus, BusHandler, PermissionViolation, BusStatus, SubscribeOptions, Subscription } from "./bus.ts";
+export type { Codec } from "./codec.ts";
 export {
   type NatsCredentials,
   type NatsSigner,
@@ -53,13 +44,7 @@ export {
   relayPermissions,
   schedulerPermissions,
 } from "./permissions.ts";
-export {
-  NATS_CLIENT_PORT,
-  NATS_MONITOR_PORT,
-  NATS_ROUTE_PORT,
-  type NatsServerOptions,
-  natsServerConfig,
-} from "./server-config.ts";
+export { type NatsServerOptions, natsServerConfig } from "./server-config.ts";
 export {
   ALL,
   type GroupResource,
@@ -72,12 +57,11 @@ export {
   patternCovers,
   podAddressesSubject,
   podsOnNodeSubject,
-  resourceToken,
   sampleSubject,
   subjectMatches,
 } from "./subjects.ts";
 export { type ListenOptions, listen } from "./listen.ts";
 export { type Envelope, type MemoryHub, type Network, createMemoryHub } from "./memory-bus.ts";
-export { type BusTls, NATS_TLS_NAME, type NatsBusOptions, createNatsBus } from "./nats-bus.ts";
+export { type BusTls, type NatsBusOptions, createNatsBus } from "./nats-bus.ts";
 export { type StreamPosition, type StreamVerdict, compareStreamMessage } from "./stream-position.ts";
 export { type StreamChange, StreamPublisher, type StreamPublisherOptions } from "./stream-publisher.ts";

@@ -29,7 +29,7 @@ export { collectionPath, objectPath, queryString } from "./paths.ts";
 export { pushedImageKey } from "./pushed-images.ts";
 export { ServerPool } from "./server-pool.ts";
 export { errorFromResponse, errorFromStatus } from "./status-error.ts";
-export { type ClientTiming, DEFAULT_TIMING } from "./timing.ts";
+export type { ClientTiming } from "./timing.ts";
 export type {
   ApiClient,
   ApiList,

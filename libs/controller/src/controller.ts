@@ -1,12 +1,10 @@
 import { ActorSystem, type Supervisor } from "@trireme/actor";
 import { type Clock, assert, errorFrom, systemClock } from "@trireme/base";
-import type { ApiObject } from "@trireme/client";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
-import type { Change, Informer } from "./informer-types.ts";
 import { type ControllerMetrics, controllerMetrics } from "./metrics.ts";
 import { WorkQueue } from "./work-queue.ts";
 
-/** Source of keys to reconcile, created by {@link keysFrom}. */
+/** Source of keys to reconcile. */
 export interface KeySource {
   readonly synced: Promise<void>;
   /** Calls `add` with the keys for all existing objects, then for every change. Returns an unsubscribe function. */
@@ -58,17 +56,6 @@ const RESYNC_MS = 600_000;
  * by the next resync.
  */
 const MAX_KEYS = 200_000;
-
-/** Returns a source that maps an informer's changes to keys. Defaults to the key of the changed object. */
-export function keysFrom<T extends ApiObject>(
-  informer: Informer<T>,
-  keysOf: (change: Change<T>) => readonly string[] = (change) => [change.key],
-): KeySource {
-  return {
-    synced: informer.synced,
-    subscribe: (add) => informer.onChange((change) => keysOf(change).forEach(add)),
-  };
-}
 
 /** Creates a controller. Call `start` to run it. */
 export function createController(options: ControllerOptions): Controller {

@@ -9,7 +9,8 @@
  * ```ts
  * const factory = createInformerFactory({ client, bus, log, registry });
  * const pods = factory.informer<Pod>(PODS);
- * const controller = createController({ name: "pods", sources: [keysFrom(pods)], reconcile, log, registry });
+ * const source: KeySource = { synced: pods.synced, subscribe: (add) => pods.onChange(({ key }) => add(key)) };
+ * const controller = createController({ name: "pods", sources: [source], reconcile, log, registry });
  * const election = createElection({ name: "controllers", identity, leases: leasesOf(electionClient), log,
  *   onAcquired: () => controller.start(), onLost: () => void controller.stop() });
  * // The client that `reconcile` writes with: createApiClient({ ..., fence: () => election.fence() })
@@ -23,9 +24,8 @@ export {
   type ReconcileResult,
   TerminalError,
   createController,
-  keysFrom,
 } from "./controller.ts";
-export { ELECTION_TIMING, ElectionObserver, type ElectionTiming, type ObservedLease } from "./election-core.ts";
+export { ELECTION_TIMING, type ElectionTiming, type ObservedLease } from "./election-core.ts";
 export { ELECTION_NAMESPACE, type LeaseObject, type LeasePort, electionLeaseName, leasesOf } from "./election-lease.ts";
 export { type Election, type ElectionOptions, createElection } from "./election.ts";
 export {
@@ -45,9 +45,9 @@ export {
 } from "./event-recorder.ts";
 export type { Change, Informer, ListWatch } from "./informer-types.ts";
 export { type InformerOptions, createInformer } from "./informer.ts";
-export { ObjectStore, keyOfObject, revisionOf } from "./object-store.ts";
+export { revisionOf } from "./object-store.ts";
 export type { ServerSwitch } from "@trireme/client";
-export { type Server, ServerDirectory, type ServerDirectoryOptions, hostsOf } from "./server-directory.ts";
+export { type Server, ServerDirectory, type ServerDirectoryOptions } from "./server-directory.ts";
 export {
   type ComponentClients,
   type ComponentClientsOptions,
@@ -55,7 +55,6 @@ export {
   openComponentClients,
   runComponent,
 } from "./component-clients.ts";
-export { DEFAULT_BACKOFF, WorkQueue } from "./work-queue.ts";
 export { Leadership, type LeadershipOptions } from "./leadership.ts";
 export { type CachedResource, waitForFreshCaches } from "./fresh-caches.ts";
 export { type DrainEvent, type DrainOptions, drainNode, podsToDrain, setUnschedulable } from "./drain.ts";

@@ -8,10 +8,10 @@
  *
  * All methods reject with a TriremeError that has the runtime's message.
  */
-export { type CallObserver, fromServiceError } from "./call.ts";
+export type { CallObserver } from "./call.ts";
 export { type Cri, type DeepPartial, createCri } from "./client.ts";
 export { type BlobWriter, ContentStore } from "./content-store.ts";
-export { type RuntimeEvent, decodeEvent, watchRuntimeEvents } from "./events.ts";
+export { type RuntimeEvent, watchRuntimeEvents } from "./events.ts";
 export type { Descriptor } from "@trireme/proto/containerd/types/descriptor";
 export {
   type Container,

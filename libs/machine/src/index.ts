@@ -31,7 +31,7 @@ export {
 export { FirewallSync, type NodeTraffic, openFirewallsOnce, writeMachines } from "./firewall/firewall-sync.ts";
 export { type Firewall, findFirewalls, removeFirewallRules } from "./firewall/firewalls.ts";
 export { type RulesetChange, RulesetMonitor, isDamaged } from "./firewall/ruleset-monitor.ts";
-export { type HostFile, admittedFile, firstServerFile, isFounder, joinedFile } from "./host-file.ts";
+export { type HostFile, firstServerFile, isFounder, joinedFile } from "./host-file.ts";
 export { AUTHORITIES, type CaName, type CertificatePlan } from "./identities/certificates.ts";
 export { kubeconfigOf } from "./identities/kubeconfig.ts";
 export { createServerIdentities, ensureCertificate } from "./identities/server-identities.ts";
@@ -64,7 +64,7 @@ export type { BalancerConfig } from "./processes/balancer-config.ts";
 export { findVarLog, mapLogPath, mountLogs, unmountLogs } from "./log-mounts.ts";
 export { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 export { restartOutdated, stopProcesses } from "./processes/outdated.ts";
-export { isAlive, processIdOf, readLivePid, readPidFile, writePidFile } from "./processes/process-id.ts";
+export { isAlive, processIdOf, readLivePid, writePidFile } from "./processes/process-id.ts";
 export {
   type Programs,
   NODE_ENVIRONMENT,

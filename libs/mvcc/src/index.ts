@@ -13,16 +13,16 @@
  * Keys are byte strings with one character per byte; convert them with latin1.
  */
 export { type Alarm, type AlarmType, Alarms } from "./alarms.ts";
-export { compareBytes, inRange } from "./bytes.ts";
+export { inRange } from "./bytes.ts";
 export { ERROR_TEXT, storeError } from "./errors.ts";
 export { type Lease, Leases, MAX_LEASE_TTL_SECONDS } from "./leases.ts";
-export { CHECKPOINT_MS, Lessor, MAX_EXPIRIES_PER_SECOND } from "./lessor.ts";
+export { Lessor } from "./lessor.ts";
 export { type MemberInfo, Members } from "./members.ts";
 export { RangeStream } from "./range-stream.ts";
 export { RESTORE_REVISION_BUMP, type RestoreOptions, restoreToNewCluster } from "./restore.ts";
 export { type FrameSource, SnapshotReader, type StoreSnapshot, keyFrames, takeSnapshot } from "./snapshot.ts";
 export { MvccStore, type Outcome } from "./store.ts";
-export { MAX_TXN_OPS, addsData, checkCommand, checkOp } from "./txn.ts";
+export { addsData, checkCommand, checkOp } from "./txn.ts";
 export {
   type Command,
   type CompactOp,
@@ -31,7 +31,6 @@ export {
   type DeleteRangeOp,
   type DeleteRangeResult,
   type DoneResult,
-  END_OF_KEYS,
   type KeyValue,
   type Op,
   type OpResult,

@@ -23,7 +23,6 @@ export { type LogKeys, type LogLevel, type Logger, type LoggerOptions, createLog
 export {
   type Counter,
   type CounterFamily,
-  DURATION_BUCKETS,
   type Gauge,
   type Histogram,
   type HistogramFamily,

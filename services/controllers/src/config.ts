@@ -1,4 +1,4 @@
-import { type ConfigOf, flag } from "@trireme/config";
+import { flag } from "@trireme/config";
 import { componentFlags } from "@trireme/controller";
 
 export const controllersFlags = {
@@ -12,5 +12,3 @@ export const controllersFlags = {
     default: 5,
   }),
 };
-
-export type ControllersConfig = ConfigOf<typeof controllersFlags>;

@@ -5,4 +5,4 @@
  * must `stop` it.
  */
 export { type ControllersApp, type ControllersOptions, createControllersApp } from "./app.ts";
-export { type ControllersConfig, controllersFlags } from "./config.ts";
+export { controllersFlags } from "./config.ts";

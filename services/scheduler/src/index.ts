@@ -5,4 +5,4 @@
  * and must `stop` it.
  */
 export { type SchedulerApp, type SchedulerAppOptions, createSchedulerApp } from "./app.ts";
-export { type SchedulerConfig, schedulerFlags } from "./config.ts";
+export { schedulerFlags } from "./config.ts";
