@@ -4,17 +4,17 @@ import { join } from "node:path";
 import { ROOT } from "./cluster.ts";
 import { type Finished, must, run, within } from "./process.ts";
 
-/** A command from deploy/README.md and the machine to run it on. */
+/** A command from docs/machines.md and the machine to run it on. */
 export interface ReadmeCommand {
   readonly host: string;
   readonly command: string;
 }
 
-/** Returns the commands in a section of deploy/README.md, in order, with the machine for each. */
+/** Returns the commands in a section of docs/machines.md, in order, with the machine for each. */
 export function readmeCommands(section: string): ReadmeCommand[] {
-  const text = readFileSync(join(ROOT, "deploy/README.md"), "utf8");
+  const text = readFileSync(join(ROOT, "docs/machines.md"), "utf8");
   const body = text.split(/^## /m).find((one) => one.startsWith(`${section}\n`));
-  if (body === undefined) throw new Error(`deploy/README.md has no section "${section}"`);
+  if (body === undefined) throw new Error(`docs/machines.md has no section "${section}"`);
   return [...body.matchAll(/On \*\*(\w+)\*\*[^`]*(?:`TOKEN`)?:\n\n```sh\n([^`]+?)\n```/g)].map(([, host, command]) => ({
     host: host!,
     command: command!,

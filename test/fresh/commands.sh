@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Runs the commands of the README in the minimal Debian root; see fresh.sh.
+# Runs the commands of docs/first-session.md in the minimal Debian root; see fresh.sh.
 set -uo pipefail
 cd /trireme
 failed=0
 
-# The commands of the first session, without their comments. The first starts the cluster and the last removes it.
-mapfile -t session < <(sed -n '/^## A first session/,/^Next steps/p' README.md | sed -n '/^```sh/,/^```$/{/^```/d;s/ *#.*//;p}')
+# The commands of the first session, without their comments. The first and the last are also those of the README.
+mapfile -t session < <(sed -n '1,/^## Next steps/p' docs/first-session.md | sed -n '/^```sh/,/^```$/{/^```/d;s/ *#.*//;p}')
 
 check() {
   local name=$1

@@ -1,5 +1,5 @@
 /**
- * Goal: the README's "From a bare machine to HTTPS" holds on a stock kernel with modules, cgroup v2, AppArmor and a
+ * Goal: docs/one-machine.md holds on a stock kernel with modules, cgroup v2, AppArmor and a
  * firewall, through a reboot and a power cut, and can be undone. Method: one emulated machine with Debian 13 gets the
  * Debian package. ufw admits only ssh, HTTP and HTTPS. Pebble, outside of the machine, issues the certificate.
  */
@@ -20,15 +20,15 @@ const KUBECONFIG = "/var/lib/trireme/host/admin.kubeconfig";
 const PODS = "/api/v1/namespaces/default/pods";
 const IMAGE = "trireme.local/hello:1";
 
-const README = readFileSync(join(ROOT, "README.md"), "utf8").split("## From a bare machine to HTTPS")[1]!;
-/** The README's file, with a built-in image, since the lab has no registry. */
+const PAGE = readFileSync(join(ROOT, "docs/one-machine.md"), "utf8");
+/** The page's file, with a built-in image, since the lab has no registry. */
 const COMPOSE = /```yaml\n(.*?)```/s
-  .exec(README)![1]!
+  .exec(PAGE)![1]!
   .replace("image: nginx", `image: ${IMAGE}`)
   .replace("port: 80", "port: 8080");
 
-/** Returns the README's command that starts with these words. */
-const readmeCommand = (start: string): string => new RegExp(`^(${start}.*?) +#`, "m").exec(README)![1]!;
+/** Returns the page's command that starts with these words. */
+const pageCommand = (start: string): string => new RegExp(`^(${start}.*?) +#`, "m").exec(PAGE)![1]!;
 
 const pod = (name: string, more: object): object => ({
   metadata: { name, labels: { app: name } },
@@ -83,11 +83,11 @@ afterAll(async () => {
   await lab?.close();
 });
 
-it("serves HTTPS after the README's two commands", async () => {
+it("serves HTTPS after the page's two commands", async () => {
   expect(await vm.ok("stat -fc %T /sys/fs/cgroup")).toBe("cgroup2fs\n");
-  await vm.ok(`${readmeCommand("tri server")} --acme-directory ${directory} --acme-ca issuer.pem`, SLOW);
+  await vm.ok(`${pageCommand("tri server")} --acme-directory ${directory} --acme-ca issuer.pem`, SLOW);
   await vm.ok("mkdir shop && cat >shop/compose.yaml", { input: COMPOSE });
-  expect(await vm.ok(`cd shop && ${readmeCommand("tri apply")}`, SLOW)).toContain(`https://${HOST}`);
+  expect(await vm.ok(`cd shop && ${pageCommand("tri apply")}`, SLOW)).toContain(`https://${HOST}`);
   expect(await served()).toMatch(/^web-/);
 });
 

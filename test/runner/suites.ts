@@ -60,7 +60,7 @@ export const SUITES: readonly Suite[] = [
   vitestSuite("integration", "several parts together"),
   {
     name: "fresh",
-    help: "the README's commands inside a bare Debian root",
+    help: "the manual's first session inside a bare Debian root",
     beside: "integration",
     run: (root, _, show) => runScript("fresh", ["bash", "test/fresh/fresh.sh"], root, [], show),
   },

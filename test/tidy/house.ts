@@ -78,6 +78,7 @@ const TOP_LEVEL = new Set([
   ".oxfmtrc.json",
   ".oxlintrc.json",
   "CHANGELOG.md",
+  "CONTRIBUTING.md",
   "LICENSE",
   "README.md",
   "SECURITY.md",

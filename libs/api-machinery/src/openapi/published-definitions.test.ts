@@ -5,12 +5,14 @@
  */
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import * as kinds from "@trireme/api";
+import * as api from "@trireme/api";
+import type { Field, Message, Presence, Scalar } from "@trireme/api";
 import { modelName } from "./descriptions.ts";
 import { definitions } from "./gen/definitions.ts";
-import type { Field, Message, Presence, Scalar } from "@trireme/api";
 
-const messages: Message[] = Object.values(kinds);
+const messages = Object.values<unknown>(api).filter(
+  (one): one is Message => typeof one === "object" && one !== null && "package" in one && "fields" in one,
+);
 const models = definitions();
 
 /** The models are those of 1.34. These messages and fields are newer. */

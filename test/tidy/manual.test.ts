@@ -1,0 +1,133 @@
+/**
+ * Goal: the manual is readable as Markdown and agrees with the code. Method: each rule runs on the documents and on
+ * planted violations; documented commands go through the parser of `tri`; the reference is generated and compared.
+ */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { canonicalArguments } from "../../services/cli/src/commands/conventions.ts";
+import { createProgram } from "../../services/cli/src/commands/program.ts";
+import { checkAnchors, checkMarks, checkWidth, triCommandsOf } from "./documents.ts";
+import { checkLayers } from "./layers.ts";
+import { renderPlot } from "./plot.ts";
+import { type Command, renderReference } from "./reference.ts";
+import { ROOT, type RepoFile, readRepo } from "./repo.ts";
+
+process.env.TRIREME_ROOT = ROOT;
+const files = readRepo();
+const documents = files.filter(({ path }) => path.endsWith(".md"));
+const texts = new Map(documents.map(({ path, text }) => [path, text]));
+const pages = documents.filter(({ path }) => path.startsWith("docs/"));
+const manual = [...pages, ...documents.filter(({ path }) => /^(?:README|CONTRIBUTING|SECURITY)\.md$/.test(path))];
+
+const planted = (text: string): RepoFile => ({ path: "docs/x.md", text });
+const shell = (code: string): string => `\`\`\`sh\n${code}\n\`\`\`\n`;
+
+describe("the manual", () => {
+  it("has no prose or table over 120 columns", () => {
+    const unwrapped = ["docs/backups.md", "docs/recovery.md"];
+    expect(manual.length).toBeGreaterThan(30);
+    expect(manual.filter(({ path }) => !unwrapped.includes(path)).flatMap(checkWidth)).toEqual([]);
+    const long = "x".repeat(121);
+    expect(checkWidth(planted(`${long}\n${shell(long)}| ${long} |\n${long.slice(1)}`))).toHaveLength(2);
+  });
+
+  it("links only to headings that exist, as do all other documents", () => {
+    expect(documents.flatMap((file) => checkAnchors(file, texts))).toEqual([]);
+    const links = `## A \`b\`, c\n${shell("# d")}[1](#a-b-c) [2](#d) [3](../README.md#trireme) [4](../README.md#e)`;
+    expect(checkAnchors(planted(links), texts).map(({ message }) => message.split(" ")[0])).toEqual([
+      "#d",
+      "../README.md#e",
+    ]);
+  });
+
+  it("lists every page in its index", () => {
+    const isListed = (path: string): boolean => texts.get("docs/README.md")!.includes(`](${path.slice(5)})`);
+    expect(pages.map(({ path }) => path).filter((path) => !isListed(path))).toEqual(["docs/README.md"]);
+  });
+
+  it("marks each shell block as run by a test or not", () => {
+    const readers = (page: string) => (suite: string) =>
+      files.some(({ path, text }) => path.startsWith(`test/${suite}/`) && text.includes(page));
+    expect(pages.flatMap((page) => checkMarks(page, readers(page.path)))).toEqual([]);
+    const violations = ["", "<!-- run: soak -->", "<!-- run: e2e -->", "<!-- not run -->"].map(
+      (mark) => checkMarks(planted(`${shell("ls")}\n${mark}`), (suite) => suite === "e2e").length,
+    );
+    expect(violations).toEqual([1, 1, 0, 0]);
+  });
+
+  it("starts and ends the first session with the commands of the README", () => {
+    const session = triCommandsOf(texts.get("docs/first-session.md")!);
+    expect(triCommandsOf(texts.get("README.md")!).slice(0, 2)).toEqual([session[0], session.at(-1)]);
+  });
+
+  it("has a current reference; UPDATE=1 rewrites it", async () => {
+    for (const [name, text] of Object.entries(await renderReference(files))) {
+      const path = `docs/reference/${name}`;
+      if (process.env.UPDATE === "1") writeFileSync(join(ROOT, path), text);
+      else expect(texts.get(path), path).toBe(text);
+    }
+  });
+
+  it("has a plot of the measured ratios; UPDATE=1 rewrites it", () => {
+    const path = join(ROOT, "docs/images/beside-kubernetes.svg");
+    const plot = renderPlot(texts.get("docs/measurements.md")!);
+    if (process.env.UPDATE === "1") writeFileSync(path, plot);
+    expect(plot).toContain("create Pod");
+    expect(readFileSync(path, "utf8")).toBe(plot);
+  });
+
+  it("lists each library in libs/README.md, as pure if the layer rules make it so", () => {
+    const namesIn = (text: string): string[] =>
+      [...text.matchAll(/^- \[([\w-]+)\]/gm)].map(([, name]) => name!).toSorted();
+    const page = texts.get("libs/README.md")!;
+    const libraries = files.flatMap(({ path }) => /^libs\/([^/]+)\/package\.json$/.exec(path)?.[1] ?? []).toSorted();
+    const isPure = (name: string): boolean =>
+      checkLayers({ path: `libs/${name}/src/x.ts`, text: "Date.now()" }).length > 0;
+    expect(namesIn(page)).toEqual(libraries);
+    expect(namesIn(page.split(/^## /m).find((section) => section.startsWith("Pure"))!)).toEqual(
+      libraries.filter(isPure),
+    );
+  });
+});
+
+describe("documented commands", () => {
+  function disableActions(command: Command): void {
+    command.action(() => {}).configureOutput({ writeOut: () => {} });
+    command.commands.forEach(disableActions);
+  }
+
+  /** Returns the errors of the parser for the `tri` commands of a document. No command runs. */
+  async function errorsOf({ path, text }: RepoFile): Promise<string[]> {
+    const errors: string[] = [];
+    for (const args of triCommandsOf(text)) {
+      const program = await createProgram();
+      program.commands.forEach(disableActions);
+      const names = program.commands.map((command) => command.name());
+      try {
+        await program.parseAsync(canonicalArguments(args, names), { from: "user" });
+      } catch (error) {
+        const { code, message } = error as { code?: string; message: string };
+        if (code !== "commander.helpDisplayed") errors.push(`${path}: tri ${args.join(" ")}: ${message}`);
+      }
+    }
+    return errors;
+  }
+
+  it("are accepted by the parser of tri", async () => {
+    expect(manual.flatMap(({ text }) => triCommandsOf(text)).length).toBeGreaterThan(100);
+    expect((await Promise.all(manual.map(errorsOf))).flat()).toEqual([]);
+  });
+
+  it.each(["tri statsu", "./tri ps --bogus", "A=1 tri token mint", "ls | tri logs \\\n  --bogus", "tri explain a b"])(
+    "detect a planted violation: %s",
+    async (command) => {
+      expect(await errorsOf(planted(shell(command)))).toHaveLength(1);
+    },
+  );
+
+  it("end at comments, redirections and operators", () => {
+    const text = shell(`tri a 'b c' > d\ntri e # f; tri x\ntri g | h && tri i`);
+    expect(triCommandsOf(text)).toEqual([["a", "b c"], ["e"], ["g"], ["i"]]);
+  });
+});
