@@ -24,10 +24,9 @@ const planted = (text: string): RepoFile => ({ path: "docs/x.md", text });
 const shell = (code: string): string => `\`\`\`sh\n${code}\n\`\`\`\n`;
 
 describe("the manual", () => {
-  it("has no prose or table over 120 columns", () => {
-    const unwrapped = ["docs/backups.md", "docs/recovery.md"];
+  it("has no prose or table over 120 columns, nor has any other document", () => {
     expect(manual.length).toBeGreaterThan(30);
-    expect(manual.filter(({ path }) => !unwrapped.includes(path)).flatMap(checkWidth)).toEqual([]);
+    expect(documents.flatMap(checkWidth)).toEqual([]);
     const long = "x".repeat(121);
     expect(checkWidth(planted(`${long}\n${shell(long)}| ${long} |\n${long.slice(1)}`))).toHaveLength(2);
   });
