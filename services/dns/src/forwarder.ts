@@ -1,8 +1,9 @@
 import { randomInt } from "node:crypto";
 import { createSocket } from "node:dgram";
 import { connect, isIP, isIPv6 } from "node:net";
-import { type Port, type StubDomain, parsePort } from "@trireme/api";
+import { type Port, parsePort } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import type { StubDomain } from "@trireme/extensions";
 import { FairSet } from "@trireme/overload";
 import { ResponseCache } from "./cache.ts";
 import type { Query } from "./message.ts";

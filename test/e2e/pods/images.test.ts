@@ -10,7 +10,18 @@ import { helloImages } from "../../../deploy/images/hello.ts";
 import { layerOf, packImages } from "../../../deploy/images/image.ts";
 import { PrivateRegistry, hasRegistry } from "../../integration/registry.ts";
 import { apiRequest, serverIdentity, towardsNodes } from "../api-request.ts";
-import { CLUSTER, type NodeStatus, applyText, ensureCluster, freshNamespace, getJson, kubectl, leaveNamespace, livePods, triOk } from "../cluster.ts";
+import {
+  CLUSTER,
+  type NodeStatus,
+  applyText,
+  ensureCluster,
+  freshNamespace,
+  getJson,
+  kubectl,
+  leaveNamespace,
+  livePods,
+  triOk,
+} from "../cluster.ts";
 import { eventually, expectThat, must } from "../process.ts";
 
 const NS = "images";

@@ -1,6 +1,7 @@
 /** The versions of the images that a project uses. */
-import { type ConfigMap, type InspectedImage, isImageName } from "@trireme/api";
+import type { ConfigMap } from "@trireme/api";
 import { isRecord } from "@trireme/base";
+import { type InspectedImage, isImageName } from "@trireme/extensions";
 import type { ImageHealthcheck, ImageInfo, ServiceImage } from "../conversion.ts";
 import { resolvePath } from "../files.ts";
 

@@ -1,6 +1,6 @@
 import type { TLSSocket } from "node:tls";
-import { USERS_NAMESPACE } from "@trireme/api";
 import { type Clock, TriremeError, hasCode } from "@trireme/base";
+import { USERS_NAMESPACE } from "@trireme/extensions";
 import type { ConnectionGuard } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { ANONYMOUS, type User, accountNamespace, flowOf } from "../request/user.ts";

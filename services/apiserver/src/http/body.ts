@@ -1,5 +1,6 @@
 import type { Readable } from "node:stream";
-import { type RepeatedKeys, decodeProtobuf } from "@trireme/api";
+import type { RepeatedKeys } from "@trireme/api";
+import { decodeProtobuf } from "@trireme/api-machinery";
 import { TriremeError, systemClock } from "@trireme/base";
 import { TimeSlice } from "@trireme/overload";
 import { type User, flowOf } from "../request/user.ts";

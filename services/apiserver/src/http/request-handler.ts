@@ -1,6 +1,6 @@
 import type { TLSSocket } from "node:tls";
-import { UI_PATH } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom } from "@trireme/base";
+import { UI_PATH } from "@trireme/extensions";
 import { type ConnectionGuard, FairSet, type InFlightLimits, type RequestPacer } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audit.ts";
@@ -15,7 +15,16 @@ import { ANONYMOUS, type User, flowOf } from "../request/user.ts";
 import type { AggregatedApi, AggregatedApis } from "./aggregation/aggregated-apis.ts";
 import { auditedPath } from "./audited-path.ts";
 import { readBody } from "./body.ts";
-import { type Exchange, type Request, type Response, type Upgrade, headerOf, paceWrites, sendBytes, sendError } from "./exchange.ts";
+import {
+  type Exchange,
+  type Request,
+  type Response,
+  type Upgrade,
+  headerOf,
+  paceWrites,
+  sendBytes,
+  sendError,
+} from "./exchange.ts";
 import type { ApiMetrics, RequestLabels } from "./metrics.ts";
 import { type RequestInfo, noSuchPath, resolveRequest, targetOfRequest } from "./request-info.ts";
 import { type ResourceHandler, hasBody, isLongRunning, verbOf } from "./resource-handler.ts";

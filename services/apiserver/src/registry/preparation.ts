@@ -106,6 +106,7 @@ function hasStatus(resource: Resource): boolean {
   return resource.subresources.some((one) => one.name === "status");
 }
 
-function withStatus({ status: _, ...rest }: WithStatus, status: unknown): WithStatus {
+function withStatus(object: WithStatus, status: unknown): WithStatus {
+  const { status: _, ...rest } = object;
   return status === undefined ? rest : { ...rest, status };
 }

@@ -1,6 +1,24 @@
-import { type KubeObject, type Pod, applyDefaults, invalidObject, notFound, validateCreate, validateStatus, validateUpdate, validationSteps, withEmptyFields, withoutOmittedFields } from "@trireme/api";
+import { type KubeObject, type Pod, invalidObject, notFound } from "@trireme/api";
+import {
+  applyDefaults,
+  validateCreate,
+  validateStatus,
+  validateUpdate,
+  validationSteps,
+  withEmptyFields,
+  withoutOmittedFields,
+} from "@trireme/api-machinery";
 import { type Clock, TriremeError, hasCode } from "@trireme/base";
-import type { Caller, Deleted, DeletionOptions, NamedTarget, PatchOptions, Target, WriteOptions, Written } from "../request/request.ts";
+import type {
+  Caller,
+  Deleted,
+  DeletionOptions,
+  NamedTarget,
+  PatchOptions,
+  Target,
+  WriteOptions,
+  Written,
+} from "../request/request.ts";
 import type { StoredObject } from "../request/stored-object.ts";
 import type { Conversions } from "../storage/conversions.ts";
 import { type Admission, ClusterReads } from "./admission.ts";
@@ -11,11 +29,30 @@ import { permitEviction } from "./eviction.ts";
 import { applyTo, mustNameManager, tracked } from "./field-managers.ts";
 import { strategyFor } from "./kinds/strategies.ts";
 import { generateName } from "./metadata.ts";
-import { type Change, type Effects, type Location, type ObjectStore, type Observed, mustNotExist } from "./object-store.ts";
+import {
+  type Change,
+  type Effects,
+  type Location,
+  type ObjectStore,
+  type Observed,
+  mustNotExist,
+} from "./object-store.ts";
 import { patched } from "./patching.ts";
 import { prepareForCreate, stampUpdate, withEffects } from "./preparation.ts";
 import { QuotaQueue } from "./quota-queue.ts";
-import { NAME_REQUIRED, VERSION_REQUIRED, type WriteContext, contextOf, guardOf, locate, mustBeValid, readBody, readPatched, readStored, requestOf } from "./write-context.ts";
+import {
+  NAME_REQUIRED,
+  VERSION_REQUIRED,
+  type WriteContext,
+  contextOf,
+  guardOf,
+  locate,
+  mustBeValid,
+  readBody,
+  readPatched,
+  readStored,
+  requestOf,
+} from "./write-context.ts";
 
 /** Maximum attempts to generate an unused name. With 14 million suffixes, collisions are rare. */
 const GENERATED_NAME_TRIES = 8;

@@ -1,4 +1,4 @@
-import { USERS_NAMESPACE } from "@trireme/api";
+import { USERS_NAMESPACE } from "@trireme/extensions";
 import type { Flow, PriorityLevel } from "@trireme/overload";
 
 /** An authenticated user. For a client certificate, `name` is the common name and `groups` are the organizations. */

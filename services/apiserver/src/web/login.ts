@@ -1,5 +1,5 @@
-import { LOGIN_CODES_PATH, LOGIN_OPTIONS_PATH, type LoginCode, SESSIONS_PATH, type Session } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
+import { LOGIN_CODES_PATH, LOGIN_OPTIONS_PATH, type LoginCode, SESSIONS_PATH, type Session } from "@trireme/extensions";
 import { FairSet } from "@trireme/overload";
 import type { OidcAuthenticator } from "../auth/oidc/oidc-authenticator.ts";
 import type { TokenAuthority } from "../auth/tokens/token-authority.ts";

@@ -1,7 +1,8 @@
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
-import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest, statusOf } from "@trireme/api";
+import { statusOf } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom } from "@trireme/base";
+import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest } from "@trireme/extensions";
 import type { InFlightLimits, RequestPacer } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { objectRefOf } from "../audit/request-audit.ts";

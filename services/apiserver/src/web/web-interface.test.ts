@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { connect } from "node:tls";
 import { brotliDecompressSync, gunzipSync } from "node:zlib";
-import * as api from "@trireme/api";
+import type * as api from "@trireme/api";
 import * as extensions from "@trireme/extensions";
 import { createCa, issue } from "@trireme/pki";
 import { SignJWT, exportJWK, generateKeyPair } from "jose";

@@ -1,6 +1,7 @@
-import { IMAGES_PATH, MAX_BLOB_PART, NODES, type Node, isImageName, isNodeReady, referenceOf } from "@trireme/api";
+import { NODES, type Node, isNodeReady } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
+import { IMAGES_PATH, MAX_BLOB_PART, isImageName, referenceOf } from "@trireme/extensions";
 import { type Progress, formatBytes } from "../progress.ts";
 import type { ArchivedImage, Blob } from "./image-archive.ts";
 import { addPushedImage } from "./pushed-list.ts";

@@ -1,6 +1,7 @@
-import { type KubeObject, NAMESPACES, PART_OF_LABEL, SERVICES } from "@trireme/api";
+import { type KubeObject, NAMESPACES, SERVICES } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { ListOptions, ResourceRef } from "@trireme/client";
+import { PART_OF_LABEL } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 
 /** The part of a cluster that a command works on. */

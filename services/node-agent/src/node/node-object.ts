@@ -1,4 +1,14 @@
-import { AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, type Node, type NodeCondition, type NodeStatus, Quantity, WIREGUARD_KEY, type WireguardKey, findCondition, formatTime } from "@trireme/api";
+import {
+  type Node,
+  type NodeCondition,
+  type NodeStatus,
+  Quantity,
+  WIREGUARD_KEY,
+  type WireguardKey,
+  findCondition,
+  formatTime,
+} from "@trireme/api";
+import { AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN } from "@trireme/extensions";
 import type { Compute } from "./allocatable.ts";
 import type { Pressure } from "./eviction/pressure.ts";
 

@@ -1,6 +1,6 @@
 import { type Resource, define } from "../../schema/resource.ts";
 import { EVENTS } from "../core/resources.ts";
-import { Event } from "../core/schema.ts";
+import type { Event } from "../core/schema.ts";
 import { eventToCore, eventToEventsV1, validateNewEventsV1Event } from "./conversion.ts";
 import { EventsV1Event } from "./schema.ts";
 

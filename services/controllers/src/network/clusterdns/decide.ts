@@ -1,4 +1,5 @@
-import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE, type EndpointSlice, type Node, type Service } from "@trireme/api";
+import type { EndpointSlice, Node, Service } from "@trireme/api";
+import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "@trireme/extensions";
 import { nodeEndpoints, sliceUpdate } from "../service-endpoints.ts";
 
 const PORTS = [

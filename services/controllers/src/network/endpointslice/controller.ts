@@ -1,8 +1,15 @@
-import { ENDPOINTSLICES, type EndpointSlice, type Endpoints, type Service, keyOf, prefersLeastBusy, splitKey } from "@trireme/api";
+import { ENDPOINTSLICES, type EndpointSlice, type Endpoints, type Service, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Informer } from "@trireme/controller";
-import { BY_SERVICE, type ControllerContext, type Outcome, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
+import { prefersLeastBusy } from "@trireme/extensions";
+import {
+  BY_SERVICE,
+  type ControllerContext,
+  type Outcome,
+  type ReconcilerSpec,
+  combineSubscriptions,
+} from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import { inParallel } from "../../shared/parallel.ts";
 import { type ServiceEndpoints, endpointGroups } from "../pod-endpoints.ts";

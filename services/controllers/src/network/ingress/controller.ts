@@ -1,13 +1,33 @@
-import { ACME_THUMBPRINT, INGRESSES, INGRESS_SERVICE, type Ingress, type IngressClass, type IngressPlan, type IngressProblem, SERVICES, type Secret, type Service, keyOf, managedIngresses, planIngresses } from "@trireme/api";
+import { INGRESSES, type Ingress, type IngressClass, SERVICES, type Secret, type Service, keyOf } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
+import {
+  ACME_THUMBPRINT,
+  INGRESS_SERVICE,
+  type IngressPlan,
+  type IngressProblem,
+  managedIngresses,
+  planIngresses,
+} from "@trireme/extensions";
 import { servingPair } from "@trireme/pki";
-import { type ControllerContext, type Outcome, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
+import {
+  type ControllerContext,
+  type Outcome,
+  type ReconcilerSpec,
+  combineSubscriptions,
+} from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
 import { ACCOUNT, accountKeyOf } from "../acme/account.ts";
 import { thumbprintOf } from "../acme/client.ts";
 import { ServiceEndpoints } from "../service-endpoints.ts";
-import { BACKEND_WAIT_MS, INGRESS_SLICE, awaitsBackend, ingressService, ingressSlice, staleIngresses } from "./decide.ts";
+import {
+  BACKEND_WAIT_MS,
+  INGRESS_SLICE,
+  awaitsBackend,
+  ingressService,
+  ingressSlice,
+  staleIngresses,
+} from "./decide.ts";
 
 /** All Ingresses are reconciled together, since they share hosts and one Service. */
 const KEY = "all";

@@ -1,4 +1,5 @@
-import { type EndpointSlice, INGRESS_PORTS, INGRESS_SERVICE, type Ingress, type Node, type Service } from "@trireme/api";
+import { type EndpointSlice, INGRESS_PORTS, type Ingress, type Node, type Service } from "@trireme/api";
+import { INGRESS_SERVICE } from "@trireme/extensions";
 import { nodeEndpoints, sliceUpdate } from "../service-endpoints.ts";
 
 export const INGRESS_SLICE = "ingress-nodes";

@@ -1,7 +1,14 @@
-import { ANNOUNCED, type ConfigMap, SERVICES, SETTINGS_CONFIGMAP, type Service, announcedBy, clusterSettings, formatTime, keyOf } from "@trireme/api";
+import { type ConfigMap, SERVICES, type Service, formatTime, keyOf } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
-import { BY_SERVICE, type ControllerContext, type Outcome, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
+import { ANNOUNCED, SETTINGS_CONFIGMAP, announcedBy, clusterSettings } from "@trireme/extensions";
+import {
+  BY_SERVICE,
+  type ControllerContext,
+  type Outcome,
+  type ReconcilerSpec,
+  combineSubscriptions,
+} from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
 import { decideLoadBalancers } from "./decide.ts";
 

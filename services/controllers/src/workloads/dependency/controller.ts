@@ -1,6 +1,12 @@
-import { DEPENDS_ON, type KubeObject, PODS, type Pod, findCondition, formatTime, keyOf, splitKey } from "@trireme/api";
+import { type KubeObject, PODS, type Pod, findCondition, formatTime, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { type ControllerContext, type Outcome, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
+import { DEPENDS_ON } from "@trireme/extensions";
+import {
+  type ControllerContext,
+  type Outcome,
+  type ReconcilerSpec,
+  combineSubscriptions,
+} from "../../shared/context.ts";
 import { STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import type { Informers } from "../../shared/informers.ts";
 import { decideGate, isGated } from "./decide.ts";

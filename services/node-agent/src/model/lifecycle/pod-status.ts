@@ -1,5 +1,26 @@
-import { type Container, type ContainerState, type ContainerStatus, type Pod, type PodCondition, type PodStatus, RESIZE_IN_PROGRESS, RESIZE_PENDING, findCondition, formatTime, onSuccessOf, qosClassOf } from "@trireme/api";
-import { type ContainerFact, type NodeIdentity, PULL_FAILURE_SHOWN_MS, type PodFacts, hasHadInstance, newestOf, previousOf } from "../facts.ts";
+import {
+  type Container,
+  type ContainerState,
+  type ContainerStatus,
+  type Pod,
+  type PodCondition,
+  type PodStatus,
+  RESIZE_IN_PROGRESS,
+  RESIZE_PENDING,
+  findCondition,
+  formatTime,
+  qosClassOf,
+} from "@trireme/api";
+import { onSuccessOf } from "@trireme/extensions";
+import {
+  type ContainerFact,
+  type NodeIdentity,
+  PULL_FAILURE_SHOWN_MS,
+  type PodFacts,
+  hasHadInstance,
+  newestOf,
+  previousOf,
+} from "../facts.ts";
 import { reportedCompletion, staysEnded } from "./completion.ts";
 import { restartOf } from "./crash-delay.ts";
 import { hookOf } from "./hooks.ts";

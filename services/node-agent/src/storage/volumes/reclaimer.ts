@@ -1,9 +1,16 @@
 import { lstat } from "node:fs/promises";
 import { join } from "node:path";
-import { HOSTNAME_LABEL, LOCAL_PATH_FINALIZER, MOVED_FROM, PERSISTENTVOLUMES, type PersistentVolume, VOLUME_DISCARDED, isKeptForUndo, volumeBlockedReason } from "@trireme/api";
+import { HOSTNAME_LABEL, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
 import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
+import {
+  LOCAL_PATH_FINALIZER,
+  MOVED_FROM,
+  VOLUME_DISCARDED,
+  isKeptForUndo,
+  volumeBlockedReason,
+} from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "./claims.ts";
 import { diskUsage } from "./disk-usage.ts";

@@ -1,5 +1,6 @@
-import { COMPOSE_MANAGER, type KubeObject, parseWarnings } from "@trireme/api";
+import { type KubeObject, parseWarnings } from "@trireme/api";
 import { ignoring } from "@trireme/base";
+import { COMPOSE_MANAGER } from "@trireme/extensions";
 import { request } from "../../api/http.ts";
 import { pathOfObject } from "../../model/deploy-plan.ts";
 
