@@ -1,5 +1,5 @@
 /** Renders the pages of docs/reference from the code. `UPDATE=1 ./tri test tidy` writes them. */
-import { describeClusterSettings } from "@trireme/api";
+import { describeClusterSettings } from "@trireme/extensions";
 import { commandPath } from "../../services/cli/src/commands/conventions.ts";
 import { createProgram } from "../../services/cli/src/commands/program.ts";
 import { CATALOGUE } from "../../services/cli/src/errors/catalogue.ts";

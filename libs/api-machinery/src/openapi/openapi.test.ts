@@ -1,7 +1,6 @@
-import { BUILT_IN, type Message, SERVED_RESOURCES } from "@trireme/api";
+import { BUILT_IN, Container, FlowSchema, HTTPGetAction, type Message, SERVED_RESOURCES } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { openApiV3, openApiV3Index } from "../index.ts";
-import { Container, FlowSchema, HTTPGetAction } from "@trireme/api";
 import { describeField, describeMessage } from "./descriptions.ts";
 
 type Doc = Record<string, never> & { paths: Record<string, Record<string, unknown>> };
