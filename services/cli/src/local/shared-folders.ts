@@ -5,7 +5,7 @@ import { run } from "../shell.ts";
 import { STATE_ROOT, clusterNames } from "./state.ts";
 
 /** Machine-wide directories that external tools create on first use. */
-const SHARED = ["/run/netns", "/run/containerd", "/var/lib/cni"] as const;
+const SHARED = ["/run/netns", "/run/containerd/s", "/run/containerd", "/var/lib/cni"] as const;
 const RECORD = join(STATE_ROOT, "shared-folders.json");
 
 /**
