@@ -189,6 +189,10 @@ it("names a server that is off, and finishes after a recovery and after a restor
   expect(paused.stderr).toContain('server "server1" has not confirmed');
   expect(paused.code).not.toBe(0);
   await machines.tri("host", "kill", "server2");
+  // The survivor reports its last leader until an election times out, and a recovery is refused until then.
+  await within(60_000, "the majority is lost", async () => {
+    expect((await tri("server", "recover")).stderr).toContain("nothing was changed");
+  });
   for (const repair of [
     ["server", "recover", "--yes"],
     ["restore", backup, "--recovery-key-file", `${backup}.key`, "--force"],
