@@ -39,7 +39,9 @@ export function watchPods(nodes: readonly Host[], statefulSet: string) {
         try {
           await node.follow(["node", "-e", program(statefulSet)], (line) => {
             const [seconds, pod = "", container = ""] = line.split(" ");
-            observations.push({ atMs: Number(seconds) * 1000, node: node.name, pod, container });
+            // Docker prints its own error here if the node is killed while the program starts.
+            if (Number.isNaN(Number(seconds))) problems.set(node.name, line);
+            else observations.push({ atMs: Number(seconds) * 1000, node: node.name, pod, container });
           });
         } catch (error) {
           // Usually this just means that the machine is stopped. Keep the error for the test's failure message.
