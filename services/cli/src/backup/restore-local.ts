@@ -4,7 +4,7 @@ import type { Programs } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import type { ClusterPlan, HostPlan } from "../local/cluster-plan.ts";
 import { killHost } from "../local/hosts.ts";
-import { createIdentities, isLegacy } from "../local/identities.ts";
+import { createIdentities } from "../local/identities.ts";
 import { hostPid, keeperPid, prepareHosts } from "../local/keeper.ts";
 import { holdFileOf } from "../local/processes.ts";
 import { deleteServerData, restoreServer } from "./restore-server.ts";
@@ -36,8 +36,6 @@ export async function restoreServers(plan: ClusterPlan, backup: Unpacked, progra
   for (const host of plan.servers) await deleteData(plan, host);
   await restoreServer(first, plan.name, backup, programs);
   for (const node of plan.nodes) if (!hasSameCa(node, backup)) await resetNode(plan, node);
-  // Discard legacy certificates. They are reissued below from the restored CA.
-  if (isLegacy(plan)) rmSync(`${plan.dir}/pki`, { recursive: true });
   // Write the hosts' files before starting anything, because a supervisor exits if its spec is missing.
   await createIdentities(plan);
   prepareHosts(plan, programs);

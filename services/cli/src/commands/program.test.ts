@@ -17,10 +17,10 @@ it("loads the requested command, or all commands", async () => {
   for (const word of ["help", "--help", "statsu", undefined]) expect((await named(word)).toSorted()).toEqual(all);
 });
 
-it.each(["bench"])("the tri script prints the current help of %s", async (word) => {
+it("the tri script prints the current help of bench", async () => {
   vi.stubEnv("TRIREME_ROOT", join(import.meta.dirname, "../../../.."));
   let help = "";
-  const command = (await createProgram(word)).commands.find((one) => one.name() === word)!;
+  const command = (await createProgram("bench")).commands.find((one) => one.name() === "bench")!;
   command.configureOutput({ writeOut: (text) => (help += text), getOutHelpWidth: () => 100 }).outputHelp();
-  await expect(help).toMatchFileSnapshot(`../../help/${word}.txt`);
+  await expect(help).toMatchFileSnapshot("../../help/bench.txt");
 });

@@ -38,14 +38,6 @@ export async function createIdentities(plan: ClusterPlan): Promise<void> {
   await createClusterIdentities(plan, `${holder.dir}/pki`);
 }
 
-/**
- * Whether the cluster was created by an old release, which issued all certificates from a CA in the cluster's
- * directory.
- */
-export function isLegacy(plan: ClusterPlan): boolean {
-  return existsSync(`${plan.dir}/pki/ca.key`);
-}
-
 /** Returns a server with the newest CA. A server that was lost before a rotation still has the old one. */
 function serverWithKeys(plan: ClusterPlan): HostPlan | undefined {
   const createdMs = ({ dir }: HostPlan): number => validityOf(readTrusted(`${dir}/pki`, "ca")).fromMs;
