@@ -2,9 +2,10 @@
 import type { KubeObject, Resource } from "@trireme/api";
 import { ManualClock, TriremeError, createPrng } from "@trireme/base";
 import type { ApiClient, DeleteOptions, PatchOptions, ResourceClient } from "@trireme/client";
-import type { Change, EventRecorder, Informer } from "@trireme/controller";
+import type { Change, EventRecorder, Informer, InformerFactory } from "@trireme/controller";
 import { silentLogger } from "@trireme/telemetry";
 import { type ControllerContext, addIndexes } from "../src/shared/context.ts";
+import { createInformers } from "../src/shared/informers.ts";
 import { CustomResources } from "../src/shared/custom-resources.ts";
 
 /** Simulated outcome of a write: success, success with the response lost, or an error. */
@@ -74,16 +75,8 @@ export class FakeCluster {
   private uid = 0;
 
   constructor() {
-    const informer = (resource: string): never => this.informer(resource) as never;
-    const caches = {
-      pods: informer("pods"),
-      replicaSets: informer("replicasets"),
-      deployments: informer("deployments"),
-      services: informer("services"),
-      endpointSlices: informer("endpointslices"),
-      nodes: informer("nodes"),
-      namespaces: informer("namespaces"),
-    };
+    const factory = { informer: ({ resource }: Resource) => this.informer(resource) };
+    const caches = createInformers(factory as unknown as InformerFactory);
     addIndexes(caches);
     const record = (object: KubeObject, reason: string, message: string): void =>
       void this.events.push(`${object.kind} ${object.metadata.name}: ${reason}: ${message}`);

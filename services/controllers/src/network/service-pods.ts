@@ -7,7 +7,8 @@ import {
   findCondition,
   keyOf,
 } from "@trireme/api";
-import { BY_NODE, type Caches, combineSubscriptions } from "../shared/context.ts";
+import { BY_NODE, combineSubscriptions } from "../shared/context.ts";
+import type { Informers } from "../shared/informers.ts";
 
 /** Endpoints with the same port numbers. */
 export interface EndpointGroup {
@@ -21,12 +22,12 @@ export function hasSelector(service: Service): boolean {
 }
 
 /** Returns the pods that a Service selects. */
-export function podsOf(caches: Caches, service: Service): Pod[] {
+export function podsOf(caches: Informers, service: Service): Pod[] {
   return caches.pods.list(service.metadata.namespace).filter((pod) => selects(service, pod));
 }
 
 /** Enqueues a Service when it or a pod it selects changes, or when the readiness of such a pod's node changes. */
-export function watchServices(caches: Caches, enqueue: (key: string) => void): () => void {
+export function watchServices(caches: Informers, enqueue: (key: string) => void): () => void {
   const enqueueServicesOf = (pod: Pod): void => {
     for (const service of caches.services.list(pod.metadata.namespace)) {
       if (selects(service, pod)) enqueue(keyOf(service));

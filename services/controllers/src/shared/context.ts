@@ -1,35 +1,15 @@
-import type {
-  Deployment,
-  EndpointSlice,
-  KubeObject,
-  Namespace,
-  Node,
-  Pod,
-  ReplicaSet,
-  Resource,
-  Service,
-} from "@trireme/api";
+import type { KubeObject, Resource } from "@trireme/api";
 import type { Clock, Prng } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { CachedResource, EventRecorder, Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
+import type { Informers } from "./informers.ts";
 import { controllerOf } from "./ownership.ts";
-
-/** The informers that most controllers use. */
-export interface Caches {
-  readonly pods: Informer<Pod>;
-  readonly replicaSets: Informer<ReplicaSet>;
-  readonly deployments: Informer<Deployment>;
-  readonly services: Informer<Service>;
-  readonly endpointSlices: Informer<EndpointSlice>;
-  readonly nodes: Informer<Node>;
-  readonly namespaces: Informer<Namespace>;
-}
 
 export interface ControllerContext {
   /** API client whose writes carry the fencing token. */
   readonly client: ApiClient;
-  readonly caches: Caches;
+  readonly caches: Informers;
   /** Waits until the given caches hold all changes committed before the call. Throws Timeout. */
   readonly catchUp: (sources: readonly CachedResource[]) => Promise<void>;
   readonly clock: Clock;
@@ -80,7 +60,7 @@ export const BY_NODE = "node";
 export const BY_SERVICE = "service";
 
 /** Adds the indexes that controllers use. Idempotent. */
-export function addIndexes(caches: Caches): void {
+export function addIndexes(caches: Informers): void {
   caches.pods.addIndex(BY_CONTROLLER, controllerIndex);
   caches.pods.addIndex(BY_UID, (pod) => [pod.metadata.uid ?? ""]);
   caches.pods.addIndex(BY_NODE, (pod) => (pod.spec.nodeName === undefined ? [] : [pod.spec.nodeName]));

@@ -15,7 +15,7 @@ const gathering = (name: string, label: string, labels: Record<string, string> =
 function start() {
   const cluster = new FakeCluster();
   const roles = cluster.informer<ClusterRole>("clusterroles");
-  const controller = new AggregationController(cluster.context, roles);
+  const controller = new AggregationController(cluster.context);
   const queue = new Set<string>();
   controller.watch((key) => queue.add(key));
   /** Reconciles until no key is queued. */

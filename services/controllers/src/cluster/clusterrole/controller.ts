@@ -1,6 +1,5 @@
 import { CLUSTERROLES, type ClusterRole, aggregatedRules, splitKey } from "@trireme/api";
 import { hasCode } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import { canonical } from "../../shared/canonical.ts";
 import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
@@ -10,19 +9,17 @@ import { withKind } from "../../shared/ownership.ts";
 export class AggregationController implements ReconcilerSpec {
   readonly name = "clusterrole-aggregation";
   readonly workers = 1;
-  private readonly context: Pick<ControllerContext, "client" | "log">;
-  private readonly roles: Informer<ClusterRole>;
+  private readonly context: ControllerContext;
   private readonly expectations = new Expectations();
 
-  constructor(context: Pick<ControllerContext, "client" | "log">, roles: Informer<ClusterRole>) {
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.roles = roles;
   }
 
   watch(enqueue: (key: string) => void): () => void {
     // A label change can affect any selector. There are few aggregated roles, so enqueue them all.
-    return this.roles.onChange(() => {
-      for (const { metadata, aggregationRule } of this.roles.list()) {
+    return this.context.caches.clusterRoles.onChange(() => {
+      for (const { metadata, aggregationRule } of this.context.caches.clusterRoles.list()) {
         if (aggregationRule !== undefined) enqueue(`/${metadata.name}`);
       }
     });
@@ -31,15 +28,15 @@ export class AggregationController implements ReconcilerSpec {
   async reconcile(key: string): Promise<Outcome | void> {
     if (!this.expectations.met(key)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
     const { name } = splitKey(key);
-    const role = this.roles.get("", name);
+    const role = this.context.caches.clusterRoles.get("", name);
     if (role === undefined || role.metadata.deletionTimestamp !== undefined) return;
-    const rules = aggregatedRules(role, this.roles.list());
+    const rules = aggregatedRules(role, this.context.caches.clusterRoles.list());
     if (rules === undefined || canonical(rules) === canonical(role.rules ?? [])) return;
     try {
       const written = await this.context.client
         .resource<ClusterRole>(CLUSTERROLES)
         .update(withKind(CLUSTERROLES, { ...role, rules }));
-      this.expectations.wrote(key, this.roles, written);
+      this.expectations.wrote(key, this.context.caches.clusterRoles, written);
       this.context.log.info("updated aggregated cluster role", { key: name, rules: rules.length });
     } catch (thrown) {
       // The watch event for the conflicting write requeues the key.

@@ -1,5 +1,4 @@
 import {
-  type Lease,
   NODES,
   type Node,
   PODS,
@@ -13,7 +12,6 @@ import {
 } from "@trireme/api";
 import { RunningClock, errorFrom, hasCode, ignoring } from "@trireme/base";
 import { ALL, type Bus, heartbeatCodec, nodeOfSubject } from "@trireme/bus";
-import type { Informer } from "@trireme/controller";
 import { isAgentRestarting } from "@trireme/extensions";
 import { BY_NODE, type ControllerContext, type Outcome, type ReconcilerSpec } from "../../shared/context.ts";
 import { Freshness, cacheOf } from "../../shared/freshness.ts";
@@ -31,7 +29,6 @@ const DELETE_STRANDED_AFTER_MS = 20_000;
 export interface NodeControllerOptions {
   /** Source of node heartbeats. If undefined, health is based only on Leases and node status. */
   readonly bus: Bus | undefined;
-  readonly leases: Informer<Lease>;
   readonly defaultTolerationSeconds: number;
 }
 
@@ -65,7 +62,7 @@ export class NodeController implements ReconcilerSpec {
 
   /** Starts tracking node health, whether or not this server is the leader. Returns a stop function. */
   trackHealth(): () => void {
-    const { bus, leases } = this.options;
+    const { bus } = this.options;
     const now = (): number => this.context.clock.monotonic();
     const record = (node: string, update: () => void): void => {
       const wasLost = this.health.msUntilLost(node, now()) <= 0;
@@ -89,7 +86,7 @@ export class NodeController implements ReconcilerSpec {
       bus?.onStatus((status) => {
         if (status === "disconnected") this.health.busDisconnected();
       }),
-      leases.onChange(({ object }) => {
+      this.context.caches.leases.onChange(({ object }) => {
         if (object.metadata.namespace !== LEASE_NAMESPACE) return;
         const node = object.metadata.name;
         record(node, () => this.health.lease(node, object.spec.renewTime, now()));

@@ -24,8 +24,7 @@ function setup() {
     resource: resource as Resource,
     informer: cluster.informer(resource.resource),
   }));
-  const quotas = cluster.informer<ResourceQuota>("resourcequotas");
-  const controller = new ResourceQuotaController(cluster.context, quotas, counted, customResources());
+  const controller = new ResourceQuotaController(cluster.context, counted, customResources());
   const enqueued: string[] = [];
   controller.watch((key) => void enqueued.push(key));
   const hard = { pods: "5", cpu: "2", "count/configmaps": "9", secrets: "1" };

@@ -1,6 +1,5 @@
 import { RESOURCEQUOTAS, type ResourceQuota, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import type { Collected, CustomResources } from "../../shared/custom-resources.ts";
 import { canonical } from "../../shared/canonical.ts";
 import {
@@ -30,25 +29,18 @@ export class ResourceQuotaController implements ReconcilerSpec {
   readonly name = "resourcequota";
   readonly workers = 4;
   private readonly context: ControllerContext;
-  private readonly quotas: Informer<ResourceQuota>;
   private readonly counted: readonly Collected[];
   private readonly custom: CustomResources;
 
-  constructor(
-    context: ControllerContext,
-    quotas: Informer<ResourceQuota>,
-    all: readonly Collected[],
-    custom: CustomResources,
-  ) {
+  constructor(context: ControllerContext, all: readonly Collected[], custom: CustomResources) {
     this.context = context;
-    this.quotas = quotas;
     this.custom = custom;
     this.counted = all.filter(({ resource }) => resource.namespaced);
   }
 
   async reconcile(key: string): Promise<Outcome | void> {
     const { namespace, name } = splitKey(key);
-    const quota = this.quotas.get(namespace, name);
+    const quota = this.context.caches.quotas.get(namespace, name);
     if (quota === undefined || quota.metadata.deletionTimestamp !== undefined) return;
     for (const name of Object.keys(quota.spec.hard ?? {})) await this.custom.watch(name.replace("count/", ""));
     await this.custom.synced();
@@ -70,13 +62,13 @@ export class ResourceQuotaController implements ReconcilerSpec {
     const stops: (() => void)[] = [];
     const follow = ({ resource, informer }: Collected): (() => void) =>
       informer.onChange(({ type, object, old }) => {
-        const quotas = type === "added" ? [] : this.quotas.list(object.metadata.namespace);
+        const quotas = type === "added" ? [] : this.context.caches.quotas.list(object.metadata.namespace);
         if (quotas.length === 0) return;
         if (type === "modified" && !releasesQuota(resource, object, old!)) return;
         for (const quota of quotas) if (mayCount(quota, resource)) enqueue(keyOf(quota));
       });
     return combineSubscriptions(
-      this.quotas.onChange(({ key, type, object, old }) => {
+      this.context.caches.quotas.onChange(({ key, type, object, old }) => {
         // Ignore usage-only updates, which the apiserver makes when it charges the quota.
         const isCharge = type === "modified" && canonical(object.spec) === canonical(old?.spec) && isInForce(object);
         if (!isCharge) enqueue(key);

@@ -1,16 +1,15 @@
-import { CONFIGMAPS, type ConfigMap, NAMESPACES, SERVICEACCOUNTS, type ServiceAccount } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, NAMESPACES, SERVICEACCOUNTS } from "@trireme/api";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { createRootCaController, createServiceAccountController } from "./controller.ts";
 
 function start() {
   const cluster = new FakeCluster();
-  const accounts = cluster.informer<ServiceAccount>("serviceaccounts");
   const maps = cluster.informer<ConfigMap>("configmaps");
   const queue = new Set<() => Promise<unknown>>();
   for (const spec of [
-    createServiceAccountController(cluster.context, accounts),
-    createRootCaController(cluster.context, maps, { ca: "PEM" }),
+    createServiceAccountController(cluster.context),
+    createRootCaController(cluster.context, { ca: "PEM" }),
   ]) {
     spec.watch((key) => queue.add(() => Promise.resolve(spec.reconcile(key))));
   }

@@ -28,18 +28,26 @@ export interface RootCa {
 }
 
 /** Ensures that every namespace has a `default` ServiceAccount. */
-export function createServiceAccountController(context: Context, accounts: Informer<ServiceAccount>): ReconcilerSpec {
+export function createServiceAccountController(context: Context): ReconcilerSpec {
   const desired = (namespace: string): ServiceAccount => ({ metadata: { name: DEFAULT_ACCOUNT, namespace } });
-  return maintainInNamespaces(context, "serviceaccount", SERVICEACCOUNTS, accounts, desired, () => true);
+  return maintainInNamespaces(
+    context,
+    "serviceaccount",
+    SERVICEACCOUNTS,
+    context.caches.serviceAccounts,
+    desired,
+    () => true,
+  );
 }
 
 /** Publishes the apiserver CA certificate as a ConfigMap in every namespace. */
-export function createRootCaController(context: Context, maps: Informer<ConfigMap>, root: RootCa): ReconcilerSpec {
+export function createRootCaController(context: Context, root: RootCa): ReconcilerSpec {
   const desired = (namespace: string): ConfigMap => ({
     metadata: { name: ROOT_CA_CONFIGMAP, namespace, annotations: { "kubernetes.io/description": DESCRIPTION } },
     data: { "ca.crt": String(root.ca) },
   });
   const isUpToDate = ({ data }: ConfigMap): boolean => data?.["ca.crt"] === String(root.ca);
+  const maps = context.caches.configMaps;
   const spec = maintainInNamespaces(context, "root-ca-certificate-publisher", CONFIGMAPS, maps, desired, isUpToDate);
   const watch = (enqueue: (key: string) => void): (() => void) => {
     const enqueueAll = (): void =>

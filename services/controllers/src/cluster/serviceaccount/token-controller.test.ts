@@ -13,8 +13,7 @@ const text = (value = ""): string => Buffer.from(value, "base64").toString();
 function start() {
   const cluster = new FakeCluster();
   const secrets = cluster.informer<Secret>("secrets");
-  const serviceAccounts = cluster.informer<ServiceAccount>("serviceaccounts");
-  const controller = new TokenController(cluster.context, { secrets, serviceAccounts }, { ca: "PEM" });
+  const controller = new TokenController(cluster.context, { ca: "PEM" });
   const queue = new Set<string>();
   controller.watch((key) => queue.add(key));
   const settle = async (): Promise<string[]> => {

@@ -1,7 +1,6 @@
 import { type KubeObject, SECRETS, SERVICEACCOUNTS, type Secret, type ServiceAccount, splitKey } from "@trireme/api";
 import { hasCode, ignoring } from "@trireme/base";
 import type { ResourceClient } from "@trireme/client";
-import type { Informer } from "@trireme/controller";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
 import type { RootCa } from "./controller.ts";
@@ -20,36 +19,28 @@ const LIFETIME_SECONDS = 2 ** 32;
 export class TokenController implements ReconcilerSpec {
   readonly name = "serviceaccount-token";
   readonly workers = 2;
-  private readonly context: Pick<ControllerContext, "client" | "log">;
-  private readonly secrets: Informer<Secret>;
-  private readonly accounts: Informer<ServiceAccount>;
+  private readonly context: ControllerContext;
   private readonly rootCa: RootCa;
 
-  constructor(
-    context: Pick<ControllerContext, "client" | "log">,
-    informers: { readonly secrets: Informer<Secret>; readonly serviceAccounts: Informer<ServiceAccount> },
-    rootCa: RootCa,
-  ) {
+  constructor(context: ControllerContext, rootCa: RootCa) {
     this.context = context;
-    this.secrets = informers.secrets;
-    this.accounts = informers.serviceAccounts;
     this.rootCa = rootCa;
-    this.secrets.addIndex(BY_ACCOUNT, (secret) => (isTokenSecret(secret) ? [accountKey(secret)] : []));
+    this.context.caches.secrets.addIndex(BY_ACCOUNT, (secret) => (isTokenSecret(secret) ? [accountKey(secret)] : []));
   }
 
   watch(enqueue: (key: string) => void): () => void {
     const enqueueAll = (): void => {
-      for (const { metadata } of this.secrets.list().filter(isTokenSecret))
+      for (const { metadata } of this.context.caches.secrets.list().filter(isTokenSecret))
         enqueue(`${metadata.namespace ?? ""}/${metadata.name}`);
     };
     return combineSubscriptions(
       this.rootCa.onChange?.(enqueueAll) ?? (() => undefined),
-      this.secrets.onChange(({ type, key, object }) => {
+      this.context.caches.secrets.onChange(({ type, key, object }) => {
         if (type !== "deleted" && isTokenSecret(object)) enqueue(key);
       }),
-      this.accounts.onChange(({ type, key }) => {
+      this.context.caches.serviceAccounts.onChange(({ type, key }) => {
         if (type !== "deleted") return;
-        for (const { metadata } of this.secrets.byIndex(BY_ACCOUNT, key)) {
+        for (const { metadata } of this.context.caches.secrets.byIndex(BY_ACCOUNT, key)) {
           enqueue(`${metadata.namespace ?? ""}/${metadata.name}`);
         }
       }),
@@ -58,7 +49,7 @@ export class TokenController implements ReconcilerSpec {
 
   async reconcile(key: string): Promise<void> {
     const { namespace, name } = splitKey(key);
-    const secret = this.secrets.get(namespace, name);
+    const secret = this.context.caches.secrets.get(namespace, name);
     if (secret === undefined || !isTokenSecret(secret) || secret.metadata.deletionTimestamp !== undefined) return;
     const secrets = this.context.client.resource<Secret>(SECRETS, namespace);
     try {
@@ -81,7 +72,7 @@ export class TokenController implements ReconcilerSpec {
     const name = annotations[ACCOUNT_NAME] ?? "";
     const isSame = (found: KubeObject | undefined): boolean =>
       found !== undefined && [undefined, "", found.metadata.uid].includes(annotations[ACCOUNT_UID]);
-    const cached = this.accounts.get(namespace, name);
+    const cached = this.context.caches.serviceAccounts.get(namespace, name);
     if (isSame(cached)) return cached;
     // Do a live read: a ServiceAccount created together with its Secret may not be cached yet.
     const api = this.context.client.resource<ServiceAccount>(SERVICEACCOUNTS, namespace);

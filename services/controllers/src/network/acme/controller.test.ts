@@ -12,12 +12,7 @@ afterEach(() => vi.restoreAllMocks());
 /** Returns a controller for 150 certificates of the namespace `greedy`, and one of `other`. */
 async function start(): Promise<{ cluster: FakeCluster; controller: AcmeController }> {
   const cluster = new FakeCluster();
-  const controller = new AcmeController(cluster.context, {
-    configMaps: cluster.informer("configmaps"),
-    ingresses: cluster.informer("ingresses"),
-    ingressClasses: cluster.informer("ingressclasses"),
-    secrets: cluster.informer("secrets"),
-  });
+  const controller = new AcmeController(cluster.context);
   const put = (resource: object, object: object): unknown => cluster.put(resource as Resource, object as KubeObject);
   put(CONFIGMAPS, { metadata: SETTINGS_CONFIGMAP, data: { "ingress.acme-directory": "https://acme.example/dir" } });
   put(INGRESSCLASSES, { metadata: { name: "own" }, spec: { controller: "trireme.dev/ingress" } });

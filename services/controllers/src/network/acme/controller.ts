@@ -1,18 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import { request } from "node:http";
-import {
-  type ConfigMap,
-  INGRESSES,
-  INGRESS_PORTS,
-  type Ingress,
-  type IngressClass,
-  SECRETS,
-  type Secret,
-  internalIpv4,
-  isNodeReady,
-} from "@trireme/api";
+import { INGRESSES, INGRESS_PORTS, SECRETS, type Secret, internalIpv4, isNodeReady } from "@trireme/api";
 import { backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import {
   SETTINGS_CONFIGMAP,
   clusterSettings,
@@ -44,13 +33,6 @@ const MAX_DELAY_MS = 24 * 3_600_000;
 const MAX_NAMESPACE_ORDERS = 100;
 const ORDER_WINDOW_MS = 3 * 3_600_000;
 
-export interface AcmeInformers {
-  readonly configMaps: Informer<ConfigMap>;
-  readonly ingresses: Informer<Ingress>;
-  readonly ingressClasses: Informer<IngressClass>;
-  readonly secrets: Informer<Secret>;
-}
-
 /**
  * Orders and renews certificates for ACME-annotated Ingresses, using the issuer in the cluster settings. Queue keys
  * identify Secrets.
@@ -59,20 +41,18 @@ export class AcmeController implements ReconcilerSpec {
   readonly name = "acme";
   readonly workers = 4;
   private readonly context: ControllerContext;
-  private readonly informers: AcmeInformers;
   private readonly failures = new Map<string, { readonly count: number; readonly retryAt: number }>();
   /** Namespaces that occupy a worker. An order can take minutes, so each gets only one. */
   private readonly busy = new Set<string>();
   /** The orders of the last ORDER_WINDOW_MS, oldest first. */
   private orders: { readonly namespace: string; readonly at: number }[] = [];
 
-  constructor(context: ControllerContext, informers: AcmeInformers) {
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.informers = informers;
   }
 
   watch(enqueue: (key: string) => void): () => void {
-    const { configMaps, ingressClasses, ingresses, secrets } = this.informers;
+    const { configMaps, ingressClasses, ingresses, secrets } = this.context.caches;
     const all = (): void => this.wanted().forEach(({ namespace, secret }) => enqueue(`${namespace}/${secret}`));
     return combineSubscriptions(
       ingresses.onChange(all),
@@ -95,14 +75,14 @@ export class AcmeController implements ReconcilerSpec {
 
   private async renew(key: string): Promise<Outcome | void> {
     const settings = clusterSettings(
-      this.informers.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name)?.data,
+      this.context.caches.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name)?.data,
     );
     const wanted = this.wanted().find(({ namespace, secret }) => `${namespace}/${secret}` === key);
     const directory = settings["ingress.acme-directory"];
     if (wanted === undefined || directory === "") return void this.failures.delete(key);
     const dueOf = (secret: Secret | undefined): number | undefined =>
       dueAt(wanted, secret, secret && presentCertificate(secret), directory);
-    const due = dueOf(this.informers.secrets.get(wanted.namespace, wanted.secret));
+    const due = dueOf(this.context.caches.secrets.get(wanted.namespace, wanted.secret));
     if (due === undefined) return;
     const { clock } = this.context;
     const delay = Math.max(due, this.failures.get(key)?.retryAt ?? 0) - clock.now();
@@ -118,7 +98,7 @@ export class AcmeController implements ReconcilerSpec {
       );
       return { requeueAfterMs: limitedMs };
     }
-    const account = accountKeyOf(this.informers.secrets);
+    const account = accountKeyOf(this.context.caches.secrets);
     if (account === undefined) return this.createAccount();
     if (!(await this.respondsEverywhere(wanted, account))) return { requeueAfterMs: PROXIES_MS };
     // Do a live read: the cache may not show the latest certificate yet, and issuers rate-limit orders per host.
@@ -159,7 +139,7 @@ export class AcmeController implements ReconcilerSpec {
   }
 
   private wanted(): WantedCertificate[] {
-    const { ingressClasses, ingresses } = this.informers;
+    const { ingressClasses, ingresses } = this.context.caches;
     return wantedCertificates(
       planIngresses(managedIngresses(ingresses.list(), ingressClasses.list()), () => undefined),
     );
@@ -212,7 +192,7 @@ export class AcmeController implements ReconcilerSpec {
     reason: string,
     message: string,
   ): void {
-    for (const ingress of this.informers.ingresses.list()) {
+    for (const ingress of this.context.caches.ingresses.list()) {
       const uses = ingress.spec?.tls?.some(({ secretName }) => secretName === secret) ?? false;
       if (uses && ingress.metadata.namespace === namespace) {
         this.context.events[type](withKind(INGRESSES, ingress), reason, message);

@@ -21,10 +21,9 @@ const MANAGED = { "endpoints.kubernetes.io/managed-by": "endpoint-controller" };
 
 function setup() {
   const cluster = new FakeCluster();
-  const endpoints = cluster.informer<Endpoints>("endpoints");
   const controllers = [
-    new EndpointsController(cluster.context, endpoints),
-    new EndpointSliceController(cluster.context, endpoints, { pod: () => undefined }),
+    new EndpointsController(cluster.context),
+    new EndpointSliceController(cluster.context, { pod: () => undefined }),
   ];
   const queues = controllers.map((controller) => {
     const keys = new Set<string>();

@@ -1,6 +1,5 @@
 import { ENDPOINTS, type Endpoints, type Service, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import {
   BY_SERVICE,
   type ControllerContext,
@@ -21,14 +20,12 @@ export class EndpointsController implements ReconcilerSpec {
   readonly name = "endpoints";
   readonly workers = 4;
   private readonly context: ControllerContext;
-  private readonly endpoints: Informer<Endpoints>;
   private readonly expectations = new Expectations();
   /** Keys of deleted Services whose Endpoints may still exist. */
   private readonly removed = new Set<string>();
 
-  constructor(context: ControllerContext, endpoints: Informer<Endpoints>) {
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.endpoints = endpoints;
   }
 
   watch(enqueue: (key: string) => void): () => void {
@@ -38,7 +35,7 @@ export class EndpointsController implements ReconcilerSpec {
         if (type === "deleted") this.removed.add(key);
       }),
       watchServices(caches, enqueue),
-      this.endpoints.onChange(({ key }) => enqueue(key)),
+      this.context.caches.endpoints.onChange(({ key }) => enqueue(key)),
       caches.endpointSlices.onChange(({ object }) => {
         const service = `${object.metadata.namespace}/${object.metadata.labels?.["kubernetes.io/service-name"]}`;
         if (OWN_SERVICES.has(service)) enqueue(service);
@@ -51,7 +48,7 @@ export class EndpointsController implements ReconcilerSpec {
     const { client, caches } = this.context;
     if (!this.expectations.met(key)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
     const service = caches.services.get(namespace, name);
-    const present = this.endpoints.get(namespace, name);
+    const present = this.context.caches.endpoints.get(namespace, name);
     if (service === undefined) return this.remove(key, present);
     this.removed.delete(key);
     const { groups, changesInMs } = this.groupsOf(service) ?? {};
@@ -60,7 +57,7 @@ export class EndpointsController implements ReconcilerSpec {
     if (next === undefined) return outcome;
     const api = client.resource<Endpoints>(ENDPOINTS, namespace);
     const written = await (present === undefined ? api.create(next) : api.update(next));
-    this.expectations.wrote(key, this.endpoints, written);
+    this.expectations.wrote(key, this.context.caches.endpoints, written);
     return outcome;
   }
 

@@ -1,7 +1,6 @@
-import { ENDPOINTSLICES, type EndpointSlice, type Endpoints, type Service, keyOf, splitKey } from "@trireme/api";
+import { ENDPOINTSLICES, type EndpointSlice, type Service, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
-import type { Informer } from "@trireme/controller";
 import { prefersLeastBusy } from "@trireme/extensions";
 import {
   BY_SERVICE,
@@ -28,16 +27,14 @@ export class EndpointSliceController implements ReconcilerSpec {
   readonly name = "endpointslice";
   readonly workers = 8;
   private readonly context: ControllerContext;
-  private readonly endpoints: Informer<Endpoints>;
   private readonly usage: Pick<UsageCache, "pod">;
   private readonly expectations = new Expectations();
   /** When each Service's weights were last computed. */
   private readonly weighedAt = new Map<string, number>();
 
-  constructor(context: ControllerContext, endpoints: Informer<Endpoints>, usage: Pick<UsageCache, "pod">) {
+  constructor(context: ControllerContext, usage: Pick<UsageCache, "pod">) {
     this.context = context;
     this.usage = usage;
-    this.endpoints = endpoints;
   }
 
   watch(enqueue: (key: string) => void): () => void {
@@ -47,7 +44,7 @@ export class EndpointSliceController implements ReconcilerSpec {
         const service = object.metadata.labels?.["kubernetes.io/service-name"];
         if (service !== undefined) enqueue(`${object.metadata.namespace ?? ""}/${service}`);
       }),
-      this.endpoints.onChange(({ key, object }) => {
+      this.context.caches.endpoints.onChange(({ key, object }) => {
         if (isMirrored(object)) enqueue(key);
       }),
     );
@@ -122,7 +119,7 @@ export class EndpointSliceController implements ReconcilerSpec {
 
   /** Returns the desired state mirrored from user-managed Endpoints, or undefined if there are none. */
   private fromEndpoints(service: Service): Desired | undefined {
-    const endpoints = this.endpoints.get(service.metadata.namespace ?? "", service.metadata.name);
+    const endpoints = this.context.caches.endpoints.get(service.metadata.namespace ?? "", service.metadata.name);
     if (endpoints === undefined || !isMirrored(endpoints)) return undefined;
     return { owner: mirrorOwner(service, endpoints), groups: mirroredGroups(endpoints) };
   }

@@ -1,6 +1,5 @@
-import { INGRESSES, type Ingress, type IngressClass, SERVICES, type Secret, type Service, keyOf } from "@trireme/api";
+import { INGRESSES, type Ingress, SERVICES, type Service, keyOf } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import {
   ACME_THUMBPRINT,
   INGRESS_SERVICE,
@@ -32,12 +31,6 @@ import {
 /** All Ingresses are reconciled together, since they share hosts and one Service. */
 const KEY = "all";
 
-export interface IngressInformers {
-  readonly ingresses: Informer<Ingress>;
-  readonly ingressClasses: Informer<IngressClass>;
-  readonly secrets: Informer<Secret>;
-}
-
 /**
  * Maintains the ingress proxy Service while any managed Ingress exists, publishes its addresses in each Ingress's
  * status, and emits events for configuration problems. The node agents configure the proxies.
@@ -46,20 +39,18 @@ export class IngressController implements ReconcilerSpec {
   readonly name = "ingress";
   readonly workers = 1;
   private readonly context: ControllerContext;
-  private readonly informers: IngressInformers;
   private readonly endpoints: ServiceEndpoints;
   /** Keys of the problems already reported as of the last reconciliation. */
   private reported: ReadonlySet<string> = new Set();
 
-  constructor(context: ControllerContext, informers: IngressInformers) {
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.informers = informers;
     this.endpoints = new ServiceEndpoints(context);
   }
 
   watch(enqueue: (key: string) => void): () => void {
     const { caches } = this.context;
-    const { ingressClasses, ingresses, secrets } = this.informers;
+    const { ingressClasses, ingresses, secrets } = this.context.caches;
     const all = (): void => enqueue(KEY);
     const ifUsed = (): void => void (ingresses.list().length > 0 && all());
     return combineSubscriptions(
@@ -79,7 +70,7 @@ export class IngressController implements ReconcilerSpec {
   async reconcile(): Promise<Outcome | void> {
     const { caches, client, clock } = this.context;
     const { namespace, name } = INGRESS_SERVICE;
-    const managed = managedIngresses(this.informers.ingresses.list(), this.informers.ingressClasses.list());
+    const managed = managedIngresses(this.context.caches.ingresses.list(), this.context.caches.ingressClasses.list());
     const service = caches.services.get(namespace, name);
     const serviceOf = (inNamespace: string, of: string) => caches.services.get(inNamespace, of);
     const plan = planIngresses(managed, serviceOf);
@@ -105,7 +96,7 @@ export class IngressController implements ReconcilerSpec {
 
   /** Annotates the Service with the ACME account thumbprint, which the proxies need to answer HTTP-01 challenges. */
   private async publishAccount({ metadata }: Service): Promise<void> {
-    const key = accountKeyOf(this.informers.secrets);
+    const key = accountKeyOf(this.context.caches.secrets);
     if (key === undefined || metadata.annotations?.[ACME_THUMBPRINT] === thumbprintOf(key)) return;
     const services = this.context.client.resource<Service>(SERVICES, metadata.namespace);
     const annotations = { [ACME_THUMBPRINT]: thumbprintOf(key) };
@@ -113,7 +104,7 @@ export class IngressController implements ReconcilerSpec {
   }
 
   private missingClasses(): IngressProblem[] {
-    const { ingressClasses, ingresses } = this.informers;
+    const { ingressClasses, ingresses } = this.context.caches;
     return ingresses.list().flatMap((ingress) => {
       const name = ingress.spec?.ingressClassName;
       if (name === undefined || ingressClasses.get("", name) !== undefined) return [];
@@ -125,7 +116,7 @@ export class IngressController implements ReconcilerSpec {
   private unusableSecrets(ingresses: readonly Ingress[], { certificates }: IngressPlan): IngressProblem[] {
     const bySecret = new Map(certificates.map((one) => [`${one.namespace}/${one.secret}`, one]));
     return [...bySecret.values()].flatMap(({ namespace, secret }) => {
-      const data = this.informers.secrets.get(namespace, secret)?.data;
+      const data = this.context.caches.secrets.get(namespace, secret)?.data;
       const text = (key: string): string => Buffer.from(data?.[key] ?? "", "base64").toString();
       if (data !== undefined && servingPair(text("tls.crt"), text("tls.key")) !== undefined) return [];
       const reason = data === undefined ? "not found" : "tls.crt and tls.key are not a valid certificate and key pair";

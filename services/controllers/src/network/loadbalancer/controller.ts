@@ -1,6 +1,5 @@
-import { type ConfigMap, SERVICES, type Service, formatTime, keyOf } from "@trireme/api";
+import { SERVICES, type Service, formatTime, keyOf } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import { ANNOUNCED, SETTINGS_CONFIGMAP, announcedBy, clusterSettings } from "@trireme/extensions";
 import {
   BY_SERVICE,
@@ -22,13 +21,11 @@ export class LoadBalancerController implements ReconcilerSpec {
   readonly name = "loadbalancer";
   readonly workers = 1;
   private readonly context: ControllerContext;
-  private readonly configMaps: Informer<ConfigMap>;
   /** The last reported reason why each Service is pending, keyed by UID. */
   private reported = new Map<string, string>();
 
-  constructor(context: ControllerContext, configMaps: Informer<ConfigMap>) {
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.configMaps = configMaps;
   }
 
   watch(enqueue: (key: string) => void): () => void {
@@ -45,7 +42,7 @@ export class LoadBalancerController implements ReconcilerSpec {
         const name = object.metadata.labels?.["kubernetes.io/service-name"];
         if (balanced.has(`${object.metadata.namespace}/${name}`)) enqueue(KEY);
       }),
-      this.configMaps.onChange(({ object }) => {
+      this.context.caches.configMaps.onChange(({ object }) => {
         const { name, namespace } = object.metadata;
         if (name === SETTINGS_CONFIGMAP.name && namespace === SETTINGS_CONFIGMAP.namespace) enqueue(KEY);
       }),
@@ -54,7 +51,7 @@ export class LoadBalancerController implements ReconcilerSpec {
 
   async reconcile(): Promise<Outcome | void> {
     const { caches, client, clock } = this.context;
-    const settings = this.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name);
+    const settings = this.context.caches.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name);
     const { updates, waiting } = decideLoadBalancers({
       services: caches.services.list(),
       nodes: caches.nodes.list(),

@@ -6,7 +6,7 @@ import { EphemeralVolumeController } from "./controller.ts";
 it("creates the claim of an ephemeral volume once another claim of its name is gone", async () => {
   const cluster = new FakeCluster();
   const claims = cluster.informer<PersistentVolumeClaim>("persistentvolumeclaims");
-  const controller = new EphemeralVolumeController(cluster.context, claims);
+  const controller = new EphemeralVolumeController(cluster.context);
   const queue = new Set<string>();
   controller.watch((key) => queue.add(key));
   const settle = async (): Promise<void> => {

@@ -1,6 +1,5 @@
 import { PERSISTENTVOLUMECLAIMS, PODS, type PersistentVolumeClaim, type Pod, keyOf, splitKey } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import { claimNameOf, foreignClaimProblem } from "@trireme/scheduling";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { controllerReference, isActive, withKind } from "../../shared/ownership.ts";
@@ -13,11 +12,9 @@ export class EphemeralVolumeController implements ReconcilerSpec {
   readonly name = "ephemeral";
   readonly workers = 4;
   private readonly context: ControllerContext;
-  private readonly claims: Informer<PersistentVolumeClaim>;
 
-  constructor(context: ControllerContext, claims: Informer<PersistentVolumeClaim>) {
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.claims = claims;
     context.caches.pods.addIndex(BY_EPHEMERAL_CLAIM, (pod) => claimsOf(pod).map(keyOf));
   }
 
@@ -26,7 +23,7 @@ export class EphemeralVolumeController implements ReconcilerSpec {
     return combineSubscriptions(
       pods.onChange(({ key, object }) => claimsOf(object).length > 0 && enqueue(key)),
       // The claim of an earlier pod with the same name may have been in the way.
-      this.claims.onChange(({ key }) => {
+      this.context.caches.claims.onChange(({ key }) => {
         for (const pod of pods.byIndex(BY_EPHEMERAL_CLAIM, key)) enqueue(keyOf(pod));
       }),
     );
@@ -40,7 +37,7 @@ export class EphemeralVolumeController implements ReconcilerSpec {
     const warn = (message: string): void => events.warning(withKind(PODS, pod), "FailedBinding", message);
     const api = client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
     for (const claim of claimsOf(pod)) {
-      const present = this.claims.get(namespace, claim.metadata.name);
+      const present = this.context.caches.claims.get(namespace, claim.metadata.name);
       const problem = present && foreignClaimProblem(pod, present);
       if (problem !== undefined) warn(problem);
       if (present !== undefined) continue;

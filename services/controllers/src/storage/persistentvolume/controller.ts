@@ -1,5 +1,4 @@
 import {
-  type ConfigMap,
   HOSTNAME_LABEL,
   type KubeObject,
   PERSISTENTVOLUMECLAIMS,
@@ -9,13 +8,11 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   type Resource,
-  type StorageClass,
   formatTime,
   keyOf,
   splitKey,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import { SETTINGS_CONFIGMAP, clusterSettings, isKeptForUndo, isSettingsConfigMap } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { canonical } from "../../shared/canonical.ts";
@@ -41,54 +38,39 @@ const BY_CLAIM = "claim";
 /** Indexes the volumes that are kept for an undo by the namespace of their deleted claim. */
 const KEPT_IN = "kept";
 
-/** Informers used by the volume controllers. */
-export interface StorageCaches {
-  readonly claims: Informer<PersistentVolumeClaim>;
-  readonly volumes: Informer<PersistentVolume>;
-  readonly classes: Informer<StorageClass>;
-  readonly configMaps: Informer<ConfigMap>;
-}
-
 /** Creates the controllers that bind claims, provision local-path volumes and delete released volumes. */
-export function createVolumeControllers(
-  context: ControllerContext,
-  storage: StorageCaches,
-): readonly [ReconcilerSpec, ReconcilerSpec] {
+export function createVolumeControllers(context: ControllerContext): readonly [ReconcilerSpec, ReconcilerSpec] {
   context.caches.pods.addIndex(BY_CLAIM, (pod) =>
     claimNamesOf(pod).map((name) => `${pod.metadata.namespace ?? ""}/${name}`),
   );
-  storage.volumes.addIndex(KEPT_IN, (volume) => (isKeptForUndo(volume) ? [volume.spec.claimRef?.namespace ?? ""] : []));
-  return [new ClaimController(context, storage), new VolumeController(context, storage)];
+  context.caches.volumes.addIndex(KEPT_IN, (volume) =>
+    isKeptForUndo(volume) ? [volume.spec.claimRef?.namespace ?? ""] : [],
+  );
+  return [new ClaimController(context), new VolumeController(context)];
 }
 
 class ClaimController implements ReconcilerSpec {
   readonly name = "persistentvolumeclaim";
   readonly workers = 4;
   private readonly context: ControllerContext;
-  private readonly claims: Informer<PersistentVolumeClaim>;
-  private readonly volumes: Informer<PersistentVolume>;
-  private readonly classes: Informer<StorageClass>;
   private readonly expectations = new Expectations();
 
-  constructor(context: ControllerContext, { claims, volumes, classes }: StorageCaches) {
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.claims = claims;
-    this.volumes = volumes;
-    this.classes = classes;
   }
 
   watch(enqueue: (key: string) => void): () => void {
     const pending = (): void => {
-      for (const claim of this.claims.list()) if (claim.status?.phase !== "Bound") enqueue(keyOf(claim));
+      for (const claim of this.context.caches.claims.list()) if (claim.status?.phase !== "Bound") enqueue(keyOf(claim));
     };
     return combineSubscriptions(
-      this.claims.onChange(({ key }) => enqueue(key)),
-      this.volumes.onChange(({ type, object }) => {
+      this.context.caches.claims.onChange(({ key }) => enqueue(key)),
+      this.context.caches.volumes.onChange(({ type, object }) => {
         const { claimRef } = object.spec;
         if (claimRef !== undefined) enqueue(`${claimRef.namespace ?? ""}/${claimRef.name ?? ""}`);
         else if (type !== "deleted" && object.status?.phase === "Available") pending();
       }),
-      this.classes.onChange(pending),
+      this.context.caches.classes.onChange(pending),
       this.context.caches.namespaces.onChange(pending),
       this.context.caches.nodes.onChange(({ type }) => type !== "modified" && pending()),
       this.context.caches.pods.onChange(({ type, object }) => {
@@ -100,14 +82,14 @@ class ClaimController implements ReconcilerSpec {
 
   async reconcile(key: string): Promise<Outcome | void> {
     const { namespace, name } = splitKey(key);
-    const claim = this.claims.get(namespace, name);
+    const claim = this.context.caches.claims.get(namespace, name);
     if (claim === undefined) return this.expectations.forget(key);
     if (!this.expectations.met(key)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
     const decision = decideClaim({
       claim,
       namespace: this.context.caches.namespaces.get("", namespace),
-      volumes: this.volumes.list(),
-      classes: this.classes.list(),
+      volumes: this.context.caches.volumes.list(),
+      classes: this.context.caches.classes.list(),
       node: (one) => this.context.caches.nodes.get("", one),
       pods: this.context.caches.pods.byIndex(BY_CLAIM, key).filter((pod) => isUser(pod, claim)),
     });
@@ -119,7 +101,7 @@ class ClaimController implements ReconcilerSpec {
     if (status === undefined || canonical(status) === canonical(claim.status ?? {})) return outcome;
     const api = this.context.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
     const after = await api.updateStatus({ ...withKind(PERSISTENTVOLUMECLAIMS, written), status });
-    this.expectations.wrote(key, this.claims, after);
+    this.expectations.wrote(key, this.context.caches.claims, after);
     return outcome;
   }
 
@@ -136,11 +118,15 @@ class ClaimController implements ReconcilerSpec {
     const volumesApi = this.context.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
     switch (action.type) {
       case "writeVolume":
-        this.expectations.wrote(key, this.volumes, await volumesApi.update(withKind(PERSISTENTVOLUMES, action.volume)));
+        this.expectations.wrote(
+          key,
+          this.context.caches.volumes,
+          await volumesApi.update(withKind(PERSISTENTVOLUMES, action.volume)),
+        );
         return undefined;
       case "writeClaim": {
         const written = await api.update(withKind(PERSISTENTVOLUMECLAIMS, action.claim));
-        this.expectations.wrote(key, this.claims, written);
+        this.expectations.wrote(key, this.context.caches.claims, written);
         return written;
       }
       case "provision": {
@@ -148,7 +134,7 @@ class ClaimController implements ReconcilerSpec {
         // The name contains the claim's UID, so AlreadyExists means that an earlier attempt succeeded.
         const created = await ignoring("AlreadyExists", volumesApi.create(action.volume));
         if (created === undefined) return undefined;
-        this.expectations.wrote(key, this.volumes, created);
+        this.expectations.wrote(key, this.context.caches.volumes, created);
         this.context.log.info("provisioned volume", { key, volume: name, path: created.spec.local?.path });
         const message = `Successfully provisioned volume ${name}`;
         this.context.events.normal(withKind(PERSISTENTVOLUMECLAIMS, claim), "ProvisioningSucceeded", message);
@@ -182,7 +168,7 @@ class ClaimController implements ReconcilerSpec {
     const { items } = await this.context.client.resource<Pod>(PODS, namespace).list();
     if (items.some((pod) => isUser(pod, claim))) return;
     const written = await removeFinalizers(this.context, PERSISTENTVOLUMECLAIMS, claim, [CLAIM_PROTECTION]);
-    if (written !== undefined) this.expectations.wrote(key, this.claims, written);
+    if (written !== undefined) this.expectations.wrote(key, this.context.caches.claims, written);
   }
 }
 
@@ -190,29 +176,25 @@ class VolumeController implements ReconcilerSpec {
   readonly name = "persistentvolume";
   readonly workers = 4;
   private readonly context: ControllerContext;
-  private readonly claims: Informer<PersistentVolumeClaim>;
-  private readonly volumes: Informer<PersistentVolume>;
-  private readonly configMaps: Informer<ConfigMap>;
   private readonly expectations = new Expectations();
 
-  constructor(context: ControllerContext, { claims, volumes, configMaps }: StorageCaches) {
-    this.configMaps = configMaps;
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.claims = claims;
-    this.volumes = volumes;
   }
 
   watch(enqueue: (key: string) => void): () => void {
     return combineSubscriptions(
-      this.volumes.onChange(({ key, type, object }) => {
+      this.context.caches.volumes.onChange(({ key, type, object }) => {
         enqueue(key);
         if (type === "deleted" || !isKeptForUndo(object)) return;
-        for (const other of this.volumes.byIndex(KEPT_IN, object.spec.claimRef?.namespace ?? "")) enqueue(keyOf(other));
+        for (const other of this.context.caches.volumes.byIndex(KEPT_IN, object.spec.claimRef?.namespace ?? ""))
+          enqueue(keyOf(other));
       }),
-      this.configMaps.onChange(({ object }) => {
-        if (isSettingsConfigMap(object)) for (const volume of this.volumes.list()) enqueue(keyOf(volume));
+      this.context.caches.configMaps.onChange(({ object }) => {
+        if (isSettingsConfigMap(object))
+          for (const volume of this.context.caches.volumes.list()) enqueue(keyOf(volume));
       }),
-      this.claims.onChange(({ object, old }) => {
+      this.context.caches.claims.onChange(({ object, old }) => {
         for (const { spec } of old === undefined ? [object] : [object, old]) {
           if (spec.volumeName) enqueue(`/${spec.volumeName}`);
         }
@@ -220,7 +202,7 @@ class VolumeController implements ReconcilerSpec {
       }),
       this.context.caches.nodes.onChange(({ type, object }) => {
         if (type !== "deleted") return;
-        for (const volume of this.volumes.list()) {
+        for (const volume of this.context.caches.volumes.list()) {
           if (volume.metadata.labels?.[HOSTNAME_LABEL] === object.metadata.name) enqueue(keyOf(volume));
         }
       }),
@@ -228,14 +210,19 @@ class VolumeController implements ReconcilerSpec {
   }
 
   async reconcile(key: string): Promise<Outcome | void> {
-    const volume = this.volumes.get("", splitKey(key).name);
+    const volume = this.context.caches.volumes.get("", splitKey(key).name);
     if (volume === undefined) return this.expectations.forget(key);
     if (!this.expectations.met(key)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
     const { claimRef } = volume.spec;
-    const claim = claimRef === undefined ? undefined : this.claims.get(claimRef.namespace ?? "", claimRef.name ?? "");
+    const claim =
+      claimRef === undefined
+        ? undefined
+        : this.context.caches.claims.get(claimRef.namespace ?? "", claimRef.name ?? "");
     const node = volume.metadata.labels?.[HOSTNAME_LABEL];
     const hasNodeObject = node === undefined || this.context.caches.nodes.get("", node) !== undefined;
-    const settings = clusterSettings(this.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name)?.data);
+    const settings = clusterSettings(
+      this.context.caches.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name)?.data,
+    );
     const { action, status, event, requeueAfterMs } = decideVolume({
       volume,
       claim,
@@ -244,7 +231,7 @@ class VolumeController implements ReconcilerSpec {
       retention: {
         now: this.context.clock.now(),
         keepMs: settings["volumes.keep-deleted-seconds"] * 1000,
-        kept: () => this.volumes.byIndex(KEPT_IN, claimRef?.namespace ?? ""),
+        kept: () => this.context.caches.volumes.byIndex(KEPT_IN, claimRef?.namespace ?? ""),
       },
     });
     const api = this.context.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
@@ -254,7 +241,7 @@ class VolumeController implements ReconcilerSpec {
       const lastPhaseTransitionTime = formatTime(this.context.clock.now());
       const next = { ...status, lastPhaseTransitionTime };
       present = await api.updateStatus({ ...withKind(PERSISTENTVOLUMES, volume), status: next });
-      this.expectations.wrote(key, this.volumes, present);
+      this.expectations.wrote(key, this.context.caches.volumes, present);
     }
     if (action !== undefined) await this.act(key, present, action);
     return requeueAfterMs === undefined ? undefined : { requeueAfterMs };
@@ -269,7 +256,7 @@ class VolumeController implements ReconcilerSpec {
         if (action.type === "keep" && (await this.isClaimed(volume))) return;
         // The update of the status may have changed the resourceVersion.
         const next = { ...action.volume, metadata: { ...action.volume.metadata, resourceVersion } };
-        this.expectations.wrote(key, this.volumes, await api.update(withKind(PERSISTENTVOLUMES, next)));
+        this.expectations.wrote(key, this.context.caches.volumes, await api.update(withKind(PERSISTENTVOLUMES, next)));
         return;
       }
       case "delete":
@@ -281,7 +268,7 @@ class VolumeController implements ReconcilerSpec {
       case "release": {
         if (await this.isClaimed(volume)) return;
         const written = await removeFinalizers(this.context, PERSISTENTVOLUMES, volume, action.finalizers);
-        if (written !== undefined) this.expectations.wrote(key, this.volumes, written);
+        if (written !== undefined) this.expectations.wrote(key, this.context.caches.volumes, written);
       }
     }
   }

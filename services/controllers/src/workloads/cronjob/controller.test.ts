@@ -8,10 +8,7 @@ const KEY = "default/tick";
 
 function setup(spec: Partial<CronJobSpec> = {}) {
   const cluster = new FakeCluster();
-  const controller = new CronJobController(cluster.context, {
-    cronJobs: cluster.informer<CronJob>("cronjobs"),
-    jobs: cluster.informer<Job>("jobs"),
-  });
+  const controller = new CronJobController(cluster.context);
   cluster.put(CRONJOBS, {
     metadata: { name: "tick", namespace: "default", uid: "cron", creationTimestamp: "2026-11-22T10:00:00Z" },
     spec: {

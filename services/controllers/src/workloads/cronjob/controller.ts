@@ -1,6 +1,5 @@
 import { CRONJOBS, type CronJob, type CronJobStatus, JOBS, type Job, splitKey } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import { canonical } from "../../shared/canonical.ts";
 import {
   controlledBy,
@@ -19,35 +18,26 @@ import { type CronJobDecision, decideCronJob, withStarted } from "./decide.ts";
 // Timers are limited to 2^31 - 1 ms, so split long waits into several requeues.
 const MAX_REQUEUE_MS = 24 * 3_600_000;
 
-export interface CronJobOptions {
-  readonly cronJobs: Informer<CronJob>;
-  readonly jobs: Informer<Job>;
-}
-
 /** Creates Jobs according to each CronJob's schedule. */
 export class CronJobController implements ReconcilerSpec {
   readonly name = "cronjob";
   readonly workers = 4;
   private readonly context: ControllerContext;
-  private readonly cronJobs: Informer<CronJob>;
-  private readonly jobs: Informer<Job>;
   private readonly expectations = new Expectations();
 
-  constructor(context: ControllerContext, { cronJobs, jobs }: CronJobOptions) {
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.cronJobs = cronJobs;
-    this.jobs = jobs;
-    indexByController(jobs);
+    indexByController(context.caches.jobs);
   }
 
   async reconcile(key: string): Promise<Outcome | void> {
     const { namespace, name } = splitKey(key);
-    const cronJob = this.cronJobs.get(namespace, name);
+    const cronJob = this.context.caches.cronJobs.get(namespace, name);
     if (cronJob === undefined) {
       this.expectations.forget(key);
       return;
     }
-    const children = controlledBy(this.jobs, cronJob);
+    const children = controlledBy(this.context.caches.jobs, cronJob);
     const isGone = (uid: string): boolean =>
       children.every(({ metadata }) => metadata.uid !== uid || isTerminating(metadata));
     if (!this.expectations.met(key, isGone)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
@@ -85,7 +75,7 @@ export class CronJobController implements ReconcilerSpec {
       job = await api.get(name);
       if (controllerOf(job)?.uid !== cronJob.metadata.uid) return status;
     }
-    this.expectations.wrote(key, this.jobs, job);
+    this.expectations.wrote(key, this.context.caches.jobs, job);
     return withStarted(status, job, due.scheduled);
   }
 
@@ -112,13 +102,13 @@ export class CronJobController implements ReconcilerSpec {
     if (canonical(status) === canonical(cronJob.status ?? {})) return;
     const api = this.context.client.resource<CronJob>(CRONJOBS, cronJob.metadata.namespace);
     const written = await ignoring("NotFound", api.updateStatus({ ...withKind(CRONJOBS, cronJob), status }));
-    if (written !== undefined) this.expectations.wrote(key, this.cronJobs, written);
+    if (written !== undefined) this.expectations.wrote(key, this.context.caches.cronJobs, written);
   }
 
   watch(enqueue: (key: string) => void): () => void {
     return combineSubscriptions(
-      this.cronJobs.onChange(({ key }) => enqueue(key)),
-      this.jobs.onChange(({ object }) => {
+      this.context.caches.cronJobs.onChange(({ key }) => enqueue(key)),
+      this.context.caches.jobs.onChange(({ object }) => {
         const key = controllerKey(object, CRONJOBS);
         if (key !== undefined) enqueue(key);
       }),

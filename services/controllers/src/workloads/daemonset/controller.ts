@@ -1,14 +1,5 @@
-import {
-  type ControllerRevision,
-  DAEMONSETS,
-  NODES,
-  type DaemonSet,
-  type Node,
-  type Pod,
-  type Resource,
-  keyOf,
-} from "@trireme/api";
-import type { CachedResource, Informer } from "@trireme/controller";
+import { DAEMONSETS, NODES, type DaemonSet, type Node, type Pod, type Resource, keyOf } from "@trireme/api";
+import type { CachedResource } from "@trireme/controller";
 import { canonical } from "../../shared/canonical.ts";
 import { type ControllerContext, combineSubscriptions } from "../../shared/context.ts";
 import { controllerReference } from "../../shared/ownership.ts";
@@ -22,11 +13,9 @@ import { specFor } from "./node-fit.ts";
 export class DaemonSetController extends PodController<DaemonSet> {
   readonly name = "daemonset";
   readonly workers = 4;
-  private readonly revisions: Informer<ControllerRevision>;
 
-  constructor(context: ControllerContext, sets: Informer<DaemonSet>, revisions: Informer<ControllerRevision>) {
-    super(context, DAEMONSETS, sets);
-    this.revisions = revisions;
+  constructor(context: ControllerContext) {
+    super(context, DAEMONSETS, context.caches.daemonSets);
   }
 
   override watch(enqueue: (key: string) => void): () => void {
@@ -44,7 +33,7 @@ export class DaemonSetController extends PodController<DaemonSet> {
   }
 
   protected async sync(daemonSet: DaemonSet, pods: readonly Pod[]): Promise<SyncResult> {
-    const revision = revisionHash(daemonSet, this.revisions.list(daemonSet.metadata.namespace));
+    const revision = revisionHash(daemonSet, this.context.caches.revisions.list(daemonSet.metadata.namespace));
     const nodes = this.context.caches.nodes.list();
     const observed = { daemonSet, revision, pods, nodes, isLost: this.isNodeLost };
     const { actions, status, requeueAfterMs } = decideDaemonSet(observed, this.context.clock.now());
@@ -59,7 +48,7 @@ export class DaemonSetController extends PodController<DaemonSet> {
   private async updateRevisions(daemonSet: DaemonSet, revision: string, pods: readonly Pod[]): Promise<void> {
     const { name, namespace } = daemonSet.metadata;
     const used = new Set(pods.map((pod) => `${name}-${pod.metadata.labels?.[REVISION_LABEL]}`));
-    const history = decideRevisions(daemonSet, this.revisions.list(namespace), used);
+    const history = decideRevisions(daemonSet, this.context.caches.revisions.list(namespace), used);
     await applyRevisions(
       this.context.client,
       DAEMONSETS as Resource,

@@ -8,29 +8,24 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
-import type { Informers } from "../../shared/informers.ts";
 import { decideGate, isGated } from "./decide.ts";
 
 /** Indexes gated pods by namespace. */
 const GATED = "gated";
-
-type Sources = Pick<Informers, "pods" | "jobs" | "deployments" | "statefulSets">;
 
 /** Removes the scheduling gate of a pod once the services that it depends on are up. */
 export class DependencyController implements ReconcilerSpec {
   readonly name = "dependency";
   readonly workers = 4;
   private readonly context: ControllerContext;
-  private readonly sources: Sources;
 
-  constructor(context: ControllerContext, sources: Sources) {
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.sources = sources;
-    sources.pods.addIndex(GATED, (pod) => (isGated(pod) ? [pod.metadata.namespace ?? ""] : []));
+    context.caches.pods.addIndex(GATED, (pod) => (isGated(pod) ? [pod.metadata.namespace ?? ""] : []));
   }
 
   watch(enqueue: (key: string) => void): () => void {
-    const { pods, jobs, deployments, statefulSets } = this.sources;
+    const { pods, jobs, deployments, statefulSets } = this.context.caches;
     const enqueueGated = ({ object }: { readonly object: KubeObject }): void => {
       for (const pod of pods.byIndex(GATED, object.metadata.namespace ?? "")) enqueue(keyOf(pod));
     };
@@ -41,7 +36,7 @@ export class DependencyController implements ReconcilerSpec {
   }
 
   async reconcile(key: string): Promise<Outcome | void> {
-    const { pods, jobs, deployments, statefulSets } = this.sources;
+    const { pods, jobs, deployments, statefulSets } = this.context.caches;
     const { namespace, name } = splitKey(key);
     const pod = pods.get(namespace, name);
     if (pod === undefined || !isGated(pod)) return;

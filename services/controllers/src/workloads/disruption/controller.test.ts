@@ -7,8 +7,6 @@ import {
   type PodDisruptionBudget,
   REPLICASETS,
   type ReplicaSet,
-  type ReplicationController,
-  type StatefulSet,
 } from "@trireme/api";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
@@ -19,11 +17,7 @@ const LABELS = { app: "web" };
 
 function setup() {
   const cluster = new FakeCluster();
-  const controller = new DisruptionController(cluster.context, {
-    budgets: cluster.informer<PodDisruptionBudget>("poddisruptionbudgets"),
-    statefulSets: cluster.informer<StatefulSet>("statefulsets"),
-    replicationControllers: cluster.informer<ReplicationController>("replicationcontrollers"),
-  });
+  const controller = new DisruptionController(cluster.context);
   const owned = (kind: string, uid: string) => [{ apiVersion: "apps/v1", kind, name: uid, uid, controller: true }];
   cluster.put(DEPLOYMENTS, {
     metadata: { name: "d", namespace: "default", uid: "d" },

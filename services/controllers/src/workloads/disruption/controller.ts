@@ -7,15 +7,12 @@ import {
   type PodDisruptionBudget,
   REPLICASETS,
   REPLICATIONCONTROLLERS,
-  type ReplicationController,
   STATEFULSETS,
-  type StatefulSet,
   keyOf,
   labelSelectorMatches,
   splitKey,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import { canonical } from "../../shared/canonical.ts";
 import {
   BY_NODE,
@@ -28,31 +25,19 @@ import {
 import { controllerOf, isLost, withKind } from "../../shared/ownership.ts";
 import { type Scale, decideDisruptions } from "./decide.ts";
 
-export interface DisruptionOptions {
-  readonly budgets: Informer<PodDisruptionBudget>;
-  readonly statefulSets: Informer<StatefulSet>;
-  readonly replicationControllers: Informer<ReplicationController>;
-}
-
 /** Computes how many pods may be evicted under each PodDisruptionBudget. The apiserver enforces it. */
 export class DisruptionController implements ReconcilerSpec {
   readonly name = "disruption";
   readonly workers = 4;
   private readonly context: ControllerContext;
-  private readonly budgets: Informer<PodDisruptionBudget>;
-  private readonly statefulSets: Informer<StatefulSet>;
-  private readonly replicationControllers: Informer<ReplicationController>;
 
-  constructor(context: ControllerContext, { budgets, statefulSets, replicationControllers }: DisruptionOptions) {
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.budgets = budgets;
-    this.statefulSets = statefulSets;
-    this.replicationControllers = replicationControllers;
   }
 
   async reconcile(key: string): Promise<Outcome | void> {
     const { namespace, name } = splitKey(key);
-    const budget = this.budgets.get(namespace, name);
+    const budget = this.context.caches.budgets.get(namespace, name);
     if (budget === undefined || budget.metadata.deletionTimestamp !== undefined) return;
     const pods = this.context.caches.pods.list(namespace).filter((pod) => selects(budget, pod));
     const lost = (node: string): boolean => isLost(this.context.caches.nodes.get("", node));
@@ -77,9 +62,9 @@ export class DisruptionController implements ReconcilerSpec {
 
   /** Returns the scale of a pod's controller. A ReplicaSet owned by a Deployment resolves to the Deployment. */
   private scaleIn(namespace: string, { kind, name, uid }: OwnerReference): Scale | undefined {
-    if (kind === STATEFULSETS.kind) return scaleOfObject(this.statefulSets.get(namespace, name), uid);
+    if (kind === STATEFULSETS.kind) return scaleOfObject(this.context.caches.statefulSets.get(namespace, name), uid);
     if (kind === REPLICATIONCONTROLLERS.kind) {
-      return scaleOfObject(this.replicationControllers.get(namespace, name), uid);
+      return scaleOfObject(this.context.caches.replicationControllers.get(namespace, name), uid);
     }
     if (kind !== REPLICASETS.kind) return undefined;
     const replicaSet = this.context.caches.replicaSets.get(namespace, name);
@@ -90,7 +75,7 @@ export class DisruptionController implements ReconcilerSpec {
   }
 
   private budgetsOf(pod: Pod): string[] {
-    return this.budgets
+    return this.context.caches.budgets
       .list(pod.metadata.namespace)
       .filter((budget) => selects(budget, pod))
       .map(keyOf);
@@ -98,7 +83,7 @@ export class DisruptionController implements ReconcilerSpec {
 
   watch(enqueue: (key: string) => void): () => void {
     return combineSubscriptions(
-      this.budgets.onChange(({ key }) => enqueue(key)),
+      this.context.caches.budgets.onChange(({ key }) => enqueue(key)),
       this.context.caches.pods.onChange(({ object, old }) => {
         for (const pod of old === undefined ? [object] : [object, old]) this.budgetsOf(pod).forEach(enqueue);
       }),

@@ -10,7 +10,6 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
-import type { Informer } from "@trireme/controller";
 import { canonical } from "../../shared/canonical.ts";
 import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
@@ -28,7 +27,6 @@ const ADAPTER_SYNC_MS = 15_000;
 const METRICS_WRITE_MS = 15_000;
 
 export interface AutoscalerOptions {
-  readonly autoscalers: Informer<HorizontalPodAutoscaler>;
   readonly usage: UsageCache;
   /** Resolves custom resources, which may have a scale subresource. */
   readonly custom: Pick<CustomResources, "resourceForKind">;
@@ -46,22 +44,20 @@ export class AutoscalerController implements ReconcilerSpec {
   readonly name = "horizontalpodautoscaler";
   readonly workers = 8;
   private readonly context: ControllerContext;
-  private readonly autoscalers: Informer<HorizontalPodAutoscaler>;
   private readonly usage: UsageCache;
   private readonly custom: AutoscalerOptions["custom"];
   private readonly metrics: MetricsClient;
   private readonly states = new Map<string, AutoscalerState>();
 
-  constructor(context: ControllerContext, { autoscalers, usage, custom }: AutoscalerOptions) {
+  constructor(context: ControllerContext, { usage, custom }: AutoscalerOptions) {
     this.context = context;
-    this.autoscalers = autoscalers;
     this.usage = usage;
     this.custom = custom;
     this.metrics = new MetricsClient(context.client, custom, context.clock);
   }
 
   watch(enqueue: (key: string) => void): () => void {
-    return this.autoscalers.onChange(({ key, object, old, type }) => {
+    return this.context.caches.autoscalers.onChange(({ key, object, old, type }) => {
       // Ignore status changes: the next sync is due soon.
       if (type !== "modified" || canonical(old?.spec) !== canonical(object.spec)) enqueue(key);
     });
@@ -69,7 +65,7 @@ export class AutoscalerController implements ReconcilerSpec {
 
   async reconcile(key: string): Promise<Outcome | void> {
     const { namespace, name } = splitKey(key);
-    const autoscaler = this.autoscalers.get(namespace, name);
+    const autoscaler = this.context.caches.autoscalers.get(namespace, name);
     if (autoscaler === undefined || autoscaler.metadata.deletionTimestamp !== undefined) {
       this.states.delete(key);
       return;

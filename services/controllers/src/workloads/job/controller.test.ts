@@ -10,7 +10,7 @@ const LABELS = { "batch.kubernetes.io/controller-uid": "job" };
 
 function setup(spec: Partial<Job["spec"]>) {
   const cluster = new FakeCluster();
-  const controller = new JobController(cluster.context, cluster.informer<Job>("jobs"));
+  const controller = new JobController(cluster.context);
   cluster.put(JOBS, {
     metadata: { name: "work", namespace: "default", uid: "job" },
     spec: {
@@ -70,7 +70,7 @@ it("deletes a Job after ttlSecondsAfterFinished", async () => {
 
 it("removes the finalizer from the pods of a deleted Job", async () => {
   const { cluster, pods, settle } = setup({ completions: 1 });
-  const orphans = new OrphanedJobPods(cluster.context, cluster.informer<Job>("jobs"));
+  const orphans = new OrphanedJobPods(cluster.context);
   const keys: string[] = [];
   orphans.watch((key) => keys.push(key));
   await settle();

@@ -1,6 +1,5 @@
 import { JOBS, type Job, type JobCondition, type Pod } from "@trireme/api";
 import { hasCode } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import type { ControllerContext } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
 import { inParallel } from "../../shared/parallel.ts";
@@ -14,8 +13,8 @@ export class JobController extends PodController<Job> {
   readonly name = "job";
   readonly workers = 8;
 
-  constructor(context: ControllerContext, jobs: Informer<Job>) {
-    super(context, JOBS, jobs);
+  constructor(context: ControllerContext) {
+    super(context, JOBS, context.caches.jobs);
   }
 
   protected async sync(job: Job, pods: readonly Pod[]): Promise<SyncResult> {

@@ -1,6 +1,5 @@
 import { JOBS, type Job, PODS, type Pod, apiVersionOf, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import {
   type ControllerContext,
   type ReconcilerSpec,
@@ -15,11 +14,9 @@ export class OrphanedJobPods implements ReconcilerSpec {
   readonly name = "job-orphan-pod";
   readonly workers = 4;
   private readonly context: ControllerContext;
-  private readonly jobs: Informer<Job>;
 
-  constructor(context: ControllerContext, jobs: Informer<Job>) {
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.jobs = jobs;
   }
 
   watch(enqueue: (key: string) => void): () => void {
@@ -29,7 +26,7 @@ export class OrphanedJobPods implements ReconcilerSpec {
     };
     return combineSubscriptions(
       pods.onChange(({ object }) => check(object)),
-      this.jobs.onChange(({ type, object, old = object }) => {
+      this.context.caches.jobs.onChange(({ type, object, old = object }) => {
         if (type === "deleted" || old.metadata.uid !== object.metadata.uid) controlledBy(pods, old).forEach(check);
       }),
     );
@@ -57,6 +54,6 @@ export class OrphanedJobPods implements ReconcilerSpec {
     if (owner === undefined) return true;
     // Controllers of other kinds may use the same finalizer.
     if (owner.kind !== JOBS.kind || owner.apiVersion !== apiVersionOf(JOBS)) return false;
-    return this.jobs.get(pod.metadata.namespace ?? "", owner.name)?.metadata.uid !== owner.uid;
+    return this.context.caches.jobs.get(pod.metadata.namespace ?? "", owner.name)?.metadata.uid !== owner.uid;
   }
 }

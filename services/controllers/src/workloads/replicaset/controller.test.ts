@@ -41,8 +41,7 @@ it("maintains the pods of a ReplicationController", async () => {
   const cluster = new FakeCluster();
   const { metadata, spec } = replicaSet(2);
   const object = { metadata, spec: { ...spec, selector: { app: "web" } } } as ReplicationController;
-  const controllers = cluster.informer<ReplicationController>("replicationcontrollers");
-  const controller = new ReplicationManager(cluster.context, controllers);
+  const controller = new ReplicationManager(cluster.context);
   const enqueued: string[] = [];
   controller.watch((key) => void enqueued.push(key));
   cluster.put(REPLICATIONCONTROLLERS, object);

@@ -70,8 +70,8 @@ export class ReplicaSetController extends ReplicasController<ReplicaSet> {
 export class ReplicationManager extends ReplicasController<ReplicationController> {
   readonly name = "replicationcontroller";
 
-  constructor(context: ControllerContext, informer: Informer<ReplicationController>) {
-    super(context, REPLICATIONCONTROLLERS, informer);
+  constructor(context: ControllerContext) {
+    super(context, REPLICATIONCONTROLLERS, context.caches.replicationControllers);
   }
 
   protected override async sync(object: ReplicationController, pods: readonly Pod[]): Promise<SyncResult> {

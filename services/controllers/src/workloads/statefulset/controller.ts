@@ -11,7 +11,6 @@ import {
   keyOf,
 } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
 import { type ControllerContext, combineSubscriptions } from "../../shared/context.ts";
 import { controllerOf, controllerReference, withKind } from "../../shared/ownership.ts";
 import { inParallel } from "../../shared/parallel.ts";
@@ -34,24 +33,15 @@ const HASH_LABEL = "controller.kubernetes.io/hash";
 export class StatefulSetController extends PodController<StatefulSet> {
   readonly name = "statefulset";
   readonly workers = 4;
-  private readonly revisions: Informer<ControllerRevision>;
-  private readonly claims: Informer<PersistentVolumeClaim>;
 
-  constructor(
-    context: ControllerContext,
-    sets: Informer<StatefulSet>,
-    revisions: Informer<ControllerRevision>,
-    claims: Informer<PersistentVolumeClaim>,
-  ) {
-    super(context, STATEFULSETS, sets);
-    this.revisions = revisions;
-    this.claims = claims;
+  constructor(context: ControllerContext) {
+    super(context, STATEFULSETS, context.caches.statefulSets);
   }
 
   override watch(enqueue: (key: string) => void): () => void {
     return combineSubscriptions(
       super.watch(enqueue),
-      this.claims.onChange(({ object }) => {
+      this.context.caches.claims.onChange(({ object }) => {
         for (const set of this.informer.list(object.metadata.namespace))
           if (isClaimOf(set, object)) enqueue(keyOf(set));
       }),
@@ -59,7 +49,7 @@ export class StatefulSetController extends PodController<StatefulSet> {
   }
 
   protected async sync(set: StatefulSet, pods: readonly Pod[]): Promise<SyncResult> {
-    const updateRevision = revisionName(set, this.revisions.list(set.metadata.namespace));
+    const updateRevision = revisionName(set, this.context.caches.revisions.list(set.metadata.namespace));
     const observed = { set, updateRevision, pods, isLost: this.isNodeLost };
     const { actions, status, requeueAfterMs } = decideStatefulSet(observed, this.context.clock.now());
     if (set.metadata.deletionTimestamp === undefined) {
@@ -77,7 +67,7 @@ export class StatefulSetController extends PodController<StatefulSet> {
   private async updateRevisions(set: StatefulSet, pods: readonly Pod[]): Promise<void> {
     const labels = pods.map((pod) => pod.metadata.labels?.[REVISION_LABEL]);
     const used = [...labels, set.status?.currentRevision].filter((one) => one !== undefined);
-    const existing = this.revisions.list(set.metadata.namespace);
+    const existing = this.context.caches.revisions.list(set.metadata.namespace);
     const history = decideRevisions(set, existing, new Set(used));
     const hash = { [HASH_LABEL]: revisionHash(set, existing) };
     await applyRevisions(this.context.client, STATEFULSETS as Resource, set, hash, history);
@@ -87,7 +77,7 @@ export class StatefulSetController extends PodController<StatefulSet> {
     const claims = claimsOf(set, ordinal);
     const podName = `${set.metadata.name}-${ordinal}`;
     const condemned = claims
-      .flatMap(({ metadata }) => this.claims.get(metadata.namespace ?? "", metadata.name) ?? [])
+      .flatMap(({ metadata }) => this.context.caches.claims.get(metadata.namespace ?? "", metadata.name) ?? [])
       .find((claim) => isCondemned(claim, podName));
     if (condemned !== undefined) {
       const message = `Pod ${podName} is created once its previous claim ${condemned.metadata.name} has been deleted`;
@@ -107,7 +97,7 @@ export class StatefulSetController extends PodController<StatefulSet> {
   /** Creates a PVC if it does not exist. It usually does, because PVCs outlive their pods. */
   private async ensureClaim(set: StatefulSet, claim: PersistentVolumeClaim, ordinal: number): Promise<void> {
     const { name, namespace = "" } = claim.metadata;
-    if (this.claims.get(namespace, name) !== undefined) return;
+    if (this.context.caches.claims.get(namespace, name) !== undefined) return;
     const api = this.context.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
     const created = await ignoring("AlreadyExists", api.create(claim));
     if (created === undefined) return;
@@ -123,7 +113,7 @@ export class StatefulSetController extends PodController<StatefulSet> {
       const ordinal = ordinalOf(set, pod);
       if (ordinal === undefined || controllerOf(pod)?.uid !== set.metadata.uid) continue;
       for (const desired of claimsOf(set, ordinal)) {
-        const claim = this.claims.get(desired.metadata.namespace ?? "", desired.metadata.name);
+        const claim = this.context.caches.claims.get(desired.metadata.namespace ?? "", desired.metadata.name);
         // Recreate a deleted PVC that an unscheduled pod is waiting for.
         if (claim === undefined && !pod.spec.nodeName) await this.ensureClaim(set, desired, ordinal);
         if (claim === undefined || claim.metadata.deletionTimestamp !== undefined) continue;
@@ -140,8 +130,8 @@ export class StatefulSetController extends PodController<StatefulSet> {
 
   private async templateFor(set: StatefulSet, revision: string): Promise<PodTemplateSpec> {
     const { namespace = "" } = set.metadata;
-    if (revision === revisionName(set, this.revisions.list(namespace))) return set.spec.template;
-    const existing = this.revisions.get(namespace, revision);
+    if (revision === revisionName(set, this.context.caches.revisions.list(namespace))) return set.spec.template;
+    const existing = this.context.caches.revisions.get(namespace, revision);
     return templateOf(
       existing ??
         (await this.context.client.resource<ControllerRevision>(CONTROLLERREVISIONS, namespace).get(revision)),
