@@ -50,6 +50,9 @@ const slugify = (heading) =>
     .replaceAll(/[^\w -]/g, "")
     .replaceAll(" ", "-");
 
+/** Ranks the manual above design documents. It runs in the browser, so it cannot refer to other declarations. */
+const boostDocument = (id) => (id.startsWith("/docs/") ? 3 : 1);
+
 /** Resolves Vue for the pages outside of docs/, which cannot find its node_modules. */
 const vueOfManual = {
   name: "vue-of-manual",
@@ -80,7 +83,7 @@ export default {
   markdown: { html: false, attrs: { disable: true }, anchor: { slugify }, config: adapt },
   vite: { plugins: [vueOfManual], build: { chunkSizeWarningLimit: 4000 } },
   themeConfig: {
-    search: { provider: "local", options: { detailedView: true } },
+    search: { provider: "local", options: { detailedView: true, miniSearch: { searchOptions: { boostDocument } } } },
     nav: [
       { text: "Manual", link: "/docs/" },
       { text: "Limits", link: "/docs/limits" },
