@@ -19,7 +19,6 @@ export const SHORT: Tier = {
   e2e: [
     "clients/grpc",
     "clients/kubectl",
-    "clients/tri-commands",
     "control-plane/raft",
     "local-cluster/purge",
     "local-cluster/up",
@@ -28,7 +27,7 @@ export const SHORT: Tier = {
   chaos: [],
   ...SIMULATIONS,
   // As many seeds as fit into the idle time of the other suites. The full tier runs all.
-  sim: ["--ci", "--seeds=400"],
+  sim: ["--ci", "--seeds=200"],
 };
 
 /** `tri test full`: every test but `soak`, which runs for an hour, and `conformance`, which needs Kubernetes' programs. */
