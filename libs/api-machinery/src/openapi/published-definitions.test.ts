@@ -15,8 +15,8 @@ const messages = Object.values<unknown>(api).filter(
 );
 const models = definitions();
 
-/** The models are those of 1.34. These messages and fields are newer. */
-const ADDED_LATER: ReadonlySet<string> = new Set([
+/** The models are those of 1.34. These messages and fields are newer, or Trireme's own. */
+const NOT_IN_MODELS: ReadonlySet<string> = new Set([
   ...["PodSchedulingGroup", "WorkloadReference", "PodSpec.workloadRef", "PodCertificateProjection.userAnnotations"],
   ...["PodStatus.allocatedResources", "PodStatus.resources", "NodeStatus.declaredFeatures"],
   ...["CustomResourceDefinitionCondition.observedGeneration", "CustomResourceDefinitionStatus.observedGeneration"],
@@ -100,7 +100,7 @@ describe("declarations", () => {
 
 describe("published definitions", () => {
   // The metrics API is published separately.
-  const core = messages.filter((m) => !m.package.startsWith("io.k8s.metrics.") && !ADDED_LATER.has(m.name));
+  const core = messages.filter((m) => !m.package.startsWith("io.k8s.metrics.") && !NOT_IN_MODELS.has(m.name));
   const published = core.filter((m) => modelName(m, models) !== undefined);
 
   it("cover nearly everything that is declared", () => {
@@ -127,7 +127,7 @@ describe("published definitions", () => {
   it.each(published.map((message) => [message.name, message] as const))("match %s", (_, message) => {
     const model = models[modelName(message, models)!]!;
     const fields = Object.entries(message.fields).filter(
-      ([name, { definition }]) => !definition.unpublished && !ADDED_LATER.has(`${message.name}.${name}`),
+      ([name, { definition }]) => !definition.unpublished && !NOT_IN_MODELS.has(`${message.name}.${name}`),
     );
     expect(fields.map(([name]) => name).toSorted()).toEqual(Object.keys(model).toSorted());
     for (const [name, own] of fields) {

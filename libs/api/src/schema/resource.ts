@@ -146,7 +146,7 @@ interface Options {
 }
 
 /** Defines the resource for a kind. `options.status` enables the status subresource. */
-export function define<T extends KubeObject>(schema: Message, plural: string, options: Options): Resource<T> {
+export function define<T extends KubeObject>(schema: Message, plural: string, options: Options = {}): Resource<T> {
   const gvk = schema.kind!;
   const status = { name: "status", ...gvk, verbs: STATUS_VERBS };
   return {

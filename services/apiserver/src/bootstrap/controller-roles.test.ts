@@ -119,6 +119,12 @@ const NEVER = [
   "create nodes",
   "create services",
 ];
+/** Accounts that may use some verbs on every resource. */
+const ANY_RESOURCE: Partial<Record<ControllerAccount, RegExp>> = {
+  "generic-garbage-collector": /^(?:delete|get|patch) /,
+  "namespace-controller": /^(?:delete|get|list) /,
+};
+
 const ALL = [...new Set([...NEVER, ...Object.values(WORK).flat()])].toSorted();
 
 function attributesOf(text: string): Attributes {
@@ -142,7 +148,8 @@ describe("the ServiceAccount of each controller", () => {
       if ((await fixture.pipeline.access.decide(user, attributesOf(text))).allowed) may.push(text);
     // Cluster-wide permissions include kube-system.
     const everywhere = ALL.filter((text) => WORK[account].includes(text.replace(" @kube-system", "")));
-    expect(may).toEqual([...new Set([...WORK[account], ...everywhere])].toSorted());
+    const byVerb = Object.values(WORK).flatMap((all) => all.filter((text) => ANY_RESOURCE[account]?.test(text)));
+    expect(may).toEqual([...new Set([...WORK[account], ...everywhere, ...byVerb])].toSorted());
   });
 
   it("can only be impersonated by the controller manager", async () => {

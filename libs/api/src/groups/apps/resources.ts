@@ -25,7 +25,7 @@ export const STATEFULSETS = define<StatefulSet>(StatefulSet, "statefulsets", {
   subresources: [SCALE],
 });
 /** Revisions of StatefulSets and DaemonSets. */
-export const CONTROLLERREVISIONS = define<ControllerRevision>(ControllerRevision, "controllerrevisions", {});
+export const CONTROLLERREVISIONS = define<ControllerRevision>(ControllerRevision, "controllerrevisions");
 
 export const APPS_RESOURCES: readonly Resource[] = [
   DEPLOYMENTS,

@@ -56,7 +56,7 @@ export const SERVICES = define<Service>(Service, "services", {
   subresources: [proxy("ServiceProxyOptions")],
 });
 export const CONFIGMAPS = define<ConfigMap>(ConfigMap, "configmaps", { shortNames: ["cm"] });
-export const SECRETS = define<Secret>(Secret, "secrets", {});
+export const SECRETS = define<Secret>(Secret, "secrets");
 export const SERVICEACCOUNTS = define<ServiceAccount>(ServiceAccount, "serviceaccounts", {
   shortNames: ["sa"],
   subresources: [
@@ -92,7 +92,7 @@ export const REPLICATIONCONTROLLERS = define<ReplicationController>(ReplicationC
   status: true,
   subresources: [SCALE],
 });
-export const PODTEMPLATES = define<PodTemplate>(PodTemplate, "podtemplates", {});
+export const PODTEMPLATES = define<PodTemplate>(PodTemplate, "podtemplates");
 export const ENDPOINTS = define<Endpoints>(Endpoints, "endpoints", { shortNames: ["ep"] });
 
 /** Creating a Binding assigns a pod to a node. The Binding itself is not stored. */

@@ -16,7 +16,7 @@ export const STORAGECLASSES = define<StorageClass>(StorageClass, "storageclasses
 export const CSINODES = define<CSINode>(CSINode, "csinodes", { namespaced: false });
 
 export const CSIDRIVERS = define<CSIDriver>(CSIDriver, "csidrivers", { namespaced: false });
-export const CSISTORAGECAPACITIES = define<CSIStorageCapacity>(CSIStorageCapacity, "csistoragecapacities", {});
+export const CSISTORAGECAPACITIES = define<CSIStorageCapacity>(CSIStorageCapacity, "csistoragecapacities");
 export const VOLUMEATTACHMENTS = define<VolumeAttachment>(VolumeAttachment, "volumeattachments", {
   namespaced: false,
   status: true,

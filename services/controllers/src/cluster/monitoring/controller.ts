@@ -5,7 +5,7 @@ import {
   type ReconcilerSpec,
   combineSubscriptions,
 } from "../../shared/context.ts";
-import { ServiceEndpoints, batched } from "../../network/service-endpoints.ts";
+import { SelectorlessServices, batched } from "../../network/selectorless-services.ts";
 import { COMPONENTS, MONITORING_NAMESPACE, serviceOf, sliceName, sliceOf } from "./decide.ts";
 
 /** The EndpointSlice that lists the servers. The apiservers maintain it. */
@@ -16,11 +16,11 @@ export class MonitoringController implements ReconcilerSpec {
   readonly name = "monitoring";
   readonly workers = 1;
   private readonly context: ControllerContext;
-  private readonly endpoints: ServiceEndpoints;
+  private readonly endpoints: SelectorlessServices;
 
   constructor(context: ControllerContext) {
     this.context = context;
-    this.endpoints = new ServiceEndpoints(context);
+    this.endpoints = new SelectorlessServices(context);
   }
 
   watch(enqueue: (key: string) => void): () => void {

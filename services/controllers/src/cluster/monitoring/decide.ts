@@ -1,5 +1,5 @@
 import { type Endpoint, type EndpointSlice, type Node, type Service, internalIpv4 } from "@trireme/api";
-import { sliceUpdate } from "../../network/service-endpoints.ts";
+import { sliceUpdate } from "../../network/selectorless-services.ts";
 
 /** Namespace in which monitoring tools look for the control plane. */
 export const MONITORING_NAMESPACE = "kube-system";

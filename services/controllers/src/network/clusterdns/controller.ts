@@ -6,7 +6,7 @@ import {
   type ReconcilerSpec,
   combineSubscriptions,
 } from "../../shared/context.ts";
-import { ServiceEndpoints, batched } from "../service-endpoints.ts";
+import { SelectorlessServices, batched } from "../selectorless-services.ts";
 import { dnsService, dnsSlice } from "./decide.ts";
 
 const KEY = `${DNS_NAMESPACE}/${DNS_SERVICE}`;
@@ -17,12 +17,12 @@ export class ClusterDnsController implements ReconcilerSpec {
   readonly workers = 1;
   private readonly context: ControllerContext;
   private readonly serviceCidr: string;
-  private readonly endpoints: ServiceEndpoints;
+  private readonly endpoints: SelectorlessServices;
 
   constructor(context: ControllerContext, serviceCidr: string) {
     this.context = context;
     this.serviceCidr = serviceCidr;
-    this.endpoints = new ServiceEndpoints(context);
+    this.endpoints = new SelectorlessServices(context);
   }
 
   watch(enqueue: (key: string) => void): () => void {

@@ -1,6 +1,6 @@
 import type { EndpointSlice, Node, Service } from "@trireme/api";
 import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "@trireme/extensions";
-import { nodeEndpoints, sliceUpdate } from "../service-endpoints.ts";
+import { nodeEndpoints, sliceUpdate } from "../selectorless-services.ts";
 
 const PORTS = [
   { name: "dns", protocol: "UDP", port: 53 },

@@ -18,7 +18,7 @@ import {
 import { withKind } from "../../shared/ownership.ts";
 import { ACCOUNT, accountKeyOf } from "../acme/account.ts";
 import { thumbprintOf } from "../acme/client.ts";
-import { ServiceEndpoints } from "../service-endpoints.ts";
+import { SelectorlessServices } from "../selectorless-services.ts";
 import {
   BACKEND_WAIT_MS,
   INGRESS_SLICE,
@@ -39,13 +39,13 @@ export class IngressController implements ReconcilerSpec {
   readonly name = "ingress";
   readonly workers = 1;
   private readonly context: ControllerContext;
-  private readonly endpoints: ServiceEndpoints;
+  private readonly endpoints: SelectorlessServices;
   /** Keys of the problems already reported as of the last reconciliation. */
   private reported: ReadonlySet<string> = new Set();
 
   constructor(context: ControllerContext) {
     this.context = context;
-    this.endpoints = new ServiceEndpoints(context);
+    this.endpoints = new SelectorlessServices(context);
   }
 
   watch(enqueue: (key: string) => void): () => void {

@@ -1,6 +1,6 @@
 import { type EndpointSlice, INGRESS_PORTS, type Ingress, type Node, type Service } from "@trireme/api";
 import { INGRESS_SERVICE } from "@trireme/extensions";
-import { nodeEndpoints, sliceUpdate } from "../service-endpoints.ts";
+import { nodeEndpoints, sliceUpdate } from "../selectorless-services.ts";
 
 export const INGRESS_SLICE = "ingress-nodes";
 

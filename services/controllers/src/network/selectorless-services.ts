@@ -15,7 +15,7 @@ import { Expectations, STALE_CACHE_REQUEUE_MS } from "../shared/expectations.ts"
 import { controllerReference } from "../shared/ownership.ts";
 
 /** Maintains selectorless Services, each with a single EndpointSlice that the caller computes. */
-export class ServiceEndpoints {
+export class SelectorlessServices {
   private readonly context: ControllerContext;
   private readonly expectations = new Expectations();
 
