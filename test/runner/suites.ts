@@ -39,8 +39,11 @@ const CHECKS: readonly { readonly name: string; readonly command: readonly strin
   { name: "nothing unused", command: [...bin("knip/bin/knip.js"), "--no-progress"] },
 ];
 
-/** Command prefix that runs a program at SCHED_IDLE priority and terminates it when this process exits. */
-const IDLE = ["setpriv", "--pdeathsig", "TERM", "chrt", "--idle", "0"] as const;
+/**
+ * Command prefix that lowers a program's priority and terminates it when this process exits. With SCHED_IDLE, it would
+ * never finish on a machine that has other work.
+ */
+const NICE = ["setpriv", "--pdeathsig", "TERM", "nice", "-n", "5"] as const;
 
 /** Unit tests spend about half of their time waiting, so two workers keep a core busy. */
 const UNIT_WORKERS = 2 * availableParallelism();
@@ -91,9 +94,9 @@ function simulationSuite(name: string, subject: string, main: string): Suite {
     name,
     help: `${subject} under faults in virtual time: --seed N, --seeds N, --bugs`,
     beside: "integration",
-    // Runs at idle priority: a busy machine does not affect virtual time.
+    // Runs at low priority: a busy machine does not affect virtual time.
     run: (root, extra, show) =>
-      runScript(name, [...(show === undefined ? [] : IDLE), process.execPath, main], root, extra, show),
+      runScript(name, [...(show === undefined ? [] : NICE), process.execPath, main], root, extra, show),
   };
 }
 
