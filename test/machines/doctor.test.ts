@@ -83,7 +83,7 @@ async function cure(finding: RegExp, options = ""): Promise<void> {
 
 it("finds default ranges that overlap a route, before the first start", async () => {
   await machine.ok(`ip route add 10.244.7.0/24 via ${lab.address}`);
-  const [command] = await diagnose(/^fail +ranges +the pod range 10.244.0.0\/16 overlaps/m);
+  const [command] = await diagnose(/^fail +ranges +the pod range 10.244.0.0\/14 overlaps/m);
   await machine.ok(command!);
   await machine.ok("ip route del 10.244.7.0/24");
   await expectHealth();

@@ -56,11 +56,11 @@ export const PORTS = {
 
 /**
  * Default address ranges for a new cluster. All local clusters use the same ones, since each has its own network
- * namespaces.
+ * namespaces. Existing clusters have theirs in `host.json`.
  */
 export const DEFAULT_RANGES = {
   serviceCidr: "10.96.0.0/16",
-  podCidr: "10.244.0.0/16",
+  podCidr: "10.244.0.0/14",
   nodePortRange: "30000-32767",
 } as const;
 

@@ -20,7 +20,7 @@ export const apiserverFlags = {
   auditDir: flag.string({ help: "Directory of the audit log. Without it, none is written.", optional: true }),
   historyDir: flag.string({ help: "Directory of the history. Without it, none is kept.", optional: true }),
   serviceCidr: flag.string({ help: "IP range of Services.", default: "10.96.0.0/16" }),
-  podCidr: flag.string({ help: "IP range of pods. Each node gets a /24 of it.", default: "10.244.0.0/16" }),
+  podCidr: flag.string({ help: "IP range of pods. Each node gets a block of it.", default: "10.244.0.0/14" }),
   nodePortRange: flag.string({
     help: "Port range of NodePort Services.",
     default: "30000-32767",

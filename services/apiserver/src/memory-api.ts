@@ -71,7 +71,7 @@ const NO_KEYS: SigningKeys = {
 export async function startMemoryApi(options: MemoryApiOptions): Promise<MemoryApi> {
   const { objects, bus, relayed, serviceCidr, rootCa, clock, log } = options;
   const store = createMemoryStore();
-  const config = { pkiDir: "/nonexistent", serviceCidr, podCidr: "10.244.0.0/16", nodePortRange: "30000-32767" };
+  const config = { pkiDir: "/nonexistent", serviceCidr, podCidr: "10.244.0.0/14", nodePortRange: "30000-32767" };
   const { authorizer, cache, pipeline, reads } = createCore({
     config,
     store,

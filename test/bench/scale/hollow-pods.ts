@@ -1,4 +1,4 @@
-import { type Node, type Pod, isPodReady } from "@trireme/api";
+import { type Node, type Pod, formatIpv4, ipv4Bounds, isPodReady, parseIpv4Cidr } from "@trireme/api";
 import { type Clock, sleep } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { ClusterConnection } from "../../../services/node-agent/src/cluster/cluster-connection.ts";
@@ -29,7 +29,7 @@ export class HollowPods {
   private readonly options: HollowPodsOptions;
   private readonly statuses: StatusWriter;
   private readonly tokens: ApiTokenSource;
-  /** The last byte of each pod's address, by uid. */
+  /** The offset of each pod's address in the node's pod CIDR, by uid. */
   private readonly hosts = new Map<string, number>();
   /** The ConfigMaps and Secrets of volumes. They stay watched until the node stops. */
   private readonly watches = new Map<string, WatchedConfig>();
@@ -43,7 +43,7 @@ export class HollowPods {
   }
 
   start({ spec }: Node): void {
-    const subnet = spec!.podCIDR!.replace(/0\/24$/, "");
+    const { first } = ipv4Bounds(parseIpv4Cidr(spec!.podCIDR)!);
     this.options.cluster.informers.pods.onChange(({ type, object: pod, old }) => {
       const { uid = "", deletionTimestamp } = pod.metadata;
       if (type === "deleted") {
@@ -52,7 +52,7 @@ export class HollowPods {
       } else if (deletionTimestamp !== undefined) {
         if (old?.metadata.deletionTimestamp === undefined) void this.retry(() => this.terminate(pod));
       } else if (old === undefined || (isPodReady(old) && !isPodReady(pod))) {
-        const ip = subnet + this.hostOf(uid);
+        const ip = formatIpv4(first + this.hostOf(uid));
         void this.retry(() => this.run(pod, ip));
       }
     });

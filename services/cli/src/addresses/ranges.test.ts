@@ -19,7 +19,9 @@ it("rejects ranges that overlap each other, or differ from those of the cluster"
 it.each<[Route, string[]]>([
   [{ dst: "default", gateway: "10.0.0.1" }, []],
   [{ dst: "0.0.0.0/1", dev: "tun0" }, []],
-  [{ dst: "10.245.0.0/16", dev: "eth0" }, []],
+  [{ dst: "10.240.0.0/16", dev: "eth0" }, []],
+  [{ dst: "10.248.0.0/16", dev: "eth0" }, []],
+  [{ dst: "10.245.0.0/16", dev: "eth0" }, ["podCidr"]],
   [{ dst: "10.244.0.0/24", dev: "cni0" }, []],
   [{ dst: "10.244.1.0/24", gateway: "10.0.0.2", protocol: "84" }, []],
   [{ dst: "10.244.1.0/24", gateway: "10.0.0.2", protocol: "ovn" }, []],

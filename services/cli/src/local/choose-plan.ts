@@ -1,5 +1,5 @@
 import { TriremeError, sleep } from "@trireme/base";
-import { createCgroup } from "@trireme/machine";
+import { createCgroup, readHostFile } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { readRoutes } from "../addresses/ranges.ts";
 import { type ClusterPlan, type ClusterShape, type HostPlan, hostOf, planCluster } from "./cluster-plan.ts";
@@ -52,7 +52,7 @@ export async function choosePlan(options: UpOptions): Promise<ClusterPlan> {
   const offline = isOffline(options, process.env.TRIREME_OFFLINE, shape) || undefined;
   if (servers === shape.servers && nodes === shape.nodes && offline === shape.offline) return found;
   const changed: ClusterShape = { ...shape, servers, nodes, offline };
-  const plan = planCluster(changed, STATE_ROOT);
+  const plan = planCluster(changed, STATE_ROOT, readHostFile);
   writeShape(changed);
   return plan;
 }
@@ -66,7 +66,7 @@ export async function addHost(cluster: string, name: string): Promise<HostPlan> 
     throw new TriremeError("AlreadyExists", `cluster "${cluster}" already has a host "${name}"`);
   }
   const grown: ClusterShape = { ...shape, added: added.includes(name) ? added : [...added, name] };
-  const plan = planCluster(grown, STATE_ROOT);
+  const plan = planCluster(grown, STATE_ROOT, readHostFile);
   const host = hostOf(plan, name);
   writeShape(grown);
   await createNetwork(plan);

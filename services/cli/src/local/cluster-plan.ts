@@ -1,5 +1,5 @@
 import { TriremeError } from "@trireme/base";
-import type { Machine } from "@trireme/machine";
+import { DEFAULT_RANGES, type HostFile, type Machine, type Ranges } from "@trireme/machine";
 
 /** The parameters of a local cluster, stored in `cluster.json`. */
 export interface ClusterShape {
@@ -37,6 +37,8 @@ export interface ClusterPlan {
   readonly dir: string;
   readonly cgroup: string;
   readonly fabric: FabricPlan;
+  /** The ranges that the first server has stored, or the defaults before it exists. */
+  readonly ranges: Ranges;
   readonly servers: readonly HostPlan[];
   /** Includes the first server of a small cluster. */
   readonly nodes: readonly HostPlan[];
@@ -97,13 +99,11 @@ function checkCount(name: string, count: number, min: number, max: number): void
   }
 }
 
-/**
- * Derives a cluster's plan from its parameters. `roleOf` reads the role of a joined bare host from its data directory.
- */
+/** Derives a cluster's plan from its parameters. `fileOf` reads `host.json` from the data directory of a host. */
 export function planCluster(
   shape: ClusterShape,
   stateRoot: string,
-  roleOf: (dir: string) => Pick<Machine, "role" | "withNode"> | undefined = () => undefined,
+  fileOf: (dir: string) => Partial<HostFile> | undefined = () => undefined,
 ): ClusterPlan {
   checkShape(shape);
   const dir = `${stateRoot}/${shape.name}`;
@@ -131,7 +131,7 @@ export function planCluster(
   // Until it has joined, a bare host counts as a node.
   const bare = (shape.added ?? []).map((name, i): HostPlan => {
     const { address, mac } = host("node", i + 1, FIRST_ADDED);
-    const { role = "node", withNode } = roleOf(`${dir}/hosts/${name}`) ?? {};
+    const { role = "node", withNode } = fileOf(`${dir}/hosts/${name}`) ?? {};
     const netns = `tri-${shape.name}-${name}`;
     return {
       name,
@@ -145,6 +145,8 @@ export function planCluster(
       isBare: true,
     };
   });
+  const { podCidr = DEFAULT_RANGES.podCidr, serviceCidr = DEFAULT_RANGES.serviceCidr } =
+    fileOf(`${dir}/hosts/server1`) ?? {};
   return {
     shape,
     name: shape.name,
@@ -159,6 +161,7 @@ export function planCluster(
       rootAddress: `${network}.${ROOT}`,
       prefixLength: 24,
     },
+    ranges: { podCidr, serviceCidr },
     servers,
     nodes,
     managed,

@@ -22,7 +22,8 @@ import {
   machinePortKeys,
 } from "./external-addresses.ts";
 import { deepEqual } from "../equality.ts";
-import { parseAddress } from "./ipv4.ts";
+import { formatBlock, parseAddress } from "./ipv4.ts";
+import { nodeBlocks } from "./node-blocks.ts";
 import type { Effects, Observed } from "../object-store.ts";
 
 /**
@@ -37,10 +38,6 @@ const RANDOM_TRIES = 32;
  */
 const MIN_STATIC_BAND = 16;
 const MAX_STATIC_BAND = 256;
-
-/** Size of a node's pod CIDR: /24. */
-const NODE_BLOCK_BITS = 24;
-const NODE_BLOCK_SIZE = 256;
 
 /**
  * Maximum number of claims (allocated IPs and ports) that a Service may hold or a single write may change. Each claim
@@ -411,14 +408,17 @@ export function allocateNode(
   if (held !== "") {
     return { next: withBlock(next, held), preconditions: [], also: [] };
   }
-  const last = Math.floor(ranges.pods.size / NODE_BLOCK_SIZE);
-  for (let i = 0; i < last; i++) {
-    const value = `${formatIpv4(ranges.pods.first + i * NODE_BLOCK_SIZE)}/${NODE_BLOCK_BITS}`;
-    if (!claims.isFree({ kind: "podcidrs", value })) continue;
+  const isFree = (value: string): boolean => claims.isFree({ kind: "podcidrs", value });
+  for (const { value, enclosing } of nodeBlocks(ranges.pods)) {
+    // Release 0.2.0 allocates only /24s, also in a cluster that was created with what is now the default range.
+    if (!isFree(value) || !isFree(enclosing)) continue;
     claims.take({ kind: "podcidrs", value });
     return { next: withBlock(next, value), preconditions: claims.preconditions, also: claims.also };
   }
-  throw new TriremeError("InternalError", `failed to allocate a podCIDR: all ${last} blocks are in use`);
+  throw new TriremeError(
+    "InternalError",
+    `failed to allocate a podCIDR: the pod range ${formatBlock(ranges.pods)} is full`,
+  );
 }
 
 function withBlock(node: Node, podCIDR: string): Node {

@@ -242,7 +242,7 @@ function serversOf({ cluster, dataDir }: ServersOptions, fix?: string): Servers 
     );
   }
   const plan = readCluster(cluster ?? "local");
-  const facts = { servers: addressesOf(plan.servers), ...DEFAULT_RANGES, shape: plan.shape };
+  const facts = { servers: addressesOf(plan.servers), ...DEFAULT_RANGES, ...plan.ranges, shape: plan.shape };
   return { cluster: plan.name, hosts: plan.servers, facts };
 }
 

@@ -1,6 +1,5 @@
 import type { Ipv4Cidr } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { DEFAULT_RANGES } from "@trireme/machine";
 import { type Route, overlapsOf, routesInto } from "../../addresses/ranges.ts";
 import { type ClusterPlan, type ClusterShape, DEFAULT_PREFIX } from "../cluster-plan.ts";
 
@@ -29,9 +28,9 @@ export function chooseSubnet(
 }
 
 /** Returns a warning for each range of a cluster that hides a network of the machine. */
-export function overlapWarnings({ fabric, shape }: ClusterPlan, routes: readonly Route[]): string[] {
+export function overlapWarnings({ fabric, ranges, shape }: ClusterPlan, routes: readonly Route[]): string[] {
   const route = routesInto(fabric.subnet as Ipv4Cidr, routes).find(({ dev }) => dev !== fabric.rootLink);
-  const warnings = (shape.offline ? [] : overlapsOf(DEFAULT_RANGES, routes)).map(
+  const warnings = (shape.offline ? [] : overlapsOf(ranges, routes)).map(
     ({ message }) => `warning: ${message}; pods cannot reach outside hosts in that range`,
   );
   if (route === undefined) return warnings;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { planCluster } from "../cluster-plan.ts";
-import { planUplink } from "./uplink-plan.ts";
+import { connectScript, planUplink } from "./uplink-plan.ts";
 
 const plan = planCluster({ name: "a", index: 7, servers: 1, nodes: 1, httpsPort: 6443, grpcPort: 6444 }, "/x");
 
@@ -10,7 +10,7 @@ describe("planUplink", () => {
   });
 
   it("sets both spellings, and excludes the cluster from the proxy", () => {
-    const own = ".corp,localhost,127.0.0.1,172.30.7.0/24,10.244.0.0/16,10.96.0.0/16,.svc,.cluster.local";
+    const own = ".corp,localhost,127.0.0.1,172.30.7.0/24,10.244.0.0/14,10.96.0.0/16,.svc,.cluster.local";
     const { proxyVariables } = planUplink(plan, { https_proxy: "p:1", no_proxy: ".corp" });
     expect(proxyVariables).toEqual({ HTTPS_PROXY: "p:1", https_proxy: "p:1", NO_PROXY: own, no_proxy: own });
   });
@@ -26,4 +26,10 @@ describe("planUplink", () => {
   ])("finds the loopback port of %s", (proxy, ports) => {
     expect(planUplink(plan, { HTTP_PROXY: proxy, HTTPS_PROXY: proxy }).loopbackPorts).toEqual(ports);
   });
+});
+
+it("a cluster of an older release keeps its pod range", () => {
+  const old = planCluster(plan.shape, "/x", () => ({ podCidr: "10.244.0.0/16" }));
+  expect(connectScript(old, planUplink(old, {}))).toContain("unreachable 10.244.0.0/16");
+  expect(connectScript(plan, planUplink(plan, {}))).toContain("unreachable 10.244.0.0/14");
 });

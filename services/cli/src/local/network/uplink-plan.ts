@@ -1,4 +1,3 @@
-import { DEFAULT_RANGES } from "@trireme/machine";
 import type { ClusterPlan, HostPlan } from "../cluster-plan.ts";
 
 /** The settings of an online cluster, taken from the environment of `tri up`. Stored in `uplink.json`. */
@@ -27,7 +26,6 @@ export const UPLINK_NETWORK = {
 
 const TABLE = "ip trireme-uplink";
 const DNS = "meta l4proto { tcp, udp } th dport 53";
-const CLUSTER_RANGES = [DEFAULT_RANGES.podCidr, DEFAULT_RANGES.serviceCidr];
 const DEFAULT_PORTS: Readonly<Record<string, number>> = { "http:": 80, "https:": 443 };
 const SOCKS_PORT = 1080;
 
@@ -44,7 +42,7 @@ export function planUplink(plan: ClusterPlan, env: Environment): Uplink {
     if (port !== undefined) ports.add(port);
   }
   if (Object.keys(variables).length > 0) {
-    const own = ["localhost", "127.0.0.1", plan.fabric.subnet, ...CLUSTER_RANGES, ".svc", ".cluster.local"];
+    const own = ["localhost", "127.0.0.1", plan.fabric.subnet, ...Object.values(plan.ranges), ".svc", ".cluster.local"];
     const given = env.NO_PROXY || env.no_proxy;
     variables.NO_PROXY = given === "*" ? given : [...(given ? [given] : []), ...own].join(",");
   }
@@ -83,7 +81,7 @@ export function connectScript(plan: ClusterPlan, uplink: Uplink): string {
     // The device is persistent, so its routes survive a restart of slirp4netns.
     `ip -n ${netns} link show ${UPLINK_DEVICE} >/dev/null 2>&1 || ip -n ${netns} tuntap add ${UPLINK_DEVICE} mode tap`,
     `ip -n ${netns} -batch - <<'END'`,
-    ...CLUSTER_RANGES.map((range) => `route replace unreachable ${range}`),
+    ...Object.values(plan.ranges).map((range) => `route replace unreachable ${range}`),
     `addr replace ${fabric} dev ${UPLINK_DEVICE}`,
     `link set ${UPLINK_DEVICE} up`,
     `route replace default via ${loopback}`,
