@@ -20,6 +20,12 @@ import { decideWeights, withWeights } from "./weights.ts";
 /** Interval between weight updates. Each usage sample is a CPU average over up to 6 s. */
 const WEIGHING_MS = 10_000;
 
+/**
+ * Every node receives every write of a slice, so in large clusters the writes for a Service are at least a batch period
+ * apart. The maximum is a quarter of the 2 s that an agent waits for the removal of a terminating pod.
+ */
+const BATCH = { fromNodes: 50, msPerNode: 1, maxMs: 500 };
+
 type Desired = Omit<EndpointSliceObserved, "slices"> & ServiceEndpoints;
 
 /** Maintains the EndpointSlices of Services with a selector, and those that mirror user-managed Endpoints. */
@@ -31,6 +37,8 @@ export class EndpointSliceController implements ReconcilerSpec {
   private readonly expectations = new Expectations();
   /** When each Service's weights were last computed. */
   private readonly weighedAt = new Map<string, number>();
+  /** When each Service's slices were last written, during its batch period. */
+  private readonly writtenAt = new Map<string, number>();
 
   constructor(context: ControllerContext, usage: Pick<UsageCache, "pod">) {
     this.context = context;
@@ -57,8 +65,12 @@ export class EndpointSliceController implements ReconcilerSpec {
       // The garbage collector deletes the slices with their owner.
       this.expectations.forget(key);
       this.weighedAt.delete(key);
+      this.writtenAt.delete(key);
       return;
     }
+    const waitMs = this.batchWaitMs(key);
+    if (waitMs > 0) return { requeueAfterMs: waitMs };
+    this.writtenAt.delete(key);
     const desired = hasSelector(service) ? this.fromPods(service) : this.fromEndpoints(service);
     if (desired === undefined) return;
     if (!this.expectations.met(key)) {
@@ -80,9 +92,19 @@ export class EndpointSliceController implements ReconcilerSpec {
       this.expectations.wrote(key, this.context.caches.endpointSlices, written);
     });
     if (failure !== undefined) throw failure;
+    if (actions.length > 0) this.writtenAt.set(key, this.context.clock.monotonic());
     const weighed = await this.weigh(service, actions.length === 0 ? slices : []);
     if (desired.changesInMs === undefined) return weighed;
     return { requeueAfterMs: Math.min(desired.changesInMs, weighed?.requeueAfterMs ?? Infinity) };
+  }
+
+  /** Returns the rest of a Service's batch period. The first change after a quiet period does not wait. */
+  private batchWaitMs(key: string): number {
+    const { caches, clock } = this.context;
+    const writtenAt = this.writtenAt.get(key);
+    if (writtenAt === undefined) return 0;
+    const nodes = caches.nodes.list().length;
+    return nodes < BATCH.fromNodes ? 0 : writtenAt + Math.min(nodes * BATCH.msPerNode, BATCH.maxMs) - clock.monotonic();
   }
 
   /** Updates endpoint weights if the Service opts in to least-busy balancing, and clears them otherwise. */
