@@ -193,6 +193,20 @@ describe("informer", () => {
     expect(server.reads.slice(5)).toEqual(["list", "watch 2"]);
   });
 
+  it("relists a large cache less often", async () => {
+    const { hub, server, informer, clock } = await setup();
+    hub.setUp(false);
+    for (let i = 0; i < 1000; i++) server.write(`p${i}`, "ADDED");
+    informer.start();
+    await informer.synced;
+    const listsAfter = async (ms: number): Promise<number> => {
+      clock.advance(ms);
+      await settle();
+      return server.reads.filter((read) => read === "list").length;
+    };
+    expect([await listsAfter(700_000), await listsAfter(2_000_000), await listsAfter(1_400_000)]).toEqual([2, 2, 3]);
+  });
+
   it("notifies listeners of each change, new ones of cached objects, and survives one that throws", async () => {
     const { server, informer } = await setup();
     const seen: string[] = [];

@@ -29,6 +29,8 @@ const TICK_MS = 1000;
 
 /** Interval between relists, which correct any undetected cache drift. */
 const RELIST_MS = 600_000;
+/** Lengthens the interval of large caches. Otherwise the relists of all nodes cost the square of the cluster's size. */
+const RELIST_MS_PER_OBJECT = 3000;
 
 /** Jitter factor for the relist interval, so that informers do not all list at once. */
 const RELIST_SPREAD = 0.2;
@@ -119,7 +121,8 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
       );
     }
     this.every(
-      () => RELIST_MS * (1 + RELIST_SPREAD * (Math.random() - 0.5)),
+      () =>
+        Math.max(RELIST_MS, RELIST_MS_PER_OBJECT * this.core.store.size) * (1 + RELIST_SPREAD * (Math.random() - 0.5)),
       () => this.handle(this.core.relist()),
     );
     this.metrics.streaming.set(0, { resource: name });
