@@ -16,8 +16,8 @@ interface Bounds {
 const MIB = 1024 * 1024;
 
 /**
- * Sized so that one server can carry the whole cluster: 100 nodes with 20 watches each, the controllers, and operators
- * with hundreds of watches. A watch costs about 20 KiB, a parsed request body several times its size.
+ * Sized so that two servers can carry the whole cluster: 1,000 nodes with 24 watches each, the controllers, and
+ * operators with hundreds of watches. A watch costs about 20 KiB, a parsed request body several times its size.
  */
 export const LEVELS: Readonly<Record<PriorityLevel, Bounds>> = {
   system: {
@@ -29,7 +29,7 @@ export const LEVELS: Readonly<Record<PriorityLevel, Bounds>> = {
     share: 1 / 2,
   },
   nodes: {
-    seats: { readOnly: 400, mutating: 400, longRunning: 4000, receiving: 400, bufferedBytes: 64 * MIB },
+    seats: { readOnly: 400, mutating: 400, longRunning: 12_000, receiving: 400, bufferedBytes: 64 * MIB },
     share: 1 / 4,
   },
   others: {
