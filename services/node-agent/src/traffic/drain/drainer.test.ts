@@ -131,9 +131,12 @@ it("receives acknowledgements only during drains in a large cluster", async () =
   expect(acks.followers.size).toBe(0);
   slices.put(slice(6, true));
   drainer.applied(slices.list());
+  const reviews = vi.spyOn(slices, "list");
   await ackAll(6);
+  shared.clock.advance(50);
   await done;
-  expect(podDrain).toHaveBeenCalledWith(0, "acknowledged");
+  expect(reviews).toHaveBeenCalledOnce();
+  expect(podDrain).toHaveBeenCalledWith(0.05, "acknowledged");
   await ackAll(7);
   expect(lookups).toHaveBeenCalledTimes(49);
   drainer.stop();

@@ -19,6 +19,8 @@ const HEARTBEAT_MS = 1000;
  * in larger clusters it subscribes only during drains. A drain that misses one waits a second for its repetition.
  */
 const MAX_NODES_ALWAYS_SUBSCRIBED = 20;
+/** A review reads all nodes and endpoints, so in larger clusters one covers the acknowledgements of this period. */
+const REVIEW_BATCH_MS = 50;
 
 export interface DrainerOptions {
   /** Name of this node. */
@@ -63,6 +65,7 @@ export class Drainer {
   private hasHeartbeat = false;
   private cancelHeartbeat = (): void => undefined;
   private cancelDeadline = (): void => undefined;
+  private cancelReview: (() => void) | undefined;
   private subscription: Subscription | undefined;
   private isSmallCluster = true;
   private unfollow: (() => void) | undefined;
@@ -99,6 +102,7 @@ export class Drainer {
   stop(): void {
     this.cancelHeartbeat();
     this.cancelDeadline();
+    this.cancelReview?.();
     this.unfollow?.();
     this.options.acks.stop();
     for (const stop of this.stops) stop();
@@ -187,7 +191,11 @@ export class Drainer {
     for (const [key, revision] of Object.entries(applied)) {
       proxy.applied.set(key, Math.max(revision, proxy.applied.get(key) ?? 0));
     }
-    this.review(node);
+    if (this.isSmallCluster || this.pods.size === 0) return this.review(node);
+    this.cancelReview ??= this.options.clock.after(REVIEW_BATCH_MS, () => {
+      this.cancelReview = undefined;
+      this.review();
+    });
   }
 
   /** Resolves completed drains. `lastAck` names the node whose acknowledgement triggered this call. */
