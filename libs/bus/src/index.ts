@@ -54,6 +54,8 @@ export {
   eventSubject,
   heartbeatSubject,
   nodeOfSubject,
+  nodePeersSubject,
+  ownNodeSubject,
   patternCovers,
   podAddressesSubject,
   podsOnNodeSubject,

@@ -5,6 +5,8 @@ import {
   acksOfTopic,
   eventSubject,
   heartbeatSubject,
+  nodePeersSubject,
+  ownNodeSubject,
   podAddressesSubject,
   podsOnNodeSubject,
   sampleSubject,
@@ -54,7 +56,10 @@ export function nodePermissions(node: string): BusPermissions {
     sub: [
       podsOnNodeSubject(node),
       podAddressesSubject(),
+      ownNodeSubject(node),
+      nodePeersSubject(),
       acksOfTopic("proxy"),
+      // Only agents of release 0.2.0 follow the stream of whole Nodes.
       ...[SERVICES, ENDPOINT_SLICES, NODES, NAMESPACES, VOLUMES, POLICIES].map(eventSubject),
     ],
   };

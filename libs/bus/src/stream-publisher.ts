@@ -29,8 +29,8 @@ interface Stream {
 /** Bytes reserved for an event's fields other than the object. */
 const ENVELOPE_BYTES = 2048;
 
-/** Maximum number of streams. A cluster has one per resource (dozens) and one per node (hundreds). */
-const MAX_STREAMS = 10_000;
+/** Maximum number of streams. A cluster has one per resource (dozens) and two per node. */
+const MAX_STREAMS = 20_000;
 
 /**
  * Publishes the event streams of one leadership term. Callers must:
@@ -44,6 +44,8 @@ export class StreamPublisher {
   private readonly publish: (subject: string, payload: Uint8Array) => void;
   private readonly gauge: Gauge<"stream"> | undefined;
   private readonly streams = new Map<string, Stream>();
+  /** Above the sequence numbers of closed streams, so that consumers of a reopened stream detect a gap. */
+  private firstSeq = 0;
 
   constructor(options: StreamPublisherOptions) {
     assert(options.epoch !== "", "an epoch must not be empty");
@@ -63,7 +65,7 @@ export class StreamPublisher {
   open(subject: string, revision: number): void {
     if (this.streams.has(subject)) return;
     assert(this.streams.size < MAX_STREAMS, `a relay must not publish more than ${MAX_STREAMS} streams`);
-    const stream: Stream = { seq: 0, revision, atRevision: 0 };
+    const stream: Stream = { seq: this.firstSeq, revision, atRevision: 0 };
     this.streams.set(subject, stream);
     this.setGauge(subject, stream);
     this.bookmark(subject, stream, revision);
@@ -71,6 +73,7 @@ export class StreamPublisher {
 
   /** Closes a stream, e.g. that of a deleted node. */
   close(subject: string): void {
+    this.firstSeq = Math.max(this.firstSeq, (this.streams.get(subject)?.seq ?? -1) + 1);
     if (this.streams.delete(subject)) this.gauge?.remove({ stream: streamName(subject) });
   }
 

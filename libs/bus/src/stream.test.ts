@@ -11,7 +11,9 @@ import {
   heartbeatSubject,
   compareStreamMessage,
   nodeOfSubject,
+  nodePeersSubject,
   nodePermissions,
+  ownNodeSubject,
   patternCovers,
   podsOnNodeSubject,
   streamCodec,
@@ -60,6 +62,11 @@ describe("subjects", () => {
       expect(maySubscribe(eventSubject({ group: "", resource }))).toBe(false);
     }
     expect(maySubscribe(acksOfTopic("proxy"))).toBe(true);
+    expect([nodePeersSubject(), ownNodeSubject("n1"), ownNodeSubject("n2")].map(maySubscribe)).toEqual([
+      true,
+      true,
+      false,
+    ]);
     expect(maySubscribe(ALL.acks) || maySubscribe(ALL.heartbeats)).toBe(false);
     expect(maySubscribe(podsOnNodeSubject("n2")) || maySubscribe(ALL.events)).toBe(false);
   });

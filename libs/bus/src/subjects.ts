@@ -48,6 +48,16 @@ export function podAddressesSubject(): string {
   return `${PREFIX}.event.pods.addresses`;
 }
 
+/** Returns the subject for events about one Node. */
+export function ownNodeSubject(node: string): string {
+  return `${PREFIX}.event.nodes.named.${nodeToken(node)}`;
+}
+
+/** Returns the subject that streams the addresses and readiness of all nodes. */
+export function nodePeersSubject(): string {
+  return `${PREFIX}.event.nodes.peers`;
+}
+
 /** Returns the subject for a node's heartbeats, which are sent once per second. */
 export function heartbeatSubject(node: string): string {
   return `${PREFIX}.heartbeat.${nodeToken(node)}`;

@@ -67,6 +67,7 @@ export {
 } from "./ingress/text.ts";
 export { FENCED_PODS, fencedPodsOf, fencedPodsValue, fencingPeriodOf, outageOf } from "./nodes/fencing.ts";
 export { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck, type PathResult } from "./nodes/network-check.ts";
+export { otherNodesSelector, peerView } from "./nodes/node-peers.ts";
 export { AGENT_RESTARTING, NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown } from "./nodes/node-shutdown.ts";
 export { PODS_WITH_ADDRESS, addressView } from "./nodes/pod-addresses.ts";
 export { BACKUP_SECRET } from "./settings/backup.ts";

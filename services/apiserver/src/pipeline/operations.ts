@@ -9,7 +9,7 @@ import { strategyFor } from "../registry/kinds/strategies.ts";
 import type { Lists } from "../registry/lists.ts";
 import { adoptPath } from "../registry/metadata.ts";
 import { type ObjectStore, parseRevision } from "../registry/object-store.ts";
-import { viewFor, visibleTo } from "../registry/pod-addresses.ts";
+import { viewFor, visibleTo } from "../registry/views.ts";
 import type { Registry } from "../registry/registry.ts";
 import { patchScale, replaceScale, scaleOf } from "../registry/scaling.ts";
 import { type Selection, selectionOf } from "../registry/selection.ts";

@@ -2,8 +2,8 @@ import { type Clock, TriremeError } from "@trireme/base";
 import type { Resource } from "@trireme/api";
 import type { WatchOptions } from "../request/request.ts";
 import { parseRevision } from "./object-store.ts";
-import type { View } from "./pod-addresses.ts";
 import { type Selection, isSelected } from "./selection.ts";
+import { type View, isUnchangedIn } from "./views.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import { type EventType, StoredEvent, type StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
@@ -26,7 +26,7 @@ export interface WatchScope {
   readonly resource: Resource;
   readonly namespace: string | undefined;
   readonly selection: Selection;
-  /** Transforms each object before it is sent. Selectors are evaluated on the original object. */
+  /** Transforms each object before it is sent, and omits changes of other fields. Selectors apply to the original. */
   readonly view?: View;
   /** Awaited before each batch of objects is returned, e.g. to run conversion webhooks. */
   readonly prepare?: (states: readonly StoredObject[]) => Promise<void>;
@@ -217,9 +217,10 @@ export class WatchSession {
    */
   private typeOf(event: StoredEvent): EventType | undefined {
     if (!event.path.startsWith(this.prefix)) return undefined;
-    const { selection } = this.scope;
+    const { selection, view } = this.scope;
     const had = event.previous !== undefined && isSelected(selection, event.previous);
     const has = event.current !== undefined && isSelected(selection, event.current);
+    if (had && has && view !== undefined && isUnchangedIn(view, event)) return undefined;
     return has ? (had ? "MODIFIED" : "ADDED") : had ? "DELETED" : undefined;
   }
 

@@ -1,10 +1,12 @@
 import { ManualClock } from "@trireme/base";
-import { CONFIGMAPS, PODS, RESOURCES, SECRETS } from "@trireme/api";
+import { CONFIGMAPS, type KubeObject, NODES, PODS, RESOURCES, type Resource, SECRETS } from "@trireme/api";
 import {
   type StreamMessage,
   createMemoryHub,
   eventSubject,
   compareStreamMessage,
+  nodePeersSubject,
+  ownNodeSubject,
   podAddressesSubject,
   podsOnNodeSubject,
   streamCodec,
@@ -132,6 +134,7 @@ describe("the relay", () => {
     const at = { resource: PODS as (typeof RESOURCES)[number], namespace: "default", name: "p" };
     const body = { status: { podIP: "10.244.1.2" } };
     await fixture.pipeline.patch(ADMIN, { ...at, subresource: "status" }, { type: "merge", body });
+    await fixture.pipeline.patch(ADMIN, at, { type: "merge", body: { metadata: { annotations: { a: "b" } } } });
     await fixture.pipeline.delete(ADMIN, at, {});
     await until(() => events(addresses).length === 2);
     const object = { metadata: { labels: { a: "b" } }, spec: { containers: [] }, status: { podIP: "10.244.1.2" } };
@@ -139,6 +142,33 @@ describe("the relay", () => {
       { type: "MODIFIED", object },
       { type: "DELETED", object },
     ]);
+  });
+
+  it("publishes every change of a Node to that node, and to the others only those that they read", async () => {
+    const [own, peers] = [listen(ownNodeSubject("n")), listen(nodePeersSubject())];
+    const node = { apiVersion: "v1", kind: "Node", metadata: { name: "n" } } as KubeObject;
+    await fixture.create(node);
+    await startRelay("server1");
+    await until(() => own.length > 0);
+    const at = { resource: NODES as Resource, namespace: undefined, name: "n" };
+    const report = (status: object) =>
+      fixture.pipeline.patch(ADMIN, { ...at, subresource: "status" }, { type: "merge", body: { status } });
+    const ready = { type: "Ready", status: "True" };
+    await report({ conditions: [ready] });
+    await report({ conditions: [{ ...ready, lastHeartbeatTime: "2026-11-22T10:00:00Z" }], images: [{ names: ["a"] }] });
+    await fixture.pipeline.delete(ADMIN, at, {});
+    await until(() => events(peers).at(-1)?.type === "DELETED");
+    expect(events(own).map(({ type }) => type)).toEqual(["MODIFIED", "MODIFIED", "DELETED"]);
+    expect(events(peers).map(({ object }) => object?.["status"])).toEqual([
+      { conditions: [ready] },
+      { conditions: [ready] },
+    ]);
+
+    // The agent registers its Node again, and must not take the new stream for a repetition of the old one.
+    const position = own.at(-1)!;
+    await fixture.create(node);
+    await until(() => events(own).length === 4);
+    expect(compareStreamMessage(position, own.at(-1)!)).toBe("gap");
   });
 
   it("never publishes the data of a Secret", async () => {

@@ -1,11 +1,20 @@
 import { ActorSystem, type Supervisor } from "@trireme/actor";
 import { type Clock, untilNextPeriod } from "@trireme/base";
 import { type KubeObject, NODES, PODS, type Resource, SECRETS, groupResource } from "@trireme/api";
-import { type Bus, StreamPublisher, eventSubject, podAddressesSubject, podsOnNodeSubject } from "@trireme/bus";
+import {
+  type Bus,
+  type StreamChange,
+  StreamPublisher,
+  eventSubject,
+  nodePeersSubject,
+  ownNodeSubject,
+  podAddressesSubject,
+  podsOnNodeSubject,
+} from "@trireme/bus";
 import { type Election, createElection } from "@trireme/controller";
 import type { Counter, Logger, Registry } from "@trireme/telemetry";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
-import { addressesOnly } from "../registry/pod-addresses.ts";
+import { addressesOnly, isUnchangedIn, peerOnly } from "../registry/views.ts";
 import type { StoredEvent, StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { pipelineLeases } from "./pipeline-leases.ts";
@@ -26,9 +35,9 @@ export interface RelayOptions {
 }
 
 /**
- * Publishes the events of the watch cache on the bus: one stream per resource, and one per node for its pods. Only the
- * elected leader publishes. Delivery is best-effort: events are lost while the bus is down, which consumers detect by a
- * gap in the sequence.
+ * Publishes the events of the watch cache on the bus: one stream per resource, and two per node for its Node and its
+ * pods. Only the elected leader publishes. Delivery is best-effort: events are lost while the bus is down, which
+ * consumers detect by a gap in the sequence.
  */
 export class Relay {
   private readonly options: RelayOptions;
@@ -134,7 +143,11 @@ export class Relay {
     // Start each stream after its resource's latest change. Consumers fetch earlier state from the API.
     for (const resource of resources) this.publisher.open(eventSubject(resource), cache.of(resource).lastChange);
     this.publisher.open(podAddressesSubject(), cache.of(PODS).lastChange);
-    for (const node of cache.of(NODES).range("")) this.openNode(node.path, cache.of(PODS).lastChange);
+    this.publisher.open(nodePeersSubject(), cache.of(NODES).lastChange);
+    for (const node of cache.of(NODES).range("")) {
+      this.openNode(node.path, cache.of(PODS).lastChange);
+      this.publisher.open(ownNodeSubject(node.path), node.revision);
+    }
     log.info("relay started publishing", { epoch, revision: cache.revision });
   }
 
@@ -157,10 +170,10 @@ export class Relay {
     publisher.event(eventSubject(resource), change);
     this.events?.inc({ resource: groupResource(resource) });
     if (resource.group !== "") return;
-    if (resource.resource === NODES.resource) this.followNode(event);
+    if (resource.resource === NODES.resource) this.followNode(publisher, event, change);
     if (resource.resource !== PODS.resource) return;
     // Publish the same events that a watch on pods with an IP address would deliver.
-    if (hasAddress(event.previous) || hasAddress(event.current)) {
+    if ((hasAddress(event.previous) || hasAddress(event.current)) && !isUnchangedIn(addressesOnly, event)) {
       const { object: view } = addressesOnly(event.stateFor(type));
       publisher.event(podAddressesSubject(), { ...change, object: fieldsOf(view) });
     }
@@ -170,9 +183,15 @@ export class Relay {
     publisher.event(podsOnNodeSubject(node), change);
   }
 
-  private followNode(event: StoredEvent): void {
+  private followNode(publisher: StreamPublisher, event: StoredEvent, change: StreamChange): void {
+    const own = ownNodeSubject(event.path);
+    publisher.open(own, event.revision - 1);
+    publisher.event(own, change);
+    if (!isUnchangedIn(peerOnly, event)) {
+      publisher.event(nodePeersSubject(), { ...change, object: fieldsOf(peerOnly(event.stateFor(event.type)).object) });
+    }
     if (event.type === "ADDED") this.openNode(event.path, this.options.cache.of(PODS).lastChange);
-    if (event.type === "DELETED") this.publisher?.close(podsOnNodeSubject(event.path));
+    if (event.type === "DELETED") for (const subject of [own, podsOnNodeSubject(event.path)]) publisher.close(subject);
   }
 }
 

@@ -18,16 +18,19 @@ import {
   PODS,
   SERVICES,
 } from "@trireme/api";
-import { podAddressesSubject, podsOnNodeSubject } from "@trireme/bus";
+import { nodePeersSubject, ownNodeSubject, podAddressesSubject, podsOnNodeSubject } from "@trireme/bus";
 import type { Informer, InformerFactory } from "@trireme/controller";
-import { PODS_WITH_ADDRESS } from "@trireme/extensions";
+import { PODS_WITH_ADDRESS, otherNodesSelector } from "@trireme/extensions";
+
+/** This node's whole Node, and the `peerView` of the others. */
+export type NodeCache = Pick<Informer<Node>, "get" | "hasSynced" | "list" | "onChange" | "revision" | "synced">;
 
 export interface AgentInformers {
   /** The pods bound to this node. */
   readonly pods: Informer<Pod>;
   readonly services: Informer<Service>;
   readonly slices: Informer<EndpointSlice>;
-  readonly nodes: Informer<Node>;
+  readonly nodes: NodeCache;
   readonly volumes: Informer<PersistentVolume>;
   readonly policies: Informer<NetworkPolicy>;
   readonly namespaces: Informer<Namespace>;
@@ -49,7 +52,20 @@ export function informersOf(factory: InformerFactory, node: string): AgentInform
     fallbackDelayMs: (): number =>
       Math.random() * Math.min(MAX_FALLBACK_MS, FALLBACK_MS_PER_NODE * nodes.list().length),
   };
-  const nodes = factory.informer<Node>(NODES, deferred);
+  const nodes = merged(
+    factory.informer<Node>(NODES, {
+      ...deferred,
+      fieldSelector: `metadata.name=${node}`,
+      matches: ({ metadata }) => metadata.name === node,
+      subject: ownNodeSubject(node),
+    }),
+    factory.informer<Node>(NODES, {
+      ...deferred,
+      fieldSelector: otherNodesSelector(node),
+      matches: ({ metadata }) => metadata.name !== node,
+      subject: nodePeersSubject(),
+    }),
+  );
   return {
     pods: factory.informer<Pod>(PODS, {
       ...deferred,
@@ -74,5 +90,25 @@ export function informersOf(factory: InformerFactory, node: string): AgentInform
         matches: (pod) => (pod.status?.podIP ?? "") !== "",
         subject: podAddressesSubject(),
       }),
+  };
+}
+
+function merged(own: NodeCache, others: NodeCache): NodeCache {
+  return {
+    synced: own.synced.then(() => others.synced),
+    get hasSynced() {
+      return own.hasSynced && others.hasSynced;
+    },
+    get revision() {
+      return Math.min(own.revision, others.revision);
+    },
+    get: (namespace, name) => own.get(namespace, name) ?? others.get(namespace, name),
+    list: () => [...own.list(), ...others.list()],
+    onChange(listener) {
+      const stops = [own.onChange(listener), others.onChange(listener)];
+      return () => {
+        for (const stop of stops) stop();
+      };
+    },
   };
 }

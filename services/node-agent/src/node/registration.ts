@@ -21,7 +21,7 @@ const LEASE_MS = 10_000;
 const LEASE_WITHOUT_BUS_MS = 2000;
 /** The status is checked at this interval, and written if it changed or is older than STATUS_WRITE_MS. */
 const STATUS_CHECK_MS = 1000;
-/** The kubelet's `nodeStatusReportFrequency`. Each write is sent to all nodes. */
+/** The kubelet's `nodeStatusReportFrequency`. */
 const STATUS_WRITE_MS = 5 * 60_000;
 /** Check interval during startup. Short, because the runtime loads the network configuration almost immediately. */
 const STARTING_CHECK_MS = 100;

@@ -16,6 +16,7 @@ import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import type { ClusterSettings } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
+import type { NodeCache } from "../cluster/informers.ts";
 import { isHeartbeat } from "../model/heartbeats.ts";
 import type { Drainer } from "./drain/drainer.ts";
 import { hasProxySource } from "./network/ingress-identity.ts";
@@ -43,7 +44,7 @@ export interface NetworkOptions {
     readonly externalAddress?: string | undefined;
   };
   readonly informers: {
-    readonly nodes: Informer<Node>;
+    readonly nodes: NodeCache;
     readonly services: Informer<Service>;
     readonly slices: Informer<EndpointSlice>;
     readonly ingresses: Informer<Ingress>;

@@ -24,7 +24,7 @@ import { TUNNEL_TABLE } from "./network/tunnel-filter.ts";
 export interface PacketFilterOptions {
   readonly dir: string;
   readonly informers: {
-    readonly nodes: Informer<Node>;
+    readonly nodes: Pick<Informer<Node>, "hasSynced" | "list" | "onChange" | "synced">;
     readonly pods: Informer<Pod>;
     readonly policies: Informer<NetworkPolicy>;
     readonly services: Informer<Service>;

@@ -1,6 +1,6 @@
-/** Goal: nodes can read only the labels and addresses of other nodes' pods, which NetworkPolicies need. */
-import { type KubeObject, PODS, type Resource } from "@trireme/api";
-import { PODS_WITH_ADDRESS } from "@trireme/extensions";
+/** Goal: nodes receive only the fields of other nodes and their pods that routes and NetworkPolicies need. */
+import { type KubeObject, NODES, PODS, type Resource, WIREGUARD_KEY } from "@trireme/api";
+import { AGENT_LEVEL, PODS_WITH_ADDRESS, otherNodesSelector } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 
@@ -74,4 +74,28 @@ it("a get returns the whole pod only to its own node", async () => {
   expect(object.metadata.uid).toBeDefined();
   const own = await fixture.pipeline.get(callerNamed("system:node:n2", "system:nodes"), at);
   expect(own.json.toString()).toContain("hush");
+});
+
+it("a node receives other nodes reduced and without their status reports, if it selects them", async () => {
+  const nodes = { resource: NODES as Resource, namespace: undefined };
+  const annotations = { [WIREGUARD_KEY]: Buffer.alloc(32).toString("base64"), [AGENT_LEVEL]: "2" };
+  const status = { addresses: [{ type: "InternalIP", address: "192.0.2.2" }] };
+  const metadata = { name: "n2", annotations: { ...annotations, other: "unread" } };
+  await fixture.create({ apiVersion: "v1", kind: "Node", metadata, status } as KubeObject, callerNamed("system:node:n2", "system:nodes"));
+  await fixture.create({ apiVersion: "v1", kind: "Node", metadata: { name: "n1" } });
+  const others = { fieldSelector: otherNodesSelector("n1") };
+  const { items } = await fixture.pipeline.list(node, nodes, others);
+  expect(items).toMatchObject([{ object: { metadata: { annotations }, spec: { podCIDR: "10.244.0.0/24" }, status } }]);
+  expect(items[0]!.json.toString()).not.toContain("unread");
+  // Agents of release 0.2.0 select nothing, and read their own Node from the same list.
+  expect((await fixture.pipeline.list(node, nodes, {})).items[1]!.json.toString()).toContain("unread");
+
+  const session = await fixture.pipeline.watch(node, nodes, others);
+  await session.next();
+  const at = { ...nodes, name: "n2", subresource: "status" };
+  const conditions = [{ type: "Ready", status: "False" }];
+  await fixture.pipeline.patch(ADMIN, at, { type: "merge", body: { status: { images: [{ names: ["a"] }] } } });
+  await fixture.pipeline.patch(ADMIN, at, { type: "merge", body: { status: { conditions } } });
+  expect(await session.next()).toMatchObject([{ type: "MODIFIED", state: { object: { status: { conditions } } } }]);
+  session.close();
 });

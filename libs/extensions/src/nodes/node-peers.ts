@@ -1,0 +1,24 @@
+import { type Node, WIREGUARD_KEY } from "@trireme/api";
+import { AGENT_LEVEL } from "../compose/labels.ts";
+
+/** Returns the field selector for all other nodes. With it, a node receives only the {@link peerView} of each. */
+export function otherNodesSelector(node: string): string {
+  return `metadata.name!=${node}`;
+}
+
+/**
+ * Returns what agents read of other nodes: addresses, pod CIDR, WireGuard key, agent level and readiness. Each change
+ * of these fields is sent to all nodes, so add none that changes periodically.
+ */
+export function peerView({ metadata, spec, status }: Node): Node {
+  const { name, uid, resourceVersion, creationTimestamp, annotations = {} } = metadata;
+  const shared = Object.entries(annotations).filter(([key]) => key === WIREGUARD_KEY || key === AGENT_LEVEL);
+  const conditions = status?.conditions?.flatMap(({ type, status }) => (type === "Ready" ? { type, status } : []));
+  return {
+    apiVersion: "v1",
+    kind: "Node",
+    metadata: { name, uid, resourceVersion, creationTimestamp, annotations: Object.fromEntries(shared) },
+    spec: { podCIDR: spec?.podCIDR },
+    status: { addresses: status?.addresses, conditions },
+  } as Node;
+}
