@@ -81,7 +81,10 @@ it("a node receives other nodes reduced and without their status reports, if it 
   const annotations = { [WIREGUARD_KEY]: Buffer.alloc(32).toString("base64"), [AGENT_LEVEL]: "2" };
   const status = { addresses: [{ type: "InternalIP", address: "192.0.2.2" }] };
   const metadata = { name: "n2", annotations: { ...annotations, other: "unread" } };
-  await fixture.create({ apiVersion: "v1", kind: "Node", metadata, status } as KubeObject, callerNamed("system:node:n2", "system:nodes"));
+  await fixture.create(
+    { apiVersion: "v1", kind: "Node", metadata, status } as KubeObject,
+    callerNamed("system:node:n2", "system:nodes"),
+  );
   await fixture.create({ apiVersion: "v1", kind: "Node", metadata: { name: "n1" } });
   const others = { fieldSelector: otherNodesSelector("n1") };
   const { items } = await fixture.pipeline.list(node, nodes, others);
