@@ -12,8 +12,7 @@ export async function medianOfRounds(measure: () => Promise<number>): Promise<nu
   return median(values);
 }
 
-/** Prints a figure with four significant digits, and its ratio to a baseline that was measured in the same run. */
-export function printFigure(line: {
+export interface Figure {
   readonly bench: string;
   readonly figure: string;
   readonly unit: string;
@@ -21,9 +20,16 @@ export function printFigure(line: {
   readonly baseline?: number | undefined;
   /** Further fields of the line, such as a goal. */
   readonly details?: object | undefined;
-}): void {
+}
+
+/** Returns a figure's line: four significant digits, and the ratio to a baseline that was measured in the same run. */
+export function formatFigure(line: Figure): string {
   const ratio = line.baseline === undefined ? undefined : line.value / line.baseline;
   const round = (_: string, value: unknown): unknown =>
     typeof value === "number" ? Number(value.toPrecision(4)) : value;
-  console.log(JSON.stringify({ ...line, ratio, details: undefined, ...line.details }, round));
+  return JSON.stringify({ ...line, ratio, details: undefined, ...line.details }, round);
+}
+
+export function printFigure(line: Figure): void {
+  console.log(formatFigure(line));
 }

@@ -1,0 +1,82 @@
+// The parts of the benchmark.
+import { setTimeout } from "node:timers/promises";
+import { processesIn } from "@trireme/machine";
+import { MB, memoryOf, sumOf } from "../memory/readings.ts";
+import { type Figure, median } from "../report/figures.ts";
+import type { Cluster, Pair, Shape } from "./clusters.ts";
+import { type Job, type Reading, type Size, cpuSecondsOf } from "./load.ts";
+import { takeTurns } from "./turns.ts";
+
+/** The time for new clusters to become idle, and then the time over which their CPU is measured. */
+const REST_SECONDS = 30;
+
+type Line = Omit<Figure, "bench">;
+
+interface Part extends Omit<Shape, "servers"> {
+  measure(clusters: Pair<Cluster>, size: Size, signal: AbortSignal): AsyncGenerator<Line>;
+}
+
+/** Returns the medians of the rounds of one figure. */
+function lineOf(unit: string, rounds: readonly Pair<Reading>[]): Line {
+  const medians = (read: (reading: Reading) => number): Pair<number> => [
+    median(rounds.map(([trireme]) => read(trireme))),
+    median(rounds.map(([, kubernetes]) => read(kubernetes))),
+  ];
+  const { figure, details } = rounds[0]![0];
+  const [value, baseline] = medians((reading) => reading.value);
+  const entries = Object.keys(details).map((name) => [name, medians((reading) => reading.details[name]!)]);
+  return { figure, unit, value, baseline, details: Object.fromEntries(entries) };
+}
+
+function serversMemory({ servers }: Cluster): number {
+  return sumOf(servers.flatMap(({ cgroup }) => [...processesIn(cgroup)]).map(memoryOf)).pss / MB;
+}
+
+async function* measureApi(clusters: Pair<Cluster>, size: Size, signal: AbortSignal): AsyncGenerator<Line> {
+  const cost = (figure: string, unit: string, read: (cluster: Cluster) => number): Line => {
+    return { figure, unit, value: read(clusters[0]), baseline: read(clusters[1]) };
+  };
+  yield cost("start", "s", ({ startSeconds }) => startSeconds);
+  const restSeconds = size.isSmall ? REST_SECONDS / 10 : REST_SECONDS;
+  await setTimeout(restSeconds * 1000, undefined, { signal });
+  const before = new Map(clusters.map(({ name, servers }) => [name, cpuSecondsOf(servers)]));
+  await setTimeout(restSeconds * 1000, undefined, { signal });
+  yield cost("CPU, idle", "cores", ({ name, servers }) => (cpuSecondsOf(servers) - before.get(name)!) / restSeconds);
+  yield cost("memory, idle", "MB PSS", serversMemory);
+
+  const ratios: number[] = [];
+  for await (const pair of takeTurns("api", clusters, size, signal)) {
+    ratios.push(pair[0].value / pair[1].value);
+    yield lineOf("1/s", [pair]);
+  }
+  yield cost("memory, after the load", "MB PSS", serversMemory);
+  yield {
+    figure: "geometric mean of the rates",
+    unit: "ratio",
+    value: ratios.reduce((product, ratio) => product * ratio) ** (1 / ratios.length),
+    details: { rows: ratios.length, rowsAhead: ratios.filter((ratio) => ratio > 1).length },
+  };
+}
+
+async function* measureDurations(
+  load: Job["load"],
+  clusters: Pair<Cluster>,
+  size: Size,
+  signal: AbortSignal,
+): AsyncGenerator<Line> {
+  const pairs: Pair<Reading>[] = [];
+  for await (const pair of takeTurns(load, clusters, size, signal)) {
+    console.error(`${pair[0].figure}: ${pair.map(({ value }) => value.toFixed(2)).join(" s, Kubernetes ")} s`);
+    pairs.push(pair);
+  }
+  for (const rounds of Map.groupBy(pairs, ([{ figure }]) => figure).values()) {
+    const line = lineOf("s", rounds);
+    yield { ...line, details: { ...line.details, rounds: rounds.length } };
+  }
+}
+
+export const PARTS: Readonly<Record<string, Part>> = {
+  api: { nodes: 1, hasKubelets: false, measure: measureApi },
+  pods: { nodes: 3, hasKubelets: true, measure: (...args) => measureDurations("pods", ...args) },
+  "dead-node": { nodes: 3, hasKubelets: true, measure: (...args) => measureDurations("dead-node", ...args) },
+};
