@@ -69,7 +69,7 @@ export default defineConfig({
             "libs/*/{src,testing}/**/*.test.ts",
             "services/*/{src,testing}/**/*.test.ts",
             "deploy/**/*.test.ts",
-            "test/{faults,guarantees,runner,sim}/**/*.test.ts",
+            "test/{bench,faults,guarantees,runner,sim}/**/*.test.ts",
           ],
           exclude: [...PURE, "**/node_modules/**"],
           ...unit,

@@ -85,7 +85,7 @@ async function measureWatches(client: Client, servers: readonly Host[], writes: 
   return readings;
 }
 
-/** The nodes have no agents and the pods tolerate all taints, so only the controllers and the scheduler are measured. */
+/** Measures the controllers and the scheduler: the nodes have no agents, and the pods tolerate all taints. */
 async function measureBinding(client: Client, servers: readonly Host[], replicas: number): Promise<Reading[]> {
   const capacity = { cpu: "32", memory: "128Gi", pods: "110" };
   await prepare(8, replicas / 20, (i) =>

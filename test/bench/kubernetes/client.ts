@@ -1,11 +1,10 @@
 // A client for both APIs that leaves the CPU to the servers: HTTP/1.1, no retries, and no decoding unless requested.
-import type { IncomingMessage } from "node:http";
-import { Agent, request } from "node:https";
-import { createSecureContext } from "node:tls";
+// It uses TLS sockets directly, because node:https needs about as much CPU for a read as a server does.
+import { type ConnectionOptions, type TLSSocket, connect, createSecureContext } from "node:tls";
 import { sleep } from "@trireme/base";
 import { PORTS } from "@trireme/machine";
+import { NEWLINE, type ResponseHandler, ResponseParser } from "./response-parser.ts";
 
-const NEWLINE = 0x0a;
 const TIMEOUT_MS = 240_000;
 const POLL_MS = 200;
 
@@ -40,27 +39,52 @@ export async function until(what: string, condition: () => boolean | Promise<boo
   }
 }
 
+/** A connection with at most one request in flight. */
+class Connection {
+  readonly socket: TLSSocket;
+  /** Called if the connection closes. */
+  onClose: (cause: string) => void = () => {};
+  private parser: ResponseParser | undefined;
+
+  constructor(options: ConnectionOptions) {
+    let cause = "connection closed";
+    this.socket = connect(options).setNoDelay();
+    this.socket.on("data", (data: Buffer) => this.parser!.push(data));
+    this.socket.on("error", (error: Error) => (cause = error.message)).on("close", () => this.onClose(cause));
+  }
+
+  request(text: string, handler: ResponseHandler): void {
+    this.parser = new ResponseParser(handler);
+    this.socket.write(text);
+  }
+}
+
 export class Client {
-  private readonly host: string;
-  private readonly agent: Agent;
+  private readonly options: ConnectionOptions;
+  private readonly idle: Connection[] = [];
 
   constructor(host: string, credentials: Credentials) {
-    this.host = host;
-    this.agent = new Agent({ keepAlive: true, secureContext: createSecureContext(credentials) });
+    this.options = { host, port: PORTS.https, secureContext: createSecureContext(credentials) };
   }
 
   /** Sends a request. A failed connection has the status 0. */
   send(method: string, path: string, body?: object, type = "application/json"): Promise<Reply> {
+    let connection = this.idle.pop();
+    while (connection?.socket.writable === false) connection = this.idle.pop();
+    connection ??= new Connection(this.options);
+    const json = body === undefined ? "" : JSON.stringify(body);
+    const headers = json === "" ? "" : `Content-Type: ${type}\r\nContent-Length: ${Buffer.byteLength(json)}\r\n`;
+    const reply = { status: 0, chunks: [] as Buffer[] };
     return new Promise((resolve) => {
-      const fail = (error: Error): void => resolve({ status: 0, chunks: [Buffer.from(error.message)] });
-      const headers = body === undefined ? {} : { "content-type": type };
-      request({ host: this.host, port: PORTS.https, agent: this.agent, method, path, headers }, (response) => {
-        const chunks: Buffer[] = [];
-        response.on("data", (chunk: Buffer) => chunks.push(chunk));
-        response.on("end", () => resolve({ status: response.statusCode!, chunks })).on("error", fail);
-      })
-        .on("error", fail)
-        .end(JSON.stringify(body));
+      connection.onClose = (cause) => resolve({ status: 0, chunks: [Buffer.from(cause)] });
+      connection.request(this.head(method, path, headers) + json, {
+        onStatus: (status) => (reply.status = status),
+        onBody: (bytes) => reply.chunks.push(bytes),
+        onEnd: () => {
+          this.idle.push(connection);
+          resolve(reply);
+        },
+      });
     });
   }
 
@@ -86,24 +110,30 @@ export class Client {
   async watch(path: string, onLine: (line: Buffer) => void): Promise<() => void> {
     const { metadata } = await this.call<{ metadata: { resourceVersion: string } }>("GET", `${path}?limit=1`);
     const query = `${path}?watch=true&allowWatchBookmarks=true&resourceVersion=${metadata.resourceVersion}`;
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      request({ host: this.host, port: PORTS.https, agent: this.agent, path: query }, resolve)
-        .on("error", reject)
-        .end();
-    });
-    if (response.statusCode !== 200) throw new Error(`watch of ${path}: status ${response.statusCode}`);
+    const fail = (cause: string): never => {
+      throw new Error(`watch of ${path} failed: ${cause}`);
+    };
     let rest: Buffer = Buffer.alloc(0);
-    response.on("data", (chunk: Buffer) => {
-      rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
+    const onBody = (bytes: Buffer): void => {
+      rest = rest.length === 0 ? bytes : Buffer.concat([rest, bytes]);
       for (let end = rest.indexOf(NEWLINE); end >= 0; end = rest.indexOf(NEWLINE)) {
         onLine(rest.subarray(0, end));
         rest = rest.subarray(end + 1);
       }
-    });
-    const fail = (): never => {
-      throw new Error(`watch of ${path} ended early`);
     };
-    response.on("close", fail);
-    return () => void response.off("close", fail).destroy();
+    const connection = new Connection(this.options);
+    connection.onClose = fail;
+    const status = await new Promise<number>((onStatus) => {
+      connection.request(this.head("GET", query), { onStatus, onBody, onEnd: () => fail("the response ended") });
+    });
+    if (status !== 200) fail(`status ${status}`);
+    return () => {
+      connection.onClose = () => {};
+      connection.socket.destroy();
+    };
+  }
+
+  private head(method: string, path: string, headers = ""): string {
+    return `${method} ${path} HTTP/1.1\r\nHost: ${this.options.host}\r\nUser-Agent: bench\r\n${headers}\r\n`;
   }
 }

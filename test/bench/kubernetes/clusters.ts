@@ -61,7 +61,7 @@ async function removeClusters(): Promise<void> {
   }
 }
 
-/** Calls `use` with two new clusters, and always removes them. Its signal also aborts if a daemon of Kubernetes exits. */
+/** Calls `use` with two new clusters, and always removes them. Its signal also aborts if a daemon exits. */
 export async function withClusters(
   programs: Programs,
   shape: Shape,

@@ -10,7 +10,7 @@ import { CLIENT_RATE, kubeconfigFileOf } from "./servers.ts";
 
 const IMAGES = join(ROOT, ".build/images/images.tar");
 
-/** The machine-wide sysctls that the kubelet requires. A node's mount namespace shows files with these values instead. */
+/** Machine-wide sysctls that the kubelet requires. A node's mount namespace covers them with ordinary files. */
 const KUBELET_SYSCTLS = {
   "vm/overcommit_memory": 1,
   "vm/panic_on_oom": 0,

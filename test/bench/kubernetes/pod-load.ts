@@ -125,13 +125,14 @@ class Scenarios {
     return [{ figure, value, details: { lostPods, tolerationSeconds: TOLERATION_SECONDS } }];
   }
 
-  /** `cpuSeconds` is that of the servers and the nodes with their containers. */
+  /** The CPU time of the nodes includes their containers. */
   private async measure(figure: string, run: () => Promise<void>): Promise<Reading> {
-    const hosts = [...this.cluster.servers, ...this.cluster.nodes];
-    const [cpuBefore, startedAt] = [cpuSecondsOf(hosts), performance.now()];
+    const { servers, nodes } = this.cluster;
+    const [serversBefore, nodesBefore, startedAt] = [cpuSecondsOf(servers), cpuSecondsOf(nodes), performance.now()];
     await run();
     const value = (performance.now() - startedAt) / 1000;
-    return { figure, value, details: { cpuSeconds: cpuSecondsOf(hosts) - cpuBefore } };
+    const serversCpuSeconds = cpuSecondsOf(servers) - serversBefore;
+    return { figure, value, details: { serversCpuSeconds, nodesCpuSeconds: cpuSecondsOf(nodes) - nodesBefore } };
   }
 
   private async apply(replicas: number): Promise<void> {

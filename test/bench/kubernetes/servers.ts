@@ -45,7 +45,7 @@ export async function startServers(daemons: Daemons, programs: Programs, servers
       ...{ "trusted-ca-file": CA, "cert-file": CERT, "key-file": KEY },
       ...{ "peer-trusted-ca-file": CA, "peer-cert-file": CERT, "peer-key-file": KEY },
     });
-    daemons.start(server, programs["kube-apiserver"], {
+    const flags = {
       "advertise-address": server.address,
       "secure-port": PORTS.https,
       ...{ "etcd-servers": clientUrl, "etcd-cafile": CA, "etcd-certfile": CERT, "etcd-keyfile": KEY },
@@ -55,7 +55,10 @@ export async function startServers(daemons: Daemons, programs: Programs, servers
       "service-account-signing-key-file": KEY,
       "service-account-issuer": "https://kubernetes.default.svc",
       "service-cluster-ip-range": DEFAULT_RANGES.serviceCidr,
-    });
+    };
+    // Apiservers with the same hostname would compete for one Lease.
+    const withHostname = ["unshare", "--uts", "sh", "-ec", 'hostname "$0"; exec "$@"', server.name];
+    daemons.start(server, programs["kube-apiserver"], flags, withHostname);
   }
   for (const server of servers) {
     const curl = ["curl", "-fsS", "--noproxy", "*", "--cacert", CA, "--cert", CERT, "--key", KEY];
