@@ -70,9 +70,11 @@ describe("the manual", () => {
 
   it("has a plot of the measured ratios; UPDATE=1 rewrites it", () => {
     const path = join(ROOT, "docs/images/beside-kubernetes.svg");
-    const plot = renderPlot(texts.get("docs/measurements.md")!);
+    const saved = (part: string): string => readFileSync(join(ROOT, `docs/data/kubernetes-${part}.jsonl`), "utf8");
+    const plot = renderPlot(saved("api"), saved("pods"));
     if (process.env.UPDATE === "1") writeFileSync(path, plot);
     expect(plot).toContain("create Pod");
+    expect(plot).toContain("30 ready pods");
     expect(readFileSync(path, "utf8")).toBe(plot);
   });
 
