@@ -13,7 +13,7 @@ describe("collectWhenIdle", () => {
     const buffers = Array.from({ length: 40 }, () => new Uint8Array(MB).fill(1));
     expect(usedMb() - before).toBeGreaterThan(30);
     buffers.length = 0;
-    clock.advance(30_000);
+    clock.advance(31_000);
     await expect.poll(() => usedMb() - before).toBeLessThan(10);
     stop();
   });

@@ -1,4 +1,4 @@
-import { setFlagsFromString } from "node:v8";
+import { getHeapStatistics } from "node:v8";
 import { measureMemory } from "node:vm";
 import { type Clock, cpuTime, systemClock } from "./clock.ts";
 
@@ -7,35 +7,51 @@ const CHECK_MS = 30_000;
 /** The thread is considered idle if it uses less CPU time than this between checks (10% of a CPU). */
 const IDLE_CPU_MS = CHECK_MS / 10;
 
-/** Minimum RSS growth since the last garbage collection before another is triggered. */
+/** Work may have just begun, so the whole process must also stay below {@link QUIET_CPU_MS} for this long. */
+const QUIET_MS = 1000;
+const QUIET_CPU_MS = 200;
+
+/** Minimum growth of the thread's memory since the last garbage collection before another is triggered. */
 const MIN_GROWTH_BYTES = 8 * 1024 * 1024;
 
+/** Compaction blocks the thread for up to 5 ms per MiB, so a larger heap is only collected incrementally. */
+const MAX_COMPACTED_BYTES = 48 * 1024 * 1024;
+
 /**
- * Triggers an incremental garbage collection when this thread is idle and RSS has grown. V8 collects only on
- * allocation, so a process that goes idle after a burst of work would otherwise retain its unused memory. Returns a
- * function that stops the checks.
+ * Collects garbage when this thread is idle and its memory has grown. V8 collects only on allocation, so a process that
+ * goes idle after a burst of work would otherwise retain its unused memory. With `mayBlock`, it also compacts the heap
+ * and returns free pages to the kernel. Returns a function that stops the checks.
  */
-export function collectWhenIdle(clock: Clock): () => void {
+export function collectWhenIdle(clock: Clock, { mayBlock = true } = {}): () => void {
   let baseline = 0;
   let cpuMs = cpuTime(systemClock);
   let collected = false;
   const check = (): void => {
     const before = cpuMs;
     cpuMs = cpuTime(systemClock);
-    // Use RSS rather than heap size: V8 retains the pages of freed objects until an idle collection runs.
-    const bytes = process.memoryUsage.rss();
+    const heap = getHeapStatistics();
+    const bytes = heap.total_physical_size + heap.external_memory;
     baseline = collected ? bytes : Math.min(baseline, bytes);
-    const wasCollected = collected;
-    collected = cpuMs - before < IDLE_CPU_MS && bytes - baseline > MIN_GROWTH_BYTES;
-    // This flag makes V8 run two more collections after about ten seconds, which return free pages to the kernel. Under
-    // load it would make collections more frequent. The flag is process-wide, so a thread clears it only if that thread
-    // set it.
-    if (collected) setFlagsFromString("--optimize-for-size");
-    else if (wasCollected) setFlagsFromString("--no-optimize-for-size");
-    // Measuring memory triggers a garbage collection; it is the only way to request an incremental one.
-    if (collected) void measureMemory({ mode: "summary", execution: "eager" });
-    cancel = clock.after(CHECK_MS, check);
+    const isDue = cpuMs - before < IDLE_CPU_MS && bytes - baseline > MIN_GROWTH_BYTES;
+    const usage = process.cpuUsage();
+    cancel = clock.after(QUIET_MS, () => {
+      const { user, system } = process.cpuUsage(usage);
+      collected = isDue && (user + system) / 1000 < QUIET_CPU_MS;
+      if (collected) void collect(mayBlock);
+      cancel = clock.after(CHECK_MS - QUIET_MS, check);
+    });
   };
   let cancel = clock.after(CHECK_MS, check);
   return () => cancel();
+}
+
+async function collect(mayBlock: boolean): Promise<void> {
+  // Measuring memory triggers a garbage collection; it is the only way to request an incremental one.
+  await measureMemory({ mode: "summary", execution: "eager" });
+  if (!mayBlock || !process.features.inspector || getHeapStatistics().used_heap_size > MAX_COMPACTED_BYTES) return;
+  // A session within the process opens no port.
+  const { Session } = await import("node:inspector/promises");
+  const session = new Session();
+  session.connect();
+  await session.post("HeapProfiler.collectGarbage").finally(() => session.disconnect());
 }

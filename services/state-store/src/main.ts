@@ -60,7 +60,8 @@ await app.start().catch((error: unknown) => {
   log.error("failed to start store", { err: message });
   process.exit(code === "Gone" ? EXIT_REMOVED : 1);
 });
-collectWhenIdle(systemClock);
+// A pause could cause an election.
+collectWhenIdle(systemClock, { mayBlock: false });
 setTimeout(() => setFlagsFromString(HEAP_GROWTH.flag), HEAP_GROWTH.afterMs).unref();
 serveProfiles("store", log);
 
