@@ -43,8 +43,8 @@ export class Core {
   /** Whether some follower has not been sent the current commit index, and no message is scheduled to carry it. */
   commitUnsent = false;
   /**
-   * Commits up to this index are broadcast immediately rather than piggybacked. Advanced by forwarded proposals,
-   * configuration changes and the first entry of a term.
+   * Commits up to this index are broadcast immediately rather than piggybacked. Advanced by configuration changes
+   * and the first entry of a term.
    */
   eagerCommitIndex = 0;
   /** Leader: reads awaiting confirmation by a heartbeat round. */
@@ -235,9 +235,16 @@ export class Core {
 
   /** Schedules a commit index update for `to`, either as a separate message or piggybacked on the next one. */
   scheduleCommit(to: NodeId, progress: Progress): void {
-    const piggyback = this.config.piggybackCommit && this.eagerCommitIndex <= progress.sentCommit;
+    const eagerIndex = Math.max(this.eagerCommitIndex, progress.awaitedCommit);
+    const piggyback = this.config.piggybackCommit && eagerIndex <= progress.sentCommit;
     this.commitUnsent ||= piggyback;
     this.scheduleAppend(to, !piggyback);
+  }
+
+  /** Records that a client of member `id` waits for `index`, so that commits up to it are not piggybacked. */
+  awaitCommit(id: NodeId, index: number): void {
+    const progress = this.progress.get(id);
+    if (progress !== undefined) progress.awaitedCommit = Math.max(progress.awaitedCommit, index);
   }
 
   scheduleAppend(to: NodeId, sendIfEmpty: boolean): void {

@@ -18,8 +18,10 @@ export function handleApp(core: Core, message: AppMessage): void {
   if (log.tryAppend(prevIndex, prevTerm, entries)) {
     const last = prevIndex + entries.length;
     // The log is known to match the leader's only up to `last`; an old leader's entries may follow.
+    const onlyCommits = entries.length === 0 && Math.min(message.commit, last) > log.committed;
     core.commitTo(Math.min(message.commit, last));
-    accept(last);
+    // If the leader lacks an earlier response, it repeats the append after the next heartbeat, and then gets one.
+    if (!onlyCommits || !core.config.piggybackCommit) accept(last);
     return;
   }
   const hint = log.conflictHint(Math.min(prevIndex, log.last), prevTerm);

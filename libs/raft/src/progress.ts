@@ -24,6 +24,8 @@ export class Progress {
   paused = false;
   /** The highest commit index sent. */
   sentCommit = 0;
+  /** The highest index that a forwarded proposal or read of this member waits for. */
+  awaitedCommit = 0;
   private readonly bounds: InflightBounds;
   private inflight: { readonly last: number; readonly bytes: number }[] = [];
   private inflightBytes = 0;

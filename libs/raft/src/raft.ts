@@ -207,7 +207,7 @@ export class Raft {
       return;
     }
     for (const { type, data } of message.entries) if (type !== "empty") this.submit(type, data);
-    core.eagerCommitIndex = core.log.last;
+    core.awaitCommit(message.from, core.log.last);
   }
 
   /** Starts a linearizable read. Its id later appears in `readStates` or `readsDropped`. */

@@ -28,6 +28,7 @@ export function beginRead(core: Core): ReadIndexResult {
 /** Leader: handles a follower's read. At the limit the request is dropped, and the follower's read times out. */
 export function handleReadIndex(core: Core, message: ReadIndexMessage): void {
   if (core.role !== "leader" || pendingReads(core) >= core.config.maxPendingReads) return;
+  core.awaitCommit(message.from, core.log.committed);
   queueRead(core, message.readId, message.from);
 }
 
