@@ -2,7 +2,6 @@ import { assert } from "@trireme/base";
 import type * as mvcc from "@trireme/mvcc";
 import { Command as WireCommand } from "@trireme/proto/trireme/store/v1/command";
 import { type Entry, decodeConfChange } from "@trireme/raft";
-import { entryMemory } from "../entry-memory.ts";
 import { type Request, toCommand } from "./convert.ts";
 
 /** Entry data layout: version (u8) | proposer instance ID (8 bytes) | request counter (u48) | Command. */
@@ -16,10 +15,10 @@ export interface RequestId {
   readonly counter: number;
 }
 
-/** Encodes a request as log entry data. */
+/** Encodes a request as log entry data, in pooled memory. */
 export function encodeCommand(id: RequestId, request: Request): Buffer {
   const body = WireCommand.encode({ command: request }).finish();
-  const data = entryMemory.allocate(HEADER_BYTES + body.length);
+  const data = Buffer.allocUnsafe(HEADER_BYTES + body.length);
   data[0] = VERSION;
   id.instance.copy(data, 1);
   data.writeUIntBE(id.counter, 1 + INSTANCE_BYTES, 6);

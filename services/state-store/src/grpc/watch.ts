@@ -8,6 +8,7 @@ import {
 } from "@trireme/proto/etcdserverpb/rpc";
 import { toKey } from "../apply/convert.ts";
 import { SERVER_ERRORS } from "../errors.ts";
+import { createUpdateThrottle } from "../replica/replica.ts";
 import { roleOf } from "./access.ts";
 import { fromWatchEvent } from "./convert.ts";
 import type { Requests } from "./requests.ts";
@@ -67,6 +68,8 @@ class WatchSession {
   private readonly requests: Requests;
   private readonly watches = new Map<bigint, Watch>();
   private readonly ready = new Set<Watch>();
+  private readonly throttle = createUpdateThrottle();
+  private delayed: NodeJS.Timeout | undefined;
   private nextId = 0n;
   private blocked = false;
   private scheduled = false;
@@ -136,7 +139,7 @@ class WatchSession {
     };
     const watcher = this.requests.replica.hub.watch(spec, () => {
       this.ready.add(watch);
-      this.schedule();
+      this.scheduleThrottled();
     });
     const { progressNotify, fragment } = request;
     const watch: Watch = { id, watcher, progressNotify, fragment, sentAt: performance.now() };
@@ -172,6 +175,17 @@ class WatchSession {
     watch.watcher.close();
     this.watches.delete(watch.id);
     this.ready.delete(watch);
+  }
+
+  private scheduleThrottled(): void {
+    if (this.requests.replica.isServing) return this.schedule();
+    if (this.scheduled || this.delayed !== undefined) return;
+    const delayMs = this.throttle.reserve(performance.now());
+    if (delayMs === 0) return this.schedule();
+    this.delayed = setTimeout(() => {
+      this.delayed = undefined;
+      this.schedule();
+    }, delayMs);
   }
 
   /** Schedules a delivery, so that events applied together are sent in one response. */
@@ -264,6 +278,7 @@ class WatchSession {
 
   private close(): void {
     this.closed = true;
+    clearTimeout(this.delayed);
     for (const timer of this.timers.splice(0)) clearInterval(timer);
     for (const watch of [...this.watches.values()]) this.remove(watch);
   }

@@ -3,6 +3,7 @@ import type { Outcome } from "@trireme/mvcc";
 import { type ConfOperation, NONE, type NodeId, type Raft } from "@trireme/raft";
 import { encodeCommand } from "../apply/command.ts";
 import type { Request } from "../apply/convert.ts";
+import { entryMemory } from "../entry-memory.ts";
 import { serverError } from "../errors.ts";
 import type { ConfChangeRejection } from "../membership/membership.ts";
 import type { Proposals } from "./proposals.ts";
@@ -21,6 +22,7 @@ interface Queued {
 
 export interface ProposerOptions {
   readonly raft: Raft;
+  readonly self: NodeId;
   readonly proposals: Proposals;
   readonly clock: Clock;
   /** How long a request waits for a leader. */
@@ -92,7 +94,8 @@ export class Proposer {
       this.queue.push(queued);
       return;
     }
-    const result = raft.propose(queued.data);
+    // A forwarded proposal is not kept. Its data would waste the blocks of the log.
+    const result = raft.propose(leader() === this.options.self ? entryMemory.copy(queued.data) : queued.data);
     switch (result.kind) {
       case "proposed":
         proposals.proposed(queued.counter, { index: result.index, term: result.term });

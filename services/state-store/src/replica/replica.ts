@@ -1,5 +1,5 @@
 import path from "node:path";
-import { type Clock, RunningClock, assert, sleep } from "@trireme/base";
+import { type Clock, RunningClock, Throttle, assert, sleep } from "@trireme/base";
 import type { Command, MvccStore, Outcome, WatchHub } from "@trireme/mvcc";
 import {
   type ConfOperation,
@@ -53,6 +53,15 @@ const MAX_RUN_MS = 10;
  */
 const COMMIT_DELAY_MS = 2;
 
+/**
+ * Limits the messages that no request waits for: commit indexes, and the watch events of a member without requests.
+ * Each wakes several processes, so under sustained writes they are batched. A short chain of writes is not delayed.
+ */
+export const createUpdateThrottle = (): Throttle => new Throttle(40, 32);
+
+/** A member serves requests for this long after the latest one. */
+const SERVING_MS = 100;
+
 /** Events trimmed per event loop iteration; takes well under 1 ms. */
 const TRIM_EVENTS = 1000;
 
@@ -98,6 +107,8 @@ export class Replica implements PeerHandler, RaftNode {
   private readonly snapshotter: Snapshotter;
   private readonly incoming: IncomingSnapshots;
   private readonly earlyCampaign = new EarlyCampaign();
+  private readonly commitThrottle = createUpdateThrottle();
+  private requestedAt = -Infinity;
   private transport: PeerTransport | undefined;
   private scheduled = false;
   private trimming = false;
@@ -124,7 +135,7 @@ export class Replica implements PeerHandler, RaftNode {
     const schedule = (): void => this.schedule();
     this.proposals = new Proposals(clock, () => metrics.proposalsFailed.inc());
     this.proposer = new Proposer({
-      ...{ raft, clock, schedule, proposals: this.proposals },
+      ...{ raft, clock, schedule, proposals: this.proposals, self: options.self },
       noLeaderMs: NO_LEADER_ELECTIONS * options.electionMs,
       leader: () => this.leader,
       canReach: this.canReach,
@@ -182,12 +193,18 @@ export class Replica implements PeerHandler, RaftNode {
     return this.leader !== NONE && !this.diskHangs;
   }
 
+  /** Whether a client of this member may be waiting for the watch events of its own write or read. */
+  get isServing(): boolean {
+    return this.proposals.size > 0 || this.options.clock.monotonic() - this.requestedAt < SERVING_MS;
+  }
+
   get pendingProposals(): number {
     return this.proposals.size;
   }
 
   /** Proposes a request. Resolves when it is applied on this member. `urgent` requests have reserved capacity. */
   propose(request: Request, urgent = false): Promise<Outcome> {
+    this.requestedAt = this.options.clock.monotonic();
     return this.stopped ? Promise.reject(serverError("stopped")) : this.proposer.propose(request, urgent);
   }
 
@@ -200,6 +217,7 @@ export class Replica implements PeerHandler, RaftNode {
   /** Resolves when the local state includes every write that was acknowledged before the call. */
   async readBarrier(): Promise<void> {
     if (this.stopped) throw serverError("stopped");
+    this.requestedAt = this.options.clock.monotonic();
     const done = this.reads.wait(READ_TIMEOUT_MS, NO_LEADER_ELECTIONS * this.options.electionMs);
     this.schedule();
     await done;
@@ -341,7 +359,10 @@ export class Replica implements PeerHandler, RaftNode {
   }
 
   private broadcastCommitSoon(): void {
-    this.cancelCommitBroadcast ??= this.options.clock.after(COMMIT_DELAY_MS, () => {
+    if (this.cancelCommitBroadcast !== undefined) return;
+    const { clock } = this.options;
+    const delayMs = Math.max(COMMIT_DELAY_MS, this.commitThrottle.reserve(clock.monotonic()));
+    this.cancelCommitBroadcast = clock.after(delayMs, () => {
       this.cancelCommitBroadcast = undefined;
       if (this.stopped) return;
       this.raft.broadcastCommit();
