@@ -158,6 +158,7 @@ export class ApiServer {
 
   private openRequest(outgoing: Outgoing, isLongRunning: boolean): OpenedRequest {
     let sent = false;
+    let responded = false;
     const agent = isLongRunning ? this.createAgent(false) : this.pooled;
     const { promise: response, resolve, reject } = Promise.withResolvers<Response>();
     let aborted: Error | undefined;
@@ -194,13 +195,14 @@ export class ApiServer {
     });
     req.once("response", (message) => {
       this.onActivity();
+      responded = true;
       // The body's consumer handles errors. This listener prevents an uncaught error after the consumer detaches.
       message.on("error", () => undefined);
       resolve(message);
     });
     req.on("error", fail);
     req.once("close", () => {
-      fail(new Error("connection closed"));
+      if (!responded) fail(new Error("connection closed"));
       if (isLongRunning) agent.destroy();
     });
     req.end(outgoing.body);

@@ -293,8 +293,9 @@ function readBody(message: Response, opened: OpenedRequest): Promise<Buffer> {
       const cause = opened.aborted() ?? err;
       reject(new ExchangeError(cause.message, true, cause));
     });
-    whenClosed(message, () =>
-      reject(new ExchangeError("connection closed before the end of the response", true, undefined)),
-    );
+    whenClosed(message, () => {
+      if (message.readableEnded) return;
+      reject(new ExchangeError("connection closed before the end of the response", true, undefined));
+    });
   });
 }
