@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { ElectionObserver } from "./election-core.ts";
 import type { LeaseObject, LeasePort } from "./election-lease.ts";
 import { createElection } from "./election.ts";
+import { Leadership } from "./leadership.ts";
 
 /** Fake Lease storage. Like the apiserver, it issues a new fencing token whenever the holder changes. */
 class Leases {
@@ -264,14 +265,22 @@ describe("election", () => {
   });
 });
 
-it("reports the end of the first attempt, whether it succeeds or fails", async () => {
-  const { candidate, advance } = setup();
-  const [winner, broken] = [candidate("a"), candidate("b")];
-  broken.port.broken = "fails";
-  const attempts = [winner, broken].map(({ election }) => {
-    election.start();
-    return election.attempted.then(() => election.isLeader);
-  });
-  await advance(10);
-  expect(await Promise.all(attempts)).toEqual([true, false]);
+it("a Leadership stands by a minute after it has lost the Lease", async () => {
+  const { clock, leases, candidate, advance } = setup();
+  const events: string[] = [];
+  const port = leases.port();
+  new Leadership({
+    ...{ name: "scheduler", identity: "a", leases: port, clock },
+    catchUp: async () => void events.push("catch up"),
+    onStartedLeading: () => events.push("started"),
+    onStoppedLeading: () => events.push("stopped"),
+    onStandby: () => events.push("standby"),
+  }).start();
+  await advance(100);
+  candidate("b").election.start();
+  port.broken = "fails";
+  await advance(50_000);
+  expect(events).toEqual(["catch up", "started", "stopped"]);
+  await advance(20_000);
+  expect(events.slice(3)).toEqual(["standby"]);
 });

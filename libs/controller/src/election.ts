@@ -35,8 +35,6 @@ export interface ElectionOptions {
  */
 export interface Election {
   start(): void;
-  /** Resolves once the first attempt to acquire the Lease has ended, with any result. */
-  readonly attempted: Promise<void>;
   /** Leaves the election and releases the Lease, so that another candidate can acquire it immediately. */
   stop(): Promise<void>;
   readonly isLeader: boolean;
@@ -85,7 +83,6 @@ class LeaseElection implements Election {
   private loggedAt = -Infinity;
   private watching: AbortController | undefined;
   private wake: (() => void) | undefined;
-  private readonly firstAttempt = Promise.withResolvers<void>();
 
   constructor(options: ElectionOptions) {
     assert(options.identity !== "", "a candidate must have a name");
@@ -105,10 +102,6 @@ class LeaseElection implements Election {
 
   fence(): string | undefined {
     return this.term?.fence;
-  }
-
-  get attempted(): Promise<void> {
-    return this.firstAttempt.promise;
   }
 
   start(): void {
@@ -134,7 +127,6 @@ class LeaseElection implements Election {
         // Losing a race for the Lease is normal.
         if (error.code !== "Conflict" && error.code !== "AlreadyExists") this.logError(error);
       }
-      this.firstAttempt.resolve();
       if (!this.stopped) await this.pause(this.nextDelayMs());
     }
     this.clock.stop();

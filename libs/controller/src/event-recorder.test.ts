@@ -25,8 +25,8 @@ function setup() {
   });
   const client = { resource } as unknown as ApiClient;
   const recorder = createEventRecorder({ client, component: "test", host: "h", clock, log: silentLogger });
-  const settle = async (): Promise<void> => {
-    for (let i = 0; i < 5; i++) {
+  const settle = async (steps = 5): Promise<void> => {
+    for (let i = 0; i < steps; i++) {
       clock.advance(200);
       for (let turn = 0; turn < 200; turn++) await Promise.resolve();
     }
@@ -53,6 +53,15 @@ describe("the event recorder", () => {
       },
     ]);
     expect(created[0]!.metadata.name).toMatch(/^a\.[0-9a-f]+$/);
+  });
+
+  it("writes few events while a burst continues, and all of them afterwards", async () => {
+    const { created, recorder, settle } = setup();
+    for (let i = 0; i < 100; i++) recorder.normal({ ...POD, metadata: { name: `p${i}` } }, "Scheduled", "assigned");
+    await settle(4);
+    expect(created).toHaveLength(8);
+    await settle();
+    expect(created).toHaveLength(100);
   });
 
   it("increments the count of a repeated event", async () => {

@@ -1,6 +1,6 @@
 import { EVENTS, type Event, type KubeObject, type ObjectReference, formatTime } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { BoundedMap, BoundedQueue, type Clock, errorFrom } from "@trireme/base";
+import { BoundedMap, BoundedQueue, type Clock, errorFrom, sleepOn } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 
 /** Records Events about objects. Best effort: never throws or blocks, and drops events when overloaded. */
@@ -27,8 +27,12 @@ export interface EventRecorderOptions {
   readonly log: Logger;
 }
 
-// Maximum number of queued events: enough for a burst of a few hundred pods.
-const MAX_QUEUED = 1024;
+// Maximum number of queued events: enough for a burst of a few thousand pods.
+const MAX_QUEUED = 8192;
+// While a burst of more events than this continues, each write is delayed, unless the queue is half full.
+const BURST_EVENTS = 64;
+// A burst has ended after this time without a new event.
+const BURST_END_MS = 1000;
 // Maximum concurrent event writes. Kept low so that events do not delay other writes.
 const MAX_WRITERS = 2;
 // Delay before events are written, so that they do not compete with the writes they describe.
@@ -57,7 +61,7 @@ interface Bucket {
 
 interface PendingEvent {
   readonly component: string;
-  readonly object: KubeObject;
+  readonly object: ObjectReference;
   readonly type: "Normal" | "Warning";
   readonly reason: string;
   readonly message: string;
@@ -66,9 +70,13 @@ interface PendingEvent {
 
 export function createEventRecorder(options: EventRecorderOptions): SharedEventRecorder {
   const writer = new EventWriter(options);
+  const record =
+    (component: string, type: PendingEvent["type"]): EventRecorder["normal"] =>
+    (object, reason, message) =>
+      writer.record({ component, object: objectReference(object), type, reason, message });
   const recorderOf = (component: string): SharedEventRecorder => ({
-    normal: (object, reason, message) => writer.record({ component, object, type: "Normal", reason, message }),
-    warning: (object, reason, message) => writer.record({ component, object, type: "Warning", reason, message }),
+    normal: record(component, "Normal"),
+    warning: record(component, "Warning"),
     withComponent: recorderOf,
     stop: () => writer.stop(),
   });
@@ -83,6 +91,7 @@ class EventWriter {
   private readonly buckets = new BoundedMap<string, Bucket>(MAX_CACHED);
   private writers = 0;
   private serial = 0;
+  private lastRecordedMs = 0;
   private stopped = false;
 
   constructor(options: EventRecorderOptions) {
@@ -100,6 +109,7 @@ class EventWriter {
       log.debug("event queue full, dropping event", { reason: event.reason });
       return;
     }
+    this.lastRecordedMs = clock.monotonic();
     if (this.writers >= MAX_WRITERS) return;
     this.writers += 1;
     clock.after(WRITE_AFTER_MS, () => void this.drain());
@@ -110,8 +120,8 @@ class EventWriter {
     this.queue.clear();
   }
 
-  private isAllowed(object: KubeObject): boolean {
-    const uid = object.metadata.uid ?? object.metadata.name;
+  private isAllowed(object: ObjectReference): boolean {
+    const uid = object.uid ?? object.name!;
     const now = this.options.clock.monotonic();
     const bucket = this.buckets.get(uid) ?? { tokens: BURST_PER_OBJECT, atMs: now };
     bucket.tokens = Math.min(BURST_PER_OBJECT, bucket.tokens + (now - bucket.atMs) / REFILL_MS);
@@ -132,10 +142,17 @@ class EventWriter {
           this.written.delete(identity(event));
           this.options.log.debug("failed to write event", { reason: event.reason, err: errorFrom(thrown) });
         }
+        if (this.isInBurst()) await sleepOn(this.options.clock, WRITE_AFTER_MS);
       }
     } finally {
       this.writers -= 1;
     }
+  }
+
+  private isInBurst(): boolean {
+    const { size } = this.queue;
+    const continues = this.options.clock.monotonic() - this.lastRecordedMs < BURST_END_MS;
+    return continues && size > BURST_EVENTS && size < MAX_QUEUED / 2;
   }
 
   private async write(event: PendingEvent): Promise<void> {
@@ -151,16 +168,16 @@ class EventWriter {
       await client.resource<Event>(EVENTS, before.namespace).patch(before.name, { type: "merge", body });
       return;
     }
-    const namespace = object.metadata.namespace ?? "default";
+    const namespace = object.namespace ?? "default";
     this.serial += 1;
     const suffix = `${Math.floor(clock.now()).toString(16)}${this.serial.toString(16).padStart(4, "0")}`;
-    const name = `${object.metadata.name}.${suffix}`;
+    const name = `${object.name}.${suffix}`;
     this.written.set(key, { name, namespace, count: 1, lastMs: atMs });
     await client.resource<Event>(EVENTS, namespace).create({
       apiVersion: "v1",
       kind: "Event",
       metadata: { name, namespace },
-      involvedObject: objectReference(object),
+      involvedObject: object,
       type,
       reason,
       message,
@@ -175,7 +192,7 @@ class EventWriter {
 }
 
 function identity({ component, object, type, reason, message }: PendingEvent): string {
-  return [component, object.metadata.uid ?? object.metadata.name, type, reason, message].join("\n");
+  return [component, object.uid ?? object.name, type, reason, message].join("\n");
 }
 
 /** Returns a reference to an object, which must have apiVersion and kind. */

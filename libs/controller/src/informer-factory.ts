@@ -59,8 +59,8 @@ export interface InformerFactory {
   stop(): void;
 }
 
-/** Resources that are not streamed, because their contents must not be published on the bus. */
-const NOT_STREAMED: ReadonlySet<string> = new Set(["secrets", "configmaps"]);
+/** Resources that are not streamed. The contents of Secrets and ConfigMaps must not be published on the bus. */
+const NOT_STREAMED: ReadonlySet<string> = new Set(["secrets", "configmaps", "events"]);
 
 /** Returns a ListWatch for a resource, backed by an API client. `transform` is applied to every object. */
 export function listWatchOf<T extends ApiObject>(

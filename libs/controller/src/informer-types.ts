@@ -23,7 +23,7 @@ export interface Change<T> {
  * mutated.
  */
 export interface Informer<T extends ApiObject> {
-  /** Resolves once the first list is cached. */
+  /** Resolves once the first list since the latest `start` is cached. */
   readonly synced: Promise<void>;
   readonly hasSynced: boolean;
   get(namespace: string, name: string): T | undefined;

@@ -256,4 +256,17 @@ describe("informer", () => {
     await settle();
     expect([names(), server.watching, informer.mode]).toEqual([[], 0, "idle"]);
   });
+
+  it("is synced after a restart only once it has listed again", async () => {
+    const { server, informer, names } = await setup();
+    informer.start();
+    await informer.synced;
+    informer.stop();
+    server.write("a", "ADDED");
+    const list = server.list.bind(server);
+    server.list = () => settle().then(list);
+    informer.start();
+    await informer.synced;
+    expect(names()).toEqual(["a"]);
+  });
 });

@@ -41,7 +41,6 @@ export function createInformer<T extends ApiObject>(options: InformerOptions<T>)
 }
 
 class CachingInformer<T extends ApiObject> implements Informer<T> {
-  readonly synced: Promise<void>;
   private readonly options: InformerOptions<T>;
   private readonly clock: Clock;
   private readonly log: Logger;
@@ -51,7 +50,7 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
   private readonly cleanups = new Set<() => void>();
   private request: AbortController | undefined;
   private cancelDelay: (() => void) | undefined;
-  private resolveSynced: () => void = () => {};
+  private listed = Promise.withResolvers<void>();
 
   constructor(options: InformerOptions<T>) {
     this.options = options;
@@ -59,9 +58,10 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
     this.log = (options.log ?? silentLogger).child({ resource: options.name });
     this.metrics = informerMetrics(options.registry);
     this.core = new InformerCore(options.matches);
-    this.synced = new Promise((resolve) => {
-      this.resolveSynced = resolve;
-    });
+  }
+
+  get synced(): Promise<void> {
+    return this.listed.promise;
   }
 
   get hasSynced(): boolean {
@@ -102,6 +102,8 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
 
   start(): void {
     if (this.core.mode !== "idle") return;
+    // The cache of a stopped informer may be hours old.
+    if (this.core.hasSynced) this.listed = Promise.withResolvers();
     const { stream, registry, name } = this.options;
     if (stream !== undefined) {
       const onMessage = (message: StreamMessage): void => this.handle(this.core.onStream(message));
@@ -151,7 +153,7 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
   /** Executes the core's output. Commands come first, since a listener may call back into this informer. */
   private handle(output: InformerOutput<T>): void {
     for (const command of output.commands) this.execute(command);
-    if (this.core.hasSynced) this.resolveSynced();
+    if (this.core.mode === "watch" || this.core.mode === "stream") this.listed.resolve();
     if (output.changes.length > 0) this.metrics.objects.set(this.core.store.size, { resource: this.options.name });
     for (const change of output.changes) for (const listener of [...this.listeners]) this.notify(listener, change);
   }

@@ -3,6 +3,9 @@ import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import type { LeasePort } from "./election-lease.ts";
 import { type Election, createElection } from "./election.ts";
 
+/** Time after a term until `onStandby`. An overloaded server often regains its Lease, and should not list again. */
+const STANDBY_AFTER_MS = 60_000;
+
 export interface LeadershipOptions {
   /** Name of the election, e.g. `scheduler`. */
   readonly name: string;
@@ -10,14 +13,16 @@ export interface LeadershipOptions {
   readonly identity: string;
   readonly leases: LeasePort;
   /**
-   * Resolves once the caches reflect every write made by previous leaders, all of which are older than `revision`; see
-   * `waitForFreshCaches`.
+   * Starts the caches, and resolves once they reflect every write made by previous leaders, all of which are older than
+   * `revision`; see `waitForFreshCaches`.
    */
   readonly catchUp: (signal: AbortSignal, revision: number) => Promise<void>;
   /** Starts the leader-only work. */
   readonly onStartedLeading: () => void;
   /** Stops the leader-only work synchronously. */
   readonly onStoppedLeading: () => void;
+  /** Stops the caches that only a leader needs. Called a minute after the Lease was lost, unless it was regained. */
+  readonly onStandby: () => void;
   readonly clock?: Clock;
   readonly log?: Logger;
   readonly registry?: Registry;
@@ -36,6 +41,7 @@ export class Leadership {
   private lastFence: string | undefined;
   private stopped = false;
   private restarting: Promise<void> | undefined;
+  private cancelStandby: (() => void) | undefined;
   private election: Election;
 
   constructor(options: LeadershipOptions) {
@@ -56,6 +62,7 @@ export class Leadership {
     this.stopLeading();
     await this.restarting;
     await this.election.stop();
+    this.cancelStandby?.();
   }
 
   /**
@@ -71,11 +78,6 @@ export class Leadership {
     if (!this.leading) return;
     this.log.warn("write was fenced, another server is the leader");
     this.restartElection();
-  }
-
-  /** Resolves once the first attempt to acquire the Lease has ended, with any result. */
-  get attempted(): Promise<void> {
-    return this.election.attempted;
   }
 
   get isLeader(): boolean {
@@ -102,6 +104,10 @@ export class Leadership {
 
   private async startLeading(fence: string, signal: AbortSignal, revision: number): Promise<void> {
     const since = this.clock.monotonic();
+    this.cancelStandby?.();
+    signal.addEventListener("abort", () => {
+      this.cancelStandby = this.clock.after(STANDBY_AFTER_MS, this.options.onStandby);
+    });
     try {
       await this.options.catchUp(signal, revision);
     } catch (thrown) {

@@ -65,13 +65,11 @@ export interface ControllersOptions {
   readonly registry: Registry;
 }
 
-/** The controllers of one server. Their informers always run; they reconcile only while the server is the leader. */
+/** The controllers of one server. They run only while the server is the leader, like most of their informers. */
 export interface ControllersApp {
   start(): void;
   stop(): Promise<void>;
   readonly leadership: Pick<Leadership, "isLeader" | "holder">;
-  /** Resolves once all informers have synced. */
-  readonly synced: Promise<void>;
   /** Object state metrics (kube_*). Empty unless this server is the leader. */
   readonly state: Page;
 }
@@ -100,19 +98,25 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
     defaultTolerationSeconds: options.defaultTolerationSeconds,
   });
   const custom = new CustomResources({ client, definitions: informers.definitions, clock, log });
-  const synced = factory.synced();
   const controllers = createControllers(
     createReconcilers(contextOf, informers, custom, nodes, usage, options),
-    synced,
+    factory.synced(),
     () => leadership.fenced(),
     options,
   );
+  // Every server tracks the health of nodes. A new leader must not wait again for a node that failed with the old one.
+  const standBy = (): void => {
+    factory.stop();
+    informers.nodes.start();
+    informers.leases.start();
+  };
   const leadership = new Leadership({
     name: "controllers",
     identity,
     leases: options.leases,
     catchUp: async (signal, revision) => {
-      await synced;
+      factory.start();
+      await factory.synced();
       await waitForFreshCaches(client, cachesBehind(informers, revision), signal, clock);
     },
     onStartedLeading() {
@@ -122,16 +126,15 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
     onStoppedLeading() {
       for (const controller of controllers) void controller.stop();
     },
+    onStandby: standBy,
     clock,
     log,
     registry,
   });
   const cleanups: (() => void)[] = [];
-  let isStopped = false;
 
   return {
     leadership,
-    synced,
     state: statePage(
       () => leadership.isLeader,
       () => readState(informers, factory.reads()),
@@ -139,12 +142,10 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
     start() {
       cleanups.push(nodes.trackHealth());
       if (bus !== undefined) cleanups.push(usage.subscribe(bus, registry));
+      standBy();
       leadership.start();
-      // Caches that are listed after the Lease was acquired need not catch up, which would take one more list each.
-      void leadership.attempted.then(() => isStopped || factory.start());
     },
     async stop() {
-      isStopped = true;
       await leadership.stop();
       await Promise.all(controllers.map((controller) => controller.stop()));
       for (const cleanup of cleanups.splice(0)) cleanup();

@@ -29,13 +29,11 @@ export interface SchedulerAppOptions {
   readonly registry: Registry;
 }
 
-/** The scheduler of one server. Its informers always run; it schedules only while it is the leader. */
+/** The scheduler of one server. It runs only while the server is the leader, like its informers. */
 export interface SchedulerApp {
   start(): void;
   stop(): Promise<void>;
   readonly leadership: Pick<Leadership, "isLeader" | "holder">;
-  /** Resolves once all informers have synced. */
-  readonly synced: Promise<void>;
 }
 
 /** Creates the scheduler. Call `start` to run it. */
@@ -59,23 +57,25 @@ export function createSchedulerApp(options: SchedulerAppOptions): SchedulerApp {
     metrics,
     onFenced: () => leadership.fenced(),
   });
-  const synced = factory.synced();
   const leadership = new Leadership({
     name: "scheduler",
     identity,
     leases: options.leases,
-    catchUp: async (signal) => {
-      await synced;
+    catchUp: async (signal, revision) => {
+      factory.start();
+      await factory.synced();
       const sources = [
         { resource: PODS, informer: pods },
         { resource: NODES, informer: nodes },
         { resource: PERSISTENTVOLUMECLAIMS, informer: claims },
         { resource: PERSISTENTVOLUMES, informer: volumes },
       ];
-      await waitForFreshCaches(client, sources, signal, clock);
+      const behind = sources.filter(({ informer }) => informer.revision < revision);
+      await waitForFreshCaches(client, behind, signal, clock);
     },
     onStartedLeading: () => scheduler.startLeading(),
     onStoppedLeading: () => scheduler.stopLeading(),
+    onStandby: () => factory.stop(),
     clock,
     log,
     registry,
@@ -83,11 +83,7 @@ export function createSchedulerApp(options: SchedulerAppOptions): SchedulerApp {
 
   return {
     leadership,
-    synced,
-    start() {
-      factory.start();
-      leadership.start();
-    },
+    start: () => leadership.start(),
     async stop() {
       await leadership.stop();
       scheduler.stopLeading();

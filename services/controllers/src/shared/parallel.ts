@@ -1,7 +1,7 @@
 import { type TriremeError, errorFrom } from "@trireme/base";
 
 /** Maximum concurrent writes per reconciled object. Enough to hide commit latency without starving other objects. */
-export const MAX_PARALLEL_WRITES = 16;
+export const MAX_PARALLEL_WRITES = 32;
 
 // Size of the first batch. If all writes are rejected (quota, invalid template), few requests are wasted.
 const FIRST_BATCH = 4;

@@ -1,4 +1,4 @@
-// Transforms for informers. Every server caches all objects, so fields that no controller reads are removed first.
+// Transforms for informers. The leader caches all objects, so fields that no controller reads are removed first.
 import type { ConfigMap, KubeObject } from "@trireme/api";
 import { isSettingsConfigMap } from "@trireme/extensions";
 
