@@ -7,3 +7,4 @@ export { InFlightLimits, LEVELS, type Seat } from "./in-flight-limits.ts";
 export { PortListener } from "./port-listener.ts";
 export { RequestPacer } from "./request-pacer.ts";
 export { TimeSlice } from "./time-slice.ts";
+export { WatchPacer } from "./watch-pacer.ts";

@@ -1,5 +1,13 @@
 import { ACTORS_PATH, actorsPage } from "@trireme/actor";
-import { CUSTOMRESOURCEDEFINITIONS, type EndpointSlice, LEASES, type Lease, RESOURCES } from "@trireme/api";
+import {
+  CONFIGMAPS,
+  CUSTOMRESOURCEDEFINITIONS,
+  EVENTS,
+  type EndpointSlice,
+  LEASES,
+  type Lease,
+  RESOURCES,
+} from "@trireme/api";
 import { type Clock, sleep, systemClock } from "@trireme/base";
 import { type Bus, UsageCache } from "@trireme/bus";
 import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
@@ -116,8 +124,9 @@ export interface Apiserver {
   stop(): Promise<void>;
 }
 
-/** Resources relayed to the bus. CRDs are excluded because they may exceed its message size limit. */
-const RELAYED = RESOURCES.filter((resource) => resource !== CUSTOMRESOURCEDEFINITIONS);
+/** CRDs may exceed the size limit of the bus, and no informer follows the streams of ConfigMaps and Events. */
+const NOT_RELAYED: readonly object[] = [CUSTOMRESOURCEDEFINITIONS, CONFIGMAPS, EVENTS];
+const RELAYED = RESOURCES.filter((resource) => !NOT_RELAYED.includes(resource));
 
 /** Dependencies shared by the apiserver's listeners and background tasks. */
 interface Context {

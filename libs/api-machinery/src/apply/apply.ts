@@ -172,8 +172,12 @@ export function trackScale<T extends KubeObject>(request: ScaleRequest<T>): T {
 
 /** Returns the object with which a new one is compared: the zero value of its Go type. */
 function emptyObject({ custom, schema }: Resource): object {
-  return custom === undefined ? { ...zeroValue(schema), status: undefined } : { metadata: {} };
+  if (custom !== undefined) return { metadata: {} };
+  if (!emptyObjects.has(schema)) emptyObjects.set(schema, { ...zeroValue(schema), status: undefined });
+  return emptyObjects.get(schema)!;
 }
+
+const emptyObjects = new WeakMap<Message, object>();
 
 /** Fields that are structs rather than pointers in Go. */
 const STRUCTS: ReadonlySet<string> = new Set(["metadata", "spec", "template", "jobTemplate", "podSelector"]);

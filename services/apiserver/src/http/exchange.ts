@@ -212,7 +212,8 @@ function* slicesOf(pieces: Iterable<Buffer>): Generator<Buffer> {
   let size = 0;
   for (const piece of pieces) {
     for (let from = 0; from < piece.length;) {
-      const part = piece.subarray(from, from + SLICE_BYTES - size);
+      const room = SLICE_BYTES - size;
+      const part = from === 0 && piece.length <= room ? piece : piece.subarray(from, from + room);
       slice.push(part);
       size += part.length;
       from += part.length;

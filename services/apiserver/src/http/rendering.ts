@@ -37,15 +37,16 @@ export function tableOf(
 /** Sends a stored object, reusing its cached JSON where possible. */
 export function sendStored(
   exchange: Exchange,
+  code: number,
   of: Versions,
   stored: StoredObject,
   format: Format,
   nowMs: number,
+  warnings: readonly string[] = [],
 ): void {
-  const { resource, served = resource } = of;
-  if (isPlain(format) && servedForm(served, stored.object) === stored.object)
-    sendBytes(exchange.response, 200, stored.json);
-  else sendObject(exchange, 200, of, stored.object, format, nowMs);
+  if (isPlain(format) && isStoredForm(of, stored)) {
+    sendBytes(exchange.response, code, stored.json, MEDIA_TYPES.json, warningHeaders(withDeprecation(of, warnings)));
+  } else sendObject(exchange, code, of, stored.object, format, nowMs, warnings);
 }
 
 /** Sends an object in the requested format. */
@@ -58,9 +59,12 @@ export function sendObject(
   nowMs: number,
   warnings: readonly string[] = [],
 ): void {
-  const { warning } = (of.served ?? of.resource).custom ?? {};
-  const all = warning === undefined ? warnings : [warning, ...warnings];
-  sendEncoded(exchange, code, converted(exchange, of, object, format, nowMs), format, all);
+  sendEncoded(exchange, code, converted(exchange, of, object, format, nowMs), format, withDeprecation(of, warnings));
+}
+
+function withDeprecation({ resource, served = resource }: Versions, warnings: readonly string[]): readonly string[] {
+  const { warning } = served.custom ?? {};
+  return warning === undefined ? warnings : [warning, ...warnings];
 }
 
 /** Sends an object without conversion. */
@@ -139,8 +143,7 @@ function listParts(
       throw notConvertible(format, `the requested object is a list (${served.kind}List)`);
     case undefined: {
       const render = (item: StoredObject): object => {
-        const shown = servedForm(served, item.object);
-        if (shown !== item.object || !isPlain(format)) return trimmed(shown, format);
+        if (!isPlain(format) || !isStoredForm(of, item)) return trimmed(servedForm(served, item.readOnce()), format);
         return format.dropsManagedFields === true ? Buffer.concat(item.jsonWithoutManagedFields()) : item.json;
       };
       const head = {
@@ -163,6 +166,11 @@ export function trimmed(object: KubeObject, { dropsManagedFields = false }: Form
 /** Whether the cached JSON of a stored object can be sent without conversion. */
 export function isPlain({ encoding, as }: Format): boolean {
   return encoding === "json" && as === undefined;
+}
+
+/** Whether the served version of an object is the stored one. Decodes the object only if the kind has conversions. */
+export function isStoredForm({ resource, served = resource }: Versions, stored: StoredObject): boolean {
+  return served.conversion === undefined || servedForm(served, stored.object) === stored.object;
 }
 
 export function partialOf({ metadata }: KubeObject, { apiVersion }: Pick<Format, "apiVersion">): KubeObject {

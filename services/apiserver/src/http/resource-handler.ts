@@ -147,9 +147,11 @@ export class ResourceHandler {
       case "deletecollection":
         return this.deleteCollection(exchange, target, format);
       default: {
-        const { created, object, warnings } = await this.write(exchange, target, verb);
+        const { created, object, stored, warnings } = await this.write(exchange, target, verb);
         exchange.audit.responseBody(object);
-        sendObject(exchange, created ? 201 : 200, target, object, format, this.now(), warnings);
+        const code = created ? 201 : 200;
+        if (stored === undefined) sendObject(exchange, code, target, object, format, this.now(), warnings);
+        else sendStored(exchange, code, target, stored, format, this.now(), warnings);
       }
     }
   }
@@ -177,7 +179,7 @@ export class ResourceHandler {
       return;
     }
     const of = readTarget(target, format);
-    sendStored(exchange, of, await this.operations.read(exchange.caller, of, version), format, this.now());
+    sendStored(exchange, 200, of, await this.operations.read(exchange.caller, of, version), format, this.now());
   }
 
   /** Serves a watch after {@link receive}. */

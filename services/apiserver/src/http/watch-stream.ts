@@ -1,12 +1,14 @@
 import type { IncomingMessage } from "node:http";
 import { type KubeObject, type Table, apiVersionOf, servedForm, statusOf } from "@trireme/api";
+import { sleep } from "@trireme/base";
+import { WatchPacer } from "@trireme/overload";
 import { integerOf } from "../request/query.ts";
 import { type EventType, type StoredObject, frameOf } from "../request/stored-object.ts";
 import type { WatchItem, WatchSession } from "../registry/watch-session.ts";
 import { type Exchange, flushHead, nextTurn, writeAll } from "./exchange.ts";
 import { encodeEvent } from "./encoding.ts";
 import { type Format, MEDIA_TYPES } from "./negotiation.ts";
-import { type Versions, isPlain, partialOf, tableOf, trimmed } from "./rendering.ts";
+import { type Versions, isPlain, isStoredForm, partialOf, tableOf, trimmed } from "./rendering.ts";
 import { acceptWebSocket, offeredProtocols, sendMessages, wantsWebSocket } from "./web-socket.ts";
 
 /** Maximum watch duration. Clients request 5 to 10 minutes and then reconnect. */
@@ -14,6 +16,9 @@ const MAX_WATCH_SECONDS = 3600;
 
 /** Annotation on the bookmark after the last initial event (`sendInitialEvents`). */
 const INITIAL_END = { "k8s.io/initial-events-end": "true" };
+
+/** Process-wide, because all watches share one event loop. */
+const pacer = new WatchPacer();
 
 /** The events of a watch in batches. An event is encoded when its function is called. */
 export type WatchBatches = AsyncIterable<readonly (() => readonly Buffer[])[]>;
@@ -51,6 +56,8 @@ async function* batchesOf(session: WatchSession, encode: Encoder, onEvents: (cou
   for (let items = await session.next(); items !== undefined; items = await session.next()) {
     onEvents(items.length);
     yield items.map((item) => () => encode(item));
+    const pauseMs = session.isBehind ? 0 : pacer.wrote(items.length, performance.now());
+    if (pauseMs > 0) await sleep(pauseMs);
   }
 }
 
@@ -94,9 +101,8 @@ function encoderFor(of: Versions, format: Format, query: URLSearchParams, now: (
   const event = (type: string, object: object): readonly Buffer[] => [encodeEvent(type, object, format.encoding)];
   const objectEvent = (type: EventType, state: StoredObject): readonly Buffer[] => {
     if (!isPlain(format)) return event(type, render.state(trimmed(state.readOnce(), format)));
-    const shown = render.state(state.object);
-    if (shown === state.object) return frameOf(type, state, format.dropsManagedFields);
-    return event(type, trimmed(shown as KubeObject, format));
+    if (isStoredForm(of, state)) return frameOf(type, state, format.dropsManagedFields);
+    return event(type, trimmed(render.state(state.object) as KubeObject, format));
   };
   return (item) => {
     switch (item.type) {

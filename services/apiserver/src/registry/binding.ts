@@ -57,13 +57,13 @@ export class Bindings {
 
   /** Returns the revision of the transaction, or undefined if it failed. Throws Fenced. */
   private async tryTogether(caller: Caller, batch: readonly PodBinding[]): Promise<number | undefined> {
-    const states: { key: string; revision: number; value: Uint8Array }[] = [];
+    const states: { key: string; revision: number; next: KubeObject; value: Uint8Array }[] = [];
     try {
       for (const binding of batch) {
         const current = this.objects.cached(locationOf(binding));
         const next = bindPod(current, binding, this.clock.now());
         const key = keyOfObject(PODS, binding.namespace, binding.pod);
-        states.push({ key, revision: current!.revision, value: encodeObject(next) });
+        states.push({ key, revision: current!.revision, next, value: encodeObject(next) });
       }
     } catch (thrown) {
       // The cache may be stale. Binding pods one by one reads them from the store.
@@ -81,7 +81,10 @@ export class Bindings {
       success: states.map(({ key, value }) => ({ put: { key, value } })),
       failure: fence === undefined ? [] : [{ range: { key: fenceKey(fence.election) } }],
     });
-    if (result.succeeded) return result.revision;
+    if (result.succeeded) {
+      for (const { key, value, next } of states) this.objects.wrote(key, value, result.revision, next);
+      return result.revision;
+    }
     const found = result.responses[0];
     if (fence !== undefined && found !== undefined && "range" in found) {
       const present = found.range.kvs[0]?.modRevision ?? 0;

@@ -115,6 +115,11 @@ export class ObjectStore {
     return this.cached(at) ?? (await this.fresh(at));
   }
 
+  /** Passes an object that another transaction of this server has written to the cache. */
+  wrote(key: string, value: Uint8Array, revision: number, object: KubeObject): void {
+    this.cache.written(key, value, revision, object);
+  }
+
   /** Creates, updates or deletes an object. `decide` receives undefined if the object does not exist. */
   async write(at: Location, guard: WriteGuard, decide: Decide): Promise<Outcome> {
     let current = this.cached(at);
@@ -141,9 +146,7 @@ export class ObjectStore {
       if (change === "unchanged") return { before: current, after: current, changed: false };
       if (!writes) return { before: current, after: toDryRunResult(at, change.next, current), changed: true };
       const result = await this.commit(at, current, guard, change);
-      if (typeof result === "number") {
-        return { before: current, after: toWritten(at, change.next, result), changed: true };
-      }
+      if ("after" in result) return { before: current, after: result.after, changed: true };
       current = toStored(at, result.object);
       observed = new Map([...observed, ...result.others]);
       isFresh = true;
@@ -155,13 +158,13 @@ export class ObjectStore {
     );
   }
 
-  /** Returns the revision of the write, or the observed values if a precondition failed. Throws Fenced. */
+  /** Returns the written state, or the observed values if a precondition failed. Throws Fenced. */
   private async commit(
     at: Location,
     current: StoredObject | undefined,
     { fence, author }: WriteGuard,
     change: Exclude<Change, "unchanged">,
-  ): Promise<number | Found> {
+  ): Promise<Pick<Outcome, "after"> | Found> {
     const key = keyOfObject(at.resource, at.namespace, at.name);
     const preconditions = change.preconditions ?? [];
     const compresses = at.resource.group === CUSTOMRESOURCEDEFINITIONS.group && this.allServersRead(FORMAT_GZIP);
@@ -183,7 +186,8 @@ export class ObjectStore {
       failure: observedKeys.map((one) => ({ range: { key: one } })),
     };
     const result = await this.store.txn(request);
-    return result.succeeded ? result.revision : readFailure(result, key, preconditions, fence);
+    if (!result.succeeded) return readFailure(result, key, preconditions, fence);
+    return { after: value && this.cache.written(key, value, result.revision, change.next!) };
   }
 }
 
@@ -194,12 +198,6 @@ export function mustNotExist(at: Location, current: StoredObject | undefined): v
 function toStored(at: Location, kv: KeyValue | undefined): StoredObject | undefined {
   if (kv === undefined) return undefined;
   return new StoredObject(pathOf(at.namespace, at.name), decodeObject(kv.value, kv.modRevision), kv.modRevision);
-}
-
-function toWritten(at: Location, object: KubeObject | undefined, revision: number): StoredObject | undefined {
-  if (object === undefined) return undefined;
-  const metadata = { ...object.metadata, resourceVersion: String(revision) };
-  return new StoredObject(pathOf(at.namespace, at.name), { ...object, metadata }, revision);
 }
 
 /** Returns the response of a dry run: the new state with the current resourceVersion. */

@@ -8,7 +8,7 @@ import {
   withEmptyFields,
   withoutOmittedFields,
 } from "@trireme/api-machinery";
-import { type Clock, TriremeError, hasCode } from "@trireme/base";
+import { type Clock, TriremeError, cloneJson, hasCode } from "@trireme/base";
 import type {
   Caller,
   Deleted,
@@ -93,7 +93,7 @@ export class Registry {
       const named = { ...incoming, metadata: { ...incoming.metadata, name } };
       try {
         const created = await this.createNamed(caller, target, named, options);
-        return { object: created.object, created: true, warnings: [...warnings, ...created.warnings] };
+        return { ...created, created: true, warnings: [...warnings, ...created.warnings] };
       } catch (thrown) {
         if (!isGenerated || left <= 1 || !hasCode(thrown, "AlreadyExists")) throw thrown;
       }
@@ -105,7 +105,7 @@ export class Registry {
     target: Target,
     named: KubeObject,
     options: WriteOptions,
-  ): Promise<Pick<Written, "object" | "warnings">> {
+  ): Promise<Omit<Written, "created">> {
     const at = locate(target, named.metadata.name);
     if (at.name === "") throw invalidObject(target.resource, "", [NAME_REQUIRED]);
     const write = contextOf(this.parts, caller, at, options.dryRun);
@@ -120,7 +120,7 @@ export class Registry {
       return insertion;
     };
     const outcome = await this.quotas.run(write, () => this.objects.write(at, guard, decide));
-    return { object: outcome.after!.object, warnings: write.admissionWarnings };
+    return { object: outcome.after!.object, stored: outcome.after, warnings: write.admissionWarnings };
   }
 
   async update(caller: Caller, target: NamedTarget, body: unknown, options: WriteOptions): Promise<Written> {
@@ -137,7 +137,7 @@ export class Registry {
         throw invalidObject(resource, at.name, [VERSION_REQUIRED]);
       return this.replacement(write, incoming, current, observed, options);
     });
-    return { object: result, created: false, warnings: [...warnings, ...write.admissionWarnings] };
+    return { ...result, created: false, warnings: [...warnings, ...write.admissionWarnings] };
   }
 
   /** Patches an object. Before an apply creates a missing object, it calls `mayCreate`, which throws if forbidden. */
@@ -154,7 +154,7 @@ export class Registry {
     const at = locate(target, target.name);
     let warnings: readonly string[] = [];
     const write = contextOf(this.parts, caller, at, options.dryRun, subresource);
-    const object = await this.change(write, async (current, observed) => {
+    const result = await this.change(write, async (current, observed) => {
       if (current === undefined) throw notFound(resource, at.name);
       const live = await readStored(write, served, current.object);
       const raw = patched(served.schema, live, type, body);
@@ -165,7 +165,7 @@ export class Registry {
       await write.slice.pause();
       return this.replacement(write, incoming, current, observed, options);
     });
-    return { object, created: false, warnings: [...warnings, ...write.admissionWarnings] };
+    return { ...result, created: false, warnings: [...warnings, ...write.admissionWarnings] };
   }
 
   private async apply(
@@ -193,16 +193,16 @@ export class Registry {
       await write.slice.pause();
       created = current === undefined;
       if (current !== undefined) {
-        const incoming = applyDefaults(resource, structuredClone(merged));
+        const incoming = applyDefaults(resource, cloneJson(merged));
         return this.replacement(write, incoming, current, observed, undefined);
       }
       if (subresource !== undefined) throw notFound(resource, at.name);
       mayCreate();
       return this.insertion(write, await this.newObject(write, merged, observed, undefined), observed);
     };
-    const run = (): Promise<KubeObject> => this.change(write, decide, known);
-    const object = await (this.objects.cached(at) === undefined ? this.quotas.run(write, run) : run());
-    return { object, created, warnings: [...warnings, ...write.admissionWarnings] };
+    const run = (): Promise<Result> => this.change(write, decide, known);
+    const result = await (this.objects.cached(at) === undefined ? this.quotas.run(write, run) : run());
+    return { ...result, created, warnings: [...warnings, ...write.admissionWarnings] };
   }
 
   delete(caller: Caller, target: NamedTarget, options: DeletionOptions): Promise<Deleted> {
@@ -286,7 +286,7 @@ export class Registry {
     write: WriteContext,
     decide: (current: StoredObject | undefined, observed: Observed) => Promise<Decision>,
     known: Observed = new Map(),
-  ): Promise<KubeObject> {
+  ): Promise<Result> {
     const { caller, at, slice } = write;
     let last: KubeObject | undefined;
     const guard = { ...guardOf(write), observed: known };
@@ -297,7 +297,7 @@ export class Registry {
       last = typeof change === "object" && "last" in change ? change.last : undefined;
       return change;
     });
-    return outcome.after?.object ?? last ?? outcome.before!.object;
+    return { object: outcome.after?.object ?? last ?? outcome.before!.object, stored: outcome.after };
   }
 
   private readForAdmission(write: WriteContext, object: KubeObject, old: KubeObject | undefined): Promise<Observed> {
@@ -314,7 +314,7 @@ export class Registry {
   ): Promise<KubeObject> {
     const { resource } = write.at;
     write.slice.restart();
-    const sent = applyDefaults(resource, structuredClone(named));
+    const sent = applyDefaults(resource, cloneJson(named));
     await write.slice.pause();
     const cluster = new ClusterReads(this.objects, observed);
     const admitted = await this.admission.mutate(
@@ -417,6 +417,8 @@ function noStrategicPatch(): TriremeError {
     `the body of the request was in an unknown format - accepted media types include: ${types}`,
   );
 }
+
+type Result = Pick<Written, "object" | "stored">;
 
 /** A change, or the deletion of an object whose last finalizer was removed. */
 type Decision = (Change & object) | "unchanged" | { readonly next: undefined; readonly last: KubeObject };

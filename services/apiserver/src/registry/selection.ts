@@ -10,7 +10,7 @@ import {
   requirementsMatch,
   servedForm,
 } from "@trireme/api";
-import type { StoredObject } from "../request/stored-object.ts";
+import type { Attributes, StoredObject } from "../request/stored-object.ts";
 import { strategyFor } from "./kinds/strategies.ts";
 import { type FieldGetter, fieldsAt } from "./kinds/strategy.ts";
 
@@ -22,13 +22,16 @@ export interface Selection {
   /** Set if objects must pass a conversion webhook before `matches`, which throws otherwise. */
   readonly prepare: Prepare | undefined;
   matches(object: KubeObject): boolean;
+  /** Like `matches`, but decodes an object at most once for all selections. */
+  matchesEncoded(state: StoredObject): boolean;
 }
 
 type Prepare = (states: readonly StoredObject[]) => Promise<void>;
 
 /** Whether a stored object matches. An empty selector does not decode the object. */
 export function isSelected(selection: Selection, state: StoredObject): boolean {
-  return selection.matchesAll || selection.matches(state.object);
+  if (selection.matchesAll) return true;
+  return state.isEncoded ? selection.matchesEncoded(state) : selection.matches(state.object);
 }
 
 const META = fieldsAt("metadata.name", "metadata.namespace");
@@ -59,6 +62,10 @@ export function selectionOf(
   }
   const name = fields.find((one) => one.field === "metadata.name" && one.op === "=")?.value;
   const isVersioned = fields.some(({ field }) => selectable?.has(field));
+  const attributesOf = (object: KubeObject): Attributes => ({
+    labels: object.metadata.labels,
+    fields: Object.fromEntries(Object.entries(getters).map(([field, get]) => [field, get(object)])),
+  });
   return {
     matchesAll: labels.length === 0 && fields.length === 0,
     name,
@@ -66,5 +73,9 @@ export function selectionOf(
     matches: (object) =>
       requirementsMatch(labels, object.metadata.labels) &&
       fieldsMatch(fields, (field) => ownValue(getters, field)?.(isVersioned ? servedForm(resource, object) : object)),
+    matchesEncoded(state) {
+      const known = (state.attributes ??= attributesOf(state.readOnce()));
+      return requirementsMatch(labels, known.labels) && fieldsMatch(fields, (field) => known.fields[field]);
+    },
   };
 }

@@ -52,6 +52,7 @@ export class WatchSession {
   private resumedAt = 0;
   /** Whether the history may have matching events after {@link after}. */
   private hasEvents = false;
+  private isTruncated = false;
   private isBookmarkDue = false;
   private failure: TriremeError | undefined;
   private wake: (() => void) | undefined;
@@ -94,6 +95,11 @@ export class WatchSession {
     });
     if (options.allowBookmarks === true) session.scheduleBookmark();
     return session;
+  }
+
+  /** Whether {@link next} left items behind because of the size of a batch. */
+  get isBehind(): boolean {
+    return this.initial.length > 0 || this.marksInitialEnd || this.isTruncated;
   }
 
   /** Waits for the next items. Returns undefined at the end of the watch. */
@@ -187,6 +193,7 @@ export class WatchSession {
       const events = history.eventsAfter(this.after, BATCH_BYTES);
       this.after = events.at(-1)?.revision ?? this.after;
       this.hasEvents = events.length > 0;
+      this.isTruncated = this.after < history.lastChange;
       if (this.scope.selection.prepare !== undefined) {
         this.unselected = this.unsent(events).filter(({ path }) => path.startsWith(this.prefix));
         if (this.unselected.length > 0) return [];

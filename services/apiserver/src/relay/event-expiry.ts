@@ -61,10 +61,10 @@ export class EventExpiry {
     const expired = this.samples.findLast(({ at }) => at <= now - EVENT_LIFE_MS);
     const old: KubeObject[] = [];
     let newest = 0;
-    for (const { object } of this.cache.of(resource).range("")) {
-      const revision = Number(object.metadata.resourceVersion);
+    for (const state of this.cache.of(resource).range("")) {
+      const { revision } = state;
       newest = Math.max(newest, revision);
-      if (expired !== undefined && revision <= expired.revision && old.length < MAX_PER_SWEEP) old.push(object);
+      if (expired !== undefined && revision <= expired.revision && old.length < MAX_PER_SWEEP) old.push(state.object);
     }
     const kept = this.samples.filter(({ at }) => at >= (expired?.at ?? 0));
     this.samples = [...kept, { revision: newest, at: now }];

@@ -195,8 +195,10 @@ export class Relay {
   }
 }
 
+/** Omits the managed fields, a third of a pod. No consumer reads them, and an update without them keeps them. */
 function fieldsOf(object: KubeObject): Readonly<Record<string, unknown>> {
-  return object as unknown as Readonly<Record<string, unknown>>;
+  const { managedFields: _, ...metadata } = object.metadata;
+  return { ...object, metadata };
 }
 
 function hasAddress(state: StoredObject | undefined): boolean {

@@ -105,6 +105,8 @@ export interface ListResult {
 
 export interface Written {
   readonly object: KubeObject;
+  /** The state that holds `object`, whose JSON can be shared. */
+  readonly stored?: StoredObject | undefined;
   readonly created: boolean;
   readonly warnings: readonly string[];
 }

@@ -2,6 +2,19 @@ import { type KubeObject, stringifyObject } from "@trireme/api";
 
 export type EventType = "ADDED" | "MODIFIED" | "DELETED";
 
+/** The values that selectors compare. */
+export interface Attributes {
+  readonly labels: Readonly<Record<string, string>> | undefined;
+  readonly fields: Readonly<Record<string, string | undefined>>;
+}
+
+/** An object that is decoded on demand. */
+export interface Encoded {
+  readonly decode: () => KubeObject;
+  /** Whether the JSON replaces this encoding once it was needed. Otherwise the JSON is encoded for each use. */
+  readonly yieldsToJson: boolean;
+}
+
 /**
  * An object at one revision. Its JSON is encoded on first use and shared by all lists and watches.
  *
@@ -10,24 +23,35 @@ export type EventType = "ADDED" | "MODIFIED" | "DELETED";
 export class StoredObject {
   readonly path: string;
   readonly revision: number;
-  private readonly source: KubeObject | (() => KubeObject);
+  /** Set by the first selector that reads an encoded object. */
+  attributes: Attributes | undefined;
+  private kept: KubeObject | undefined;
+  private encoded: Encoded | undefined;
   private decoded: WeakRef<KubeObject> | undefined;
   private bytes: Buffer | undefined;
   /** The start and end of `managedFields` in the JSON. */
   private managedFields: readonly [number, number] | undefined;
 
-  /** Pass a function as `object` to decode it on demand, which suits large objects that are rarely read. */
-  constructor(path: string, object: KubeObject | (() => KubeObject), revision: number) {
+  /**
+   * With `encoded`, the object is optional and is kept only until the next full garbage collection, so {@link object}
+   * may return different copies.
+   */
+  constructor(path: string, object: KubeObject | undefined, revision: number, encoded?: Encoded) {
     this.path = path;
-    this.source = object;
     this.revision = revision;
+    this.encoded = encoded;
+    if (encoded === undefined) this.kept = object;
+    else if (object !== undefined) this.decoded = new WeakRef(object);
+  }
+
+  get isEncoded(): boolean {
+    return this.kept === undefined;
   }
 
   get object(): KubeObject {
-    if (typeof this.source !== "function") return this.source;
-    const known = this.decoded?.deref();
+    const known = this.kept ?? this.decoded?.deref();
     if (known !== undefined) return known;
-    const object = this.source();
+    const object = this.readOnce();
     this.decoded = new WeakRef(object);
     return object;
   }
@@ -37,13 +61,16 @@ export class StoredObject {
    * the next full garbage collection, so a pass over many objects would otherwise grow the heap by all of them.
    */
   readOnce(): KubeObject {
-    return typeof this.source === "function" ? (this.decoded?.deref() ?? this.source()) : this.source;
+    const known = this.kept ?? this.decoded?.deref();
+    return known ?? this.encoded?.decode() ?? (JSON.parse(this.bytes!.toString()) as KubeObject);
   }
 
   get json(): Buffer {
-    if (typeof this.source === "function") return encode(this.readOnce());
-    this.bytes ??= encode(this.source);
-    return this.bytes;
+    if (this.bytes !== undefined) return this.bytes;
+    const bytes = encode(this.readOnce());
+    if (this.encoded?.yieldsToJson === false) return bytes;
+    this.encoded = undefined;
+    return (this.bytes = bytes);
   }
 
   /** Returns the parts of {@link json} before and after `metadata.managedFields`. Nothing is copied. */
@@ -53,9 +80,9 @@ export class StoredObject {
     return [json.subarray(0, start), json.subarray(end)];
   }
 
-  /** Frees the JSON. It is encoded again on the next use. */
+  /** Frees the JSON unless it is the only form. It is encoded again on the next use. */
   releaseJson(): void {
-    this.bytes = undefined;
+    if (!this.isEncoded) this.bytes = undefined;
   }
 }
 

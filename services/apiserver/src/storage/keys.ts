@@ -14,8 +14,16 @@ export interface ParsedKey {
 
 /** Returns the key segment that identifies a resource, e.g. `core/pods`. It is the same for all API versions. */
 export function resourceId(resource: GroupResource): string {
-  return `${resource.group === "" ? "core" : resource.group}/${resource.resource}`;
+  let id = resourceIds.get(resource);
+  if (id === undefined) {
+    id = `${resource.group === "" ? "core" : resource.group}/${resource.resource}`;
+    resourceIds.set(resource, id);
+  }
+  return id;
 }
+
+/** A write looks up dozens of caches by ID, and a new string would be hashed each time. */
+const resourceIds = new WeakMap<GroupResource, string>();
 
 /** Whether a resource ID could be that of a custom resource, i.e. its group contains a dot (as some built-ins do). */
 export function isCustomId(id: string): boolean {

@@ -1,5 +1,16 @@
-import { type Clock, assert, backoffDelay, errorFrom, sleep } from "@trireme/base";
-import { CUSTOMRESOURCEDEFINITIONS, type Resource } from "@trireme/api";
+import { BoundedMap, type Clock, assert, backoffDelay, errorFrom, sleep } from "@trireme/base";
+import {
+  CONFIGMAPS,
+  CONTROLLERREVISIONS,
+  CUSTOMRESOURCEDEFINITIONS,
+  EVENTS,
+  JOBS,
+  type KubeObject,
+  PODS,
+  REPLICASETS,
+  type Resource,
+  SECRETS,
+} from "@trireme/api";
 import { type KeyValue, type StoreClient, type Watch, type WatchEvent, prefixEnd } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";
 import { type Author, authorsOf } from "./authors.ts";
@@ -30,6 +41,10 @@ const RETRY_BACKOFF = { baseMs: 100, maxMs: 2000 };
 
 /** Delay before a waiter requests a watch progress notification. The awaited event usually arrives first. */
 const PROGRESS_DELAY_MS = 20;
+
+/** Limits on the writes that are kept until their watch events arrive: their number, and the size of each. */
+const MAX_EXPECTED = 256;
+const MAX_EXPECTED_BYTES = 64 * 1024;
 
 /** Receives the events of one resource in order. `onReset` reports that events may have been lost. */
 export interface CacheListener {
@@ -78,6 +93,8 @@ export class WatchCache {
   private claimed = new Map<string, Set<string>>();
   private readonly listeners = new Map<string, Set<CacheListener>>();
   private observer: CacheObserver | undefined;
+  /** This server's writes whose watch events have not arrived, by key. */
+  private readonly expected = new BoundedMap<string, StoredObject>(MAX_EXPECTED);
   private waiters: Waiter[] = [];
   /** The history floor that newly created custom resource caches start with. */
   private customFloor = 0;
@@ -109,7 +126,7 @@ export class WatchCache {
 
   of(resource: Pick<Resource, "group" | "resource">): ResourceCache {
     const cache = this.cacheOf(resourceId(resource));
-    assert(cache !== undefined, `no cache for ${resourceId(resource)}`);
+    assert(cache !== undefined, "every built-in resource must have a cache");
     return cache;
   }
 
@@ -189,6 +206,19 @@ export class WatchCache {
     return () => set.delete(listener);
   }
 
+  /**
+   * Returns the state of an object that this server has written as `value`. The cache shares it, so that the object is
+   * not decoded, and the response, lists and watches use the same JSON.
+   */
+  written(key: string, value: Uint8Array, revision: number, object: KubeObject): StoredObject {
+    const parsed = parseKey(key)!;
+    const cached = this.caches.get(parsed.resourceId)?.get(parsed.path);
+    if (cached?.revision === revision) return cached;
+    const state = stored(parsed, value, revision, object);
+    if (revision > this.applied && value.length <= MAX_EXPECTED_BYTES) this.expected.set(key, state);
+    return state;
+  }
+
   /** Sets the only observer. Must be called before `start`. */
   observe(observer: CacheObserver): void {
     this.observer = observer;
@@ -205,6 +235,7 @@ export class WatchCache {
   private reset(floor: number): void {
     this.caches = new Map(this.resources.map((resource) => [resourceId(resource), new ResourceCache(floor)]));
     this.claimed = new Map();
+    this.expected.clear();
     this.customFloor = floor;
     this.applied = floor;
     this.isSynced = false;
@@ -298,7 +329,9 @@ export class WatchCache {
         this.claim(parsed.resourceId, parsed.path, type === "put");
         continue;
       }
-      const next = type === "put" ? stored(parsed, kv.value, kv.modRevision) : undefined;
+      const own = this.expected.get(kv.key);
+      const isOwn = own?.revision === kv.modRevision && this.expected.delete(kv.key);
+      const next = type !== "put" ? undefined : isOwn ? own : stored(parsed, kv.value, kv.modRevision);
       const event = cache.apply(parsed.path, kv.modRevision, next, uncompressedBytes(kv.value));
       if (event === undefined) continue;
       for (const listener of this.listeners.get(parsed.resourceId) ?? []) listener.onEvent(event);
@@ -333,10 +366,28 @@ export class WatchCache {
 
 const DEFINITIONS = resourceId(CUSTOMRESOURCEDEFINITIONS);
 
-/** CRDs are cached in encoded form: a few hundred decoded schemas would use more memory than all other objects. */
-function stored({ resourceId: id, path }: ParsedKey, value: Uint8Array, revision: number): StoredObject {
-  if (id !== DEFINITIONS) return new StoredObject(path, decodeObject(value, revision), revision);
+/**
+ * Resources that are cached in encoded form, which takes a fraction of the memory: those with many objects, and CRDs,
+ * which are large. Custom resources are not, since their conversions are cached by the identity of the decoded object.
+ */
+const ENCODED: ReadonlySet<string> = new Set([
+  DEFINITIONS,
+  ...[PODS, EVENTS, CONFIGMAPS, SECRETS, REPLICASETS, CONTROLLERREVISIONS, JOBS].map(resourceId),
+]);
+
+/** `written` is the object that `value` encodes, if this server has it. */
+function stored(
+  { resourceId: id, path }: ParsedKey,
+  value: Uint8Array,
+  revision: number,
+  written?: KubeObject,
+): StoredObject {
+  const object = written && { ...written, metadata: { ...written.metadata, resourceVersion: String(revision) } };
+  // The server reads its settings in kube-system for most requests, and caches their parsed form by identity.
+  const isDecoded = !ENCODED.has(id) || path.startsWith("kube-system/");
+  if (isDecoded) return new StoredObject(path, object ?? decodeObject(value, revision), revision);
   // Copy the value, so that it does not retain the larger message that it may be a view into.
   const own = new Uint8Array(value);
-  return new StoredObject(path, () => decodeObject(own, revision), revision);
+  const encoded = { decode: () => decodeObject(own, revision), yieldsToJson: id !== DEFINITIONS };
+  return new StoredObject(path, object, revision, encoded);
 }

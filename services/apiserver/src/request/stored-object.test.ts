@@ -1,0 +1,48 @@
+import { PODS, type Resource } from "@trireme/api";
+import { describe, expect, it } from "vitest";
+import { ADMIN, podNamed, startPipeline } from "../../testing/fixture.ts";
+import { isSelected, selectionOf } from "../registry/selection.ts";
+import { StoredObject } from "./stored-object.ts";
+
+const POD = podNamed("a", { nodeName: "n1", labels: { app: "web" } });
+
+function encoded(yieldsToJson: boolean) {
+  const counts = { decodings: 0 };
+  const decode = () => {
+    counts.decodings += 1;
+    return structuredClone(POD);
+  };
+  return { counts, state: new StoredObject("default/a", undefined, 1, { decode, yieldsToJson }) };
+}
+
+describe("an encoded object", () => {
+  it("is read from its JSON once that exists, which is then never released", () => {
+    const { counts, state } = encoded(true);
+    const { json } = state;
+    state.releaseJson();
+    expect(state.json).toBe(json);
+    expect([state.readOnce(), counts.decodings]).toEqual([POD, 1]);
+  });
+
+  it("keeps no JSON if its encoding is smaller", () => {
+    const { state } = encoded(false);
+    expect(state.json).not.toBe(state.json);
+  });
+
+  it("is decoded once for all selectors", () => {
+    const { counts, state } = encoded(true);
+    const matches = (labels: string, fields: string) => isSelected(selectionOf(PODS, labels, fields), state);
+    const found = [matches("app=web", ""), matches("app=db", ""), matches("", "spec.nodeName=n1")];
+    expect([...found, matches("app", "spec.nodeName="), counts.decodings]).toEqual([true, false, true, false, 1]);
+  });
+});
+
+it("a write, the cache and lists share one state, which equals the stored object", async () => {
+  const { pipeline, store, stop } = await startPipeline();
+  const target = { resource: PODS as Resource, namespace: "default" };
+  const { stored } = await pipeline.create(ADMIN, target, POD, {});
+  expect((await pipeline.list(ADMIN, target, {})).items[0]).toBe(stored);
+  const exact = { resourceVersion: String(await store.readRevision()), resourceVersionMatch: "Exact" } as const;
+  expect((await pipeline.list(ADMIN, target, exact)).items[0]!.object).toEqual(stored!.object);
+  await stop();
+});
