@@ -11,12 +11,6 @@ const HEALTHY_AFTER_MS = 30_000;
 /** How long a worker may take to release its Leases and exit, before it is terminated. */
 const STOP_TIMEOUT_MS = 4000;
 
-/**
- * Maximum size of a worker's young generation (three semi-spaces). Node's default is 48 MB per thread; this limit saves
- * 12 MB of 148 MB on an idle control plane without measurable cost.
- */
-const YOUNG_GENERATION_MB = 6;
-
 /** How long a worker may take to render its metrics. */
 const METRICS_TIMEOUT_MS = 2000;
 
@@ -87,7 +81,6 @@ export class SupervisedWorker {
       eval: true,
       argv: [...argv],
       workerData: { program },
-      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
     });
     this.worker = worker;
     this.log.info("worker started");

@@ -35,8 +35,11 @@ export const NODE_ENVIRONMENT = {
   MALLOC_ARENA_MAX: "2",
 } as const;
 
-/** Keep the store's memory close to the size of its data. Values are freed by young-generation collections. */
-export const STORE_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2"];
+/** Keep the store's memory close to the size of its data. Buffers that are not freed early cause full collections. */
+export const STORE_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=1"];
+
+/** Applies to each thread. By default, its young generation grows to 128 MB under load. */
+const CONTROL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=8"];
 
 /** Node flags for processes that hold little state and need only a small young generation. */
 export const SMALL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2"];
@@ -94,7 +97,7 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
     },
     // Start the control plane only once the local store is a voting member, or it would depend on remote stores.
     ...(file.phase === "joined"
-      ? [{ ...bundle(host, programs, "control", "control", control), nice: CONTROL_NICE, stopFile }]
+      ? [{ ...bundle(host, programs, "control", "control", control, CONTROL_NODE_FLAGS), nice: CONTROL_NICE, stopFile }]
       : []),
   ];
 }
