@@ -26,8 +26,8 @@ export const SHORT: Tier = {
   ].map((name) => `test/e2e/${name}.test.ts`),
   chaos: [],
   ...SIMULATIONS,
-  // As many seeds as fit into the idle time of the other suites. The full tier runs all.
-  sim: ["--ci", "--seeds=200"],
+  // As many seeds as fit into the time of CI. The full tier runs all.
+  sim: ["--ci", "--seeds=100"],
 };
 
 /** `tri test full`: every test but `soak`, which runs for an hour, and `conformance`, which needs Kubernetes' programs. */
