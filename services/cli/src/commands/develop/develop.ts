@@ -41,7 +41,7 @@ function benchmarks(): string[] {
 function benchCommand(): Command {
   return new Command("bench")
     .description("run benchmarks; prints JSON lines")
-    .argument("[name]", "benchmark to run (default: all)")
+    .argument("[name]", "benchmark to run (default: all but kubernetes)")
     .argument("[parts...]", "arguments for the benchmark, described at the top of its file")
     .addHelpText("after", () => `\nBenchmarks, in test/bench: ${benchmarks().join(", ")}`)
     .action((name: string | undefined, parts: string[]) => {
@@ -49,7 +49,9 @@ function benchCommand(): Command {
       if (name !== undefined && !existing.includes(name)) {
         throw new TriremeError("NotFound", `no benchmark "${name}"; benchmarks: ${existing.join(", ")}`);
       }
-      for (const one of name === undefined ? existing : [name]) runScript(`test/bench/${one}.ts`, parts, repoRoot());
+      // The comparison with Kubernetes needs its programs.
+      const names = name === undefined ? existing.filter((one) => one !== "kubernetes") : [name];
+      for (const one of names) runScript(`test/bench/${one}.ts`, parts, repoRoot());
     });
 }
 
