@@ -8,7 +8,7 @@ import {
 } from "@trireme/proto/etcdserverpb/rpc";
 import { toKey } from "../apply/convert.ts";
 import { SERVER_ERRORS } from "../errors.ts";
-import { createUpdateThrottle } from "../replica/replica.ts";
+import { createUpdateThrottle } from "../replica/commit-timer.ts";
 import { roleOf } from "./access.ts";
 import { fromWatchEvent } from "./convert.ts";
 import type { Requests } from "./requests.ts";

@@ -1,5 +1,5 @@
 import path from "node:path";
-import { type Clock, RunningClock, Throttle, assert, sleep } from "@trireme/base";
+import { type Clock, RunningClock, assert, sleep } from "@trireme/base";
 import type { Command, MvccStore, Outcome, WatchHub } from "@trireme/mvcc";
 import {
   type ConfOperation,
@@ -27,6 +27,7 @@ import type { PeerHandler, PeerTransport } from "../peers/transport.ts";
 import { IncomingSnapshots, type SnapshotSink } from "../snapshot/incoming.ts";
 import { snapshotName } from "../snapshot/snapshot-file.ts";
 import type { Wal } from "../wal/wal.ts";
+import { CommitTimer } from "./commit-timer.ts";
 import { EarlyCampaign } from "./early-campaign.ts";
 import { Proposals } from "./proposals.ts";
 import { Proposer } from "./proposer.ts";
@@ -46,18 +47,6 @@ const TRANSFER_TIMEOUT_MS = 1000;
 
 /** Maximum time that the Ready loop runs before yielding to the event loop. */
 const MAX_RUN_MS = 10;
-
-/**
- * Delay before sending a message that only advances the commit index. Under load, the next append carries the index
- * instead, saving a round trip per follower. Only follower reads and watches on an idle store see the delay.
- */
-const COMMIT_DELAY_MS = 2;
-
-/**
- * Limits the messages that no request waits for: commit indexes, and the watch events of a member without requests.
- * Each wakes several processes, so under sustained writes they are batched. A short chain of writes is not delayed.
- */
-export const createUpdateThrottle = (): Throttle => new Throttle(40, 32);
 
 /** A member serves requests for this long after the latest one. */
 const SERVING_MS = 100;
@@ -107,7 +96,7 @@ export class Replica implements PeerHandler, RaftNode {
   private readonly snapshotter: Snapshotter;
   private readonly incoming: IncomingSnapshots;
   private readonly earlyCampaign = new EarlyCampaign();
-  private readonly commitThrottle = createUpdateThrottle();
+  private readonly commitTimer: CommitTimer;
   private requestedAt = -Infinity;
   private transport: PeerTransport | undefined;
   private scheduled = false;
@@ -119,7 +108,6 @@ export class Replica implements PeerHandler, RaftNode {
   private stopped = false;
   private isRemoved = false;
   private diskHangs = false;
-  private cancelCommitBroadcast: (() => void) | undefined;
 
   constructor(options: ReplicaOptions) {
     this.options = options;
@@ -139,6 +127,10 @@ export class Replica implements PeerHandler, RaftNode {
       noLeaderMs: NO_LEADER_ELECTIONS * options.electionMs,
       leader: () => this.leader,
       canReach: this.canReach,
+    });
+    this.commitTimer = new CommitTimer(options.clock, () => {
+      raft.broadcastCommit();
+      schedule();
     });
     this.reads = new Reads(raft, clock);
     this.incoming = new IncomingSnapshots(dir, log);
@@ -165,7 +157,7 @@ export class Replica implements PeerHandler, RaftNode {
     this.stopped = true;
     clearInterval(this.timer);
     this.running.stop();
-    this.cancelCommitBroadcast?.();
+    this.commitTimer.stop();
     this.transport?.close();
     await this.snapshotter.stop();
     await this.wal.close();
@@ -355,19 +347,7 @@ export class Replica implements PeerHandler, RaftNode {
       }
     }
     this.snapshotter.maybeTake();
-    if (this.raft.commitUnsent) this.broadcastCommitSoon();
-  }
-
-  private broadcastCommitSoon(): void {
-    if (this.cancelCommitBroadcast !== undefined) return;
-    const { clock } = this.options;
-    const delayMs = Math.max(COMMIT_DELAY_MS, this.commitThrottle.reserve(clock.monotonic()));
-    this.cancelCommitBroadcast = clock.after(delayMs, () => {
-      this.cancelCommitBroadcast = undefined;
-      if (this.stopped) return;
-      this.raft.broadcastCommit();
-      this.schedule();
-    });
+    if (this.raft.commitUnsent) this.commitTimer.start();
   }
 
   private handleReady(ready: Ready): void {
