@@ -8,8 +8,8 @@ type Tier = Readonly<Record<string, readonly string[]>>;
 const SIMULATIONS: Tier = { sim: ["--ci"], "sim-control": ["--ci", "--jobs=1"] };
 
 /**
- * `tri test`, which CI runs: every test that needs no real process, and the main paths of a real cluster. It should take
- * about 12 minutes on two cores, so a new file of `integration`, `e2e` or `machines` belongs to the full tier only.
+ * `tri test`, which CI runs: every test that needs no real process, and the main paths of a real cluster. It takes
+ * about 16 minutes on two cores, so a new file of `integration`, `e2e` or `machines` belongs to the full tier only.
  */
 export const SHORT: Tier = {
   check: [],
@@ -47,7 +47,7 @@ export const FULL: Tier = {
 
 export const HELP = `Usage: tri test [suite] [args...]
 
-Runs the tests of CI (about 12 minutes), all tests ("full"), or one suite. Arguments go to the suite, such as a file name.
+Runs the tests of CI (about 16 minutes), all tests ("full"), or one suite. Arguments go to the suite, such as a file name.
 
 Suites:
 ${SUITES.map(({ name, help }) => `  ${name.padEnd(12)} ${help}\n`).join("")}`;
