@@ -129,7 +129,8 @@ function watchElections({ host, world, oracle, raft, incarnationOf }: Inspected,
   };
   const becomeFollower = core.becomeFollower.bind(core);
   core.becomeFollower = (term, leader) => {
-    if (core.role === "leader" && term === core.term) oracle.stability.steppedDown(term);
+    // Also for a higher term, as after a transfer: the campaign that started it has been checked.
+    if (core.role === "leader") oracle.stability.steppedDown(core.term);
     becomeFollower(term, leader);
   };
   const becomeCandidate = core.becomeCandidate.bind(core);
