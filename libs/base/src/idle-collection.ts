@@ -14,7 +14,7 @@ const QUIET_CPU_MS = 200;
 /** Minimum growth of the thread's memory since the last garbage collection before another is triggered. */
 const MIN_GROWTH_BYTES = 8 * 1024 * 1024;
 
-/** Compaction blocks the thread for up to 5 ms per MiB, so a larger heap is only collected incrementally. */
+/** Compaction blocks the thread for about 10 ms per MiB, so a larger heap is only collected incrementally. */
 const MAX_COMPACTED_BYTES = 48 * 1024 * 1024;
 
 /**

@@ -124,7 +124,7 @@ export interface Apiserver {
   stop(): Promise<void>;
 }
 
-/** CRDs may exceed the size limit of the bus, and no informer follows the streams of ConfigMaps and Events. */
+/** CRDs may exceed the size limit of the bus, and informers watch ConfigMaps and Events through the API. */
 const NOT_RELAYED: readonly object[] = [CUSTOMRESOURCEDEFINITIONS, CONFIGMAPS, EVENTS];
 const RELAYED = RESOURCES.filter((resource) => !NOT_RELAYED.includes(resource));
 

@@ -104,7 +104,7 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
     () => leadership.fenced(),
     options,
   );
-  // Every server tracks the health of nodes. A new leader must not wait again for a node that failed with the old one.
+  // Standby servers track node health too, so that a failover does not restart the grace period of a failed node.
   const standBy = (): void => {
     factory.stop();
     informers.nodes.start();

@@ -60,7 +60,7 @@ await app.start().catch((error: unknown) => {
   log.error("failed to start store", { err: message });
   process.exit(code === "Gone" ? EXIT_REMOVED : 1);
 });
-// A pause could cause an election.
+// Blocking the event loop could trigger an election.
 collectWhenIdle(systemClock, { mayBlock: false });
 setTimeout(() => setFlagsFromString(HEAP_GROWTH.flag), HEAP_GROWTH.afterMs).unref();
 serveProfiles("store", log);
