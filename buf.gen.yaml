@@ -1,7 +1,7 @@
 version: v2
 clean: true
 plugins:
-  - local: [node, node_modules/.bin/protoc-gen-ts_proto]
+  - local: [node, libs/proto/plugins/messages.ts]
     out: libs/proto/src/gen
     strategy: all
     opt:
@@ -20,7 +20,7 @@ plugins:
       - snakeToCamel=keys
       - useDate=true
       - outputIndex=false
-  - local: [node, libs/proto/descriptors/plugin.ts]
+  - local: [node, libs/proto/plugins/descriptors.ts]
     out: libs/proto/src/gen
     strategy: all
     opt: files=trireme/api/+grpc/+google/rpc/

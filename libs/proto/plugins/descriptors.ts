@@ -5,8 +5,9 @@
  *
  * The field numbers are those of google/protobuf/compiler/plugin.proto and descriptor.proto.
  */
-import { readFileSync, writeSync } from "node:fs";
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { readFileSync } from "node:fs";
+import { BinaryReader } from "@bufbuild/protobuf/wire";
+import { fieldsOf, textOf, writeResponse } from "./protocol.ts";
 
 interface File {
   readonly name: string;
@@ -17,33 +18,11 @@ interface File {
   readonly bytes: Uint8Array;
 }
 
-/** Returns a message's length-delimited field values, keyed by field number. */
-function fieldsOf(bytes: Uint8Array): Map<number, Uint8Array[]> {
-  const fields = new Map<number, Uint8Array[]>();
-  const reader = new BinaryReader(bytes);
-  while (reader.pos < reader.len) {
-    const [number, wireType] = reader.tag();
-    if (wireType !== LENGTH_DELIMITED) {
-      reader.skip(wireType, number);
-      continue;
-    }
-    const values = fields.get(number) ?? [];
-    values.push(reader.bytes());
-    fields.set(number, values);
-  }
-  return fields;
-}
-
-const LENGTH_DELIMITED = 2;
 const REQUEST = { parameter: 2, protoFile: 15 } as const;
 const FILE = { name: 1, package: 2, dependency: 3, message: 4, enum: 5, service: 6, sourceInfo: 9 } as const;
 /** Field numbers in DescriptorProto. */
 const NESTED = { message: 3, enum: 4 } as const;
 const METHOD = 2;
-
-function textOf(bytes: Uint8Array | undefined): string {
-  return bytes === undefined ? "" : Buffer.from(bytes).toString("utf8");
-}
 
 /** Returns a descriptor's name, which is field 1 in every descriptor type. */
 function nameOf(descriptor: Uint8Array): string {
@@ -104,7 +83,7 @@ function selectFiles(files: readonly File[], prefixes: readonly string[]): File[
 function moduleOf(files: readonly File[]): string {
   const entries = files.map(({ bytes, ...file }) => ({ ...file, base64: Buffer.from(bytes).toString("base64") }));
   return [
-    "// Generated from proto/ by libs/proto/descriptors/plugin.ts. Do not edit.",
+    "// Generated from proto/ by libs/proto/plugins/descriptors.ts. Do not edit.",
     "/** A proto file for reflection. `base64` is its serialized google.protobuf.FileDescriptorProto. */",
     "export interface ProtoFile {",
     "  readonly name: string;",
@@ -119,21 +98,9 @@ function moduleOf(files: readonly File[]): string {
   ].join("\n");
 }
 
-/** Returns a CodeGeneratorResponse with one file. Declares support for proto3 optional fields. */
-function responseOf(name: string, content: string): Uint8Array {
-  const writer = new BinaryWriter();
-  writer.uint32(2 << 3).uint64(1);
-  writer.uint32((15 << 3) | LENGTH_DELIMITED).fork();
-  writer.uint32((1 << 3) | LENGTH_DELIMITED).string(name);
-  writer.uint32((15 << 3) | LENGTH_DELIMITED).string(content);
-  writer.join();
-  return writer.finish();
-}
-
 const request = fieldsOf(readFileSync(0));
 const prefixes = textOf(request.get(REQUEST.parameter)?.[0])
   .replace(/^files=/, "")
   .split("+");
 const files = selectFiles((request.get(REQUEST.protoFile) ?? []).map(fileOf), prefixes);
-let output: Uint8Array = responseOf("descriptors.ts", moduleOf(files));
-while (output.length > 0) output = output.subarray(writeSync(1, output));
+writeResponse([{ name: "descriptors.ts", content: moduleOf(files) }]);
