@@ -244,7 +244,9 @@ export class Core {
   /** Records that a client of member `id` waits for `index`, so that commits up to it are not piggybacked. */
   awaitCommit(id: NodeId, index: number): void {
     const progress = this.progress.get(id);
-    if (progress !== undefined) progress.awaitedCommit = Math.max(progress.awaitedCommit, index);
+    if (progress === undefined) return;
+    progress.awaitedCommit = Math.max(progress.awaitedCommit, index);
+    if (progress.sentCommit < index && index <= this.log.committed) this.scheduleCommit(id, progress);
   }
 
   scheduleAppend(to: NodeId, sendIfEmpty: boolean): void {

@@ -142,3 +142,22 @@ describe("wrong calls", () => {
     expect(() => raft.compact(5)).toThrow("not covered");
   });
 });
+
+it.each([
+  ["this term", 2, ["readIndexResp"]],
+  ["a later term", 3, ["heartbeat", "heartbeat"]],
+  ["a release that sends no term", 0, ["heartbeat", "heartbeat"]],
+])("a leader confirms a follower's read of %s", (_, term, sent) => {
+  const raft = member();
+  const envelope = { from: 2n, to: 1n, term: 2 };
+  raft.campaign();
+  settle(raft);
+  for (const type of ["preVoteResp", "voteResp"] as const) {
+    raft.step({ ...envelope, type, reject: false });
+    settle(raft);
+  }
+  raft.step({ ...envelope, type: "appResp", index: 2, reject: false, hintIndex: 0, hintTerm: 0 });
+  settle(raft);
+  raft.step({ ...envelope, type: "readIndex", term, readId: 1n });
+  expect(settle(raft).map(({ type }) => type)).toEqual(sent);
+});

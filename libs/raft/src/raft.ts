@@ -30,7 +30,7 @@ import type {
 /** Once the leader is down, its followers campaign within this fraction of the election timeout. */
 const LEADER_DOWN_CAMPAIGN_FRACTION = 0.3;
 
-/** Messages that do not depend on the sender's term. */
+/** Messages that are accepted in any term, and never change it. */
 const TERMLESS: ReadonlySet<Message["type"]> = new Set(["prop", "propRefused", "readIndex", "transferLeader"]);
 
 /** One member of a Raft group. */

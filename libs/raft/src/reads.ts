@@ -1,4 +1,5 @@
 import type { Core } from "./core.ts";
+import { quorumVote } from "./quorum.ts";
 import { NONE } from "./types.ts";
 import type { NodeId, ReadIndexMessage, ReadIndexRespMessage, ReadIndexResult } from "./types.ts";
 
@@ -20,7 +21,7 @@ export function beginRead(core: Core): ReadIndexResult {
     queueRead(core, id, core.id);
   } else {
     core.forwardedReads.set(id, deadline(core));
-    core.send({ type: "readIndex", to: core.leader, term: 0, readId: id });
+    core.send({ type: "readIndex", to: core.leader, readId: id });
   }
   return { kind: "waiting", id };
 }
@@ -29,7 +30,18 @@ export function beginRead(core: Core): ReadIndexResult {
 export function handleReadIndex(core: Core, message: ReadIndexMessage): void {
   if (core.role !== "leader" || pendingReads(core) >= core.config.maxPendingReads) return;
   core.awaitCommit(message.from, core.log.committed);
-  queueRead(core, message.readId, message.from);
+  const { from, readId } = message;
+  if (confirmsLeader(core, message)) core.send({ type: "readIndexResp", to: from, readId, index: core.log.committed });
+  else queueRead(core, readId, from);
+}
+
+/**
+ * Whether a request replaces the round of heartbeats, as it does among three voters. Its sender and this leader were both
+ * in this term after the read began. If they are a quorum, no later leader was elected before the read.
+ */
+function confirmsLeader(core: Core, { from, term }: ReadIndexMessage): boolean {
+  if (term !== core.term || !core.committedInTerm) return false;
+  return quorumVote(core.conf, (id) => id === core.id || id === from) === "won";
 }
 
 function queueRead(core: Core, id: bigint, from: NodeId): void {

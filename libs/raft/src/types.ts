@@ -69,7 +69,7 @@ export interface ConfChange {
 interface Envelope {
   readonly from: NodeId;
   readonly to: NodeId;
-  /** The sender's term; 0 in the forwarded requests `prop`, `readIndex` and `transferLeader`, and in `propRefused`. */
+  /** The sender's term; 0 in `prop`, `propRefused` and `transferLeader`, and in `readIndex` from release 0.2.0. */
   readonly term: number;
 }
 
