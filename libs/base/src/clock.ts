@@ -26,13 +26,21 @@ export const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 /** Makes all threads and processes of a machine count from the same origin. */
 const ORIGIN_MS = Number(process.hrtime.bigint()) / 1e6 - performance.now();
 
+/** Reading the CPU time is a system call, and a write of an object would make a dozen. */
+const CPU_RESOLUTION_MS = 1;
+let cpuReading = { at: -Infinity, ms: 0 };
+
 /** The system clock. Its timers do not keep the process alive. */
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => ORIGIN_MS + performance.now(),
   cpuTime() {
-    const { user, system } = process.threadCpuUsage();
-    return (user + system) / 1000;
+    const now = performance.now();
+    if (now - cpuReading.at >= CPU_RESOLUTION_MS) {
+      const { user, system } = process.threadCpuUsage();
+      cpuReading = { at: now, ms: (user + system) / 1000 };
+    }
+    return cpuReading.ms;
   },
   after(ms, callback) {
     let timer: NodeJS.Timeout;

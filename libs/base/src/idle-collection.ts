@@ -3,9 +3,11 @@ import { measureMemory } from "node:vm";
 import { type Clock, cpuTime, systemClock } from "./clock.ts";
 
 const CHECK_MS = 30_000;
+/** Interval of the checks until the first collection, since most garbage of a quiet process is that of its start. */
+const FIRST_CHECK_MS = 8000;
 
-/** The thread is considered idle if it uses less CPU time than this between checks (10% of a CPU). */
-const IDLE_CPU_MS = CHECK_MS / 10;
+/** The thread is considered idle if it uses less than this share of a CPU between checks. */
+const IDLE_CPU_SHARE = 0.1;
 
 /** Work may have just begun, so the whole process must also stay below {@link QUIET_CPU_MS} for this long. */
 const QUIET_MS = 1000;
@@ -26,22 +28,26 @@ export function collectWhenIdle(clock: Clock, { mayBlock = true } = {}): () => v
   let baseline = 0;
   let cpuMs = cpuTime(systemClock);
   let collected = false;
+  let periodMs = FIRST_CHECK_MS;
   const check = (): void => {
     const before = cpuMs;
     cpuMs = cpuTime(systemClock);
     const heap = getHeapStatistics();
     const bytes = heap.total_physical_size + heap.external_memory;
     baseline = collected ? bytes : Math.min(baseline, bytes);
-    const isDue = cpuMs - before < IDLE_CPU_MS && bytes - baseline > MIN_GROWTH_BYTES;
+    const isDue = cpuMs - before < periodMs * IDLE_CPU_SHARE && bytes - baseline > MIN_GROWTH_BYTES;
     const usage = process.cpuUsage();
     cancel = clock.after(QUIET_MS, () => {
       const { user, system } = process.cpuUsage(usage);
       collected = isDue && (user + system) / 1000 < QUIET_CPU_MS;
-      if (collected) void collect(mayBlock);
-      cancel = clock.after(CHECK_MS - QUIET_MS, check);
+      if (collected) {
+        periodMs = CHECK_MS;
+        void collect(mayBlock);
+      }
+      cancel = clock.after(periodMs - QUIET_MS, check);
     });
   };
-  let cancel = clock.after(CHECK_MS, check);
+  let cancel = clock.after(periodMs, check);
   return () => cancel();
 }
 

@@ -12,7 +12,8 @@ export class Throttle {
 
   /** Takes a token at the monotonic time `nowMs`, and returns the milliseconds until the action may run. */
   reserve(nowMs: number): number {
-    this.fullAt = Math.max(this.fullAt, nowMs) + this.periodMs;
+    // Callers wait for one action at a time. One that ends its wait early must not accumulate a debt.
+    this.fullAt = Math.min(Math.max(this.fullAt, nowMs), nowMs + this.burstMs) + this.periodMs;
     return Math.max(0, this.fullAt - this.burstMs - nowMs);
   }
 }

@@ -84,6 +84,32 @@ function addProcessMetrics(register: prom.Registry): void {
   }
 }
 
+function createCounter<L extends string>(
+  register: prom.Registry,
+  name: string,
+  help: string,
+  labels: readonly L[],
+): CounterFamily<L> {
+  // prom-client validates and hashes the labels of each increment, so a series adds them up until a scrape.
+  const bound = new Map<string, { readonly values: prom.LabelValues<string>; pending: number }>();
+  const collect = (): void => {
+    for (const one of bound.values()) {
+      if (one.pending > 0) inner.inc(one.values, one.pending);
+      one.pending = 0;
+    }
+  };
+  const inner = new prom.Counter<string>({ name, help, labelNames: [...labels], registers: [register], collect });
+  return {
+    inc: (values, by = 1) => inner.inc((values ?? {}) as prom.LabelValues<string>, by),
+    series: (values) => {
+      const key = JSON.stringify(values);
+      const one = bound.get(key) ?? { values: values as prom.LabelValues<string>, pending: 0 };
+      bound.set(key, one);
+      return { inc: (by = 1) => void (one.pending += by) };
+    },
+  };
+}
+
 /** Creates an empty registry. */
 export function createRegistry(options: RegistryOptions = {}): Registry {
   const register = new prom.Registry();
@@ -104,18 +130,8 @@ export function createRegistry(options: RegistryOptions = {}): Registry {
 
   const registry: Registry = {
     contentType: register.contentType,
-    counter(name, help, labels = []) {
-      return once("counter", name, labels, () => {
-        const inner = new prom.Counter({ name, help, labelNames: [...labels], registers: [register] });
-        return {
-          inc: (values, by = 1) => inner.inc((values ?? {}) as prom.LabelValues<string>, by),
-          series: (values) => {
-            const one = inner.labels(values as prom.LabelValues<string>);
-            return { inc: (by = 1) => one.inc(by) };
-          },
-        };
-      });
-    },
+    counter: (name, help, labels = []) =>
+      once("counter", name, labels, () => createCounter(register, name, help, labels)),
     gauge<L extends string>(
       name: string,
       help: string,
