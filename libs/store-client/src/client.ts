@@ -1,6 +1,7 @@
 import { RunningClock, TriremeError, errorFrom, sleep, systemClock } from "@trireme/base";
 import type { SessionRequest, SessionResponse } from "@trireme/proto/trireme/store/v1/session";
 import { Connection, type Connections } from "./connection.ts";
+import { Placement, type Preference } from "./placement.ts";
 import type { StoreClient, StoreClientOptions } from "./types.ts";
 import { ResumingWatch } from "./watch.ts";
 import {
@@ -49,6 +50,8 @@ class Client implements StoreClient, Connections {
   private readonly closing = new AbortController();
   private readonly watches = new Set<ResumingWatch>();
   private readonly clock = new RunningClock(systemClock);
+  private readonly placement = new Placement(this.clock.monotonic());
+  private isMoving = false;
   private current: Connection | undefined;
   private connecting: Promise<Connection> | undefined;
   private next = 0;
@@ -161,13 +164,55 @@ class Client implements StoreClient, Connections {
     this.next += 1;
     const allFailed = this.dials++ >= endpoints.length;
     if (allFailed) await sleep(REDIAL_MS);
-    this.current = await Connection.open(
-      endpoint,
-      { tls: this.options.tls, clock: this.clock, canFailOver: () => this.endpoints.length > 1 },
-      allFailed ? SLOW_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS,
-    );
+    this.current = await this.open(endpoint, allFailed ? SLOW_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS);
     this.dials = 0;
     return this.current;
+  }
+
+  private open(endpoint: string, timeoutMs: number): Promise<Connection> {
+    const canFailOver = (): boolean => this.endpoints.length > 1;
+    return Connection.open(endpoint, { tls: this.options.tls, clock: this.clock, canFailOver }, timeoutMs);
+  }
+
+  /** Moves from a working connection to the preferred member. Requests continue on `from` until that one responds. */
+  private async move(from: Connection, preference: Preference): Promise<void> {
+    const wanted = preference === "first" ? this.endpoints.slice(0, 1) : this.endpoints;
+    const candidates = wanted.filter((endpoint) => endpoint !== from.endpoint);
+    if (candidates.length === 0 || (preference === "leader" && (await this.qualifies(from, preference)))) return;
+    for (const endpoint of candidates) {
+      // An unreachable member is tried again at the next check.
+      const to = await this.open(endpoint, CONNECT_TIMEOUT_MS).catch(() => undefined);
+      if (to === undefined) continue;
+      const isWanted = (await this.qualifies(to, preference)) && this.endpoints.includes(endpoint);
+      if (isWanted && !from.broken) {
+        this.current = to;
+        // After a failure, dial the first endpoint unless it is the one that failed.
+        this.next = endpoint === this.endpoints[0] ? 1 : 0;
+        return from.retire();
+      }
+      to.close();
+      if (from.broken) return;
+    }
+  }
+
+  /** Whether a member has the preferred role and serves a linearizable read, which shows that it has caught up. */
+  private qualifies(connection: Connection, preference: Preference): Promise<boolean> {
+    const deadline = this.clock.monotonic() + CONNECT_TIMEOUT_MS;
+    return Promise.all([
+      connection.status(),
+      connection.send({ $case: "readRevision", value: {} }, false, deadline),
+    ]).then(
+      ([{ memberId, leader }]) => preference === "first" || memberId === leader,
+      () => false,
+    );
+  }
+
+  private completed(connection: Connection, isWrite: boolean): void {
+    if (this.isMoving || connection.broken) return;
+    const preference = this.placement.record(isWrite, this.clock.monotonic());
+    if (preference === undefined) return;
+    this.isMoving = true;
+    void this.move(connection, preference).finally(() => (this.isMoving = false));
   }
 
   private async call(request: Request, write: boolean): Promise<Response> {
@@ -181,7 +226,9 @@ class Client implements StoreClient, Connections {
       if (this.clock.monotonic() >= deadline)
         throw new TriremeError("ServiceUnavailable", "timed out connecting to the store");
       try {
-        return await connection.send(request, write, deadline);
+        const response = await connection.send(request, write, deadline);
+        this.completed(connection, write);
+        return response;
       } catch (thrown) {
         const error = errorFrom(thrown);
         // ServiceUnavailable: the request was not sent or there is no leader, so it had no effect and can be retried on

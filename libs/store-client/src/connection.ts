@@ -61,6 +61,8 @@ export class Connection {
   private readonly watchStreams = new Set<{ cancel(): void }>();
   private readonly clock: Clock;
   private readonly keepalive: Keepalive;
+  /** Whether a watch has received a response since the last check. */
+  private hasWatchData = false;
   private checker: NodeJS.Timeout | undefined;
 
   private constructor(endpoint: string, options: ConnectionOptions) {
@@ -91,6 +93,9 @@ export class Connection {
       "grpc.use_local_subchannel_pool": 1,
       "grpc.max_receive_message_length": -1,
       "grpc.max_send_message_length": -1,
+      // With the default of 64 KiB, a batch of events would take several round trips.
+      "grpc-node.flow_control_window": 1024 * 1024,
+      "grpc.enable_channelz": 0,
       "grpc.enable_retries": 0,
       "grpc.enable_http_proxy": 0,
     });
@@ -118,6 +123,10 @@ export class Connection {
 
   get isLost(): boolean {
     return this.error !== undefined;
+  }
+
+  get isRetired(): boolean {
+    return this.retired;
   }
 
   get broken(): boolean {
@@ -155,6 +164,7 @@ export class Connection {
     metadata.set("hasleader", "true");
     const stream = this.watchClient.watch(metadata);
     this.watchStreams.add(stream);
+    stream.on("data", () => (this.hasWatchData = true));
     stream.once("close", () => this.watchStreams.delete(stream));
     return stream;
   }
@@ -219,7 +229,8 @@ export class Connection {
     stream.on("end", () => this.fail(new TriremeError("ServiceUnavailable", "the store closed the session")));
     stream.on("drain", () => this.flushSoon());
     this.checker = setInterval(() => {
-      if (this.watchStreams.size > 0 || this.pending.size > 0) this.keepalive.sent();
+      if ((this.watchStreams.size > 0 && !this.hasWatchData) || this.pending.size > 0) this.keepalive.sent();
+      this.hasWatchData = false;
     }, CHECK_MS).unref();
   }
 

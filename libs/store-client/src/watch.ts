@@ -60,6 +60,8 @@ export class ResumingWatch implements Watch {
           this.end({ code: error.code, message: error.message });
           return;
         }
+        // The client has moved to another member.
+        if (connection?.isRetired === true) continue;
         // Fail over to another member. Other requests share the connection and fail over too.
         if (connection !== undefined) this.connections.abandon(connection);
       }

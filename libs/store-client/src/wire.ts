@@ -1,4 +1,5 @@
 import { TriremeError } from "@trireme/base";
+import { NO_BYTES } from "@trireme/proto/bytes";
 import * as rpc from "@trireme/proto/etcdserverpb/rpc";
 import type * as kv from "@trireme/proto/mvccpb/kv";
 import type {
@@ -24,7 +25,7 @@ const RESULTS = {
   "<": rpc.Compare_CompareResult.LESS,
 } as const;
 
-const bytes = (text: string | undefined): Buffer => Buffer.from(text ?? "", "utf8");
+const bytes = (text: string | undefined): Buffer => (text ? Buffer.from(text, "utf8") : NO_BYTES);
 
 export function toRange(request: RangeRequest): rpc.RangeRequest {
   return {
@@ -74,7 +75,7 @@ function toOp(op: TxnOp): rpc.RequestOp {
 }
 
 function toCompare(compare: Compare): rpc.Compare {
-  const base = { key: bytes(compare.key), rangeEnd: Buffer.alloc(0), result: RESULTS[compare.result] };
+  const base = { key: bytes(compare.key), rangeEnd: NO_BYTES, result: RESULTS[compare.result] };
   switch (compare.target) {
     case "version": {
       const targetUnion = { $case: "version", value: BigInt(compare.value) } as const;

@@ -25,6 +25,7 @@ import { leaseService } from "./grpc/lease.ts";
 import { maintenanceService } from "./grpc/maintenance.ts";
 import { handlePeerRequests } from "./grpc/peer-requests.ts";
 import { Requests } from "./grpc/requests.ts";
+import { SessionActivity } from "./grpc/session-activity.ts";
 import { sessionService } from "./grpc/session.ts";
 import { StreamCounter, createUnary } from "./grpc/unary.ts";
 import { watchService } from "./grpc/watch.ts";
@@ -208,14 +209,15 @@ function createClientServer(member: Member, metrics: StoreMetrics, electionMs: n
   const { replica, leases, membership, requests } = member;
   const unary = createUnary(metrics, replica);
   const streams = new StreamCounter(metrics);
+  const activity = new SessionActivity();
   const server = new Server(SERVER_OPTIONS);
   const services = [
     [KV_DEFINITION, kvService(requests, unary)],
-    [WatchService, watchService(requests, streams)],
+    [WatchService, watchService(requests, streams, activity)],
     [LeaseService, leaseService(requests, leases, unary, streams)],
     [ClusterService, clusterService(requests, membership, unary)],
     [MaintenanceService, maintenanceService(requests, unary, streams, electionMs)],
-    [SessionServiceService, sessionService(requests, leases, streams)],
+    [SessionServiceService, sessionService(requests, leases, streams, activity)],
     [HealthService, healthService(replica)],
   ] as const;
   for (const [definition, implementation] of services) {

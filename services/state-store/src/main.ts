@@ -1,5 +1,4 @@
 import { setPriority } from "node:os";
-import { setFlagsFromString } from "node:v8";
 import { EXIT_REMOVED, collectWhenIdle, errorFrom, systemClock } from "@trireme/base";
 import { parseConfigOrExit } from "@trireme/config";
 import { createLogger, serveProfiles } from "@trireme/telemetry";
@@ -10,12 +9,6 @@ import { readStoreTls } from "./tls.ts";
 
 /** Process nice value. The store runs at raised priority because delayed heartbeats trigger elections. */
 const PRIORITY = -10;
-
-/**
- * The old generation may grow by a third between collections instead of doubling, which keeps memory close to the size
- * of the data. The flag is set after start-up, because it invalidates the code caches of Node and of the bundle.
- */
-const HEAP_GROWTH = { flag: "--heap-growing-percent=30", afterMs: 10_000 };
 
 const config = parseConfigOrExit("trireme-store", programFlags);
 const log = createLogger("store", { keys: { member: config.name } });
@@ -62,7 +55,6 @@ await app.start().catch((error: unknown) => {
 });
 // Blocking the event loop could trigger an election.
 collectWhenIdle(systemClock, { mayBlock: false });
-setTimeout(() => setFlagsFromString(HEAP_GROWTH.flag), HEAP_GROWTH.afterMs).unref();
 serveProfiles("store", log);
 
 for (const signal of ["SIGTERM", "SIGINT"] as const) {

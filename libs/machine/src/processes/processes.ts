@@ -1,3 +1,4 @@
+import { totalmem } from "node:os";
 import { EXIT_REMOVED } from "@trireme/base";
 import type { ServerAddress } from "@trireme/pki";
 import { type HostFile, initialStore } from "../host-file.ts";
@@ -35,11 +36,17 @@ export const NODE_ENVIRONMENT = {
   MALLOC_ARENA_MAX: "2",
 } as const;
 
+/**
+ * With a limit of 2 GiB or more, V8 lets a heap grow fourfold between collections instead of twofold. On small machines
+ * its default is lower. Not for the control process, where the flag would override the lower limit of the YAML thread.
+ */
+const HEAP_LIMIT = totalmem() > 4 * 1024 ** 3 ? ["--max-old-space-size=2000"] : [];
+
 /** Keep the store's memory close to the size of its data. Buffers that are not freed early cause full collections. */
-export const STORE_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=1"];
+export const STORE_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2", ...HEAP_LIMIT];
 
 /** Applies to each thread. By default, its young generation grows to 128 MB under load. */
-const CONTROL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=8"];
+const CONTROL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=4"];
 
 /** Node flags for processes that hold little state and need only a small young generation. */
 export const SMALL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2"];

@@ -1,4 +1,5 @@
 import { assert } from "@trireme/base";
+import { asBuffer, serialize } from "@trireme/proto/bytes";
 import type * as mvcc from "@trireme/mvcc";
 import { Command as WireCommand } from "@trireme/proto/trireme/store/v1/command";
 import { type Entry, decodeConfChange } from "@trireme/raft";
@@ -17,7 +18,7 @@ export interface RequestId {
 
 /** Encodes a request as log entry data, in pooled memory. */
 export function encodeCommand(id: RequestId, request: Request): Buffer {
-  const body = WireCommand.encode({ command: request }).finish();
+  const body = serialize(WireCommand, { command: request });
   const data = Buffer.allocUnsafe(HEADER_BYTES + body.length);
   data[0] = VERSION;
   id.instance.copy(data, 1);
@@ -65,8 +66,4 @@ function isVoid(command: Request, term: number): boolean {
     command.value.expiredInTerm !== 0n &&
     command.value.expiredInTerm !== BigInt(term)
   );
-}
-
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

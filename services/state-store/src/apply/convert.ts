@@ -1,4 +1,5 @@
 import { TriremeError, assert } from "@trireme/base";
+import { asBuffer } from "@trireme/proto/bytes";
 import * as mvcc from "@trireme/mvcc";
 import * as rpc from "@trireme/proto/etcdserverpb/rpc";
 import type { Command as WireCommand } from "@trireme/proto/trireme/store/v1/command";
@@ -35,7 +36,7 @@ export const API_KEYS = { key: "/registry/", rangeEnd: "/registry0" } as const;
 
 /** Converts key bytes to the Latin-1 string form that the state machine uses. */
 export function toKey(bytes: Uint8Array): string {
-  return Buffer.isBuffer(bytes) ? bytes.toString("latin1") : Buffer.from(bytes).toString("latin1");
+  return bytes.length === 0 ? "" : asBuffer(bytes).toString("latin1");
 }
 
 export function fromKey(key: string): Buffer {

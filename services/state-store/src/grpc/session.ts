@@ -10,6 +10,7 @@ import type { LeaseKeeper } from "../leases/lease-keeper.ts";
 import { type Role, roleOf } from "./access.ts";
 import { timeToLive } from "./lease.ts";
 import type { Requests } from "./requests.ts";
+import type { SessionActivity } from "./session-activity.ts";
 import { statusOf, toServiceError } from "./status.ts";
 import type { StreamCounter } from "./unary.ts";
 
@@ -24,12 +25,13 @@ export function sessionService(
   requests: Requests,
   leases: LeaseKeeper,
   streams: StreamCounter,
+  activity: SessionActivity,
 ): UntypedServiceImplementation {
   return {
     open: (stream: Stream) => {
       const done = streams.begin(stream, "trireme.store.v1.SessionService", "Open", "bidi_stream");
       try {
-        new Session(stream, requests, leases, roleOf(stream)).start();
+        new Session(stream, requests, leases, roleOf(stream)).start(activity);
       } catch (error) {
         stream.emit("error", done(toServiceError(error)));
       }
@@ -38,11 +40,12 @@ export function sessionService(
 }
 
 class Session {
+  inFlight = 0;
+  requestedAt = -Infinity;
   private readonly stream: Stream;
   private readonly requests: Requests;
   private readonly leases: LeaseKeeper;
   private readonly role: Role;
-  private inFlight = 0;
   private responses: SessionResponse[] = [];
   private scheduled = false;
   private blocked = false;
@@ -55,12 +58,15 @@ class Session {
     this.role = role;
   }
 
-  start(): void {
+  start(activity: SessionActivity): void {
     const { stream } = this;
+    const remove = activity.add(stream.getPeer(), this);
     const close = (): void => {
       this.closed = true;
+      remove();
     };
     stream.on("data", (batch: OpenRequest) => {
+      this.requestedAt = performance.now();
       for (const request of batch.requests) void this.handle(request);
     });
     stream.on("drain", () => {

@@ -12,6 +12,7 @@ import { createUpdateThrottle } from "../replica/commit-timer.ts";
 import { roleOf } from "./access.ts";
 import { fromWatchEvent } from "./convert.ts";
 import type { Requests } from "./requests.ts";
+import type { SessionActivity } from "./session-activity.ts";
 import { toServiceError } from "./status.ts";
 import type { StreamCounter } from "./unary.ts";
 
@@ -46,7 +47,11 @@ interface Watch {
 }
 
 /** etcd's Watch service. */
-export function watchService(requests: Requests, streams: StreamCounter): UntypedServiceImplementation {
+export function watchService(
+  requests: Requests,
+  streams: StreamCounter,
+  activity: SessionActivity,
+): UntypedServiceImplementation {
   return {
     watch: (stream: Stream) => {
       const done = streams.begin(stream, "etcdserverpb.Watch", "Watch", "bidi_stream");
@@ -57,7 +62,8 @@ export function watchService(requests: Requests, streams: StreamCounter): Untype
         stream.emit("error", done(toServiceError(error)));
         return;
       }
-      const session = new WatchSession(stream, requests);
+      const peer = stream.getPeer();
+      const session = new WatchSession(stream, requests, () => activity.isIdle(peer));
       session.start();
     },
   };
@@ -66,6 +72,7 @@ export function watchService(requests: Requests, streams: StreamCounter): Untype
 class WatchSession {
   private readonly stream: Stream;
   private readonly requests: Requests;
+  private readonly mayDelay: () => boolean;
   private readonly watches = new Map<bigint, Watch>();
   private readonly ready = new Set<Watch>();
   private readonly throttle = createUpdateThrottle();
@@ -78,9 +85,10 @@ class WatchSession {
   private leaderlessSince: number | undefined;
   private closed = false;
 
-  constructor(stream: Stream, requests: Requests) {
+  constructor(stream: Stream, requests: Requests, mayDelay: () => boolean) {
     this.stream = stream;
     this.requests = requests;
+    this.mayDelay = mayDelay;
   }
 
   start(): void {
@@ -178,7 +186,7 @@ class WatchSession {
   }
 
   private scheduleThrottled(): void {
-    if (this.requests.replica.isServing) return this.schedule();
+    if (!this.mayDelay()) return this.schedule();
     if (this.scheduled || this.delayed !== undefined) return;
     const delayMs = this.throttle.reserve(performance.now());
     if (delayMs === 0) return this.schedule();

@@ -57,6 +57,11 @@ export class Cluster {
     return peer && this.located(peer);
   }
 
+  /** Whether {@link peer} finds this ID. */
+  has(id: bigint): boolean {
+    return this.store.members.get(id) !== undefined || (this.remotes.has(id) && !this.isRemoved(id));
+  }
+
   /** Records the URLs that an authenticated peer advertises. Returns whether it has moved from its known address. */
   advertise(peer: MemberInfo): boolean {
     const known = this.peer(peer.id);

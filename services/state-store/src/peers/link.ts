@@ -27,7 +27,7 @@ const MIN_CONNECT_TIMEOUT_MS = 1000;
 const MAX_CONNECT_TIMEOUT_MS = 4000;
 
 /** Interval and timeout of gRPC's keepalive, for idle links and snapshots. {@link Keepalive} covers links in use. */
-const KEEPALIVE_MS = 1000;
+const KEEPALIVE_MS = 4000;
 const KEEPALIVE_TIMEOUT_MS = 10_000;
 
 /**
@@ -49,6 +49,7 @@ export const PEER_CHANNEL_OPTIONS = {
   "grpc.use_local_subchannel_pool": 1,
   "grpc.max_send_message_length": -1,
   "grpc.max_receive_message_length": -1,
+  "grpc.enable_channelz": 0,
   "grpc.enable_retries": 0,
   "grpc.enable_http_proxy": 0,
 } as const;

@@ -240,7 +240,7 @@ export class PeerTransport {
 
   private deliver(message: Message, sender: bigint): void {
     // In a forwarded request, `from` is the originating member, which may differ from the sender.
-    if (message.to !== this.cluster.self || this.cluster.peer(message.from) === undefined) return;
+    if (message.to !== this.cluster.self || !this.cluster.has(message.from)) return;
     const forwarded = message.type === "prop" || message.type === "readIndex" || message.type === "transferLeader";
     if (message.from === sender || forwarded) this.handler.receive(message);
   }

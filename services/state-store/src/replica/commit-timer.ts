@@ -7,7 +7,7 @@ import { type Clock, Throttle } from "@trireme/base";
 const COMMIT_DELAY_MS = 2;
 
 /**
- * Limits the messages that no request waits for: commit indexes, and the watch events of a member without requests.
+ * Limits the messages that no request waits for: commit indexes, and the watch events of a session without requests.
  * Each wakes several processes, so under sustained writes they are batched. A short chain of writes is not delayed.
  */
 export const createUpdateThrottle = (): Throttle => new Throttle(40, 32);

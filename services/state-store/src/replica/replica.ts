@@ -48,9 +48,6 @@ const TRANSFER_TIMEOUT_MS = 1000;
 /** Maximum time that the Ready loop runs before yielding to the event loop. */
 const MAX_RUN_MS = 10;
 
-/** A member serves requests for this long after the latest one. */
-const SERVING_MS = 100;
-
 /** Events trimmed per event loop iteration; takes well under 1 ms. */
 const TRIM_EVENTS = 1000;
 
@@ -97,7 +94,6 @@ export class Replica implements PeerHandler, RaftNode {
   private readonly incoming: IncomingSnapshots;
   private readonly earlyCampaign = new EarlyCampaign();
   private readonly commitTimer: CommitTimer;
-  private requestedAt = -Infinity;
   private transport: PeerTransport | undefined;
   private scheduled = false;
   private trimming = false;
@@ -185,18 +181,12 @@ export class Replica implements PeerHandler, RaftNode {
     return this.leader !== NONE && !this.diskHangs;
   }
 
-  /** Whether a client of this member may be waiting for the watch events of its own write or read. */
-  get isServing(): boolean {
-    return this.proposals.size > 0 || this.options.clock.monotonic() - this.requestedAt < SERVING_MS;
-  }
-
   get pendingProposals(): number {
     return this.proposals.size;
   }
 
   /** Proposes a request. Resolves when it is applied on this member. `urgent` requests have reserved capacity. */
   propose(request: Request, urgent = false): Promise<Outcome> {
-    this.requestedAt = this.options.clock.monotonic();
     return this.stopped ? Promise.reject(serverError("stopped")) : this.proposer.propose(request, urgent);
   }
 
@@ -209,7 +199,6 @@ export class Replica implements PeerHandler, RaftNode {
   /** Resolves when the local state includes every write that was acknowledged before the call. */
   async readBarrier(): Promise<void> {
     if (this.stopped) throw serverError("stopped");
-    this.requestedAt = this.options.clock.monotonic();
     const done = this.reads.wait(READ_TIMEOUT_MS, NO_LEADER_ELECTIONS * this.options.electionMs);
     this.schedule();
     await done;
