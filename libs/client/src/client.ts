@@ -1,4 +1,5 @@
 import { TriremeError } from "@trireme/base";
+import { CreateBatcher } from "./create-batcher.ts";
 import { collectionPath, objectPath, queryString } from "./paths.ts";
 import { errorFromResponse } from "./status-error.ts";
 import { Transport, type TransportOptions } from "./transport.ts";
@@ -29,6 +30,8 @@ export type ClientOptions = TransportOptions & {
   readonly token?: string | undefined;
   /** Returns the fencing token for writes, `<election>=<revision>`, or undefined if not leading. */
   readonly fence?: () => string | undefined;
+  /** Combines concurrent creates into one request. Only for the identities of components. */
+  readonly batches?: true;
 };
 
 const PATCH_TYPES: Readonly<Record<PatchType, string>> = {
@@ -48,7 +51,7 @@ export function createApiClient(options: ClientOptions): ApiClient & ServerSwitc
 
 function clientOn(
   transport: Transport,
-  options: Pick<ClientOptions, "userAgent" | "fence">,
+  options: Pick<ClientOptions, "userAgent" | "fence" | "batches">,
   extraHeaders: Readonly<Record<string, string>> = {},
 ): ApiClient & ServerSwitch & StreamingClient {
   function headersFor(method: string, extra: Readonly<Record<string, string>> = {}): Record<string, string | number> {
@@ -68,9 +71,22 @@ function clientOn(
     return Buffer.from(typeof body === "string" ? body : JSON.stringify(body));
   }
 
+  const batcher = options.batches && new CreateBatcher();
+
+  async function create(path: string, object: object): Promise<unknown> {
+    if (batcher === undefined) return requestJson(client, "POST", path, { body: object });
+    // The term may end before the batch is sent, so the fence is read now.
+    const common = headersFor("POST");
+    return batcher.create(`${path} ${common["trireme-fence"]}`, object, (text, type) => {
+      const body = Buffer.from(text);
+      const headers = { ...common, "content-type": type, "content-length": body.length };
+      return transport.call({ method: "POST", path, headers, body });
+    });
+  }
+
   const client: ApiClient & ServerSwitch & StreamingClient = {
     resource<T extends ApiObject>(resource: ResourceRef, namespace?: string): ResourceClient<T> {
-      return createResourceClient<T>(client, transport, headersFor, resource, namespace);
+      return createResourceClient<T>(client, transport, headersFor, create, resource, namespace);
     },
     async raw(method: string, path: string, request: RawOptions = {}): Promise<RawResponse> {
       const body = toBody(request.body);
@@ -111,6 +127,7 @@ function createResourceClient<T extends ApiObject>(
   client: ApiClient,
   transport: Transport,
   headersFor: (method: string) => Record<string, string | number>,
+  create: (path: string, object: object) => Promise<unknown>,
   resource: ResourceRef,
   namespace: string | undefined,
 ): ResourceClient<T> {
@@ -147,7 +164,7 @@ function createResourceClient<T extends ApiObject>(
       return toApiList((await json("GET", path, signal === undefined ? {} : { signal })) as ListBody<T>);
     },
     create: async (object) =>
-      (await json("POST", collectionPath(resource, namespace ?? object.metadata.namespace), { body: object })) as T,
+      (await create(collectionPath(resource, namespace ?? object.metadata.namespace), object)) as T,
     update: async (object) => (await json("PUT", pathOfObject(object), { body: object })) as T,
     updateStatus: async (object) => (await json("PUT", pathOfObject(object, "status"), { body: object })) as T,
     async patch(name: string, options: PatchOptions): Promise<T> {

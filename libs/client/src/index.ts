@@ -47,3 +47,4 @@ export type {
   WatchEvent,
   WatchOptions,
 } from "./types.ts";
+export { BATCH_MEDIA_TYPE, MAX_BATCH_ITEMS } from "./create-batcher.ts";

@@ -13,14 +13,14 @@ type AnyField = Field<unknown, Presence>;
 
 /** Adds missing empty fields recursively. Copy-on-write, since parts of the object may be shared. */
 function complete(message: Message, value: Value, isStatus: boolean): Value {
-  const added: Record<string, unknown> = {};
+  let copy: Record<string, unknown> | undefined;
   for (const [name, field] of fieldsToComplete(message)) {
     const given = value[name];
     const isWithin = isStatus || name === "status";
     const next = given === undefined ? emptyValue(message, name, field, isWithin) : completed(field, given, isWithin);
-    if (next !== given) added[name] = next;
+    if (next !== given) (copy ??= { ...value })[name] = next;
   }
-  return Object.keys(added).length === 0 ? value : { ...value, ...added };
+  return copy ?? value;
 }
 
 /** Returns the zero value to emit for a missing field, or undefined to omit the field. */

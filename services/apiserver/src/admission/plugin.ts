@@ -39,7 +39,8 @@ export function admissionChain(plugins: readonly AdmissionPlugin[]): AdmissionCh
     mutate(request) {
       let { object } = request;
       for (const { appliesTo, mutate } of plugins) {
-        if (mutate !== undefined && appliesTo(request)) object = mutate({ ...request, object });
+        if (mutate !== undefined && appliesTo(request))
+          object = mutate(object === request.object ? request : { ...request, object });
       }
       return object;
     },

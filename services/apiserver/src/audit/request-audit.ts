@@ -105,6 +105,7 @@ export class RequestAudit implements OperationAudit {
 
   private write(stage: AuditStage, responseStatus: AuditEvent["responseStatus"]): void {
     const { user, verb, objectRef, origin, sink } = this;
+    if (responseStatus === undefined && this.policy.omitStages?.includes(stage) === true) return;
     const path = origin.uri.split("?", 1)[0]!;
     const rule = evaluateAuditPolicy(this.policy, { user, verb, path, objectRef });
     const isWanted = rule.level !== "None" && !rule.omitStages.includes(stage);

@@ -26,12 +26,12 @@ interface RecorderParts {
   readonly log: Logger;
 }
 
-/** Queues the writes that the watch cache reports, and appends their records in batches. */
+/** Describes the writes that the watch cache reports, and appends their records in batches. */
 export class Recorder implements CacheObserver {
   /** The reason why the last append has failed. */
   failure: string | undefined;
   private readonly parts: RecorderParts;
-  private queue: Write[] = [];
+  private queue: HistoryRecord[] = [];
   private queuedBytes = 0;
   /** Writes up to this revision are not queued. */
   private skipped = 0;
@@ -75,8 +75,11 @@ export class Recorder implements CacheObserver {
     const owner =
       resourceId === "core/namespaces" ? (event.current ?? event.previous) : cache.of(NAMESPACES).get(namespace);
     const author = known ?? { user: "", bySystem: false, time: Math.floor(clock.now()) };
-    this.queue.push({ resourceId, event, ordinal, author, namespace, namespaceUid: owner?.object.metadata.uid ?? "" });
-    this.queuedBytes += event.bytes;
+    const namespaceUid = owner?.object.metadata.uid ?? "";
+    // Described now, while the object is decoded for the cache's listeners.
+    const record = this.describe({ resourceId, event, ordinal, author, namespace, namespaceUid });
+    if (record !== undefined) this.queue.push(record);
+    this.queuedBytes += record?.objects.length ?? 0;
     if (this.queue.length > MAX_QUEUED_WRITES || this.queuedBytes > MAX_QUEUED_BYTES) {
       onDropped(this.queue.length);
       this.dropQueue(revision);
@@ -112,7 +115,7 @@ export class Recorder implements CacheObserver {
     this.cancelFlush = undefined;
     try {
       if (rewind !== undefined) await archive.truncate(rewind);
-      this.skip(skipped, queue[0]?.author.time ?? time);
+      this.skip(skipped, queue[0]?.row.entry.time ?? time);
       await this.append(queue);
       if (revision > archive.coverage.revision) archive.coverage = { ...archive.coverage, revision, time };
     } catch (err) {
@@ -143,19 +146,12 @@ export class Recorder implements CacheObserver {
   }
 
   /** Encodes and appends in slices, so that requests are served in between. */
-  private async append(writes: readonly Write[]): Promise<void> {
-    const { archive } = this.parts;
-    for (let at = 0; at < writes.length;) {
-      const records: HistoryRecord[] = [];
-      const end = Math.min(writes.length, at + SEGMENT_RECORDS);
-      for (let characters = 0; at < end && characters < SEGMENT_CHARACTERS; at++) {
-        const record = this.describe(writes[at]!);
-        if (record === undefined) continue;
-        records.push(record);
-        characters += record.objects.length;
-      }
-      if (records.length === 0) continue;
-      await archive.append(records);
+  private async append(records: readonly HistoryRecord[]): Promise<void> {
+    for (let at = 0; at < records.length;) {
+      const [start, end] = [at, Math.min(records.length, at + SEGMENT_RECORDS)];
+      for (let characters = 0; at < end && characters < SEGMENT_CHARACTERS; at++)
+        characters += records[at]!.objects.length;
+      await this.parts.archive.append(records.slice(start, at));
       this.failure = undefined;
     }
   }

@@ -10,6 +10,7 @@ import type { Credential } from "../auth/tokens/claims.ts";
 import type { Caller } from "../request/request.ts";
 import { encode } from "./encoding.ts";
 import { MEDIA_TYPES, errorEncodingOf } from "./negotiation.ts";
+import { SLICE_BYTES, slicesOf } from "./slices.ts";
 
 export type Request = IncomingMessage | Http2ServerRequest;
 export type Response = ServerResponse | Http2ServerResponse;
@@ -44,12 +45,6 @@ export interface Exchange {
   /** Set if the client requests a protocol upgrade. */
   readonly upgrade?: Upgrade | undefined;
 }
-
-/**
- * Maximum size of a single write. The next write waits for the connection to drain, which bounds the memory held for a
- * slow client.
- */
-const SLICE_BYTES = 64 * 1024;
 
 /** A client that reads less than one slice in this time (2 KB/s) is disconnected. */
 const STALL_TIMEOUT_MS = 30_000;
@@ -177,7 +172,7 @@ async function sendCompressed(response: Response, pieces: Iterable<Buffer>): Pro
   const paced = async function* (): AsyncGenerator<Buffer> {
     for (const slice of slicesOf(pieces)) {
       await nextTurn(response);
-      yield slice;
+      yield slice.bytes;
     }
   };
   // Level 1 is several times faster than higher levels and compresses nearly as well.
@@ -199,55 +194,33 @@ export async function writeAll(
 ): Promise<void> {
   const turn = turns.get(response);
   await turn?.();
-  for (const slice of slicesOf(pieces)) {
-    await write(response, slice, stallMs);
+  for (const { bytes, release } of slicesOf(pieces)) {
+    await write(response, bytes, stallMs);
+    release?.();
     // A short slice is the last one, so there is no need to yield after it.
-    if (slice.length === SLICE_BYTES) await turn?.();
+    if (bytes.length === SLICE_BYTES) await turn?.();
   }
-}
-
-/** Coalesces small chunks and splits large ones into slices of {@link SLICE_BYTES}. */
-function* slicesOf(pieces: Iterable<Buffer>): Generator<Buffer> {
-  let slice: Buffer[] = [];
-  let size = 0;
-  for (const piece of pieces) {
-    for (let from = 0; from < piece.length;) {
-      const room = SLICE_BYTES - size;
-      const part = from === 0 && piece.length <= room ? piece : piece.subarray(from, from + room);
-      slice.push(part);
-      size += part.length;
-      from += part.length;
-      if (size < SLICE_BYTES) continue;
-      yield slice.length === 1 ? part : Buffer.concat(slice);
-      slice = [];
-      size = 0;
-    }
-  }
-  if (size > 0) yield Buffer.concat(slice);
 }
 
 /**
- * Writes and waits until the client can receive more. Rejects with Cancelled if it disconnects, and disconnects a
- * client that reads nothing for `stallMs`.
+ * Writes and waits until the connection has taken the bytes, so that the caller may overwrite them. Rejects with
+ * Cancelled if the client disconnects, and disconnects a client that reads nothing for `stallMs`.
  */
 export function write(stream: Writable, bytes: Buffer | string, stallMs = STALL_TIMEOUT_MS): Promise<void> {
   // An HTTP/2 response has no `destroyed`, and emits no further event once it is closed.
-  const { destroyed } = stream instanceof Http2ServerResponse ? stream.stream : stream;
-  if (destroyed || stream.writableEnded) return Promise.reject(clientDisconnected());
-  if (stream.write(bytes)) return Promise.resolve();
+  const inner = stream instanceof Http2ServerResponse ? stream.stream : stream;
+  if (inner.destroyed || stream.writableEnded) return Promise.reject(clientDisconnected());
   return new Promise((resolve, reject) => {
     const settle = (isClosed: boolean): void => {
       clearTimeout(timer);
-      stream.off("drain", onDrain);
       stream.off("close", onClose);
       if (isClosed) reject(clientDisconnected());
       else resolve();
     };
-    const onDrain = (): void => settle(false);
     const onClose = (): void => settle(true);
     const timer = setTimeout(() => stream.destroy(), stallMs);
-    stream.once("drain", onDrain);
-    stream.once("close", onClose);
+    stream.on("close", onClose);
+    stream.write(bytes, (error) => settle(Boolean(error) || inner.destroyed));
   });
 }
 

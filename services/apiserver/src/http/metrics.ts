@@ -109,13 +109,13 @@ export function createApiMetrics(registry: Registry, cache: WatchCache, resource
     .gauge("kubernetes_build_info", "Build information.", ["git_version"] as const)
     .set(1, { git_version: `${KUBERNETES_VERSION}+trireme-${VERSION}` });
   return {
-    request({ dry_run, ...given }, code, seconds, isLong = false) {
-      const labels = { ...given, verb: ownValue(VERBS, given.verb) ?? "other" };
-      const { subresource, ...terminated } = labels;
-      total.inc({ ...labels, dry_run, code, component: "apiserver" });
-      if (TERMINATIONS.has(code)) terminations.inc({ ...terminated, code, component: "apiserver" });
+    request(given, code, seconds, isLong = false) {
+      const { group, version, resource, subresource, scope, dry_run } = given;
+      const [verb, component] = [ownValue(VERBS, given.verb) ?? "other", "apiserver"];
+      total.inc({ verb, group, version, resource, subresource, scope, dry_run, code, component });
+      if (TERMINATIONS.has(code)) terminations.inc({ verb, group, version, resource, scope, code, component });
       const lasts = isLong || given.verb === "watch" || isLongRunningSubresource(subresource);
-      if (!lasts) duration.observe(seconds, { ...labels, component: "apiserver" });
+      if (!lasts) duration.observe(seconds, { verb, group, version, resource, subresource, scope, component });
     },
     watched({ group, version, resource }, events) {
       watchEvents.inc({ group, version, resource }, events);

@@ -9,6 +9,7 @@ import { type NamedTarget, type PatchOptions, type Target, type Written, version
 import { isLongRunningSubresource, isStreamKind } from "../egress/pod-streams.ts";
 import { PATCH_MEDIA_TYPES } from "../registry/patching.ts";
 import { parseAnyBody, type ParsedBody } from "./body.ts";
+import { createBatch, isBatch } from "./create-batch.ts";
 import { STREAM_STALL_TIMEOUT_MS, flushHead, headerOf, type Exchange, warningHeaders, write } from "./exchange.ts";
 import type { ResourceProxy } from "./proxy/resource-proxy.ts";
 import { isTrue } from "../request/query.ts";
@@ -132,6 +133,7 @@ export class ResourceHandler {
     if (this.resourceMetrics.serves(target.resource)) {
       return this.resourceMetrics.serve(exchange, target, listOptions(query), format, this.now());
     }
+    if (verb === "create" && isBatch(exchange, target)) return createBatch(this.operations, exchange, target);
     switch (verb) {
       case "get":
         return this.get(exchange, withName(target), format);

@@ -1,9 +1,10 @@
 import type { IncomingMessage } from "node:http";
 import { type KubeObject, type Table, apiVersionOf, servedForm, statusOf } from "@trireme/api";
-import { sleep } from "@trireme/base";
+import { Throttle, sleep } from "@trireme/base";
 import { WatchPacer } from "@trireme/overload";
 import { integerOf } from "../request/query.ts";
 import { type EventType, type StoredObject, frameOf } from "../request/stored-object.ts";
+import { isComponent } from "../request/user.ts";
 import type { WatchItem, WatchSession } from "../registry/watch-session.ts";
 import { type Exchange, flushHead, nextTurn, writeAll } from "./exchange.ts";
 import { encodeEvent } from "./encoding.ts";
@@ -20,6 +21,12 @@ const INITIAL_END = { "k8s.io/initial-events-end": "true" };
 /** Process-wide, because all watches share one event loop. */
 const pacer = new WatchPacer();
 
+/** A pause ends early if the resource has not changed for this long, since its batch has stopped growing. */
+const QUIET_MS = 50;
+
+/** Informers queue their work anyway, so under sustained writes they receive ten batches per second. */
+const createComponentThrottle = (): Throttle => new Throttle(100, 32);
+
 /** The events of a watch in batches. An event is encoded when its function is called. */
 export type WatchBatches = AsyncIterable<readonly (() => readonly Buffer[])[]>;
 
@@ -28,7 +35,7 @@ export type WatchSender = (batches: WatchBatches) => Promise<void>;
 
 /** Runs a watch until the client disconnects, the timeout expires or the session ends. */
 export async function streamWatch(
-  { query, signal }: Exchange,
+  { caller, query, signal }: Exchange,
   of: Versions,
   session: WatchSession,
   format: Format,
@@ -44,7 +51,8 @@ export async function streamWatch(
   try {
     // The client may have disconnected while the session was opened.
     signal.throwIfAborted();
-    await send(batchesOf(session, encoderFor(of, format, query, now), onEvents));
+    const throttle = isComponent(caller.user) ? createComponentThrottle() : undefined;
+    await send(batchesOf(session, encoderFor(of, format, query, now), onEvents, throttle));
   } finally {
     clearTimeout(timer);
     signal.removeEventListener("abort", onGone);
@@ -52,12 +60,25 @@ export async function streamWatch(
   }
 }
 
-async function* batchesOf(session: WatchSession, encode: Encoder, onEvents: (count: number) => void): WatchBatches {
+async function* batchesOf(
+  session: WatchSession,
+  encode: Encoder,
+  onEvents: (count: number) => void,
+  throttle: Throttle | undefined,
+): WatchBatches {
   for (let items = await session.next(); items !== undefined; items = await session.next()) {
     onEvents(items.length);
     yield items.map((item) => () => encode(item));
-    const pauseMs = session.isBehind ? 0 : pacer.wrote(items.length, performance.now());
-    if (pauseMs > 0) await sleep(pauseMs);
+    if (session.isBehind) continue;
+    const now = performance.now();
+    await pause(session, now + Math.max(pacer.wrote(items.length, now), throttle?.reserve(now) ?? 0));
+  }
+}
+
+async function pause(session: WatchSession, until: number): Promise<void> {
+  for (let seen = -1; seen !== session.lastChange && until - performance.now() >= 1;) {
+    seen = session.lastChange;
+    await sleep(Math.min(QUIET_MS, until - performance.now()));
   }
 }
 

@@ -102,6 +102,11 @@ export class WatchSession {
     return this.initial.length > 0 || this.marksInitialEnd || this.isTruncated;
   }
 
+  /** The revision of the latest change of any object of the resource. */
+  get lastChange(): number {
+    return this.cache.of(this.scope.resource).lastChange;
+  }
+
   /** Waits for the next items. Returns undefined at the end of the watch. */
   async next(): Promise<readonly WatchItem[] | undefined> {
     for (;;) {
@@ -113,7 +118,7 @@ export class WatchSession {
         if (items.length === 0) continue;
       }
       if (items.length > 0) {
-        await this.scope.prepare?.(items.flatMap((item) => ("state" in item ? [item.state] : [])));
+        await this.scope.prepare?.(items.filter((item) => "state" in item).map(({ state }) => state));
         return items;
       }
       if (this.ended) return undefined;
@@ -199,7 +204,9 @@ export class WatchSession {
         if (this.unselected.length > 0) return [];
         continue;
       }
-      const items = this.unsent(events).flatMap((event) => this.itemOf(event) ?? []);
+      const items = this.unsent(events)
+        .map((event) => this.itemOf(event))
+        .filter((item) => item !== undefined);
       if (items.length > 0) return items;
     }
     if (!this.isBookmarkDue || this.ended || !this.cache.synced) return [];

@@ -21,13 +21,16 @@ export interface Encoded {
  * Invariant: `object` is immutable.
  */
 export class StoredObject {
+  /** The objects that were decoded within {@link withoutRetaining}. */
+  private static transient: StoredObject[] | undefined;
+
   readonly path: string;
   readonly revision: number;
   /** Set by the first selector that reads an encoded object. */
   attributes: Attributes | undefined;
   private kept: KubeObject | undefined;
   private encoded: Encoded | undefined;
-  private decoded: WeakRef<KubeObject> | undefined;
+  private decoded: { deref(): KubeObject | undefined } | undefined;
   private bytes: Buffer | undefined;
   /** The start and end of `managedFields` in the JSON. */
   private managedFields: readonly [number, number] | undefined;
@@ -44,6 +47,18 @@ export class StoredObject {
     else if (object !== undefined) this.decoded = new WeakRef(object);
   }
 
+  /** Runs `work`, and then drops the objects that it has decoded, so that they never reach the old generation. */
+  static withoutRetaining(work: () => void): void {
+    const outer = StoredObject.transient;
+    const decoded: StoredObject[] = (StoredObject.transient = []);
+    try {
+      work();
+    } finally {
+      StoredObject.transient = outer;
+      for (const state of decoded) state.decoded = undefined;
+    }
+  }
+
   get isEncoded(): boolean {
     return this.kept === undefined;
   }
@@ -52,7 +67,9 @@ export class StoredObject {
     const known = this.kept ?? this.decoded?.deref();
     if (known !== undefined) return known;
     const object = this.readOnce();
-    this.decoded = new WeakRef(object);
+    const { transient } = StoredObject;
+    this.decoded = transient === undefined ? new WeakRef(object) : { deref: () => object };
+    transient?.push(this);
     return object;
   }
 

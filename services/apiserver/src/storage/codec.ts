@@ -37,7 +37,7 @@ export function encodeObject(object: KubeObject, format = FORMAT_MSGPACK): Uint8
     );
   }
   const payload = format === FORMAT_GZIP ? gzipSync(body, { level: constants.Z_BEST_SPEED }) : body;
-  const value = new Uint8Array(payload.length + 2);
+  const value = Buffer.allocUnsafe(payload.length + 2);
   value[0] = format;
   value[1] = OPEN;
   value.set(payload, 2);

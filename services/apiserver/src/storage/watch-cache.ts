@@ -334,8 +334,10 @@ export class WatchCache {
       const next = type !== "put" ? undefined : isOwn ? own : stored(parsed, kv.value, kv.modRevision);
       const event = cache.apply(parsed.path, kv.modRevision, next, uncompressedBytes(kv.value));
       if (event === undefined) continue;
-      for (const listener of this.listeners.get(parsed.resourceId) ?? []) listener.onEvent(event);
-      this.observer?.onEvent(parsed.resourceId, event, authors.get(kv.modRevision));
+      StoredObject.withoutRetaining(() => {
+        for (const listener of this.listeners.get(parsed.resourceId) ?? []) listener.onEvent(event);
+        this.observer?.onEvent(parsed.resourceId, event, authors.get(kv.modRevision));
+      });
     }
     this.advance(revision);
   }

@@ -13,7 +13,7 @@ import {
   referencesOf,
 } from "@trireme/api";
 import { managedIngresses, parseIngressOptions } from "@trireme/extensions";
-import type { StoredEvent } from "../../request/stored-object.ts";
+import type { StoredObject } from "../../request/stored-object.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 
 /** Objects referenced by a node's pods and its ingress proxy. */
@@ -25,15 +25,26 @@ export interface NodeReferences {
   hasVolume(node: string): boolean;
 }
 
+interface PodReferences {
+  readonly node: string;
+  readonly keys: readonly string[];
+}
+
 /** Maintains {@link NodeReferences} from the watch cache. */
 export class NodeGraph implements NodeReferences {
   private readonly cache: WatchCache;
   /** Per node, the number of its pods that reference each key. */
   private byNode = new Map<string, Map<string, number>>();
 
+  /** What each bound pod has added to {@link byNode}, by path. Saves decoding its previous state. */
+  private byPod = new Map<string, PodReferences>();
+
   constructor(cache: WatchCache) {
     this.cache = cache;
-    cache.subscribe(PODS, { onEvent: (event) => this.onEvent(event), onReset: () => this.rebuild() });
+    cache.subscribe(PODS, {
+      onEvent: ({ path, current }) => this.update(path, current),
+      onReset: () => this.rebuild(),
+    });
     this.rebuild();
   }
 
@@ -68,22 +79,26 @@ export class NodeGraph implements NodeReferences {
     return managedIngresses(users, classes).length > 0;
   }
 
-  private onEvent({ previous, current }: StoredEvent): void {
-    if (previous !== undefined) this.count(previous.object as Pod, -1);
-    if (current !== undefined) this.count(current.object as Pod, 1);
+  private update(path: string, state: StoredObject | undefined): void {
+    const before = this.byPod.get(path);
+    if (before !== undefined) this.count(before, -1);
+    const pod = state?.object as Pod | undefined;
+    if (!pod?.spec?.nodeName) return void this.byPod.delete(path);
+    const references = { node: pod.spec.nodeName, keys: [...referencesOf(pod)] };
+    this.byPod.set(path, references);
+    this.count(references, 1);
   }
 
   private rebuild(): void {
     this.byNode = new Map();
-    for (const { object } of this.cache.of(PODS).range("")) this.count(object as Pod, 1);
+    this.byPod = new Map();
+    for (const state of this.cache.of(PODS).range("")) this.update(state.path, state);
   }
 
-  private count(pod: Pod, by: 1 | -1): void {
-    const node = pod.spec?.nodeName;
-    if (node === undefined || node === "") return;
+  private count({ node, keys }: PodReferences, by: 1 | -1): void {
     const counts = this.byNode.get(node) ?? new Map<string, number>();
     this.byNode.set(node, counts);
-    for (const key of referencesOf(pod)) {
+    for (const key of keys) {
       const now = (counts.get(key) ?? 0) + by;
       if (now === 0) counts.delete(key);
       else counts.set(key, now);
