@@ -93,7 +93,7 @@ export function openComponentClients(
   return {
     identity: name,
     connect: (fence) => {
-      const created = createApiClient({ ...client, fence });
+      const created = createApiClient({ ...client, fence, batches: true });
       servers.addClient(created, apiServers);
       return created;
     },

@@ -57,11 +57,31 @@ describe("the event recorder", () => {
 
   it("writes few events while a burst continues, and all of them afterwards", async () => {
     const { created, recorder, settle } = setup();
-    for (let i = 0; i < 100; i++) recorder.normal({ ...POD, metadata: { name: `p${i}` } }, "Scheduled", "assigned");
-    await settle(4);
-    expect(created).toHaveLength(8);
+    for (let i = 0; i < 200; i++) {
+      recorder.normal({ ...POD, metadata: { name: `p${i}` } }, "Scheduled", "assigned");
+      if (i % 10 === 9) await settle(1);
+      if (i === 100) expect(created).toHaveLength(0);
+    }
+    expect(created).toHaveLength(64);
     await settle();
-    expect(created).toHaveLength(100);
+    expect(created).toHaveLength(200);
+  });
+
+  it("keeps up with a steady rate of events", async () => {
+    const { created, recorder, settle } = setup();
+    const perSecond = 50;
+    for (let i = 0; i < 60 * perSecond; i++) {
+      recorder.normal({ ...POD, metadata: { name: `p${i}` } }, "Scheduled", "assigned");
+      if (i % 10 === 9) await settle(1);
+    }
+    expect(created.length).toBeGreaterThanOrEqual((60 - 13) * perSecond);
+  });
+
+  it("does not defer a warning, and merges the repeats of a batch", async () => {
+    const { created, patched, recorder, settle } = setup();
+    for (let i = 0; i < 3; i++) recorder.warning(POD, "Unhealthy", "refused");
+    await settle(1);
+    expect([created, patched]).toMatchObject([[{ count: 3 }], []]);
   });
 
   it("increments the count of a repeated event", async () => {

@@ -1,5 +1,5 @@
 import { EVENTS, type Event, type KubeObject, type ObjectReference, formatTime } from "@trireme/api";
-import type { ApiClient } from "@trireme/client";
+import { type ApiClient, MAX_BATCH_ITEMS } from "@trireme/client";
 import { BoundedMap, BoundedQueue, type Clock, errorFrom, sleepOn } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 
@@ -29,14 +29,14 @@ export interface EventRecorderOptions {
 
 // Maximum number of queued events: enough for a burst of a few thousand pods.
 const MAX_QUEUED = 8192;
-// While a burst of more events than this continues, each write is delayed, unless the queue is half full.
-const BURST_EVENTS = 64;
-// A burst has ended after this time without a new event.
-const BURST_END_MS = 1000;
-// Maximum concurrent event writes. Kept low so that events do not delay other writes.
-const MAX_WRITERS = 2;
-// Delay before events are written, so that they do not compete with the writes they describe.
-const WRITE_AFTER_MS = 100;
+// Events wait until none was recorded for this long, so that they do not compete with the work they describe.
+const QUIET_MS = 500;
+// Maximum wait for such a pause. A warning or a half-full queue ends it at the next check.
+const MAX_WAIT_MS = 3000;
+const CHECK_MS = 100;
+// Without a pause, each wait is followed by this many batches, and by all events that are overdue.
+const BATCHES_IN_BURST = 4;
+const OVERDUE_MS = 10_000;
 // Maximum size of the event cache and of the per-object rate limiter cache.
 const MAX_CACHED = 2048;
 // A duplicate event within this window increments the original event's count, as in Kubernetes.
@@ -89,7 +89,8 @@ class EventWriter {
   private readonly queue = new BoundedQueue<PendingEvent>(MAX_QUEUED);
   private readonly written = new BoundedMap<string, WrittenEvent>(MAX_CACHED);
   private readonly buckets = new BoundedMap<string, Bucket>(MAX_CACHED);
-  private writers = 0;
+  private isDraining = false;
+  private queuedWarnings = 0;
   private serial = 0;
   private lastRecordedMs = 0;
   private stopped = false;
@@ -110,9 +111,8 @@ class EventWriter {
       return;
     }
     this.lastRecordedMs = clock.monotonic();
-    if (this.writers >= MAX_WRITERS) return;
-    this.writers += 1;
-    clock.after(WRITE_AFTER_MS, () => void this.drain());
+    if (event.type === "Warning") this.queuedWarnings += 1;
+    if (!this.isDraining) void this.drain();
   }
 
   stop(): void {
@@ -133,36 +133,47 @@ class EventWriter {
   }
 
   private async drain(): Promise<void> {
-    try {
-      for (let event = this.queue.shift(); event !== undefined && !this.stopped; event = this.queue.shift()) {
-        try {
-          await this.write(event);
-        } catch (thrown) {
-          // The event may not exist: create a new one on the next repetition instead of patching it.
-          this.written.delete(identity(event));
-          this.options.log.debug("failed to write event", { reason: event.reason, err: errorFrom(thrown) });
-        }
-        if (this.isInBurst()) await sleepOn(this.options.clock, WRITE_AFTER_MS);
+    const { clock } = this.options;
+    this.isDraining = true;
+    while (this.queue.size > 0) {
+      const deadline = clock.monotonic() + MAX_WAIT_MS;
+      do await sleepOn(clock, CHECK_MS);
+      while (this.mayWait() && clock.monotonic() < deadline);
+      for (let batches = 1; this.queue.size > 0; batches++) {
+        const batch = Array.from({ length: Math.min(MAX_BATCH_ITEMS, this.queue.size) }, () => this.queue.shift()!);
+        await this.writeBatch(batch);
+        const isOverdue = clock.now() - batch.at(-1)!.atMs > OVERDUE_MS;
+        if (batches >= BATCHES_IN_BURST && !isOverdue && this.mayWait()) break;
       }
-    } finally {
-      this.writers -= 1;
     }
+    this.isDraining = false;
   }
 
-  private isInBurst(): boolean {
-    const { size } = this.queue;
-    const continues = this.options.clock.monotonic() - this.lastRecordedMs < BURST_END_MS;
-    return continues && size > BURST_EVENTS && size < MAX_QUEUED / 2;
+  private mayWait(): boolean {
+    const isInBurst = this.options.clock.monotonic() - this.lastRecordedMs < QUIET_MS;
+    return isInBurst && this.queuedWarnings === 0 && this.queue.size < MAX_QUEUED / 2;
   }
 
-  private async write(event: PendingEvent): Promise<void> {
+  /** Writes events concurrently, so that the client combines them. Never rejects. */
+  private async writeBatch(batch: readonly PendingEvent[]): Promise<void> {
+    this.queuedWarnings -= batch.filter(({ type }) => type === "Warning").length;
+    const writes = [...Map.groupBy(batch, identity)].map(([key, repeats]) =>
+      this.write(key, repeats).catch((thrown: unknown) => {
+        // The event may not exist: create a new one on the next repetition instead of patching it.
+        this.written.delete(key);
+        this.options.log.debug("failed to write event", { reason: repeats[0]!.reason, err: errorFrom(thrown) });
+      }),
+    );
+    await Promise.all(writes);
+  }
+
+  private async write(key: string, repeats: readonly PendingEvent[]): Promise<void> {
     const { client, clock, host } = this.options;
-    const { component, object, type, reason, message, atMs } = event;
-    const key = identity(event);
+    const { component, object, type, reason, message, atMs } = repeats.at(-1)!;
     const before = this.written.get(key);
     const time = formatTime(atMs);
     if (before !== undefined && atMs - before.lastMs < REPEAT_WINDOW_MS) {
-      before.count += 1;
+      before.count += repeats.length;
       before.lastMs = atMs;
       const body = { count: before.count, lastTimestamp: time };
       await client.resource<Event>(EVENTS, before.namespace).patch(before.name, { type: "merge", body });
@@ -172,7 +183,7 @@ class EventWriter {
     this.serial += 1;
     const suffix = `${Math.floor(clock.now()).toString(16)}${this.serial.toString(16).padStart(4, "0")}`;
     const name = `${object.name}.${suffix}`;
-    this.written.set(key, { name, namespace, count: 1, lastMs: atMs });
+    this.written.set(key, { name, namespace, count: repeats.length, lastMs: atMs });
     await client.resource<Event>(EVENTS, namespace).create({
       apiVersion: "v1",
       kind: "Event",
@@ -184,9 +195,9 @@ class EventWriter {
       source: { component, ...(host === undefined ? {} : { host }) },
       reportingComponent: component,
       ...(host === undefined ? {} : { reportingInstance: host }),
-      firstTimestamp: time,
+      firstTimestamp: formatTime(repeats[0]!.atMs),
       lastTimestamp: time,
-      count: 1,
+      count: repeats.length,
     });
   }
 }

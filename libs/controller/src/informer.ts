@@ -5,6 +5,7 @@ import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { type InformerCommand, InformerCore, type InformerOutput } from "./informer-core.ts";
 import type { Change, Informer, ListWatch } from "./informer-types.ts";
 import { type InformerMetrics, informerMetrics } from "./metrics.ts";
+import { shareEqualParts } from "./share.ts";
 
 export interface InformerOptions<T extends ApiObject> {
   /** Resource name in logs and metrics. */
@@ -50,6 +51,8 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
   private readonly cleanups = new Set<() => void>();
   private request: AbortController | undefined;
   private cancelDelay: (() => void) | undefined;
+  /** A new object usually resembles the one before it. */
+  private lastStreamed: object | undefined;
   private listed = Promise.withResolvers<void>();
 
   constructor(options: InformerOptions<T>) {
@@ -106,7 +109,13 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
     if (this.core.hasSynced) this.listed = Promise.withResolvers();
     const { stream, registry, name } = this.options;
     if (stream !== undefined) {
-      const onMessage = (message: StreamMessage): void => this.handle(this.core.onStream(message));
+      const onMessage = (message: StreamMessage): void => {
+        if (message.kind === "event") {
+          shareEqualParts(message.object, this.core.store.get(message.key) ?? this.lastStreamed);
+          this.lastStreamed = message.object;
+        }
+        this.handle(this.core.onStream(message));
+      };
       const subscription = listen(stream.bus, stream.subject, streamCodec, onMessage, {
         ...(registry === undefined ? {} : { registry }),
         onInvalid: (err) => this.log.warn("dropped invalid stream message", { err }),

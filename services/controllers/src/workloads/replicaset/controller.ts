@@ -5,20 +5,28 @@ import {
   REPLICASETS,
   REPLICATIONCONTROLLERS,
   type ReplicaSet,
+  type ReplicaSetStatus,
   type ReplicationController,
   type Resource,
 } from "@trireme/api";
+import { BoundedMap } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { type ControllerContext, controlledBy, controllerKey, siblingsOf } from "../../shared/context.ts";
 import { controllerReference } from "../../shared/ownership.ts";
 import { PodController, type PodOwner, type SyncResult } from "../pod-controller.ts";
-import { decideReplicaSet, withReplicaFailure } from "./decide.ts";
+import { decideReplicaSet, isMinorProgress, withReplicaFailure } from "./decide.ts";
 import { podFromTemplate } from "./pod-from-template.ts";
+
+/** Minimum interval between reports of minor progress. Each costs a write of the Deployment too. */
+const PROGRESS_EVERY_MS = 1000;
+const MAX_PROGRESSING = 1024;
 
 /** Shared logic of the ReplicaSet and ReplicationController controllers: maintains the desired replica count. */
 abstract class ReplicasController<T extends PodOwner> extends PodController<T> {
   readonly workers = 8;
   private readonly kind: Resource<T>;
+  /** Monotonic time from which minor progress is reported again, by UID. */
+  private readonly progressDue = new BoundedMap<string | undefined, number>(MAX_PROGRESSING);
 
   constructor(context: ControllerContext, resource: Resource<T>, informer: Informer<T>) {
     super(context, resource, informer);
@@ -43,7 +51,18 @@ abstract class ReplicasController<T extends PodOwner> extends PodController<T> {
     const failure = deleteError ?? createError;
     const reason = deleteError === undefined ? "FailedCreate" : "FailedDelete";
     const condition = failure && ({ reason, message: failure.message } as const);
-    return { status: withReplicaFailure(status, condition, clock.now()), failure, requeueAfterMs };
+    const next = withReplicaFailure(status, condition, clock.now());
+    const delayMs = this.statusDelayMs(replicaSet, next);
+    if (delayMs === 0) return { status: next, failure, requeueAfterMs };
+    return { status: replicaSet.status!, failure, requeueAfterMs: delayMs };
+  }
+
+  private statusDelayMs({ metadata: { uid }, status }: ReplicaSet, next: ReplicaSetStatus): number {
+    if (!isMinorProgress(status, next)) return 0;
+    const now = this.context.clock.monotonic();
+    const delayMs = Math.max(0, (this.progressDue.get(uid) ?? now) - now);
+    if (delayMs === 0) this.progressDue.set(uid, now + PROGRESS_EVERY_MS);
+    return delayMs;
   }
 
   /** Returns the pods of all ReplicaSets of the same Deployment. */

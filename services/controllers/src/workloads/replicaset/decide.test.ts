@@ -1,7 +1,7 @@
 import type { Pod, ReplicaSet } from "@trireme/api";
 import { createPrng } from "@trireme/base";
 import { describe, expect, it } from "vitest";
-import { decideReplicaSet, withReplicaFailure } from "./decide.ts";
+import { decideReplicaSet, isMinorProgress, withReplicaFailure } from "./decide.ts";
 import { podFromTemplate } from "./pod-from-template.ts";
 
 const NOW = Date.parse("2026-11-22T10:00:00Z");
@@ -178,4 +178,16 @@ describe("podFromTemplate", () => {
       ownerReferences: [OWNER],
     });
   });
+});
+
+it.each([
+  ["one more of many", { readyReplicas: 11, availableReplicas: 11 }, true],
+  ["many more", { readyReplicas: 20 }, false],
+  ["the last pod", { readyReplicas: 30 }, false],
+  ["a pod that is no longer ready", { readyReplicas: 9 }, false],
+  ["a new generation", { readyReplicas: 11, observedGeneration: 2 }, false],
+  ["no change", {}, false],
+])("isMinorProgress: %s", (_, change, isMinor) => {
+  const before = { replicas: 30, readyReplicas: 10, availableReplicas: 10, observedGeneration: 1 };
+  expect(isMinorProgress(before, { ...before, ...change })).toBe(isMinor);
 });

@@ -6,6 +6,7 @@ import {
   findCondition,
 } from "@trireme/api";
 import { formatTime, isPodTerminal, labelSelectorMatches } from "@trireme/api";
+import { canonical } from "../../shared/canonical.ts";
 import { claim, isActive, isReady, msUntilAvailable } from "../../shared/ownership.ts";
 import { rankForDeletion } from "./rank.ts";
 
@@ -80,6 +81,23 @@ export function withReplicaFailure(
     lastTransitionTime: same && before.lastTransitionTime !== undefined ? before.lastTransitionTime : formatTime(now),
   };
   return { ...status, conditions: [...others, condition] };
+}
+
+/**
+ * Whether a status differs only by a few more ready pods, while three times as many are still starting. It may be
+ * written later, since a rollout has enough pods in progress.
+ */
+export function isMinorProgress(before: ReplicaSetStatus | undefined, after: ReplicaSetStatus): boolean {
+  if (before === undefined) return false;
+  const counts = ["readyReplicas", "availableReplicas"] as const;
+  const gains = counts.map((count) => (after[count] ?? 0) - (before[count] ?? 0));
+  const starting = after.replicas - (after.readyReplicas ?? 0);
+  const rest = (status: ReplicaSetStatus): string => canonical({ ...status, readyReplicas: 0, availableReplicas: 0 });
+  return (
+    gains.some((gain) => gain > 0) &&
+    gains.every((gain) => gain >= 0 && 3 * gain <= starting) &&
+    rest(before) === rest(after)
+  );
 }
 
 function statusOf(
