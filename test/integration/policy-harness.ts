@@ -83,7 +83,7 @@ const proxy = new ServiceProxy({
 });
 
 async function bind(sandbox: Sandbox): Promise<void> {
-  const cri = { listPodSandbox: async () => [], podSandboxProcess: async () => sandbox };
+  const cri = { listPodSandbox: async () => [], podSandboxProcess: async () => ({ ...sandbox, interfaces: {} }) };
   await new BridgePorts({ cri, warn: console.error }).bind({ id: "sandbox", ip: sandbox.ip });
   console.log("{}");
 }

@@ -54,6 +54,7 @@ export function createCri(options: { readonly socket: string; readonly observe?:
     // containerd restarts within 150 ms; gRPC's default backoff of one second would delay the reconnect.
     "grpc.initial_reconnect_backoff_ms": 100,
     "grpc.max_reconnect_backoff_ms": 1000,
+    "grpc.enable_channelz": 0,
   };
   const runtime = new RuntimeServiceClient(address, credentials.createInsecure(), channel);
   const images = new ImageServiceClient(address, credentials.createInsecure(), channel);
@@ -108,18 +109,27 @@ function sandboxOperations(call: Call, method: Methods<RuntimeServiceClient>) {
       const response = await call("podsandbox_status", READ_TIMEOUT_MS, method("podSandboxStatus"), request);
       return response.status!;
     },
-    /** Returns the IP of a sandbox, and the pid of its process. They are "" and 0 if it has none. */
+    /**
+     * Returns the IP of a sandbox, and the pid of its process. They are "" and 0 if it has none. containerd also reports
+     * the interfaces that the CNI plugins have set up, by name.
+     */
     podSandboxProcess: async (id: string) => {
       const request = { podSandboxId: id, verbose: true };
       const { info, status } = await call("podsandbox_status", READ_TIMEOUT_MS, method("podSandboxStatus"), request);
-      const { pid = 0 } = JSON.parse(info["info"] ?? "{}") as { pid?: number };
-      return { ip: status?.network?.ip ?? "", pid };
+      const { pid = 0, cniResult } = JSON.parse(info["info"] ?? "{}") as SandboxInfo;
+      return { ip: status?.network?.ip ?? "", pid, interfaces: cniResult?.Interfaces ?? {} };
     },
     listPodSandbox: async (filter?: DeepPartial<PodSandboxFilter>) => {
       const request = { filter: filter && PodSandboxFilter.fromPartial(filter as object) };
       return (await call("list_podsandbox", READ_TIMEOUT_MS, method("listPodSandbox"), request)).items;
     },
   };
+}
+
+/** The verbose status of a sandbox. `Sandbox` is the path of a network namespace, or empty for that of the node. */
+interface SandboxInfo {
+  readonly pid?: number;
+  readonly cniResult?: { readonly Interfaces?: Readonly<Record<string, { Mac?: string; Sandbox?: string }>> } | null;
 }
 
 function containerOperations(call: Call, method: Methods<RuntimeServiceClient>) {

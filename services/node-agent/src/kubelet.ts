@@ -249,7 +249,11 @@ export class Kubelet {
     });
     this.settings.start();
     this.archive.start();
-    api.pods.onChange(({ type, object }) => type === "modified" && this.live.update(object));
+    api.pods.onChange(({ type, object }) => {
+      if (type === "modified") this.live.update(object);
+      // The node may no longer read the ConfigMaps and Secrets of this pod, although its containers may still run.
+      else if (type === "deleted") void this.live.drop(object.metadata.uid ?? "");
+    });
     this.rotation.start();
     this.unwatch = watchRuntimeEvents({
       socket: config.criSocket,

@@ -42,6 +42,7 @@ export class ClusterConnection {
       tls,
       userAgent: `node-agent/${VERSION}`,
       http2: true,
+      batches: true,
       log,
       registry,
     });

@@ -9,6 +9,8 @@ import { maxDelayMs } from "./urgency.ts";
 
 /** Maximum concurrent status writes. Enough for a burst of pod starts without overloading the apiserver. */
 const MAX_WRITES = 16;
+/** Limits the batching delay of a pod whose status keeps changing. */
+const MAX_DELAY_MS = 10_000;
 /** Backoff after a failed write. Starts short because most failures are conflicts. */
 const RETRY_BACKOFF = { baseMs: 20, maxMs: 5000 };
 
@@ -34,8 +36,10 @@ interface Slot {
   failures: number;
   /** The pod returned by the last write. Reusing its resourceVersion avoids a read before the next write. */
   latest: Pod | undefined;
-  /** Cuts the batching delay short so that the pending status is written now. */
-  flush: (() => void) | undefined;
+  /** Monotonic time from which the batching delay of `wanted` counts. */
+  reportedAt: number;
+  /** Makes a delayed write compute its deadline again. */
+  wake: (() => void) | undefined;
 }
 
 export interface StatusWriterOptions {
@@ -54,6 +58,8 @@ export class StatusWriter implements StatusSink {
   private readonly options: StatusWriterOptions;
   private readonly slots = new Map<string, Slot>();
   private readonly writes = new Semaphore(MAX_WRITES);
+  /** Number of pods with an unwritten status. */
+  private queued = 0;
 
   constructor(options: StatusWriterOptions) {
     this.options = options;
@@ -65,8 +71,9 @@ export class StatusWriter implements StatusSink {
     this.slots.set(uid, slot);
     slot.pod = pod;
     slot.wanted = status;
-    if (delayOf(slot) === 0) slot.flush?.();
-    const { log } = this.options;
+    const { clock, log } = this.options;
+    slot.reportedAt = clock.monotonic();
+    slot.wake?.();
     if (slot.writing) return;
     slot.written = this.drain(uid, slot).catch((error: unknown) => {
       log.error("status writer failed", { err: error });
@@ -76,9 +83,10 @@ export class StatusWriter implements StatusSink {
   async remove(pod: Pod): Promise<void> {
     const { namespace = "default", name, uid } = pod.metadata;
     const slot = this.slots.get(uid ?? "");
-    if ((pod.metadata.finalizers ?? []).length > 0) {
-      slot?.flush?.();
-      await slot?.written;
+    if (slot !== undefined && (pod.metadata.finalizers ?? []).length > 0) {
+      slot.reportedAt = -Infinity;
+      slot.wake?.();
+      await slot.written;
     }
     this.delete(uid ?? "");
     const pods = this.options.client.resource<Pod>(PODS, namespace);
@@ -95,11 +103,12 @@ export class StatusWriter implements StatusSink {
     this.slots.delete(uid);
     if (slot === undefined) return;
     slot.wanted = undefined;
-    slot.flush?.();
+    slot.wake?.();
   }
 
   private async drain(uid: string, slot: Slot): Promise<void> {
     slot.writing = true;
+    this.queued += 1;
     try {
       while (slot.wanted !== undefined) {
         await this.delay(slot);
@@ -114,22 +123,30 @@ export class StatusWriter implements StatusSink {
       }
     } finally {
       slot.writing = false;
+      this.queued -= 1;
       if (slot.latest === undefined) this.slots.delete(uid);
     }
   }
 
-  /** Waits out the batching delay. An urgent status update ends the wait early. */
+  /** Waits until the newest status has lasted for its batching delay. */
   private async delay(slot: Slot): Promise<void> {
-    const delay = delayOf(slot);
-    if (delay === 0) return;
-    await new Promise<void>((resolve) => {
-      const cancel = this.options.clock.after(delay, resolve);
-      slot.flush = () => {
-        cancel();
-        resolve();
-      };
-    });
-    slot.flush = undefined;
+    const { clock } = this.options;
+    const latest = clock.monotonic() + MAX_DELAY_MS;
+    for (;;) {
+      const leftMs = Math.min(latest, slot.reportedAt + this.delayOf(slot)) - clock.monotonic();
+      if (leftMs < 1) return;
+      const { promise, resolve } = Promise.withResolvers<void>();
+      slot.wake = resolve;
+      const cancel = clock.after(leftMs, resolve);
+      await promise;
+      cancel();
+    }
+  }
+
+  private delayOf({ wanted, failures, pod, latest = pod }: Slot): number {
+    // No batching delay after a failed write.
+    if (wanted === undefined || failures > 0) return 0;
+    return maxDelayMs(latest.status, wanted, pod.metadata.deletionTimestamp !== undefined, this.queued);
   }
 
   /** Writes the status. Returns true if it was written or is obsolete, and false if the write must be retried. */
@@ -159,14 +176,16 @@ export class StatusWriter implements StatusSink {
 
 function newSlot(pod: Pod): Slot {
   const written = Promise.resolve();
-  return { pod, wanted: undefined, writing: false, written, failures: 0, latest: undefined, flush: undefined };
-}
-
-function delayOf(slot: Slot): number {
-  // No batching delay after a failed write.
-  if (slot.wanted === undefined || slot.failures > 0) return 0;
-  const isTerminating = slot.pod.metadata.deletionTimestamp !== undefined;
-  return maxDelayMs((slot.latest ?? slot.pod).status, slot.wanted, isTerminating);
+  return {
+    pod,
+    wanted: undefined,
+    writing: false,
+    written,
+    failures: 0,
+    latest: undefined,
+    reportedAt: 0,
+    wake: undefined,
+  };
 }
 
 /** Returns the cached copy of the pod with the highest resourceVersion. */

@@ -38,3 +38,15 @@ describe("maxDelayMs", () => {
     expect(maxDelayMs(written, next, true)).toBeGreaterThan(1000);
   });
 });
+
+it("delays longer while many pods start, but less for an address, and never for readiness", () => {
+  const creating = status("Pending", "False", "ContainerCreating");
+  const next = [creating, { ...creating, podIP: "10.244.0.2" }, status("Running", "True")];
+  expect(next.map((one) => maxDelayMs(undefined, one, false, 100))).toEqual([7500, 3000, 0]);
+});
+
+it("reports the address of a pod with init containers soon, also in a burst", () => {
+  const written = status("Pending", "False", "PodInitializing");
+  const next = { ...written, podIP: "10.244.0.2", initContainerStatuses: written.containerStatuses! };
+  expect(maxDelayMs(written, next, false, 100)).toBe(200);
+});

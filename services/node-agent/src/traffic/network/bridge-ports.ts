@@ -97,7 +97,7 @@ export class BridgePorts {
     const ip = parseIpv4(sandbox.ip);
     // A sandbox on the node's network has no IP.
     if (ip === undefined) return;
-    const port = await readPort(sandbox.pid, ip);
+    const port = reportedPort(sandbox.interfaces, ip) ?? (await readPort(sandbox.pid, ip));
     try {
       await runTool("nft", ["-f", "-"], renderPort(port));
     } catch (error) {
@@ -106,6 +106,15 @@ export class BridgePorts {
     }
     this.bound.set(ip, id);
   }
+}
+
+type Interfaces = Awaited<ReturnType<Cri["podSandboxProcess"]>>["interfaces"];
+
+/** Returns the port that the runtime reports, which saves three processes per pod. Pure. */
+export function reportedPort(interfaces: Interfaces, ip: Ipv4): BridgePort | undefined {
+  const mac = interfaces["eth0"]?.Mac;
+  const devices = Object.keys(interfaces).filter((name) => name.startsWith("veth") && !interfaces[name]!.Sandbox);
+  return mac && devices.length === 1 ? { device: devices[0]!, mac, ip } : undefined;
 }
 
 /** Reads the port of the sandbox with this process. Only a pod with NET_ADMIN can change its interface. */
