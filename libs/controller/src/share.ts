@@ -1,4 +1,4 @@
-type Node = Record<string, unknown>;
+type JsonObject = Record<string, unknown>;
 
 /**
  * Replaces the parts of the JSON value `fresh` that equal those of `like` by references to them, in place. Returns
@@ -17,8 +17,8 @@ export function shareEqualParts(fresh: unknown, like: unknown): boolean {
     const key = keys[i]!;
     if (key !== others[i]) isEqual = false;
     if (!isEqual && !Object.hasOwn(like, key)) continue;
-    const other = (like as Node)[key];
-    if (shareEqualParts((fresh as Node)[key], other)) (fresh as Node)[key] = other;
+    const other = (like as JsonObject)[key];
+    if (shareEqualParts((fresh as JsonObject)[key], other)) (fresh as JsonObject)[key] = other;
     else isEqual = false;
   }
   return isEqual;

@@ -69,7 +69,7 @@ export interface ConfChange {
 interface Envelope {
   readonly from: NodeId;
   readonly to: NodeId;
-  /** The sender's term; 0 in `prop`, `propRefused` and `transferLeader`, and in `readIndex` from release 0.2.0. */
+  /** The sender's term; 0 in `prop`, `propRefused` and `transferLeader`. Release 0.2.0 sends 0 in `readIndex` too. */
   readonly term: number;
 }
 

@@ -39,8 +39,7 @@ export function admissionChain(plugins: readonly AdmissionPlugin[]): AdmissionCh
     mutate(request) {
       let { object } = request;
       for (const { appliesTo, mutate } of plugins) {
-        if (mutate !== undefined && appliesTo(request))
-          object = mutate(object === request.object ? request : { ...request, object });
+        if (mutate !== undefined && appliesTo(request)) object = mutate({ ...request, object });
       }
       return object;
     },

@@ -1,8 +1,8 @@
 import { statusOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { BATCH_MEDIA_TYPE, MAX_BATCH_ITEMS } from "@trireme/client";
-import { objectRefOf } from "../audit/request-audit.ts";
-import type { ResourceOperations } from "../pipeline/operations.ts";
+import { type RequestAudit, objectRefOf } from "../audit/request-audit.ts";
+import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { Target } from "../request/request.ts";
 import { isComponent } from "../request/user.ts";
 import { parseAnyBody } from "./body.ts";
@@ -17,30 +17,26 @@ export function isBatch({ caller, request }: Exchange, { resource, served = reso
 }
 
 /**
- * Creates the objects of a JSON array. Each is admitted, fenced, audited and committed like a request of its own.
+ * Creates the objects of a JSON array. Each is authorized, admitted, fenced, audited and committed separately.
  * Responds with a line of JSON for each: the object, or the Status of its failure.
  */
-export async function createBatch(operations: ResourceOperations, exchange: Exchange, target: Target): Promise<void> {
+export async function createBatch(pipeline: RequestPipeline, exchange: Exchange, target: Target): Promise<void> {
   const { caller, query, request, response } = exchange;
   const options = writeOptions(query, "CreateOptions");
   const { value: items } = await parseAnyBody(await exchange.body(), "application/json", caller.user);
   if (!Array.isArray(items) || items.length > MAX_BATCH_ITEMS) {
     throw new TriremeError("BadRequest", `a batch must be an array of at most ${MAX_BATCH_ITEMS} objects`);
   }
-  const create = async (item: unknown): Promise<Buffer> => {
-    const audit = exchange.audit.nested(request.url ?? "/", "create");
-    audit.received("create", objectRefOf(target));
-    audit.requestBody(item);
-    try {
-      const { object, stored } = await operations.create(caller, target, item, options);
-      audit.responseBody(object);
-      audit.completed(201);
-      return stored?.json ?? encode(object, "json");
-    } catch (thrown) {
-      audit.failed(thrown);
-      return encode(statusOf(thrown), "json");
-    }
+  const audit = (verb: string): RequestAudit => {
+    const nested = exchange.audit.nested(request.url ?? "/", verb);
+    nested.received(verb, objectRefOf(target));
+    return nested;
   };
+  const create = (item: unknown): Promise<Buffer> =>
+    pipeline.create({ ...caller, audit }, target, item, options).then(
+      ({ object, stored }) => stored?.json ?? encode(object, "json"),
+      (thrown: unknown) => encode(statusOf(thrown), "json"),
+    );
   const lines = await Promise.all(items.map(create));
   await sendPieces(
     response,

@@ -6,7 +6,7 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 import { sendBytes } from "./exchange.ts";
 import { type Authorize, type Route, get } from "./routes.ts";
 
-/** Intervals between store probes, with and without readiness checks. Each probe costs a round of Raft heartbeats. */
+/** Intervals between store probes, with and without readiness checks. Each probe costs a ReadIndex request. */
 const PROBE_EVERY_MS = 1000;
 const IDLE_PROBE_EVERY_MS = 4000;
 

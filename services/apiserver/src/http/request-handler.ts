@@ -85,12 +85,8 @@ export class RequestHandler {
     const { clock, metrics, pacer } = this.parts;
     const started = clock.monotonic();
     const closed = new AbortController();
-    let release: (() => void) | undefined;
-    const onClose = (): void => {
-      closed.abort(CLOSED);
-      release?.();
-    };
-    response.on("close", onClose).on("error", onClose);
+    response.on("close", () => closed.abort(CLOSED));
+    response.on("error", () => closed.abort(CLOSED));
     const resources = new RequestResources(clock, (ms) => this.fail(request, response, timedOut(ms), closed.signal));
     resources.limitTime(UNAUTHENTICATED_TIMEOUT_MS);
     const labels: { current: RequestLabels } = { current: { ...NO_RESOURCE, verb: request.method ?? "" } };
@@ -129,7 +125,7 @@ export class RequestHandler {
       );
       // Hold seats and memory until the client has read the response. Upgraded connections have already ended here.
       if (closed.signal.aborted || upgrade !== undefined) resources.release();
-      else release = () => resources.release();
+      else closed.signal.addEventListener("abort", () => resources.release(), { once: true });
     }
   }
 

@@ -83,7 +83,7 @@ async function resourceInfoOf(path: string, catalog: LiveCatalog): Promise<Omit<
 
 /** Removes one trailing slash, except from `/`. */
 export function withoutSlash(path: string): string {
-  return path.length > 1 && path.endsWith("/") && !path.endsWith("//") ? path.slice(0, -1) : path;
+  return path.replace(/(?<=[^/])\/$/, "");
 }
 
 /** The error for an unknown path, in Kubernetes' wording. */
@@ -101,7 +101,7 @@ const NOT_IN_NAMES = /^\.{1,2}$|[/%\u0000-\u001f\u007f]/;
 export function decodePart(part: string): string {
   let name: string;
   try {
-    name = part.includes("%") ? decodeURIComponent(part) : part;
+    name = decodeURIComponent(part);
   } catch (thrown) {
     throw new TriremeError("BadRequest", `the path segment "${part}" is not valid percent-encoding`, { cause: thrown });
   }

@@ -2,7 +2,7 @@ import type { IncomingMessage } from "node:http";
 import { TriremeError, ownValue } from "@trireme/base";
 import { groupResource } from "@trireme/api";
 import type { ApiMetrics } from "./metrics.ts";
-import { type AccessControl, isCreateOnly } from "../pipeline/access-control.ts";
+import { isCreateOnly } from "../pipeline/access-control.ts";
 import type { ResourceOperations } from "../pipeline/operations.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { type NamedTarget, type PatchOptions, type Target, type Written, versionsOf } from "../request/request.ts";
@@ -83,7 +83,7 @@ const RETURNED_ON_DELETE: ReadonlySet<string> = new Set([
 
 /** Serves requests for resources. */
 export class ResourceHandler {
-  private readonly access: AccessControl;
+  private readonly pipeline: RequestPipeline;
   private readonly operations: ResourceOperations;
   private readonly now: () => number;
   private readonly resourceMetrics: ResourceMetrics;
@@ -91,14 +91,14 @@ export class ResourceHandler {
   private readonly metrics: Pick<ApiMetrics, "watched">;
 
   constructor(
-    { access, operations }: RequestPipeline,
+    pipeline: RequestPipeline,
     resourceMetrics: ResourceMetrics,
     proxy: ResourceProxy,
     metrics: Pick<ApiMetrics, "watched">,
     now: () => number,
   ) {
-    this.access = access;
-    this.operations = operations;
+    this.pipeline = pipeline;
+    this.operations = pipeline.operations;
     this.metrics = metrics;
     this.resourceMetrics = resourceMetrics;
     this.proxy = proxy;
@@ -109,7 +109,7 @@ export class ResourceHandler {
   async receive({ caller, query, method, body }: Exchange, info: RequestInfo, verb: string): Promise<void> {
     checkMethod(method, info);
     if (info.subresource === undefined && !info.resource.verbs.includes(verb)) throw methodNotAllowed(method, info);
-    await this.access.authorize(caller, verb, targetOf(info), query.get("fieldSelector") ?? undefined);
+    await this.pipeline.access.authorize(caller, verb, targetOf(info), query.get("fieldSelector") ?? undefined);
     if (hasBody(verb, info)) await body();
   }
 
@@ -133,7 +133,7 @@ export class ResourceHandler {
     if (this.resourceMetrics.serves(target.resource)) {
       return this.resourceMetrics.serve(exchange, target, listOptions(query), format, this.now());
     }
-    if (verb === "create" && isBatch(exchange, target)) return createBatch(this.operations, exchange, target);
+    if (verb === "create" && isBatch(exchange, target)) return createBatch(this.pipeline, exchange, target);
     switch (verb) {
       case "get":
         return this.get(exchange, withName(target), format);

@@ -4,8 +4,8 @@
  */
 export const SLICE_BYTES = 63 * 1024;
 
-/** Shorter slices come from Node's pool of small buffers. */
-const MIN_REUSED_BYTES = 4096;
+/** Shorter slices would waste most of a block, for each of the watches that send an event at once. */
+const MIN_REUSED_BYTES = SLICE_BYTES / 2;
 const MAX_FREE_BLOCKS = 32;
 
 /** Without reuse, a list would allocate its whole size, and cause a full garbage collection every few lists. */

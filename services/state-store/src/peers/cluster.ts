@@ -53,13 +53,17 @@ export class Cluster {
 
   /** The member or remote with this ID, unless it was removed. */
   peer(id: bigint): MemberInfo | undefined {
-    const peer = this.store.members.get(id) ?? (this.isRemoved(id) ? undefined : this.remotes.get(id));
+    const peer = this.find(id);
     return peer && this.located(peer);
   }
 
   /** Whether {@link peer} finds this ID. */
   has(id: bigint): boolean {
-    return this.store.members.get(id) !== undefined || (this.remotes.has(id) && !this.isRemoved(id));
+    return this.find(id) !== undefined;
+  }
+
+  private find(id: bigint): MemberInfo | undefined {
+    return this.store.members.get(id) ?? (this.isRemoved(id) ? undefined : this.remotes.get(id));
   }
 
   /** Records the URLs that an authenticated peer advertises. Returns whether it has moved from its known address. */

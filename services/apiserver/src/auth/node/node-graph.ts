@@ -36,7 +36,7 @@ export class NodeGraph implements NodeReferences {
   /** Per node, the number of its pods that reference each key. */
   private byNode = new Map<string, Map<string, number>>();
 
-  /** What each bound pod has added to {@link byNode}, by path. Saves decoding its previous state. */
+  /** The references of each bound pod, by path. Saves decoding its previous state. */
   private byPod = new Map<string, PodReferences>();
 
   constructor(cache: WatchCache) {

@@ -1,5 +1,5 @@
 import type { Pod, PodStatus } from "@trireme/api";
-import { TriremeError, systemClock } from "@trireme/base";
+import { ManualClock, TriremeError, systemClock } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
@@ -86,4 +86,23 @@ describe("StatusWriter", () => {
     await new Promise((resolve) => setTimeout(resolve, 50));
     expect(api.writes).toEqual([]);
   });
+});
+
+it("writes the status of a terminating pod within 2 s, even if it keeps changing", async () => {
+  const clock = new ManualClock();
+  const written: Pod[] = [];
+  const updateStatus = async (next: Pod): Promise<Pod> => {
+    written.push(next);
+    return next;
+  };
+  const client = { resource: () => ({ updateStatus }) } as unknown as ApiClient;
+  const writer = new StatusWriter({ client, pods: { get: () => undefined }, clock, log: silentLogger });
+  const metadata = { name: "a", uid: "u", deletionTimestamp: "2026-11-22T10:00:00Z" };
+  for (const message of ["first", "second"]) {
+    writer.report({ metadata, spec: { containers: [] } }, { message });
+    await new Promise(setImmediate);
+    clock.advance(1000);
+    await new Promise(setImmediate);
+  }
+  expect(written.map(({ status }) => status?.message)).toEqual(["second"]);
 });

@@ -69,10 +69,11 @@ export class StatusWriter implements StatusSink {
     const { uid = "" } = pod.metadata;
     const slot = this.slots.get(uid) ?? newSlot(pod);
     this.slots.set(uid, slot);
+    const { clock, log } = this.options;
+    // The delay of a terminating pod does not restart, since it also applies to changes of readiness.
+    if (slot.wanted === undefined || pod.metadata.deletionTimestamp === undefined) slot.reportedAt = clock.monotonic();
     slot.pod = pod;
     slot.wanted = status;
-    const { clock, log } = this.options;
-    slot.reportedAt = clock.monotonic();
     slot.wake?.();
     if (slot.writing) return;
     slot.written = this.drain(uid, slot).catch((error: unknown) => {

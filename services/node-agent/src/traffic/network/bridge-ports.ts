@@ -110,7 +110,7 @@ export class BridgePorts {
 
 type Interfaces = Awaited<ReturnType<Cri["podSandboxProcess"]>>["interfaces"];
 
-/** Returns the port that the runtime reports, which saves three processes per pod. Pure. */
+/** Returns the port that the runtime reports, which saves two processes per pod. Pure. */
 export function reportedPort(interfaces: Interfaces, ip: Ipv4): BridgePort | undefined {
   const mac = interfaces["eth0"]?.Mac;
   const devices = Object.keys(interfaces).filter((name) => name.startsWith("veth") && !interfaces[name]!.Sandbox);
