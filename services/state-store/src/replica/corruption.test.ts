@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { MvccStore, putOp } from "@trireme/mvcc";
 import { silentLogger } from "@trireme/telemetry";
 import { CorruptionCheck, UNKNOWN_MEMBER, findCorruptMembers } from "./corruption.ts";
@@ -60,5 +60,42 @@ describe("the check at startup", () => {
     expect(await members(1)[1]!.differsFromMajority()).toBe(false);
     // The other members have not reached this revision yet.
     expect(await members(3)[2]!.differsFromMajority()).toBeUndefined();
+  });
+});
+
+describe("the periodic check", () => {
+  /** Returns the alarms of a check in which member 3 differs, and member 2 has no hash for its first requests. */
+  async function alarmsWith(lateRequests: number): Promise<bigint[]> {
+    const store = new MvccStore();
+    store.apply(1, putOp("k", Uint8Array.of(1)));
+    const { revision } = store;
+    const alarms: bigint[] = [];
+    const check: CorruptionCheck = new CorruptionCheck({
+      ...{ store, self: 1n, periodMs: 0, log: silentLogger },
+      request: async (to) => {
+        const value = { known: to === 3n || lateRequests-- <= 0, hash: check.hashAt(revision)! + Number(to === 3n) };
+        return { $case: "compactionHash", value };
+      },
+      isLeader: () => true,
+      voters: () => [1n, 2n, 3n],
+      raiseAlarm: async (member) => alarms.push(member),
+      ready: () => Promise.resolve(),
+      onSelfCorrupt: () => undefined,
+    });
+    const compact = { type: "compact", revision } as const;
+    check.applied(compact, store.apply(2, compact));
+    await expect.poll(() => check.hashAt(revision)).toBeDefined();
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    await Promise.all([check.check(), vi.runAllTimersAsync()]);
+    return alarms;
+  }
+
+  it("waits for a member that is still hashing, to identify the corrupt one", async () => {
+    expect(await alarmsWith(2)).toEqual([3n]);
+  });
+
+  it("raises an alarm for the cluster if that member never responds", async () => {
+    expect(await alarmsWith(Infinity)).toEqual([UNKNOWN_MEMBER]);
   });
 });

@@ -12,6 +12,9 @@ const KEPT_HASHES = 10;
 const START_ROUNDS = 10;
 const START_RETRY_MS = 1000;
 
+/** Delays between the attempts to complete a comparison that has no majority yet. */
+const UNDECIDED_RETRIES_MS = [100, 200, 400, 800, 1600, 3200];
+
 /** Timeout for fetching a hash from a peer. */
 const REQUEST_TIMEOUT_MS = 5000;
 
@@ -162,7 +165,13 @@ export class CorruptionCheck {
     const { voters, log, raiseAlarm } = this.options;
     const ids = voters();
     const request = { $case: "compactionHash", value: { revision: BigInt(revision) } } as const;
-    const hashes = await this.collect(ids, own, request);
+    let hashes = await this.collect(ids, own, request);
+    // The deciding member may still be hashing, and an alarm for an unknown member must be disarmed by hand.
+    for (const delayMs of UNDECIDED_RETRIES_MS) {
+      if (hashes.size === ids.length || !findCorruptMembers(hashes, ids.length).includes(UNKNOWN_MEMBER)) break;
+      await sleep(delayMs);
+      hashes = new Map([...hashes, ...(await this.collect(ids, own, request))]);
+    }
     for (const member of findCorruptMembers(hashes, ids.length)) {
       const all = [...hashes].map(([id, hash]) => `${hex(id)}=${hash}`).join(" ");
       log.error("members have different data", { revision, member: hex(member), hashes: all });
