@@ -1,3 +1,4 @@
+import { getHeapStatistics } from "node:v8";
 import { Worker } from "node:worker_threads";
 import { type Clock, TriremeError, assert, backoffDelay } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
@@ -10,6 +11,9 @@ const HEALTHY_AFTER_MS = 30_000;
 
 /** How long a worker may take to release its Leases and exit, before it is terminated. */
 const STOP_TIMEOUT_MS = 4000;
+
+/** With a limit of 2 GiB or more, V8 lets a heap grow fourfold between collections instead of twofold. */
+const HEAP_LIMIT_MIB = 2000;
 
 /** How long a worker may take to render its metrics. */
 const METRICS_TIMEOUT_MS = 2000;
@@ -81,6 +85,9 @@ export class SupervisedWorker {
       eval: true,
       argv: [...argv],
       workerData: { program },
+      resourceLimits: {
+        maxOldGenerationSizeMb: Math.min(HEAP_LIMIT_MIB, getHeapStatistics().heap_size_limit / 2 ** 20),
+      },
     });
     this.worker = worker;
     this.log.info("worker started");
