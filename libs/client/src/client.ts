@@ -1,4 +1,4 @@
-import { TriremeError } from "@trireme/base";
+import { Semaphore, TriremeError } from "@trireme/base";
 import { CreateBatcher } from "./create-batcher.ts";
 import { collectionPath, objectPath, queryString } from "./paths.ts";
 import { errorFromResponse } from "./status-error.ts";
@@ -32,6 +32,8 @@ export type ClientOptions = TransportOptions & {
   readonly fence?: () => string | undefined;
   /** Combines concurrent creates into one request. Only for the identities of components. */
   readonly batches?: true;
+  /** Maximum writes in flight; each object of a batch counts. Further writes wait, so callers must bound them. */
+  readonly maxWrites?: number;
 };
 
 const PATCH_TYPES: Readonly<Record<PatchType, string>> = {
@@ -45,13 +47,14 @@ const METADATA_ONLY = "application/json;as=PartialObjectMetadataList;v=v1;g=meta
 
 /** Creates a client for all apiservers of a cluster. Connects on the first request. */
 export function createApiClient(options: ClientOptions): ApiClient & ServerSwitch & StreamingClient {
-  const { token } = options;
-  return clientOn(new Transport(options), options, token === undefined ? {} : { authorization: `Bearer ${token}` });
+  const { token, maxWrites = Infinity } = options;
+  const shared = { ...options, writes: new Semaphore(maxWrites) };
+  return clientOn(new Transport(options), shared, token === undefined ? {} : { authorization: `Bearer ${token}` });
 }
 
 function clientOn(
   transport: Transport,
-  options: Pick<ClientOptions, "userAgent" | "fence" | "batches">,
+  options: Pick<ClientOptions, "userAgent" | "fence" | "batches"> & { readonly writes: Semaphore },
   extraHeaders: Readonly<Record<string, string>> = {},
 ): ApiClient & ServerSwitch & StreamingClient {
   function headersFor(method: string, extra: Readonly<Record<string, string>> = {}): Record<string, string | number> {
@@ -77,11 +80,12 @@ function clientOn(
     if (batcher === undefined) return requestJson(client, "POST", path, { body: object });
     // The term may end before the batch is sent, so the fence is read now.
     const common = headersFor("POST");
-    return batcher.create(`${path} ${common["trireme-fence"]}`, object, (text, type) => {
+    const post = (text: string, type: string): Promise<RawResponse> => {
       const body = Buffer.from(text);
       const headers = { ...common, "content-type": type, "content-length": body.length };
       return transport.call({ method: "POST", path, headers, body });
-    });
+    };
+    return options.writes.run(() => batcher.create(`${path} ${common["trireme-fence"]}`, object, post));
   }
 
   const client: ApiClient & ServerSwitch & StreamingClient = {
@@ -94,7 +98,9 @@ function clientOn(
         ...(body === undefined ? {} : { "content-type": "application/json", "content-length": String(body.length) }),
         ...request.headers,
       });
-      return transport.call({ method, path, headers, ...(body === undefined ? {} : { body }) }, request);
+      const call = (): Promise<RawResponse> =>
+        transport.call({ method, path, headers, ...(body === undefined ? {} : { body }) }, request);
+      return method === "GET" ? call() : options.writes.run(call);
     },
     stream: (path) => streamBody(transport, path, headersFor("GET", { accept: "application/json, */*" })),
     upgradeOptions: () => ({

@@ -9,6 +9,9 @@ import { type Logger, type Registry, createRegistry } from "@trireme/telemetry";
 import { ServerDirectory } from "./server-directory.ts";
 import { type LeasePort, leasesOf } from "./election-lease.ts";
 
+/** A component has 200 seats for writes on a server. The rest stay free for the renewal of its Lease. */
+const MAX_WRITES = 128;
+
 export interface ComponentClientsOptions {
   /** Server name, used as the leader election identity. */
   readonly name: string;
@@ -93,7 +96,7 @@ export function openComponentClients(
   return {
     identity: name,
     connect: (fence) => {
-      const created = createApiClient({ ...client, fence, batches: true });
+      const created = createApiClient({ ...client, fence, batches: true, maxWrites: MAX_WRITES });
       servers.addClient(created, apiServers);
       return created;
     },

@@ -3,7 +3,8 @@ import { join } from "node:path";
 import { EVENTS, type Event } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import { BATCH_MEDIA_TYPE, MAX_BATCH_ITEMS, createApiClient } from "@trireme/client";
-import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { InFlightLimits } from "@trireme/overload";
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 
 let server: ServerFixture;
@@ -74,6 +75,13 @@ it("authorizes and limits a batch", async () => {
   for (const body of [{}, Array.from({ length: MAX_BATCH_ITEMS + 1 }, () => ({}))]) {
     expect((await post("scheduler", "events", body)).status).toBe(400);
   }
+});
+
+it("takes a seat for each object", async () => {
+  const admit = vi.spyOn(InFlightLimits.prototype, "admit");
+  onTestFinished(() => admit.mockRestore());
+  expect(await createAll("scheduler", ["s1", "s2", "s3"])).toEqual(["s1", "s2", "s3"]);
+  expect(admit.mock.calls.reduce((sum, [, seat, count = 1]) => sum + (seat === "mutating" ? count : 0), 0)).toBe(3);
 });
 
 it("admits and audits each object", async () => {

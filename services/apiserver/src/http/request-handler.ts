@@ -15,6 +15,7 @@ import { ANONYMOUS, type User, flowOf } from "../request/user.ts";
 import type { AggregatedApi, AggregatedApis } from "./aggregation/aggregated-apis.ts";
 import { auditedPath } from "./audited-path.ts";
 import { readBody } from "./body.ts";
+import { createBatch, isBatch } from "./create-batch.ts";
 import {
   type Exchange,
   type Request,
@@ -27,7 +28,7 @@ import {
 } from "./exchange.ts";
 import type { ApiMetrics, RequestLabels } from "./metrics.ts";
 import { type RequestInfo, noSuchPath, resolveRequest, targetOfRequest } from "./request-info.ts";
-import { type ResourceHandler, hasBody, isLongRunning, verbOf } from "./resource-handler.ts";
+import { type ResourceHandler, hasBody, isLongRunning, targetOf, verbOf } from "./resource-handler.ts";
 import type { Route, RouteTable } from "./routes.ts";
 import { authorizationIn } from "./web-socket.ts";
 
@@ -276,17 +277,19 @@ export class RequestHandler {
     const seat = isLong ? "longRunning" : verb === "get" || verb === "list" ? "readOnly" : "mutating";
     // Charge seats to the authenticated user, so that impersonation cannot bypass per-user limits.
     const user = exchange.caller.actor ?? exchange.caller.user;
-    const takeSeat = (): void => resources.add(limits.admit(flowOf(user), seat));
+    const takeSeats = (count: number): void => resources.add(limits.admit(flowOf(user), seat, count));
     if (hasBody(verb, info)) {
       // Take the seat only after the body has arrived, so that slow clients cannot occupy seats.
       await handler.receive(exchange, info, verb);
-      takeSeat();
+      takeSeats(1);
     } else {
-      takeSeat();
+      takeSeats(1);
       await handler.receive(exchange, info, verb);
     }
     if (isLong) resources.limitTime(undefined);
-    await handler.serve(exchange, info, verb);
+    if (verb === "create" && isBatch(exchange, info))
+      await createBatch(this.parts, exchange, targetOf(info), takeSeats);
+    else await handler.serve(exchange, info, verb);
   }
 
   private fail(request: Request, response: Response, thrown: unknown, signal: AbortSignal): void {

@@ -9,7 +9,6 @@ import { type NamedTarget, type PatchOptions, type Target, type Written, version
 import { isLongRunningSubresource, isStreamKind } from "../egress/pod-streams.ts";
 import { PATCH_MEDIA_TYPES } from "../registry/patching.ts";
 import { parseAnyBody, type ParsedBody } from "./body.ts";
-import { createBatch, isBatch } from "./create-batch.ts";
 import { STREAM_STALL_TIMEOUT_MS, flushHead, headerOf, type Exchange, warningHeaders, write } from "./exchange.ts";
 import type { ResourceProxy } from "./proxy/resource-proxy.ts";
 import { isTrue } from "../request/query.ts";
@@ -133,7 +132,6 @@ export class ResourceHandler {
     if (this.resourceMetrics.serves(target.resource)) {
       return this.resourceMetrics.serve(exchange, target, listOptions(query), format, this.now());
     }
-    if (verb === "create" && isBatch(exchange, target)) return createBatch(this.pipeline, exchange, target);
     switch (verb) {
       case "get":
         return this.get(exchange, withName(target), format);
@@ -277,7 +275,7 @@ function hasTable({ resource, subresource = "" }: Target): boolean {
   return !isCreateOnly(resource) && !["binding", "eviction", "token"].includes(subresource);
 }
 
-function targetOf(info: RequestInfo): Target {
+export function targetOf(info: RequestInfo): Target {
   const { resource, namespace, name, subresource } = info;
   return { ...versionsOf(resource), namespace, name, subresource };
 }
