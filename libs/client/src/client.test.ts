@@ -149,6 +149,23 @@ async function refusing(): Promise<string> {
 }
 
 describe("requests", () => {
+  it("wait while maxWrites are in flight, unless they are reads, and keep their fence", async () => {
+    const server = await startServer();
+    const held: ServerResponse[] = [];
+    server.handle = (req, res) => (req.method === "GET" ? json(res, 200, {}) : void held.push(res));
+    let fence: string | undefined = "scheduler=7";
+    const pods = clientOf([server.address], { maxWrites: 1, batches: true, fence: () => fence }).resource(PODS, "ns");
+    const writes = [pods.delete("a"), pods.create({ metadata: { name: "b" } }), pods.delete("c")];
+    fence = undefined;
+    for (const write of writes) {
+      await until(() => held.length > 0);
+      await pods.get("a");
+      expect(held.map(({ req }) => req.headers["trireme-fence"])).toEqual(["scheduler=7"]);
+      json(held.pop()!, 200, {});
+      await write;
+    }
+  });
+
   it("have the path, method, content type, user agent and fence that the API expects", async () => {
     const server = await startServer();
     const bodies: string[] = [];
