@@ -1,8 +1,8 @@
-import { BlockAllocator } from "@trireme/base";
 import { scanEnd } from "./bytes.ts";
 import { EventLog } from "./event-log.ts";
 import type { Leases } from "./leases.ts";
 import { readRange } from "./range.ts";
+import { RecentValues } from "./recent-values.ts";
 import { Tree } from "./tree.ts";
 import type { RangeOp, RangeResult } from "./types.ts";
 import { type Version, isTombstone, keepLongTerm, versionAt } from "./version.ts";
@@ -13,6 +13,7 @@ const VERSION_OVERHEAD_BYTES = 200;
 /** Holds each key's versions and the event log, and tracks their memory usage. */
 export class KeyIndex {
   readonly events = new EventLog();
+  readonly recentValues = new RecentValues();
   /** Estimated bytes of all versions. */
   bytes = 0;
   /** The part of {@link bytes} used by the newest versions of live keys. */
@@ -21,8 +22,6 @@ export class KeyIndex {
   writtenBytes = 0;
   private readonly tree = new Tree<Version>();
   private readonly leases: Leases;
-  /** Allocator for recently written values, most of which are overwritten before the next compaction. */
-  private readonly recentValues = new BlockAllocator();
 
   constructor(leases: Leases) {
     this.leases = leases;
@@ -65,11 +64,6 @@ export class KeyIndex {
   /** Visits the latest version of each key, in key order; see {@link Tree.scan}. */
   scan(from: string, to: string | undefined, visit: (key: string, head: Version) => boolean): boolean {
     return this.tree.scan(from, to, visit);
-  }
-
-  /** Copies a request's value so that the store does not retain the much larger message buffer. */
-  copyValue(value: Uint8Array): Uint8Array {
-    return this.recentValues.copy(value);
   }
 
   /** Adds the newest version of a key. */

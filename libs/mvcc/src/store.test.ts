@@ -235,8 +235,8 @@ describe("puts", () => {
     ]);
   });
 
-  it("copy the value", () => {
-    const value = bytes("mine");
+  it("copy a value that is a small part of its buffer", () => {
+    const value = bytes("mine".padEnd(1000)).subarray(0, 4);
     const { store } = applied(putOp("a", value));
     value.fill(0);
     expect(text(store.range(rangeOp("a")).kvs[0]!.value)).toBe("mine");
@@ -346,7 +346,7 @@ describe("compaction", () => {
 describe("memory", () => {
   it("of the history is not kept by values that survive a compaction", () => {
     const { store } = applied(
-      put("a", "kept"),
+      putOp("a", bytes("kept".padEnd(2000)).subarray(0, 4)),
       ...Array.from({ length: 50 }, (_, i) => put("b", `replaced ${i}`)),
       put("c", "new"),
       { type: "compact", revision: 52 },

@@ -50,7 +50,7 @@ export class TxnWriter {
     this.write({
       // Share the key string with the previous version to save memory.
       key: prev?.key ?? op.key,
-      value: op.ignoreValue && live !== undefined ? live.value : this.index.copyValue(op.value),
+      value: op.ignoreValue && live !== undefined ? live.value : this.index.recentValues.retain(op.value),
       createRevision: live?.createRevision ?? this.revision,
       version: (live?.version ?? 0) + 1,
       lease: op.ignoreLease && live !== undefined ? live.lease : op.lease,

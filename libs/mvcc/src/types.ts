@@ -45,6 +45,7 @@ export interface RangeOp {
 export interface PutOp {
   readonly type: "put";
   readonly key: string;
+  /** The store may retain these bytes, so they must not change. */
   readonly value: Uint8Array;
   readonly lease: bigint;
   readonly prevKv: boolean;
