@@ -6,6 +6,7 @@
  * - never catch an AssertionError below main.
  */
 export { AssertionError, assert, assertSafeInteger, unreachable } from "./assert.ts";
+export { BTree } from "./b-tree.ts";
 export { type Backoff, backoffDelay } from "./backoff.ts";
 export { BlockAllocator } from "./block-allocator.ts";
 export { BoundedMap } from "./bounded-map.ts";

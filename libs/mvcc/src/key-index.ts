@@ -1,9 +1,9 @@
+import { BTree } from "@trireme/base";
 import { scanEnd } from "./bytes.ts";
 import { EventLog } from "./event-log.ts";
 import type { Leases } from "./leases.ts";
 import { readRange } from "./range.ts";
 import { RecentValues } from "./recent-values.ts";
-import { Tree } from "./tree.ts";
 import type { RangeOp, RangeResult } from "./types.ts";
 import { type Version, isTombstone, keepLongTerm, versionAt } from "./version.ts";
 
@@ -20,7 +20,7 @@ export class KeyIndex {
   liveBytes = 0;
   /** Estimated bytes of all versions written through {@link put}. */
   writtenBytes = 0;
-  private readonly tree = new Tree<Version>();
+  private readonly tree = new BTree<Version>();
   private readonly leases: Leases;
 
   constructor(leases: Leases) {
@@ -61,7 +61,7 @@ export class KeyIndex {
     return readRange(this.tree, op);
   }
 
-  /** Visits the latest version of each key, in key order; see {@link Tree.scan}. */
+  /** Visits the latest version of each key, in key order; see {@link BTree.scan}. */
   scan(from: string, to: string | undefined, visit: (key: string, head: Version) => boolean): boolean {
     return this.tree.scan(from, to, visit);
   }

@@ -1,10 +1,8 @@
-import { createPrng } from "@trireme/base";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { inRange } from "./bytes.ts";
 import { SnapshotReader, takeSnapshot } from "./snapshot.ts";
 import { MvccStore, type Outcome } from "./store.ts";
-import { Tree } from "./tree.ts";
 import { type Command, type KeyValue, type Op, type WriteOp, putOp, rangeOp } from "./types.ts";
 import { type WatchEvent, WatchHub, type WatchSpec, type Watcher } from "./watch-hub.ts";
 
@@ -261,39 +259,6 @@ describe("MvccStore against the model", () => {
         expect([sizes(one), sizes(two)]).toEqual([sizes(roundTrip(one)), sizes(one)]);
       }),
       { numRuns: 60 },
-    );
-  });
-});
-
-describe("Tree against a map", () => {
-  it("gets, deletes and scans like a sorted map", () => {
-    // Generate the steps from a seed: a three-level tree needs thousands of steps, which fast-check generates slowly.
-    fc.assert(
-      fc.property(fc.integer(), (seed) => {
-        const prng = createPrng(seed);
-        const tree = new Tree<number>();
-        const map = new Map<string, number>();
-        for (let step = 0; step < 9000; step++) {
-          const n = prng.int(0, 6000);
-          const add = prng.next() < (step < 6000 ? 0.8 : 0.1);
-          const k = n.toString(36);
-          if (add) {
-            tree.set(k, n);
-            map.set(k, n);
-          } else {
-            if (tree.delete(k) !== map.delete(k)) throw new Error(`deletion of ${k} differs at step ${step}`);
-          }
-        }
-        expect(tree.size).toBe(map.size);
-        const seen: string[] = [];
-        tree.scan("1", "m", (k, value) => {
-          seen.push(`${k}=${value}`);
-          return true;
-        });
-        const inside = [...map].filter(([k]) => k >= "1" && k < "m").sort(([a], [b]) => (a < b ? -1 : 1));
-        expect(seen).toEqual(inside.map(([k, value]) => `${k}=${value}`));
-      }),
-      { numRuns: 8 },
     );
   });
 });

@@ -1,6 +1,6 @@
+import type { BTree } from "@trireme/base";
 import { compareBytes, scanEnd } from "./bytes.ts";
 import { storeError } from "./errors.ts";
-import type { Tree } from "./tree.ts";
 import type { KeyValue, RangeOp, RangeResult } from "./types.ts";
 import { type Version, isTombstone, versionAt } from "./version.ts";
 
@@ -20,7 +20,7 @@ export function checkReadable(op: RangeOp, readable: ReadableRevisions): void {
 }
 
 /** Reads a range. The caller must have validated the revision. */
-export function readRange(tree: Tree<Version>, op: RangeOp): RangeResult {
+export function readRange(tree: BTree<Version>, op: RangeOp): RangeResult {
   const revision = op.revision > 0 ? op.revision : Number.MAX_SAFE_INTEGER;
   const unsorted = isUnsorted(op);
   const found: Version[] = [];

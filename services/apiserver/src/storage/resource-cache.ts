@@ -1,3 +1,4 @@
+import { BTree } from "@trireme/base";
 import { StoredEvent, type StoredObject } from "../request/stored-object.ts";
 
 /**
@@ -11,11 +12,12 @@ const HISTORY_EVENTS = 4096;
  */
 const HISTORY_BYTES = 16 * 1024 * 1024;
 
+/** Objects that a range reads ahead. Its caller may stop after the first. */
+const RANGE_CHUNK = 128;
+
 /** The objects of one resource in key order, and their recent events. */
 export class ResourceCache {
-  private readonly byPath = new Map<string, StoredObject>();
-  /** Invariant: the sorted keys of `byPath`. */
-  private paths: string[] = [];
+  private readonly byPath = new BTree<StoredObject>();
   private history: StoredEvent[] = [];
   private historyBytes = 0;
   private historyFloor: number;
@@ -44,23 +46,18 @@ export class ResourceCache {
 
   /** Iterates over objects in path order, starting after the path `after`. */
   *range(prefix: string, after?: string): Generator<StoredObject> {
-    const from = after === undefined ? this.lowerBound(prefix) : this.lowerBound(`${after}\0`);
-    for (let i = from; i < this.paths.length; i++) {
-      const path = this.paths[i]!;
-      if (!path.startsWith(prefix)) return;
-      yield this.byPath.get(path)!;
+    for (let from = after === undefined ? prefix : `${after}\0`; ;) {
+      const chunk: StoredObject[] = [];
+      this.byPath.scan(from, undefined, (path, state) => path.startsWith(prefix) && chunk.push(state) < RANGE_CHUNK);
+      yield* chunk;
+      if (chunk.length < RANGE_CHUNK) return;
+      from = `${chunk.at(-1)!.path}\0`;
     }
   }
 
   /** Adds an object from the initial snapshot without recording an event. */
   addSnapshot(state: StoredObject): void {
-    if (!this.byPath.has(state.path)) this.paths.push(state.path);
     this.byPath.set(state.path, state);
-  }
-
-  /** Sorts the paths after a snapshot: the store orders by bytes, JavaScript by UTF-16 units. */
-  finishSnapshot(): void {
-    this.paths.sort();
   }
 
   /**
@@ -69,14 +66,8 @@ export class ResourceCache {
    */
   apply(path: string, revision: number, next: StoredObject | undefined, bytes: number): StoredEvent | undefined {
     const previous = this.byPath.get(path);
-    if (next === undefined) {
-      if (previous === undefined) return undefined;
-      this.byPath.delete(path);
-      this.paths.splice(this.lowerBound(path), 1);
-    } else {
-      if (previous === undefined) this.paths.splice(this.lowerBound(path), 0, path);
-      this.byPath.set(path, next);
-    }
+    if (next !== undefined) this.byPath.set(path, next);
+    else if (!this.byPath.delete(path)) return undefined;
     const event = new StoredEvent(revision, path, next, previous, bytes);
     this.history.push(event);
     this.historyBytes += bytes;
@@ -131,16 +122,5 @@ export class ResourceCache {
       this.historyFloor = revision;
     }
     this.history = history.slice(cut);
-  }
-
-  private lowerBound(path: string): number {
-    let low = 0;
-    let high = this.paths.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.paths[middle]! < path) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 }

@@ -246,7 +246,6 @@ export class WatchCache {
     const kvs = await this.oldestSnapshot(newest);
     this.reset(kvs.revision);
     for (const { key, value, modRevision } of kvs.items) this.addSnapshot(key, value, modRevision);
-    for (const cache of this.caches.values()) cache.finishSnapshot();
     for (const set of this.listeners.values()) for (const listener of [...set]) listener.onReset();
     this.observer?.onReset(kvs.revision, newest);
     this.log.info("watch cache filled", { revision: kvs.revision, newest, keys: kvs.items.length });

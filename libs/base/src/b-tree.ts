@@ -1,4 +1,4 @@
-import { assert } from "@trireme/base";
+import { assert } from "./assert.ts";
 
 /**
  * Maximum entries per node. 64 keeps the tree at three levels for 100,000 keys, and an insertion moves at most 64
@@ -25,10 +25,10 @@ interface Branch<V> {
 type Node<V> = Leaf<V> | Branch<V>;
 
 /**
- * A B+tree from byte strings (one character per byte, so string order is byte order) to values. Scans must not be
- * interleaved with changes: read long ranges in chunks, each starting at the next key.
+ * A B+tree from strings to values, ordered by UTF-16 code units. Scans must not be interleaved with changes: read long
+ * ranges in chunks, each starting at the next key.
  */
-export class Tree<V> {
+export class BTree<V> {
   private root: Node<V> = { leaf: true, keys: [], values: [] };
   private count = 0;
 
