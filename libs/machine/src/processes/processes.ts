@@ -1,4 +1,4 @@
-import { totalmem } from "node:os";
+import { availableParallelism, totalmem } from "node:os";
 import { EXIT_REMOVED } from "@trireme/base";
 import type { ServerAddress } from "@trireme/pki";
 import { type HostFile, initialStore } from "../host-file.ts";
@@ -23,8 +23,14 @@ const STORE_NICE = -10;
  */
 const CONTROL_NICE = -5;
 
-/** Suppresses the warning for the experimental Node API that `collectWhenIdle` uses. */
-const NODE_FLAGS = ["--disable-warning=ExperimentalWarning"];
+/**
+ * Threads that compile code and collect garbage. Node starts four on any machine, which on a small one compete with the
+ * main thread and delay requests.
+ */
+const BACKGROUND_THREADS = Math.max(1, Math.min(4, availableParallelism() - 1));
+
+/** The warning is that of the experimental Node API that `collectWhenIdle` uses. */
+const NODE_FLAGS = ["--disable-warning=ExperimentalWarning", `--v8-pool-size=${BACKGROUND_THREADS}`];
 
 /**
  * Makes malloc return freed memory to the kernel. Unless the thresholds are fixed, glibc raises them up to 32 MiB after
@@ -169,7 +175,7 @@ export function criSocketOf(host: Pick<Machine, "dir">): string {
 }
 
 /** The supervisor holds little state, so keep its heap small. */
-const SUPERVISOR_NODE_FLAGS = ["--max-old-space-size=48", "--max-semi-space-size=1", "--v8-pool-size=0"];
+const SUPERVISOR_NODE_FLAGS = ["--max-old-space-size=48", "--max-semi-space-size=1", "--v8-pool-size=1"];
 
 /** Returns the command that supervises the processes in a spec file. */
 export function supervisorCommand(programs: Programs, specFile: string): string[] {
