@@ -51,11 +51,19 @@ function createAll(
   );
 }
 
-it("creates objects in few requests, with a result for each", async () => {
+it("creates objects in few requests, with a result and a count in the metrics for each", async () => {
+  const admit = vi.spyOn(InFlightLimits.prototype, "admit");
+  onTestFinished(() => admit.mockRestore());
   const names = Array.from({ length: MAX_BATCH_ITEMS }, (_, i) => `e${i}`);
   expect(await createAll("scheduler", ["a", "a", "", ...names])).toEqual(["a", "AlreadyExists", "Invalid", ...names]);
+  expect(admit.mock.calls.filter(([, seat]) => seat === "receiving")).toHaveLength(2);
   const { text } = await sendTo(server.dir, server.ports.rest, "/metrics");
-  expect(text.match(/(?<=^apiserver_request_total.*"POST".*"events".* )\d+$/gm)).toEqual(["2"]);
+  const counts = text.matchAll(/^apiserver_request_total.*"POST".*"events".*code="(\d+)".* (\d+)$/gm);
+  expect(Object.fromEntries(Array.from(counts, ([, code, count]) => [code, Number(count)]))).toEqual({
+    201: MAX_BATCH_ITEMS + 1,
+    409: 1,
+    422: 1,
+  });
 });
 
 it("sends the fence of the term in which the objects were created", async () => {

@@ -1,4 +1,4 @@
-import { statusOf } from "@trireme/api";
+import { HTTP_STATUS, statusOf } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { BATCH_MEDIA_TYPE, MAX_BATCH_ITEMS } from "@trireme/client";
 import type { Logger } from "@trireme/telemetry";
@@ -21,14 +21,14 @@ export function isBatch({ caller, request }: Exchange, { resource, subresource }
 /**
  * Creates the objects of a JSON array. Each is authorized, admitted, fenced, audited and committed separately.
  * Responds with a line of JSON for each: the object, or the Status of its failure. The request holds one seat;
- * `takeSeats` adds those of the other objects, or throws TooManyRequests.
+ * `takeSeats` adds those of the other objects, or throws TooManyRequests. Returns the status code of each.
  */
 export async function createBatch(
   { pipeline, log }: { readonly pipeline: RequestPipeline; readonly log: Logger },
   exchange: Exchange,
   target: Target,
   takeSeats: (count: number) => void,
-): Promise<void> {
+): Promise<number[]> {
   const { caller, query, request, response } = exchange;
   const options = writeOptions(query, "CreateOptions");
   const { value: items } = await parseAnyBody(await exchange.body(), "application/json", caller.user);
@@ -41,20 +41,22 @@ export async function createBatch(
     nested.received(verb, objectRefOf(target));
     return nested;
   };
-  const create = (item: unknown): Promise<Buffer> =>
+  const create = (item: unknown): Promise<{ code: number; line: Buffer }> =>
     pipeline.create({ ...caller, audit }, target, item, options).then(
-      ({ object, stored }) => stored?.json ?? encode(object, "json"),
+      ({ object, stored }) => ({ code: 201, line: stored?.json ?? encode(object, "json") }),
       (thrown: unknown) => {
-        if (errorFrom(thrown).code === "InternalError") log.error("request failed", { err: thrown });
-        return encode(statusOf(thrown), "json");
+        const reason = errorFrom(thrown).code;
+        if (reason === "InternalError") log.error("request failed", { err: thrown });
+        return { code: HTTP_STATUS[reason], line: encode(statusOf(thrown), "json") };
       },
     );
-  const lines = await Promise.all(items.map(create));
+  const results = await Promise.all(items.map(create));
   await sendPieces(
     response,
-    lines.flatMap((line) => [line, NEWLINE]),
+    results.flatMap(({ line }) => [line, NEWLINE]),
     "application/jsonl",
   );
+  return results.map(({ code }) => code);
 }
 
 const NEWLINE = Buffer.from("\n");

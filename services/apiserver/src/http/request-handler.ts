@@ -68,6 +68,13 @@ export interface RequestHandlerParts {
   readonly log: Logger;
 }
 
+/** The values that the metrics record for a request. */
+interface Measured {
+  labels: RequestLabels;
+  /** The status codes of a batch's objects. Each counts as a request, so that failures appear in error rates. */
+  codes?: readonly number[];
+}
+
 /**
  * Authenticates and authorizes an HTTP request, reads its body, acquires an in-flight seat and runs the handler. Errors
  * are returned as a Status.
@@ -90,7 +97,7 @@ export class RequestHandler {
     response.on("error", () => closed.abort(CLOSED));
     const resources = new RequestResources(clock, (ms) => this.fail(request, response, timedOut(ms), closed.signal));
     resources.limitTime(UNAUTHENTICATED_TIMEOUT_MS);
-    const labels: { current: RequestLabels } = { current: { ...NO_RESOURCE, verb: request.method ?? "" } };
+    const measured: Measured = { labels: { ...NO_RESOURCE, verb: request.method ?? "" } };
     const audit = this.beginAudit(request);
     const auditPath = (): void => audit.received(...auditedPath(request.method ?? "GET", request.url ?? "/"));
     try {
@@ -108,8 +115,8 @@ export class RequestHandler {
       if (route !== undefined) resources.shortenTime(timeoutOf(exchange.query));
       if (route?.authorize === "public") await this.servePublic(route, exchange);
       else if (isBrowserAtRoot(exchange)) sendBytes(response, 302, "", "text/plain", { location: `${UI_PATH}/` });
-      else await this.serveAuthenticated(route, exchange, resources, labels);
-      if (labels.current.resource === "") auditPath();
+      else await this.serveAuthenticated(route, exchange, resources, measured);
+      if (measured.labels.resource === "") auditPath();
       audit.completed(response.statusCode);
     } catch (thrown) {
       auditPath();
@@ -118,12 +125,9 @@ export class RequestHandler {
       else audit.failed(thrown);
       this.fail(request, response, thrown, closed.signal);
     } finally {
-      metrics.request(
-        labels.current,
-        response.statusCode,
-        (clock.monotonic() - started) / 1000,
-        response.statusCode === 101,
-      );
+      const seconds = (clock.monotonic() - started) / 1000;
+      for (const code of measured.codes ?? [response.statusCode])
+        metrics.request(measured.labels, code, seconds, code === 101);
       // Hold seats and memory until the client has read the response. Upgraded connections have already ended here.
       if (closed.signal.aborted || upgrade !== undefined) resources.release();
       else closed.signal.addEventListener("abort", () => resources.release(), { once: true });
@@ -216,7 +220,7 @@ export class RequestHandler {
     route: Route | undefined,
     received: Exchange,
     resources: RequestResources,
-    labels: { current: RequestLabels },
+    measured: Measured,
   ): Promise<void> {
     const { limits, pacer, pipeline } = this.parts;
     const { user } = received.caller;
@@ -233,9 +237,9 @@ export class RequestHandler {
     const info = route === undefined ? await resolveRequest(exchange.path, pipeline.catalog) : undefined;
     if (info !== undefined) {
       const verb = verbOf(exchange.method, info, exchange.query);
-      labels.current = labelsOf(exchange, info, verb);
+      measured.labels = labelsOf(exchange, info, verb);
       exchange.audit.received(verb, objectRefOf(info));
-      return this.serveResource(exchange, info, verb, resources);
+      return this.serveResource(exchange, info, verb, resources, measured);
     }
     const isLong = route?.timeoutMs === Infinity;
     resources.add(limits.admit(flowOf(user), isLong ? "longRunning" : "readOnly"));
@@ -269,6 +273,7 @@ export class RequestHandler {
     info: RequestInfo,
     verb: string,
     resources: RequestResources,
+    measured: Measured,
   ): Promise<void> {
     const { limits, resources: handler } = this.parts;
     const isLong = isLongRunning(verb, info);
@@ -288,7 +293,7 @@ export class RequestHandler {
     }
     if (isLong) resources.limitTime(undefined);
     if (verb === "create" && isBatch(exchange, info))
-      await createBatch(this.parts, exchange, targetOf(info), takeSeats);
+      measured.codes = await createBatch(this.parts, exchange, targetOf(info), takeSeats);
     else await handler.serve(exchange, info, verb);
   }
 
