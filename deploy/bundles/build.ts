@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { deflateSync } from "node:zlib";
 import { type BuildOptions, type Plugin, build } from "esbuild";
+import { keepByteOrderMarks } from "./byte-order-marks.ts";
 import { buildUi } from "./ui.ts";
 
 const outdir = process.argv[2]!;
@@ -62,7 +63,7 @@ const common = {
   sourcemap: "external",
   metafile: true,
   logLevel: "warning",
-  plugins: [lazyBuiltins, packedDescriptions],
+  plugins: [lazyBuiltins, packedDescriptions, keepByteOrderMarks],
 } satisfies BuildOptions;
 
 /** Defines the variables that CommonJS packages use. */
