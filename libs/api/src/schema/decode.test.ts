@@ -12,6 +12,16 @@ const failure = (run: () => unknown): string => {
 };
 
 describe("decodeStrict", () => {
+  it("replaces lone surrogates in values and keys", () => {
+    const podWith = (text: string): unknown => ({
+      apiVersion: "v1",
+      kind: "Pod",
+      metadata: { name: text, labels: { [text]: text }, managedFields: [{ fieldsV1: { [text]: [text] } }] },
+      spec: { containers: [{ name: "c", args: [text], livenessProbe: { tcpSocket: { port: text } } }] },
+    });
+    expect(decodeStrict(PODS, podWith("\ud83d😀\ude00")).object).toEqual(podWith("\ufffd😀\ufffd"));
+  });
+
   it("reports unknown fields by path and suggests similar names", () => {
     const body = {
       apiVersion: "apps/v1",

@@ -40,6 +40,8 @@ const FORBIDDEN_KEYS: ReadonlySet<string> = new Set(["__proto__", "constructor"]
  * Decodes parsed JSON against a kind's schema. Returns a deep copy without unknown fields and null fields. Throws
  * BadRequest listing all type mismatches and, in `Strict` mode, unknown and duplicate fields. `Apply` mode is `Strict`
  * with the error messages of server-side apply.
+ *
+ * Lone surrogates become U+FFFD, as in Go. They have no UTF-8 form, so the stored object would differ from the result.
  */
 export function decodeStrict<T extends KubeObject>(
   of: Resource<T> | Message,
@@ -194,7 +196,7 @@ class Decoder {
       const itemPath = `${path}.${key}`;
       this.checkRepeated(itemPath);
       if (FORBIDDEN_KEYS.has(key)) this.report(itemPath, "the key is not allowed");
-      else result[key] = this.value(of, item, itemPath, depth + 1);
+      else result[key.toWellFormed()] = this.value(of, item, itemPath, depth + 1);
     }
     return result;
   }
@@ -216,6 +218,7 @@ class Decoder {
 
   private anything(value: unknown, path: string, depth: number): unknown {
     this.count(1);
+    if (typeof value === "string") return value.toWellFormed();
     if (typeof value !== "object" || value === null) return value;
     if (depth > MAX_DEPTH) return this.report(path, `nested deeper than ${MAX_DEPTH} levels`);
     if (Array.isArray(value)) return value.map((item, index) => this.anything(item, `${path}[${index}]`, depth + 1));
@@ -224,7 +227,7 @@ class Decoder {
       const itemPath = `${path}.${key}`;
       this.checkRepeated(itemPath);
       if (FORBIDDEN_KEYS.has(key)) this.report(itemPath, "the key is not allowed");
-      else result[key] = this.anything(item, itemPath, depth + 1);
+      else result[key.toWellFormed()] = this.anything(item, itemPath, depth + 1);
     }
     return result;
   }

@@ -15,7 +15,7 @@ const QUOTED_LENGTH = 60;
 export function readScalar(type: Exclude<Scalar, "any">, value: unknown): ScalarResult {
   switch (type) {
     case "string":
-      return typeof value === "string" ? { value } : expected("a string", value);
+      return typeof value === "string" ? { value: value.toWellFormed() } : expected("a string", value);
     case "bool":
       return typeof value === "boolean" ? { value } : expected("true or false", value);
     case "int32":
@@ -24,7 +24,9 @@ export function readScalar(type: Exclude<Scalar, "any">, value: unknown): Scalar
     case "double":
       return typeof value === "number" ? { value } : expected("a number", value);
     case "intOrString":
-      return typeof value === "string" ? { value } : readInteger("int32", value, "an integer or a string");
+      return typeof value === "string"
+        ? { value: value.toWellFormed() }
+        : readInteger("int32", value, "an integer or a string");
     case "quantity":
       return readQuantity(value);
     case "time":
@@ -36,7 +38,7 @@ export function readScalar(type: Exclude<Scalar, "any">, value: unknown): Scalar
     case "strings":
       if (!Array.isArray(value) || value.some((item) => typeof item !== "string"))
         return expected("a list of strings", value);
-      return { value: [...(value as string[])] };
+      return { value: (value as string[]).map((item) => item.toWellFormed()) };
   }
 }
 

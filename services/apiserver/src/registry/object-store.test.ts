@@ -85,3 +85,17 @@ describe("a write with a stale cache", () => {
     await ahead.stop();
   });
 });
+
+describe("a string with half of a surrogate pair", () => {
+  it("is the same in the response and at every server, with U+FFFD as in Kubernetes", async () => {
+    const store = createMemoryStore();
+    const [writer, other] = [await startPipeline(store), await startPipeline(store)];
+    await writer.create(map("a", { created: "x\ud800y" }));
+    const body = { data: { patched: "\udc00😀" } };
+    const { object } = await writer.pipeline.patch(ADMIN, at("a"), { type: "merge", body });
+    expect((object as ConfigMap).data).toEqual({ created: "x\ufffdy", patched: "\ufffd😀" });
+    for (const { pipeline } of [writer, other]) expect((await pipeline.get(ADMIN, at("a"))).object).toEqual(object);
+    other.cache.stop();
+    await writer.stop();
+  });
+});
