@@ -58,5 +58,7 @@ hash -r
 umount -l /mnt
 mount --make-rshared /
 masked=(systemd-{udevd,udev-trigger,sysctl,modules-load,binfmt,remount-fs}.service apparmor.service console-getty.service)
+# A tmpfs would hide the checkout.
+if [[ $checkout == /tmp/* ]]; then masked+=(tmp.mount); fi
 exec setpriv --bounding-set -sys_module,-sys_time env -i container=other /usr/lib/systemd/systemd \
   SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 systemd.unified_cgroup_hierarchy=0 "${masked[@]/#/systemd.mask=}"
