@@ -37,6 +37,8 @@ export class Core {
   transferElapsed = 0;
   /** No configuration change may be proposed until this index is applied. */
   pendingConfIndex = 0;
+  /** Whether this leader has appended a change that takes its vote away. */
+  isLeaving = false;
   uncommittedBytes = 0;
   /** Followers that need an append. The value is true when even an empty append must be sent. */
   readonly scheduledAppends = new Map<NodeId, boolean>();
@@ -131,6 +133,7 @@ export class Core {
     this.heartbeatElapsed = 0;
     this.transferTarget = NONE;
     this.pendingConfIndex = 0;
+    this.isLeaving = false;
     this.uncommittedBytes = 0;
     this.scheduledAppends.clear();
     this.commitUnsent = false;

@@ -243,6 +243,8 @@ export type RefusalReason =
   | "noLeader"
   /** Leadership transfer in progress; retry shortly. */
   | "transferring"
+  /** The leader has proposed its own removal; retry at the next one. */
+  | "leaving"
   /** The limit on uncommitted bytes is reached. */
   | "tooManyUncommitted"
   /** This member is not part of the configuration. */
