@@ -37,7 +37,7 @@ export class Core {
   transferElapsed = 0;
   /** No configuration change may be proposed until this index is applied. */
   pendingConfIndex = 0;
-  /** Whether this leader has appended a change that takes its vote away. */
+  /** Whether this leader has appended a configuration change in which it is not a voter. */
   isLeaving = false;
   uncommittedBytes = 0;
   /** Followers that need an append. The value is true when even an empty append must be sent. */

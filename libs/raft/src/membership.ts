@@ -15,7 +15,7 @@ export function refuseConfChange(core: Core, change: ConfChange): RefusalReason 
   return undefined;
 }
 
-/** Whether this member is no voter after the change. */
+/** Whether this member is not a voter after the change. */
 export function removesSelf(core: Core, change: ConfChange): boolean {
   const result = applyConfChange(core.conf, change);
   return !("refused" in result) && !isVoter(result.conf, core.id);

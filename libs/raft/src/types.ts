@@ -243,7 +243,7 @@ export type RefusalReason =
   | "noLeader"
   /** Leadership transfer in progress; retry shortly. */
   | "transferring"
-  /** The leader has proposed its own removal; retry at the next one. */
+  /** The leader has proposed its own removal; retry after an election. */
   | "leaving"
   /** The limit on uncommitted bytes is reached. */
   | "tooManyUncommitted"

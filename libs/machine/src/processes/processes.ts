@@ -29,7 +29,7 @@ const CONTROL_NICE = -5;
  */
 const BACKGROUND_THREADS = Math.max(1, Math.min(4, availableParallelism() - 1));
 
-/** The warning is that of the experimental Node API that `collectWhenIdle` uses. */
+/** Flags of all services. `collectWhenIdle` uses an experimental Node API, so its warning is suppressed. */
 const NODE_FLAGS = ["--disable-warning=ExperimentalWarning", `--v8-pool-size=${BACKGROUND_THREADS}`];
 
 /**

@@ -21,7 +21,7 @@ export function isBatch({ caller, request }: Exchange, { resource, subresource }
 /**
  * Creates the objects of a JSON array. Each is authorized, admitted, fenced, audited and committed separately.
  * Responds with a line of JSON for each: the object, or the Status of its failure. The request holds one seat;
- * `takeSeats` adds those of the other objects, or throws TooManyRequests. Returns the status code of each.
+ * `takeSeats` adds those of the other objects, or throws TooManyRequests. Returns each object's status code.
  */
 export async function createBatch(
   { pipeline, log }: { readonly pipeline: RequestPipeline; readonly log: Logger },
