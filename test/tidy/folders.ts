@@ -40,6 +40,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["pods"],
     ["objects"],
     ["local"],
+    ["setup"],
     ["machine"],
     ["access", "completion", "compose", "doctor", "monitoring"],
     ["addresses"],

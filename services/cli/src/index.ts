@@ -1,3 +1,9 @@
 /** The `tri` CLI, including local cluster management. `src/main.ts` runs it; only tests import it. */
 export { createProgram } from "./commands/program.ts";
 export { builderOf } from "./local/folder-images.ts";
+export { containerObstacle } from "./doctor/privileges.ts";
+export { createProgress } from "./progress.ts";
+/** `ensureBuilt("images")` builds the built-in images. */
+export { ensureBuilt } from "./setup/checkout.ts";
+export { canInstall, installPrograms, missingPrograms } from "./setup/install.ts";
+export { CLUSTER_PROGRAMS, type ProgramName } from "./setup/packages.ts";

@@ -11,6 +11,15 @@ export const MACHINE_ERRORS = {
       "Servers and nodes create network namespaces, cgroups, mounts and firewall rules, and their keys are " +
       "readable only by root. Commands that only use the API work for any user with a kubeconfig.",
   },
+  "no-containers": {
+    code: "Forbidden",
+    title: "containers cannot run here",
+    fix: "run the command as root on Linux, or with a Docker engine",
+    details:
+      "A node needs root on Linux with CAP_SYS_ADMIN, CAP_NET_ADMIN and writable cgroups. Without them, `tri up` runs " +
+      "the local cluster in a Docker container. Without Docker, it runs only the servers, which serve the API but " +
+      "start no pods. `tri doctor` shows what this machine allows.",
+  },
   "needs-linux": {
     code: "BadRequest",
     title: "this command needs a Linux machine with the full release",
@@ -99,7 +108,7 @@ export const MACHINE_ERRORS = {
   "packages-interrupted": {
     code: "Conflict",
     title: "the package manager was interrupted",
-    fix: "run `dpkg --configure -a` as root, and then this command again",
+    fix: "run `dpkg --configure -a; apt-get -f install` as root, and then this command again",
     details:
       "An earlier installation ended before its packages were configured, and apt installs nothing until that " +
       "is completed. `tri` does not complete it, because it may concern unrelated packages. `dpkg --audit` " +

@@ -8,8 +8,7 @@ import { clusterNames, readCluster } from "./state.ts";
 /** Returns the local cluster whose API is at `host:port`, if any. */
 export function localClusterAt(address: string): ClusterPlan | undefined {
   const port = /^(?:127\.0\.0\.1|localhost):(\d+)$/.exec(address)?.[1];
-  // Only root can read the state of local clusters.
-  if (port === undefined || process.getuid?.() !== 0) return undefined;
+  if (port === undefined) return undefined;
   return clusterNames()
     .map(readCluster)
     .find(({ shape }) => shape.httpsPort === Number(port));

@@ -2,7 +2,14 @@ import { TriremeError, sleep } from "@trireme/base";
 import { createCgroup, readHostFile } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { readRoutes } from "../addresses/ranges.ts";
-import { type ClusterPlan, type ClusterShape, type HostPlan, hostOf, planCluster } from "./cluster-plan.ts";
+import {
+  type ClusterPlan,
+  type ClusterShape,
+  type Driver,
+  type HostPlan,
+  hostOf,
+  planCluster,
+} from "./cluster-plan.ts";
 import { createNetwork } from "./network/network.ts";
 import { recordSharedFolders } from "./shared-folders.ts";
 import { STATE_ROOT, createShape, findCluster, tryLock, writeShape } from "./state.ts";
@@ -11,6 +18,8 @@ import { connectHost } from "./network/uplink.ts";
 /** Options of `tri up`. Server and node counts default to the current counts, or to three for a new cluster. */
 export interface UpOptions {
   readonly cluster: string;
+  /** The driver of a new cluster. Default: native. */
+  readonly driver?: Driver | undefined;
   readonly servers?: number;
   readonly nodes?: number;
   /** Makes the first server of a new cluster its first node. Both counts then default to one. */

@@ -1,9 +1,19 @@
 import { TriremeError } from "@trireme/base";
 import { DEFAULT_RANGES, type HostFile, type Machine, type Ranges } from "@trireme/machine";
 
+export const DRIVERS = ["native", "docker", "loopback"] as const;
+
+/**
+ * Where a local cluster runs: in namespaces and cgroups of this machine, the same inside a Docker container, or as plain
+ * processes on loopback addresses, without nodes.
+ */
+export type Driver = (typeof DRIVERS)[number];
+
 /** The parameters of a local cluster, stored in `cluster.json`. */
 export interface ClusterShape {
   readonly name: string;
+  /** Default: native. */
+  readonly driver?: Driver | undefined;
   /** The cluster's subnet is <prefix>.<index>.0/24. The index is unique on the machine. */
   readonly index: number;
   /** Default: {@link DEFAULT_PREFIX}. */

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { createServer } from "node:net";
+import path from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { PORTS, readHostFile } from "@trireme/machine";
 import { writePrivateFile } from "@trireme/pki";
@@ -8,8 +9,16 @@ import { cliError } from "../errors/problem.ts";
 import { type ClusterPlan, type ClusterShape, planCluster } from "./cluster-plan.ts";
 import { chooseSubnet } from "./network/subnet.ts";
 
-/** State directory for all local clusters on this machine. */
-export const STATE_ROOT = "/var/lib/trireme";
+const SYSTEM_STATE_ROOT = "/var/lib/trireme";
+
+/** State directory for all local clusters of this user. */
+export const STATE_ROOT =
+  process.getuid?.() === 0
+    ? SYSTEM_STATE_ROOT
+    : path.resolve(
+        process.env.XDG_STATE_HOME || `${process.env.HOME ?? process.env.USERPROFILE ?? ""}/.local/state`,
+        "trireme",
+      );
 
 export function clusterFile(name: string): string {
   return `${STATE_ROOT}/${name}/cluster.json`;
@@ -35,9 +44,9 @@ export function readCluster(name: string): ClusterPlan {
   });
 }
 
-/** Throws if this user may not read local clusters, which would otherwise appear not to exist. */
+/** Throws if this user may not read the local clusters of root, which would otherwise appear not to exist. */
 export function requireReadable(name: string): void {
-  statSync(clusterFile(name), { throwIfNoEntry: false });
+  statSync(`${SYSTEM_STATE_ROOT}/${name}/cluster.json`, { throwIfNoEntry: false });
 }
 
 /** Returns the names of all local clusters on this machine. */

@@ -1,23 +1,32 @@
 import { Command, Option } from "commander";
 import { printReport } from "../../compose/report.ts";
-import { apiAddressOf, kubeconfigPath } from "../../local/cluster-plan.ts";
+import { DRIVERS, apiAddressOf, kubeconfigPath } from "../../local/cluster-plan.ts";
 import { buildImages, loadEverywhere, permittedFolders } from "../../local/folder-images.ts";
-import { requireRoot, withClusterLock } from "../../local/guards.ts";
+import { withClusterLock } from "../../local/guards.ts";
 import { up } from "../../local/up.ts";
 import { createProgress } from "../../progress.ts";
 import { defaultDataDir } from "../../service-settings.ts";
 import { pushArchives } from "../../stack/deploy.ts";
-import { readSource } from "../../stack/source.ts";
+import { type Source, readSource } from "../../stack/source.ts";
 import { withClient } from "../options/access-options.ts";
 import { applyFiles } from "./apply.ts";
 import { type ClusterOption, DATA_DIR, count, withCluster } from "../options/cluster-option.ts";
 import { type ApplyOptions, deployFiles, printDryRun, withApplyOptions } from "../options/deploy-options.ts";
 import { implicitProject } from "../options/implicit-project.ts";
+import type { UpOptions } from "../../local/choose-plan.ts";
+import { chooseDriver } from "../../local/drivers/choose.ts";
+import { PROBES } from "../../local/drivers/probes.ts";
+import { findCluster } from "../../local/state.ts";
 
 export function upCommand(): Command {
   const command = new Command("up")
     .description(
       "start the local cluster, and the project of this folder or the given files; wait until they are available",
+    )
+    .addOption(
+      new Option("--driver <driver>", "where a new cluster runs (default: the first that this machine allows)").choices(
+        DRIVERS,
+      ),
     )
     .option("--small", "create one host that is both server and node; more can be added later")
     .option("--servers <n>", "number of servers in a new cluster (default 3)", count(1))
@@ -40,7 +49,7 @@ export function upCommand(): Command {
   );
 }
 
-async function run(options: ClusterOption & ApplyOptions & { servers?: number; nodes?: number }): Promise<void> {
+async function run(options: UpOptions & ApplyOptions): Promise<void> {
   const progress = createProgress();
   // Report invalid files before starting a cluster.
   const source = readSource(options.file ?? [], options);
@@ -48,10 +57,20 @@ async function run(options: ClusterOption & ApplyOptions & { servers?: number; n
   if (options.dryRun) return printDryRun(source, conversion, options);
   if (options.strict && conversion?.report.some(({ outcome }) => outcome === "ignored"))
     printReport(conversion, options);
-  requireRoot();
+  const found = findCluster(options.cluster);
+  const { driver, line } = chooseDriver(
+    {
+      cluster: options.cluster,
+      requested: options.driver,
+      existing: found && (found.shape.driver ?? "native"),
+      needsContainers: needsContainers(options, source),
+    },
+    PROBES,
+  );
+  progress.note(line);
   const archives = await withClusterLock(options.cluster, async () => {
     const folders = permittedFolders(source.imageFolders, options, progress);
-    const [plan, built] = await Promise.all([up(options, progress), buildImages(folders, progress)]);
+    const [plan, built] = await Promise.all([up({ ...options, driver }, progress), buildImages(folders, progress)]);
     await loadEverywhere(plan, built, progress);
     process.stdout.write(`cluster ${plan.name} is ready at ${apiAddressOf(plan)}\n`);
     process.stdout.write(`export KUBECONFIG=${kubeconfigPath(plan)}\n`);
@@ -63,4 +82,23 @@ async function run(options: ClusterOption & ApplyOptions & { servers?: number; n
     await pushArchives(access, archives, progress);
     await deployFiles(access, source, { ...options, progress, waitsForManifests: true });
   });
+}
+
+/** The kinds that `up` waits for until their pods run. */
+const WORKLOADS = new Set([
+  "Pod",
+  "Deployment",
+  "ReplicaSet",
+  "ReplicationController",
+  "StatefulSet",
+  "DaemonSet",
+  "Job",
+]);
+
+/** Returns the part of a request that needs containers, if any. */
+function needsContainers({ nodes = 0, small }: UpOptions, { manifests, projectName }: Source): string | undefined {
+  if (projectName !== undefined) return `the project ${projectName}`;
+  const workload = manifests.find(({ object }) => WORKLOADS.has(object.kind ?? ""))?.object;
+  if (workload !== undefined) return `${workload.kind} ${workload.metadata.name}`;
+  return nodes > 0 || small ? "a node" : undefined;
 }

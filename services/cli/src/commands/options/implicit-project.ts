@@ -10,7 +10,7 @@ export interface ImplicitProject {
   readonly cluster: string | undefined;
 }
 
-const LOCAL_OPTIONS = ["small", "servers", "nodes", "offline", "online"];
+const LOCAL_OPTIONS = ["driver", "small", "servers", "nodes", "offline", "online"];
 
 /**
  * Returns the project of the working directory, if there is one. Parent folders count only for `tri compose`, so that a

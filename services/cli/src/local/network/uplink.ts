@@ -71,6 +71,8 @@ export function uplinkChild(plan: ClusterPlan): ChildSpec {
   return {
     name: "uplink",
     command: [
+      // The sandbox unmounts everything in a copy of its mount namespace. Shared mounts would propagate that back.
+      ...["unshare", "--mount", "--propagation=private"],
       PROGRAM,
       `--cidr=${UPLINK_NETWORK.cidr}`,
       ...(fitsSandbox ? ["--enable-sandbox"] : []),

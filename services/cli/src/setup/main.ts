@@ -1,0 +1,8 @@
+// The entry point of a checkout, which the script `tri` starts: builds what is stale, then runs the command line.
+import { pathToFileURL } from "node:url";
+import { repoRoot } from "../machine/programs.ts";
+import { TARGETS, ensureBuilt } from "./checkout.ts";
+
+ensureBuilt("generated", "descriptions", "bundles");
+process.argv[1] = `${repoRoot()}/${TARGETS.bundles.output}`;
+await import(pathToFileURL(process.argv[1]).href);

@@ -1,0 +1,70 @@
+/**
+ * The Debian package of each program that a command or test needs. A key is the name of a program, several names of
+ * which one suffices, or the path of a file.
+ */
+export const PACKAGES = {
+  "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf": "fonts-dejavu-core",
+  age: "age",
+  busybox: "busybox-static",
+  chromium: "chromium",
+  conntrack: "conntrack",
+  containerd: "containerd",
+  curl: "curl",
+  debootstrap: "debootstrap",
+  dnsmasq: "dnsmasq-base",
+  "docker-registry": "docker-registry",
+  dockerd: "docker.io",
+  etcd: "etcd-server",
+  etcdctl: "etcd-client",
+  faketime: "faketime",
+  git: "git",
+  haproxy: "haproxy",
+  "host-local": "containernetworking-plugins",
+  ip: "iproute2",
+  iptables: "iptables",
+  "mkfs.ext4": "e2fsprogs",
+  mount: "mount",
+  "nats-server": "nats-server",
+  nft: "nftables",
+  nsenter: "util-linux",
+  openssl: "openssl",
+  pebble: "pebble",
+  prometheus: "prometheus",
+  ps: "procps",
+  "qemu-aarch64": "qemu-user",
+  "qemu-system-x86_64": "qemu-system-x86",
+  restic: "restic",
+  runc: "runc",
+  shellcheck: "shellcheck",
+  slirp4netns: "slirp4netns",
+  ss: "iproute2",
+  ssh: "openssh-client",
+  strace: "strace",
+  unzip: "unzip",
+  "update-ca-certificates update-ca-trust": "ca-certificates",
+  wg: "wireguard-tools",
+  "wireguard-go": "wireguard-go",
+} as const;
+
+export type ProgramName = keyof typeof PACKAGES;
+
+/** The programs of servers and nodes. Their packages are also the dependencies of a release. */
+export const CLUSTER_PROGRAMS: readonly ProgramName[] = [
+  "containerd",
+  "runc",
+  "host-local",
+  "nft",
+  "ip",
+  "iptables",
+  "conntrack",
+  "nats-server",
+  "haproxy",
+  "busybox",
+  "update-ca-certificates update-ca-trust",
+  "nsenter",
+];
+
+/** Returns the Debian packages of programs, each once. */
+export function debianPackages(programs: readonly ProgramName[]): string[] {
+  return [...new Set(programs.map((program) => PACKAGES[program]))];
+}
