@@ -1,5 +1,5 @@
 // Bundles the services, the command line and the web interface into the directory given as the argument.
-import { writeFileSync } from "node:fs";
+import { globSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { deflateSync } from "node:zlib";
 import { type BuildOptions, type Plugin, build } from "esbuild";
@@ -70,6 +70,14 @@ const common = {
 const commonJs = (meta: string): string =>
   `const require=process.getBuiltinModule("module").createRequire(${meta}.url),` +
   `__filename=${meta}.filename,__dirname=${meta}.dirname;`;
+
+// Running processes may still load files of earlier builds, so these are deleted only after some hours.
+for (const [folder, hours] of Object.entries({ cli: 24, "code-cache": 1 })) {
+  for (const file of globSync("*", { cwd: `${outdir}/${folder}` }).map((name) => `${outdir}/${folder}/${name}`)) {
+    const ageMs = Date.now() - (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0);
+    if (ageMs > hours * 3_600_000) rmSync(file, { force: true });
+  }
+}
 
 const [programs, cli, ui] = await Promise.all([
   // NAME.js is a script that evaluates to a function. NAME.mjs, a copy of loader.ts, runs it.

@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { openDebianArchive, refreshLists } from "./debian.ts";
+import { downloadProgram } from "./debian.ts";
 import { ARCHITECTURES } from "./image.ts";
 
 /** A statically linked busybox. The images have no shared libraries. */
@@ -26,21 +26,9 @@ export function findBusybox(arch: string = process.arch): Busybox {
   const own = readFileSync(path);
   const isUsable = arch === process.arch && !own.subarray(0, 4096).includes("ld-linux");
   const applets = listed.filter((name) => name !== "" && name !== "busybox");
-  return { content: isUsable ? own : download(ARCHITECTURES[arch]!), applets };
-}
-
-function download(arch: string): Buffer {
-  const dir = join(CACHE, arch);
-  try {
-    const archive = openDebianArchive(dir, (text) => process.stderr.write(`  ${text} (${arch})\n`), arch);
-    const files = archive.files([PACKAGE]);
-    archive.fetch([PACKAGE], files);
-    const entry = archive.unpack(files.get(PACKAGE)!, []).find(({ path }) => path === "usr/bin/busybox");
-    if (entry?.type !== "file") throw new Error(`${PACKAGE} for ${arch} contains no busybox`);
-    return Buffer.from(entry.content);
-  } catch (thrown) {
-    // The lists may name a version that Debian no longer serves.
-    refreshLists(dir);
-    throw thrown;
-  }
+  const debianArch = ARCHITECTURES[arch]!;
+  return {
+    content: isUsable ? own : downloadProgram(join(CACHE, debianArch), PACKAGE, "busybox", debianArch),
+    applets,
+  };
 }

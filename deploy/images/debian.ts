@@ -108,6 +108,22 @@ export function openDebianArchive(dir: string, log: (text: string) => void, arch
   };
 }
 
+/** Returns one program of a package, without installing it. `dir` and `arch` are those of {@link openDebianArchive}. */
+export function downloadProgram(dir: string, name: string, program: string, arch?: string): Buffer {
+  try {
+    const archive = openDebianArchive(dir, (text) => process.stderr.write(`  ${text} (${arch ?? name})\n`), arch);
+    const files = archive.files([name]);
+    archive.fetch([name], files);
+    const entry = archive.unpack(files.get(name)!, []).find(({ path }) => path.endsWith(`bin/${program}`));
+    if (entry?.type !== "file") throw new Error(`${files.get(name)} contains no ${program}`);
+    return Buffer.from(entry.content);
+  } catch (thrown) {
+    // The lists may name a version that Debian no longer serves.
+    refreshLists(dir);
+    throw thrown;
+  }
+}
+
 /** Deletes the package lists, so that the next use of `dir` downloads them again. */
 export function refreshLists(dir: string): void {
   rmSync(join(dir, "lists"), { recursive: true, force: true });

@@ -2,8 +2,9 @@
 import { createHash } from "node:crypto";
 import { gzipSync } from "node:zlib";
 import type { TarEntry } from "../images/tar.ts";
-import { CACHE, packagesOf, readText } from "./checkout.ts";
+import { CACHE, readText } from "./checkout.ts";
 import { type FileEntry, below, fileEntry, packAr, packTarGz, withFolders } from "./pack.ts";
+import { CLUSTER_PROGRAMS, PACKAGES, type ProgramName, debianPackages } from "../../services/cli/src/setup/packages.ts";
 
 const DESCRIPTION = "A container orchestrator with the Kubernetes API";
 
@@ -25,10 +26,12 @@ export interface Build {
 
 /** Reads a shell script of this folder and fills in its placeholders. */
 export function renderScript(path: string, { version }: Build): string {
+  const entries = (programs: readonly ProgramName[]): string =>
+    programs.map((name) => `${PACKAGES[name]}:${name}`).join("\n");
   return readText(`deploy/release/${path}`)
     .replace("@SERVICES@", () => readText("deploy/release/files/services.sh").trim())
-    .replace("@PACKAGES@", packagesOf("DATA_PLANE").join("\n"))
-    .replace("@RECOMMENDED@", packagesOf("UPLINK").join("\n"))
+    .replace("@PACKAGES@", entries(CLUSTER_PROGRAMS))
+    .replace("@RECOMMENDED@", entries(["slirp4netns"]))
     .replace("@VERSION@", version);
 }
 
@@ -72,10 +75,8 @@ export async function packDeb(files: readonly FileEntry[], arch: string, build: 
 }
 
 function renderControl(version: string, arch: string, files: readonly FileEntry[]): string {
-  const names = (list: string): string[] =>
-    packagesOf(list)
-      .map((entry) => entry.split(":")[0]!)
-      .map((name) => (name in ALTERNATIVES ? `${name} | ${ALTERNATIVES[name]}` : name));
+  const names = (programs: readonly ProgramName[]): string[] =>
+    debianPackages(programs).map((name) => (name in ALTERNATIVES ? `${name} | ${ALTERNATIVES[name]}` : name));
   const fields = {
     Package: "trireme",
     // For dpkg, a dash starts the revision, and a tilde a pre-release.
@@ -83,9 +84,9 @@ function renderControl(version: string, arch: string, files: readonly FileEntry[
     Architecture: arch,
     Maintainer: "The Trireme authors <root@localhost>",
     "Installed-Size": Math.ceil(files.reduce((sum, { content }) => sum + content.length, 0) / 1024),
-    Depends: [...LIBRARIES, ...new Set(names("DATA_PLANE"))].join(", "),
-    Recommends: names("UPLINK").join(", "),
-    Suggests: names("BACKUPS").join(", "),
+    Depends: [...LIBRARIES, ...names(CLUSTER_PROGRAMS)].join(", "),
+    Recommends: names(["slirp4netns"]).join(", "),
+    Suggests: names(["restic"]).join(", "),
     Section: "admin",
     Priority: "optional",
     Description: `${DESCRIPTION}\n The command tri runs servers, nodes and a local cluster, and deploys compose files\n and Kubernetes manifests. The installation starts nothing.`,

@@ -3,7 +3,7 @@
  * Deployment. See README.md for how to run it.
  */
 import { readFileSync } from "node:fs";
-import { DEPLOYMENTS, PODS } from "@trireme/api";
+import { DEPLOYMENTS, NODES, PODS } from "@trireme/api";
 import { type GrpcClient, StatusError, createGrpcClient } from "@trireme/grpc-client";
 import { readAccess } from "./access.ts";
 
@@ -56,13 +56,27 @@ async function showLog(client: GrpcClient, namespace: string, name: string): Pro
   }
 }
 
+/** Whether pods can run. Assumes so if the caller may not list nodes. */
+async function hasNodes(client: GrpcClient): Promise<boolean> {
+  try {
+    return (await client.resource(NODES).list({ limit: 1 })).items.length > 0;
+  } catch (thrown) {
+    if (thrown instanceof StatusError && thrown.code === "Forbidden") return true;
+    throw thrown;
+  }
+}
+
 async function run(client: GrpcClient, manifestFile: string, namespace: string): Promise<void> {
   const name = await apply(client, readFileSync(manifestFile, "utf8"), namespace);
-  await untilAvailable(client, namespace, name);
-  await showLog(client, namespace, name);
+  const runsPods = await hasNodes(client);
+  if (runsPods) {
+    await untilAvailable(client, namespace, name);
+    await showLog(client, namespace, name);
+  }
   const replicas = await client.resource(DEPLOYMENTS, namespace).scale(name, 3);
   console.log(`scaled to ${replicas}`);
-  await untilAvailable(client, namespace, name);
+  if (runsPods) await untilAvailable(client, namespace, name);
+  else console.log("the cluster has no nodes, so the pods stay Pending");
 }
 
 /** Formats an error's details, with a hint on how to resolve it. */

@@ -44,7 +44,7 @@ export {
   relayPermissions,
   schedulerPermissions,
 } from "./permissions.ts";
-export { type NatsServerOptions, natsServerConfig } from "./server-config.ts";
+export { type NatsServerOptions, natsMonitorHost, natsServerConfig } from "./server-config.ts";
 export {
   ALL,
   type GroupResource,

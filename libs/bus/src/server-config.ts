@@ -83,7 +83,7 @@ export function natsServerConfig(options: NatsServerOptions): string {
     `server_name: ${quote(options.serverName)}`,
     `host: ${quote(options.listenHost)}`,
     `port: ${options.clientPort ?? NATS_CLIENT_PORT}`,
-    ...(monitorPort === 0 ? [] : [`http: "127.0.0.1:${monitorPort}"`]),
+    ...(monitorPort === 0 ? [] : [`http: "${natsMonitorHost(options.listenHost)}:${monitorPort}"`]),
     ...(options.pidFile === undefined ? [] : [`pid_file: ${quote(options.pidFile)}`]),
     ...(options.logFile === undefined ? [] : [`log_file: ${quote(options.logFile)}`]),
     `max_payload: ${MAX_PAYLOAD_BYTES}`,
@@ -111,4 +111,9 @@ export function natsServerConfig(options: NatsServerOptions): string {
     "}",
   ];
   return `${lines.join("\n")}\n`;
+}
+
+/** Returns the loopback address of a server's monitoring endpoint. Servers on loopback addresses share a machine. */
+export function natsMonitorHost(listenHost: string): string {
+  return listenHost.startsWith("127.") ? listenHost : "127.0.0.1";
 }

@@ -17,7 +17,6 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   process.exit();
 });
 
-/** Runs a command. The `tri` script has already installed and built everything. */
 try {
   const args = canonicalArguments(
     process.argv.slice(2),

@@ -36,7 +36,7 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
     { name: "controllers", port: config.controllersMetricsPort, ...pagesOf(controllers!) },
     { name: "state", port: config.stateMetricsPort, page: () => controllers!.metrics("state") },
     { name: "store", port: config.storeMetricsPort, page: storePage(config) },
-    { name: "nats", port: config.natsMetricsPort, page: natsPage(config.natsMonitorPort) },
+    { name: "nats", port: config.natsMetricsPort, page: natsPage(config.natsMonitorHost, config.natsMonitorPort) },
   ];
   const apiserver = await connectApiserver(config, log.child({ part: "apiserver" }), metricsEndpoints);
   const stopFirewalls = config.hostDir === undefined ? undefined : openFirewalls(config.hostDir, apiserver, log);

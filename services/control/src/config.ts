@@ -23,6 +23,7 @@ export const controlFlags = {
   storeMetricsPort: port("the local store", 2382),
   natsMetricsPort: port("the local NATS server", 7777),
   storeMonitorPort: flag.int({ help: "Port of the store's own metrics endpoint.", default: 2381, min: 1, max: 65_535 }),
+  natsMonitorHost: flag.string({ help: "Address of NATS' monitoring endpoint.", default: "127.0.0.1" }),
   natsMonitorPort: flag.int({
     help: "Port of NATS' monitoring endpoint, on loopback.",
     default: 8222,

@@ -19,7 +19,7 @@ export function openFirewalls(dir: string, source: MachineSource, log: Logger): 
     }
   });
   const file = readHostFile(dir);
-  if (file === undefined || isNode(file)) return () => undefined;
+  if (file === undefined || isNode(file) || file.address.startsWith("127.")) return () => undefined;
   // A server needs neither root nor nft for anything else, and in a container it has no firewall.
   if (process.getuid?.() !== 0 || findProgram("nft") === undefined) {
     log.info("not opening firewalls, which needs root and nft");

@@ -28,8 +28,8 @@ const VARZ: readonly (readonly [field: string, type: "counter" | "gauge", help: 
 export type Varz = Readonly<Record<string, unknown>>;
 
 /** Returns a metrics page that queries the local NATS server's monitoring endpoint on each scrape. */
-export function natsPage(port: number): Page {
-  return async () => renderNats(await readVarz(port));
+export function natsPage(host: string, port: number): Page {
+  return async () => renderNats(await readVarz(host, port));
 }
 
 /** Renders the metrics. `varz` is undefined if the server did not respond. */
@@ -50,9 +50,9 @@ export function renderNats(varz: Varz | undefined): string {
   return out.text();
 }
 
-function readVarz(port: number): Promise<Varz | undefined> {
+function readVarz(host: string, port: number): Promise<Varz | undefined> {
   return new Promise((resolve) => {
-    const request = get({ host: "127.0.0.1", port, path: "/varz", agent: false }, (response) => {
+    const request = get({ host, port, path: "/varz", agent: false }, (response) => {
       let text = "";
       response.setEncoding("utf8").on("data", (piece: string) => {
         text += piece;

@@ -1,5 +1,6 @@
 import { availableParallelism, totalmem } from "node:os";
 import { EXIT_REMOVED } from "@trireme/base";
+import { natsMonitorHost } from "@trireme/bus";
 import type { ServerAddress } from "@trireme/pki";
 import { type HostFile, initialStore } from "../host-file.ts";
 import { type Machine, PORTS, isNode } from "../machine.ts";
@@ -12,6 +13,8 @@ export interface Programs {
   readonly node: string;
   /** Directory that contains the JavaScript bundles (`.build`). */
   readonly bundles: string;
+  /** Whether servers run without nats-server. Their components then watch the API. */
+  readonly withoutNats?: boolean;
 }
 
 /** High priority, so that other processes do not delay heartbeats. Ignored without CAP_SYS_NICE. */
@@ -83,7 +86,8 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
     ...common,
     `--store-endpoints=${endpointsFor(file.servers, host, PORTS.storeClient)}`,
     `--api-servers=${endpointsFor(file.servers, host, PORTS.https)}`,
-    `--nats-urls=${endpointsFor(file.servers, host, PORTS.natsClient)}`,
+    ...(programs.withoutNats ? [] : [`--nats-urls=${endpointsFor(file.servers, host, PORTS.natsClient)}`]),
+    `--nats-monitor-host=${natsMonitorHost(host.address)}`,
     `--servers-file=${serversFileOf(host)}`,
     `--audit-dir=${host.dir}/audit`,
     `--history-dir=${host.dir}/history`,
@@ -96,13 +100,14 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
   ];
   // The certificates of a removed server stay valid, so its processes would still use the other servers' stores.
   const stopFile = removedFileOf(host);
+  const nats = {
+    ...child(host, "nats", ["nats-server", "-c", `${host.dir}/nats/nats.conf`]),
+    // Reload when the control plane renews the NATS certificate. Routes and clients stay connected.
+    reloads: `${host.dir}/pki/nats.crt`,
+    stopFile,
+  };
   return [
-    {
-      ...child(host, "nats", ["nats-server", "-c", `${host.dir}/nats/nats.conf`]),
-      // Reload when the control plane renews the NATS certificate. Routes and clients stay connected.
-      reloads: `${host.dir}/pki/nats.crt`,
-      stopFile,
-    },
+    ...(programs.withoutNats ? [] : [nats]),
     {
       ...bundle(host, programs, "store", "state-store", store, STORE_NODE_FLAGS),
       nice: STORE_NICE,

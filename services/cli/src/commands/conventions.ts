@@ -75,7 +75,7 @@ Environment:
 
 /** Options that kubectl and compose also accept before the command. */
 const LEADING_OPTION =
-  /^(?:-[npf]|--(?:namespace|project-name|file|profile|env-file|context|kubeconfig|cluster))(=.*)?$/;
+  /^(?:-[npf]|--(?:namespace|project-name|file|profile|env-file|context|kubeconfig|cluster|progress))(=.*)?$/;
 
 /** The commands of compose that have another name, or that mean something else in `tri`. */
 const COUNTERPARTS: Readonly<Record<string, string>> = {

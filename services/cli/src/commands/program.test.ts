@@ -1,5 +1,4 @@
-import { join } from "node:path";
-import { expect, it, vi } from "vitest";
+import { expect, it } from "vitest";
 import { FAMILIES, createProgram } from "./program.ts";
 
 it("lists the names of all commands", async () => {
@@ -15,12 +14,4 @@ it("loads the requested command, or all commands", async () => {
   expect(await named("server")).toEqual(["server", "agent"]);
   const all = FAMILIES.flatMap(({ names }) => names).toSorted();
   for (const word of ["help", "--help", "statsu", undefined]) expect((await named(word)).toSorted()).toEqual(all);
-});
-
-it("the tri script prints the current help of bench", async () => {
-  vi.stubEnv("TRIREME_ROOT", join(import.meta.dirname, "../../../.."));
-  let help = "";
-  const command = (await createProgram("bench")).commands.find((one) => one.name() === "bench")!;
-  command.configureOutput({ writeOut: (text) => (help += text), getOutHelpWidth: () => 100 }).outputHelp();
-  await expect(help).toMatchFileSnapshot("../../help/bench.txt");
 });

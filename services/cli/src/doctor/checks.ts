@@ -15,6 +15,7 @@ import type { Installation } from "./installation.ts";
 import { type MemberFact, checkQuorum } from "./quorum.ts";
 import { type NetworkFact, checkNetwork } from "./network-checks.ts";
 import { type TakenPort, describeIngressPort, describePort } from "./ports.ts";
+import type { Obstacle } from "./privileges.ts";
 import { type System, installAdvice, installCommand } from "./programs.ts";
 import { type CheckResult, fail, ok } from "./result.ts";
 
@@ -38,6 +39,8 @@ export interface Facts {
   /** What the kernel lacks for a node. Undefined if that was not checked. */
   readonly features?: readonly KernelProblem[] | undefined;
   readonly isRoot: boolean;
+  /** Why this process cannot run a node. */
+  readonly obstacle?: Obstacle | undefined;
   /** Available cgroup controllers, v1 and v2 combined. */
   readonly cgroupControllers: ReadonlySet<string>;
   readonly system: System;
@@ -162,8 +165,8 @@ function checkTraffic({ features = [], firewalls, installation, network, program
   return checkNetwork(network, { firewalls, restart, isExplained });
 }
 
-function checkRoot({ isRoot }: Facts): CheckResult {
-  if (isRoot) return ok("user", "root");
+function checkRoot({ isRoot, obstacle }: Facts): CheckResult {
+  if (isRoot) return obstacle === undefined ? ok("user", "root") : fail("user", obstacle.cause, obstacle.fix);
   return {
     level: "fail",
     check: "user",

@@ -35,6 +35,7 @@ import { type Installation, hasServiceRules, readInstallation } from "./installa
 import { type NetworkFact, mayConverge } from "./network-checks.ts";
 import { checkOwnNetwork } from "./network.ts";
 import { type RequiredPort, takenIngressPorts, takenPorts } from "./ports.ts";
+import { containerObstacle } from "./privileges.ts";
 import { readSystem } from "./programs.ts";
 
 /** Number of timed writes; the median is used. */
@@ -86,6 +87,7 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
   const file = readHostFile(dir);
   const role = file?.withNode ? undefined : (file?.role ?? options.role);
   const isRoot = process.getuid?.() === 0;
+  const obstacle = role === "server" ? undefined : containerObstacle();
   const servers = file === undefined ? [] : knownServers(dir, file);
   const installation = file && (await readInstallation(dir, file, servers, options.defaultAddress));
   const removed = removedReason({ dir });
@@ -97,10 +99,10 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
   const address = file?.address ?? options.address ?? (await options.defaultAddress());
   const has = (program: string): boolean => findProgram(program) !== undefined;
   return {
-    ...{ dir, isRoot, programs, ranges, installation },
+    ...{ dir, isRoot, obstacle, programs, ranges, installation },
     kernel: release(),
     // Before the network check, whose CNI plugin enables forwarding.
-    features: isRoot && role !== "server" && has("nft") ? await inspectKernel(hasStarted) : undefined,
+    features: obstacle === undefined && role !== "server" && has("nft") ? await inspectKernel(hasStarted) : undefined,
     cgroupControllers: readControllers(),
     system: readSystem(),
     takenPorts: await takenPorts(dir, requiredPorts(role), address),

@@ -1,5 +1,6 @@
 import { cliError } from "../errors/problem.ts";
 import { isDataDirDenied } from "../service-settings.ts";
+import { containerObstacle } from "./privileges.ts";
 
 export function requireRootFor(subject: string): void {
   const uid = process.getuid?.();
@@ -8,6 +9,13 @@ export function requireRootFor(subject: string): void {
     place: `user ${uid}`,
     fix: "use sudo to run this command",
   });
+}
+
+/** Throws unless this process can create namespaces, cgroups and containers. */
+export function requirePrivileges(subject: string): void {
+  requireRootFor(subject);
+  const obstacle = containerObstacle();
+  if (obstacle !== undefined) throw cliError("no-containers", obstacle.cause, { place: subject, fix: obstacle.fix });
 }
 
 /** Throws if this user may not read a data directory, which would otherwise appear to belong to no machine. */

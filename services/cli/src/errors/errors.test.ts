@@ -3,7 +3,7 @@ import { TriremeError } from "@trireme/base";
 import { errorFromStatus } from "@trireme/client";
 import { expect, it } from "vitest";
 import { painter } from "../colour.ts";
-import { CATALOGUE, type ErrorId } from "./catalogue.ts";
+import { CATALOGUE } from "./catalogue.ts";
 import { problemsOf } from "./classify.ts";
 import { renderProblem } from "./render.ts";
 
@@ -58,9 +58,7 @@ it.each([
   expect(painter({ isTTY }, env)("red", "x") !== "x").toBe(isColoured);
 });
 
-it("has the errors of the script tri in the catalogue", () => {
+it("has the error of the script tri in the catalogue", () => {
   const script = readFileSync(new URL("../../../../tri", import.meta.url), "utf8");
-  const ids = script.replaceAll(/^ *#.*/gm, "").match(/(?<=\bfail )\S+/g) ?? [];
-  expect(ids).toContain("needs-root");
-  for (const id of ids) expect(script).toContain(`[${id}]="${CATALOGUE[id as ErrorId].title}"`);
+  expect(script).toContain(`error[setup-failed]: ${CATALOGUE["setup-failed"].title}`);
 });

@@ -1,7 +1,6 @@
 import { TriremeError, sleep } from "@trireme/base";
 import { createCgroup, readHostFile } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
-import { readRoutes } from "../addresses/ranges.ts";
 import {
   type ClusterPlan,
   type ClusterShape,
@@ -90,10 +89,10 @@ async function createPlan(options: UpOptions): Promise<ClusterPlan> {
   const release = await waitForLock("allocation");
   try {
     const hosts = options.small ? 1 : DEFAULT_HOSTS;
-    const { servers = hosts, nodes = hosts, small } = options;
-    recordSharedFolders();
+    const { driver, servers = hosts, nodes = driver === "loopback" ? 0 : hosts, small } = options;
+    if (driver !== "loopback") recordSharedFolders();
     const offline = isOffline(options, process.env.TRIREME_OFFLINE) || undefined;
-    const shape = await createShape(options.cluster, { servers, nodes, small, offline }, await readRoutes());
+    const shape = await createShape(options.cluster, { driver, servers, nodes, small, offline });
     writeShape(shape);
     return planCluster(shape, STATE_ROOT);
   } finally {

@@ -47,9 +47,11 @@ describe("planCluster", () => {
 });
 
 describe("fabricScript", () => {
-  it("is empty if everything exists", () => {
+  it("only restores the route behind the link if everything exists", () => {
     const namespaces = new Set([plan.fabric.netns, ...plan.hosts.map((host) => host.netns)]);
-    expect(fabricScript(plan, { namespaces, rootLink: true })).toBe("");
+    expect(fabricScript(plan, { namespaces, rootLink: true })).toBe(
+      "ip route replace unreachable 172.30.7.0/24 metric 65535\n",
+    );
   });
 
   it("adds only the missing host", () => {
@@ -67,6 +69,7 @@ describe("fabricScript", () => {
       .split("\n")
       .filter((line) => /^ip (link|addr|route)/.test(line));
     expect(rootLines).toEqual([
+      "ip route replace unreachable 172.30.7.0/24 metric 65535",
       "ip link del tri7 2>/dev/null || true",
       "ip link add tri7 type veth peer name root netns tri-local-fabric",
       "ip addr add 172.30.7.254/24 dev tri7",

@@ -35,6 +35,7 @@ export interface ClusterShape {
 export interface HostPlan extends Machine {
   /** MAC address of eth0. Constant, so that ARP entries of other hosts stay valid after a restart. */
   readonly mac: string;
+  /** Empty with the driver loopback. */
   readonly netns: string;
   /** Added by `tri host add`: `up` starts no processes on it. */
   readonly isBare?: true;
@@ -77,7 +78,7 @@ export const DEFAULT_PREFIX = "172.30";
 const MAX_SERVERS = 7;
 /** Nodes use addresses .21 to .220 of the /24, far more than one machine can run. */
 const MAX_NODES = 200;
-const FIRST_SERVER = 11;
+export const FIRST_SERVER = 11;
 const FIRST_NODE = 21;
 /** Bare hosts use addresses .221 to .250. */
 const FIRST_ADDED = 221;
@@ -128,7 +129,7 @@ export function planCluster(
       withNode: name === "server1" ? shape.small : undefined,
       address: `${network}.${last}`,
       mac: `02:54:52:1e:${hex(shape.index)}:${hex(last)}`,
-      netns: `tri-${shape.name}-${name}`,
+      netns: shape.driver === "loopback" ? "" : `tri-${shape.name}-${name}`,
       dir: `${dir}/hosts/${name}`,
       cgroup: `${cgroup}/${name}`,
     };
@@ -181,6 +182,11 @@ export function planCluster(
 
 function hex(byte: number): string {
   return byte.toString(16).padStart(2, "0");
+}
+
+/** Whether a host has a network namespace and cgroups of its own. */
+export function isIsolated({ netns }: HostPlan): boolean {
+  return netns !== "";
 }
 
 /** Returns a host by name. Throws a NotFound error that lists the valid names. */

@@ -7,14 +7,21 @@ import { removeCredentials } from "./docker-credentials.ts";
 import { teardownScript } from "./network/fabric-script.ts";
 import { clearVolatileState, unmountBelow } from "./hosts.ts";
 import { hostPid, localCgroup, stopKeeper } from "./keeper.ts";
-import { removeSharedFolders } from "./shared-folders.ts";
+import { removeIfEmpty, removeSharedFolders } from "./shared-folders.ts";
 import { uplinkFile } from "./network/uplink.ts";
+import { killRecorded } from "./drivers/loopback.ts";
+import { STATE_ROOT } from "./state.ts";
 
 /** Time for containers to exit after SIGTERM. */
 const GRACE_MS = 1_000;
 
 /** Stops a local cluster and its containers. Data is preserved for the next `up`. */
 export async function down(plan: ClusterPlan, progress: Progress): Promise<void> {
+  if (plan.shape.driver === "loopback") {
+    await stopKeeper(plan);
+    for (const { dir } of [...plan.hosts, plan]) await killRecorded(dir);
+    return;
+  }
   await progress.step("processes and containers", () => stopAll(plan));
   await progress.step("mounts and network", async () => {
     for (const host of plan.hosts) await clearVolatileState(host);
@@ -31,6 +38,7 @@ export async function purge(plan: ClusterPlan, progress: Progress): Promise<void
   await unmountBelow(plan.dir);
   // Use rm, because Node.js fails to delete very deep directory trees, which containers can create.
   await runOk(["rm", "-rf", "--one-file-system", plan.dir]);
+  if (plan.shape.driver === "loopback") return removeIfEmpty(STATE_ROOT);
   // Remove the parent cgroup only if it is empty, since other clusters share it.
   removeEmptyCgroup("/trireme");
   await removeSharedFolders();

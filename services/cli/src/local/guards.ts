@@ -1,9 +1,18 @@
-import { requireRootFor } from "../doctor/root.ts";
 import { cliError } from "../errors/problem.ts";
-import { tryLock } from "./state.ts";
+import { requirePrivileges } from "../doctor/root.ts";
+import { findCluster, tryLock } from "./state.ts";
 
-export function requireRoot(): void {
-  requireRootFor("a local cluster");
+/** Throws unless this process can change the cluster, or create it with the driver native. */
+export function requireControl(cluster: string): void {
+  if ((findCluster(cluster)?.shape.driver ?? "native") === "native") requirePrivileges("this local cluster");
+}
+
+/** Like {@link requireControl}, for commands that act on the network namespace of a host. */
+export function requireNamespaces(cluster: string): void {
+  if (findCluster(cluster)?.shape.driver !== "loopback") return requireControl(cluster);
+  throw cliError("usage", "with the driver loopback, hosts have no network of their own", {
+    fix: "use `tri host kill` or `tri host freeze`, or a cluster with another driver",
+  });
 }
 
 /** Runs `work` under the cluster's lock. Throws Conflict if another `tri` command holds it. */

@@ -4,7 +4,8 @@ import { criSocketOf, killGroup, signalGroup, signalProcess } from "@trireme/mac
 import { mkdirPrivate } from "@trireme/pki";
 import { cancelShutdown } from "../machine/shutdown.ts";
 import { run, runScript } from "../shell.ts";
-import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
+import { type ClusterPlan, type HostPlan, isIsolated } from "./cluster-plan.ts";
+import { killRecorded, signalRecorded } from "./drivers/loopback.ts";
 import { hostScript, linkScript } from "./network/fabric-script.ts";
 import { hasProcesses, hostPid, keeperPid } from "./keeper.ts";
 import { existingNetwork } from "./network/network.ts";
@@ -50,6 +51,7 @@ export async function restoreHosts(plan: ClusterPlan): Promise<void> {
 /** Simulates a power failure: kills every process and container of a host, and prevents their restart. */
 export async function killHost(host: HostPlan): Promise<void> {
   writeFileSync(holdFileOf(host), "killed by tri host kill\n");
+  if (!isIsolated(host)) return killRecorded(host.dir);
   const left = await killGroup(host.cgroup);
   if (left.length > 0) throw new TriremeError("Timeout", `${host.name}: failed to kill processes ${left.join(", ")}`);
 }
@@ -58,12 +60,7 @@ export async function killHost(host: HostPlan): Promise<void> {
 export async function startHost(plan: ClusterPlan, host: HostPlan): Promise<void> {
   mkdirPrivate(`${host.dir}/run`);
   if (!existsSync(holdFileOf(host)) && hostPid(host, "supervisor") !== undefined) return;
-  await clearVolatileState(host);
-  if (existingNetwork(plan).namespaces.has(host.netns)) await runScript(`ip netns del ${host.netns}\n`);
-  // Delete the old link explicitly, because the kernel cleans up a deleted namespace's links asynchronously.
-  await run(["ip", "-n", plan.fabric.netns, "link", "del", host.name]);
-  await runScript(hostScript(plan, host));
-  await connectHost(plan, host);
+  if (isIsolated(host)) await resetNamespace(plan, host);
   clearMarks(host);
   // Processes on a bare host are started manually, as on a machine without systemd.
   if (host.isBare === true || !hasProcesses(host)) return;
@@ -78,6 +75,15 @@ export async function startHost(plan: ClusterPlan, host: HostPlan): Promise<void
     }
     await sleep(POLL_MS);
   }
+}
+
+async function resetNamespace(plan: ClusterPlan, host: HostPlan): Promise<void> {
+  await clearVolatileState(host);
+  if (existingNetwork(plan).namespaces.has(host.netns)) await runScript(`ip netns del ${host.netns}\n`);
+  // Delete the old link explicitly, because the kernel cleans up a deleted namespace's links asynchronously.
+  await run(["ip", "-n", plan.fabric.netns, "link", "del", host.name]);
+  await runScript(hostScript(plan, host));
+  await connectHost(plan, host);
 }
 
 /** Removes the state that a machine loses when it reboots: mounts, sockets and containerd's runtime state. */
@@ -114,7 +120,11 @@ function unescapeMount(path: string): string {
 export function freezeHost(host: HostPlan, state: "frozen" | "running"): void {
   // Signal twice, to catch processes that were spawned during the first pass.
   setMark(host, FROZEN, state === "frozen");
-  for (let round = 0; round < 2; round++) signalGroup(host.cgroup, state === "frozen" ? "SIGSTOP" : "SIGCONT");
+  const signal = state === "frozen" ? "SIGSTOP" : "SIGCONT";
+  for (let round = 0; round < 2; round++) {
+    if (isIsolated(host)) signalGroup(host.cgroup, signal);
+    else signalRecorded(host.dir, signal);
+  }
 }
 
 /** Sets a host's network link up or down, at the bridge. */

@@ -18,12 +18,18 @@ import {
 } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
+import { hasNats } from "./drivers/loopback.ts";
 import { balancerChild, balancerConfigOf, enterCommand, supervisorChild } from "./processes.ts";
 import { hasStaleProxies, readUplink, uplinkChild } from "./network/uplink.ts";
 
 /** Startup timeout for the keeper, which usually starts within 100 ms. */
 const KEEPER_START_MS = 30_000;
 const POLL_MS = 10;
+
+/** Returns the mount points of the cgroup hierarchies that a cluster uses. */
+function hierarchies({ shape }: ClusterPlan): string[] {
+  return shape.driver === "loopback" ? [] : cgroupRoots();
+}
 
 /** Returns the cgroup for cluster processes that do not belong to any host. */
 export function localCgroup(plan: ClusterPlan): string {
@@ -51,7 +57,8 @@ export function keeperSpecFile(plan: ClusterPlan): string {
  * `host.json` has no processes; a node without one has only its container runtime.
  */
 export function prepareHosts(plan: ClusterPlan, programs: Programs): void {
-  const roots = cgroupRoots();
+  const roots = hierarchies(plan);
+  const available = { ...programs, withoutNats: plan.shape.driver === "loopback" && !hasNats() };
   createCgroup(localCgroup(plan), roots);
   for (const dir of ["run", "log"]) mkdirPrivate(`${plan.dir}/${dir}`);
   const running: HostPlan[] = [];
@@ -62,7 +69,7 @@ export function prepareHosts(plan: ClusterPlan, programs: Programs): void {
     if (!hasProcesses(host)) continue;
     running.push(host);
     const supervisor = hostPid(host, "supervisor");
-    if (writeRunFiles(host, file, programs) && supervisor !== undefined) signalProcess(supervisor, "SIGHUP");
+    if (writeRunFiles(host, file, available) && supervisor !== undefined) signalProcess(supervisor, "SIGHUP");
   }
   const keeper: SupervisorSpec = {
     name: "keeper",
@@ -119,7 +126,7 @@ async function startKeeper(plan: ClusterPlan, programs: Programs): Promise<void>
     signalProcess(running.pid, "SIGHUP");
     return;
   }
-  const cgroups = cgroupRoots().map((root) => `${root}${localCgroup(plan)}`);
+  const cgroups = hierarchies(plan).map((root) => `${root}${localCgroup(plan)}`);
   const command = [
     ...enterCommand(cgroups),
     ...supervisorCommand(programs, keeperSpecFile(plan)),

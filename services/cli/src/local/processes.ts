@@ -54,8 +54,8 @@ export function balancerChild(plan: ClusterPlan, programs: Programs): ChildSpec 
  * A command prefix that enters cgroups and a network namespace and then executes the rest of the command with the same
  * pid. Uses `nsenter` because `ip netns exec` remounts /sys, which hides the cgroups.
  */
-export function enterCommand(cgroups: readonly string[], netns?: string): string[] {
-  const enter = netns === undefined ? "" : `nsenter --net=/run/netns/${netns} `;
+export function enterCommand(cgroups: readonly string[], netns = ""): string[] {
+  const enter = netns === "" ? "" : `nsenter --net=/run/netns/${netns} `;
   const script = `for c in ${cgroups.join(" ")}; do echo $$ >$c/cgroup.procs; done; exec ${enter}"$@"`;
   return ["sh", "-ec", script, "sh"];
 }

@@ -4,9 +4,10 @@ import path from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { PORTS, readHostFile } from "@trireme/machine";
 import { writePrivateFile } from "@trireme/pki";
-import type { Route } from "../addresses/ranges.ts";
+import { readRoutes } from "../addresses/ranges.ts";
 import { cliError } from "../errors/problem.ts";
 import { type ClusterPlan, type ClusterShape, planCluster } from "./cluster-plan.ts";
+import { chooseLoopbackSubnet } from "./drivers/loopback.ts";
 import { chooseSubnet } from "./network/subnet.ts";
 
 const SYSTEM_STATE_ROOT = "/var/lib/trireme";
@@ -62,13 +63,13 @@ export function writeShape(shape: ClusterShape): void {
 /** Chooses a free subnet and free ports for a new cluster. */
 export async function createShape(
   name: string,
-  size: Pick<ClusterShape, "servers" | "nodes" | "small" | "offline">,
-  routes: readonly Route[],
+  size: Pick<ClusterShape, "driver" | "servers" | "nodes" | "small" | "offline">,
 ): Promise<ClusterShape> {
   const others = clusterNames().map((other) => readCluster(other).shape);
+  const taken = new Set(others.map(({ index }) => index));
   const shape = {
     name,
-    ...chooseSubnet(new Set(others.map(({ index }) => index)), routes),
+    ...(size.driver === "loopback" ? await chooseLoopbackSubnet(taken) : chooseSubnet(taken, await readRoutes())),
     ...size,
     ...(size.servers === 0 ? { added: [] } : {}),
     ...(await freePorts(others)),

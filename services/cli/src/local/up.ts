@@ -2,14 +2,18 @@ import { existsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { type Programs, createCgroup, enterCgroup, preloadKernelModules, readHostFile } from "@trireme/machine";
 import { readRoutes } from "../addresses/ranges.ts";
+import { requiredPorts } from "../doctor/facts.ts";
 import { requirePorts, requirePrograms, requireSpace } from "../doctor/preflight.ts";
 import { builtinImages, loadImages } from "../machine/images.ts";
 import { findPrograms } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
+import { ensureBuilt } from "../setup/checkout.ts";
+import { installPrograms } from "../setup/install.ts";
+import { CLUSTER_PROGRAMS } from "../setup/packages.ts";
 import { type UpOptions, choosePlan, isOffline } from "./choose-plan.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { shareCredentials } from "./docker-credentials.ts";
-import { requireRoot } from "./guards.ts";
+import { hasNats, provideNats } from "./drivers/loopback.ts";
 import { clearMarks, clearVolatileState, restoreHosts } from "./hosts.ts";
 import { createIdentities } from "./identities.ts";
 import { copyImageStore } from "./image-store.ts";
@@ -23,20 +27,20 @@ import { applyUplink, readUplink, requireUplink, waitForUplink } from "./network
 
 /** Creates and starts the missing parts of a local cluster, and waits until it is ready. */
 export async function up(options: UpOptions, progress: Progress): Promise<ClusterPlan> {
-  requireRoot();
-  requirePrograms(undefined);
-  const programs = findPrograms();
+  const found = findCluster(options.cluster)?.shape;
   requireSpace(`${STATE_ROOT}/${options.cluster}`);
-  if (!isOffline(options, process.env.TRIREME_OFFLINE, findCluster(options.cluster)?.shape)) requireUplink();
+  if ((found ?? options).driver === "loopback") return upOnLoopback(options, progress);
+  const isOnline = !isOffline(options, process.env.TRIREME_OFFLINE, found);
+  await installPrograms(isOnline ? [...CLUSTER_PROGRAMS, "slirp4netns"] : CLUSTER_PROGRAMS, progress);
+  requirePrograms(undefined);
+  if (isOnline) requireUplink();
+  ensureBuilt("images");
+  const programs = findPrograms();
   const plan = await choosePlan(options);
   for (const warning of overlapWarnings(plan, await readRoutes())) progress.note(warning);
   enterClusterCgroup(plan);
-  const fresh = keeperPid(plan) === undefined;
-  if (fresh) await requireApiPorts(plan);
   await preloadKernelModules({ isolated: true });
-  if (fresh) await clearStaleState(plan);
-  else await restoreHosts(plan);
-  const isNew = plan.servers.length > 0 && plan.servers.every(({ dir }) => readHostFile(dir) === undefined);
+  const isNew = await resetHosts(plan);
   const [withImages] = await Promise.all([
     prepareNodes(plan, isNew, programs, progress),
     progress.step("identities", () => createIdentities(plan)),
@@ -53,6 +57,31 @@ export async function up(options: UpOptions, progress: Progress): Promise<Cluste
   ]);
   await reportUplink(plan, options, progress);
   return plan;
+}
+
+async function upOnLoopback(options: UpOptions, progress: Progress): Promise<ClusterPlan> {
+  await provideNats(progress);
+  const plan = await choosePlan(options);
+  if (plan.shape.offline)
+    progress.note("warning: the driver loopback cannot be offline: servers still call webhooks and issuers");
+  const ports = requiredPorts("server").filter(([, purpose]) => hasNats() || !purpose.startsWith("NATS"));
+  for (const host of plan.servers) {
+    if (hostPid(host, "store") === undefined) await requirePorts(host.dir, ports, host.address);
+  }
+  const isNew = await resetHosts(plan);
+  await progress.step("identities", () => createIdentities(plan));
+  await startProcesses(plan, findPrograms());
+  await joinAndWait(plan, isNew, findPrograms(), progress);
+  return plan;
+}
+
+/** Reverts simulated faults, or prepares the start of a stopped cluster. Returns whether the cluster is new. */
+async function resetHosts(plan: ClusterPlan): Promise<boolean> {
+  if (keeperPid(plan) === undefined) {
+    await requireApiPorts(plan);
+    await clearStaleState(plan);
+  } else await restoreHosts(plan);
+  return plan.servers.length > 0 && plan.servers.every(({ dir }) => readHostFile(dir) === undefined);
 }
 
 /** Waits for the uplink of an online cluster, and prints what the command line does not show. */

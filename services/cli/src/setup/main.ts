@@ -3,6 +3,8 @@ import { pathToFileURL } from "node:url";
 import { repoRoot } from "../machine/programs.ts";
 import { TARGETS, ensureBuilt } from "./checkout.ts";
 
+// The build reports its steps before the command line has parsed this option.
+if (/ --progress[ =]json\b/.test(process.argv.join(" ").split(" -- ")[0]!)) process.env.TRIREME_PROGRESS = "json";
 ensureBuilt("generated", "descriptions", "bundles");
 process.argv[1] = `${repoRoot()}/${TARGETS.bundles.output}`;
 await import(pathToFileURL(process.argv[1]).href);

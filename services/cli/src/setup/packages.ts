@@ -48,20 +48,25 @@ export const PACKAGES = {
 
 export type ProgramName = keyof typeof PACKAGES;
 
+/** The programs of a server. It opens the machine's firewalls with nft and iptables. */
+export const SERVER_PROGRAMS: readonly ProgramName[] = [
+  "nats-server",
+  "ip",
+  "nft",
+  "iptables",
+  "update-ca-certificates update-ca-trust",
+];
+
 /** The programs of servers and nodes. Their packages are also the dependencies of a release. */
 export const CLUSTER_PROGRAMS: readonly ProgramName[] = [
   "containerd",
   "runc",
   "host-local",
-  "nft",
-  "ip",
-  "iptables",
   "conntrack",
-  "nats-server",
   "haproxy",
   "busybox",
-  "update-ca-certificates update-ca-trust",
   "nsenter",
+  ...SERVER_PROGRAMS,
 ];
 
 /** Returns the Debian packages of programs, each once. */

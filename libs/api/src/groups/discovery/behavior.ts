@@ -32,8 +32,9 @@ function validateEndpointSlice(slice: EndpointSlice, problems: Problems): void {
   const endpoints = slice.endpoints ?? [];
   const ports = slice.ports ?? [];
   const { namespace, name: own } = slice.metadata;
-  // Allow loopback addresses for the `kubernetes` Service: a single-server cluster may listen only on loopback.
-  const isApi = namespace === "default" && own === "kubernetes";
+  // Servers may listen only on loopback. These slices list their API and their metrics endpoints.
+  const listsServers =
+    namespace === "default" ? own === "kubernetes" : namespace === "kube-system" && own?.endsWith("-hosts");
   if (endpoints.length > ENDPOINTS_MAX) problems.tooMany("endpoints", endpoints.length, ENDPOINTS_MAX);
   if (ports.length > PORTS_MAX) problems.tooMany("ports", ports.length, PORTS_MAX);
   for (const [index, endpoint] of endpoints.slice(0, ENDPOINTS_MAX).entries()) {
@@ -43,7 +44,7 @@ function validateEndpointSlice(slice: EndpointSlice, problems: Problems): void {
     if (addresses.length > ADDRESSES_MAX) problems.tooMany(`${at}.addresses`, addresses.length, ADDRESSES_MAX);
     for (const [addressIndex, address] of addresses.slice(0, ADDRESSES_MAX).entries()) {
       const path = `${at}.addresses[${addressIndex}]`;
-      if (!isApi || !isIp(address)) validateAddress(slice.addressType, address, path, problems);
+      if (!listsServers || !isIp(address)) validateAddress(slice.addressType, address, path, problems);
     }
     const { hints, hostname, nodeName } = endpoint;
     for (const [i, { name }] of (hints?.forZones ?? []).entries()) {

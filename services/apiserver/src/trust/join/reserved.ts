@@ -14,10 +14,12 @@ const block = (first: string, bits: number, what: string): Reserved["blocks"][nu
   return { first: parseAddress(first)!, size: 2 ** (32 - bits), what };
 };
 
+const LOOPBACK = block("127.0.0.0", 8, "a loopback address");
+
 /** Addresses that cannot identify a machine (RFC 6890). */
 const SPECIAL = [
   block("0.0.0.0", 8, "not a host address"),
-  block("127.0.0.0", 8, "a loopback address"),
+  LOOPBACK,
   block("169.254.0.0", 16, "a link-local address"),
   block("224.0.0.0", 4, "a multicast address"),
   block("240.0.0.0", 4, "a reserved address"),
@@ -58,7 +60,9 @@ export function checkIdentity(
   const number = parseAddress(address);
   if (number === undefined) return refuse(`the address "${address}": it must be an IPv4 address`);
   const found = reserved.blocks.find(({ first, size }) => number >= first && number < first + size);
-  if (found !== undefined) refuse(`the address ${address}: it is ${found.what}`);
+  // Servers that all run on one machine may have loopback addresses.
+  const isLocal = role === "server" && hosts.length > 0 && hosts.every((host) => host.address.startsWith("127."));
+  if (found !== undefined && !(found === LOOPBACK && isLocal)) refuse(`the address ${address}: it is ${found.what}`);
   // A server may have its own name in its API certificate.
   if (role === "node" ? reserved.names.has(name) : NAMES.includes(name))
     refuse(`the name "${name}": it is reserved for the apiserver`);

@@ -21,6 +21,7 @@ import { createProgress } from "../../progress.ts";
 import { describeVolumes, listVolumes } from "../../volumes/list.ts";
 import { type AccessOptions, asAdministrator, withAccess } from "../options/access-options.ts";
 import { dataDirOption } from "../options/cluster-option.ts";
+import { installPrograms } from "../../setup/install.ts";
 
 const BACKUP_HELP = `
 The file contains a snapshot of the store and all keys of the servers, encrypted to the recovery
@@ -68,6 +69,7 @@ export function backupCommand(): Command {
   ).action(async (to: string | undefined, options: ServersOptions) => {
     const servers = serversOf(options);
     const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
+    if (to === undefined) await installPrograms(["restic"], createProgress());
     const known = readRecoveryPublic(pkiDirs);
     if (known !== undefined) {
       const write = writer(servers, known);
@@ -138,6 +140,7 @@ function enableCommand(): Command {
     const servers = serversOf(options, `run it on a server: ssh root@SERVER tri backup enable ${given}`);
     const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
     const progress = createProgress();
+    await installPrograms(["restic"], progress);
     await inCluster(servers, options, async (client) => {
       await configureRepository(client, repository, options);
       if (readRecoveryPublic(pkiDirs) === undefined) await replaceRecoveryKey(pkiDirs, showKey);

@@ -10,7 +10,7 @@ import { deleteServerData, restoreServer } from "../../backup/restore-server.ts"
 import { type Unpacked, unpackBackup } from "../../backup/unpack.ts";
 import { choosePlan } from "../../local/choose-plan.ts";
 import type { ClusterShape } from "../../local/cluster-plan.ts";
-import { requireRoot, withClusterLock } from "../../local/guards.ts";
+import { requireControl, withClusterLock } from "../../local/guards.ts";
 import { STATE_ROOT, findCluster } from "../../local/state.ts";
 import { up } from "../../local/up.ts";
 import { findPrograms } from "../../machine/programs.ts";
@@ -55,7 +55,7 @@ export function restoreCommand(): Command {
 }
 
 async function restoreCluster(file: string, secret: RecoveryPrivate, cluster: string, force: boolean): Promise<void> {
-  requireRoot();
+  requireControl(cluster);
   const progress = createProgress();
   await withClusterLock(cluster, async () => {
     const found = findCluster(cluster);

@@ -1,6 +1,9 @@
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
 import { requireProjectFiles } from "../../compose/read.ts";
+import { localClusterOf } from "../../local/api.ts";
+import { chooseDriver } from "../../local/drivers/choose.ts";
+import { PROBES } from "../../local/drivers/probes.ts";
 import { buildImages, permittedFolders } from "../../local/folder-images.ts";
 import type { Change } from "../../manifests/apply.ts";
 import { createProgress } from "../../progress.ts";
@@ -35,6 +38,12 @@ export async function applyFiles(options: ApplyOptions & ScopeOptions): Promise<
   const source = readFiles(options);
   if (options.dryRun) return printDryRun(source, source.convert("trireme"), options);
   await withClient(options, async (access) => {
+    const local = localClusterOf(access);
+    if (local?.shape.driver === "loopback" && source.projectName !== undefined) {
+      // Throws, with the ways to a cluster that can run the project.
+      const needsContainers = `the project ${source.projectName}`;
+      chooseDriver({ cluster: local.name, requested: undefined, existing: "loopback", needsContainers }, PROBES);
+    }
     const progress = createProgress();
     const archives = await buildImages(permittedFolders(source.imageFolders, options, progress), progress);
     await pushArchives(access, archives, progress);

@@ -3,7 +3,7 @@ import { type ComposeOptions, withComposeOptions } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
 import { localClusterAt } from "../../local/api.ts";
 import { down, purge } from "../../local/down.ts";
-import { requireRoot, withClusterLock } from "../../local/guards.ts";
+import { requireControl, withClusterLock } from "../../local/guards.ts";
 import { findCluster, requireReadable } from "../../local/state.ts";
 import { installedRelease } from "../../machine/release.ts";
 import { printLine } from "../../objects/output.ts";
@@ -70,10 +70,13 @@ function removeFiles(files: readonly string[], options: DownOptions, selectsOthe
 }
 
 async function stopCluster({ cluster = "local", purge: isPurged }: DownOptions): Promise<void> {
-  requireRoot();
   await withClusterLock(cluster, async () => {
     const plan = findCluster(cluster);
-    if (plan === undefined) return printLine(`there is no local cluster "${cluster}"`);
+    if (plan === undefined) {
+      requireReadable(cluster);
+      return printLine(`there is no local cluster "${cluster}"`);
+    }
+    requireControl(cluster);
     if (!isPurged) {
       await down(plan, createProgress());
       return printLine(`cluster ${plan.name} is stopped. Its data stays in ${plan.dir}; ./tri up restarts it`);
@@ -87,8 +90,8 @@ async function stopCluster({ cluster = "local", purge: isPurged }: DownOptions):
 
 /** `down -f` undoes both `up -f` and `apply -f`. Throws if these use different clusters. */
 function checkUnambiguous(server: string): void {
-  requireReadable("local");
-  if (findCluster("local") === undefined || localClusterAt(server)?.name === "local") return;
+  if (findCluster("local") === undefined) return requireReadable("local");
+  if (localClusterAt(server)?.name === "local") return;
   throw cliError("usage", `the application may be in the local cluster or in the cluster at ${server}`, {
     fix: "add --cluster local for the first, or use `tri delete -f` for the second",
   });

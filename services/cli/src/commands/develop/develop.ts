@@ -6,6 +6,10 @@ import { Command } from "commander";
 import { repoRoot } from "../../machine/programs.ts";
 import { profileCommand } from "./profile.ts";
 import { manCommand, releaseCommand } from "./release.ts";
+import { createProgress } from "../../progress.ts";
+import { ensureBuilt } from "../../setup/checkout.ts";
+import { installPrograms } from "../../setup/install.ts";
+import { CLUSTER_PROGRAMS, type ProgramName } from "../../setup/packages.ts";
 
 const RUNNER = "test/runner/main.ts";
 
@@ -33,6 +37,12 @@ function testCommand(): Command {
     .action((args: string[]) => runScript(RUNNER, args));
 }
 
+/** The programs that only some benchmarks need. */
+const BENCH_PROGRAMS: Readonly<Record<string, readonly ProgramName[]>> = {
+  store: ["etcd", "etcdctl"],
+  ui: ["chromium"],
+};
+
 function benchmarks(): string[] {
   const files = readdirSync(join(repoRoot(), "test/bench"));
   return files.flatMap((file) => /^([^.]+)\.ts$/.exec(file)?.[1] ?? []);
@@ -44,13 +54,16 @@ function benchCommand(): Command {
     .argument("[name]", "benchmark to run (default: all but kubernetes)")
     .argument("[parts...]", "arguments for the benchmark, described at the top of its file")
     .addHelpText("after", () => `\nBenchmarks, in test/bench: ${benchmarks().join(", ")}`)
-    .action((name: string | undefined, parts: string[]) => {
+    .action(async (name: string | undefined, parts: string[]) => {
       const existing = benchmarks();
       if (name !== undefined && !existing.includes(name)) {
         throw new TriremeError("NotFound", `no benchmark "${name}"; benchmarks: ${existing.join(", ")}`);
       }
       // The comparison with Kubernetes needs its programs.
       const names = name === undefined ? existing.filter((one) => one !== "kubernetes") : [name];
+      const programs = names.flatMap((one) => BENCH_PROGRAMS[one] ?? []);
+      await installPrograms([...CLUSTER_PROGRAMS, "curl", "git", "ps", "unzip", ...programs], createProgress());
+      ensureBuilt("images");
       for (const one of names) runScript(`test/bench/${one}.ts`, parts, repoRoot());
     });
 }
@@ -58,11 +71,12 @@ function benchCommand(): Command {
 function devCommand(): Command {
   const command = new Command("dev").description("development tasks").addCommand(profileCommand());
   command.addCommand(
-    new Command("gen")
-      .description("generate code from proto/; every ./tri command does this if necessary")
+    new Command("build")
+      .alias("gen")
+      .description("generate code and build the bundles; every ./tri command does this if necessary")
       .action(() => {
-        // Nothing to do: the `tri` script generated the code before starting this process.
-        process.stdout.write("libs/proto/src/gen is up to date\n");
+        // Nothing to do: setup/main.ts has built everything before it loaded this module.
+        process.stdout.write("the generated code and the bundles in .build are up to date\n");
       }),
   );
   command.addCommand(

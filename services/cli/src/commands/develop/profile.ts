@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 import { collectProfiles } from "@trireme/telemetry";
 import { Command } from "commander";
 import { cliError } from "../../errors/problem.ts";
-import { requireRoot } from "../../local/guards.ts";
+import { requireControl } from "../../local/guards.ts";
 import { readCluster } from "../../local/state.ts";
 import { statusOf } from "../../local/status.ts";
 import { createProgress } from "../../progress.ts";
@@ -19,7 +19,7 @@ export function profileCommand(): Command {
     .option("--heap", "sample allocations that stay live, instead of CPU time");
   return withCluster(command).action(
     async (name: string, seconds: number, options: ClusterOption & { heap?: boolean }) => {
-      requireRoot();
+      requireControl(options.cluster);
       const pid = /^[1-9]\d*$/.test(name) ? Number(name) : pidOf(options.cluster, name);
       const kind = options.heap === true ? "heap" : "cpu";
       const profiles = await createProgress().step(`profile of ${name}`, () => collectProfiles(pid, { kind, seconds }));

@@ -5,6 +5,8 @@ import { Command, InvalidArgumentError, Option } from "commander";
 import { renderManPage } from "../../completion/man-page.ts";
 import { cliError } from "../../errors/problem.ts";
 import { repoRoot } from "../../machine/programs.ts";
+import { createProgress } from "../../progress.ts";
+import { installPrograms } from "../../setup/install.ts";
 
 const ARCHITECTURES = ["amd64", "arm64"];
 
@@ -24,7 +26,8 @@ export function releaseCommand(): Command {
     .addOption(new Option("--arch <arch...>", "architectures (default: all)").choices(ARCHITECTURES))
     .option("--out <dir>", "the folder for the files (default: .build/release)")
     .addOption(versionOption())
-    .action(({ arch = ARCHITECTURES, out, as }: { arch?: string[]; out?: string; as: string }) => {
+    .action(async ({ arch = ARCHITECTURES, out, as }: { arch?: string[]; out?: string; as: string }) => {
+      await installPrograms(["busybox", "git"], createProgress());
       const dir = resolve(out ?? join(repoRoot(), ".build/release"));
       const builder = join(repoRoot(), "deploy/release/build.ts");
       const args = [builder, dir, as, ...ARCHITECTURES.filter((one) => arch.includes(one))];

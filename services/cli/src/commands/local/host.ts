@@ -1,7 +1,7 @@
 import { Command } from "commander";
 import { addHost } from "../../local/choose-plan.ts";
 import { type ClusterPlan, type HostPlan, hostOf } from "../../local/cluster-plan.ts";
-import { requireRoot, withClusterLock } from "../../local/guards.ts";
+import { requireControl, requireNamespaces, withClusterLock } from "../../local/guards.ts";
 import { execOn } from "../../local/host-exec.ts";
 import { freezeHost, killHost, setLink, startHost } from "../../local/hosts.ts";
 import { readCluster } from "../../local/state.ts";
@@ -11,6 +11,7 @@ import { type ClusterOption, withCluster } from "../options/cluster-option.ts";
 interface Verb {
   readonly help: string;
   readonly done: string;
+  readonly needsNamespaces?: true;
   readonly act: (plan: ClusterPlan, host: HostPlan) => Promise<void>;
 }
 
@@ -42,11 +43,13 @@ const VERBS: Readonly<Record<string, Verb>> = {
   cut: {
     help: "disconnect a host from the network",
     done: "is disconnected",
+    needsNamespaces: true,
     act: (plan, host) => setLink(plan, host, "down"),
   },
   heal: {
     help: "reconnect a host to the network",
     done: "is connected",
+    needsNamespaces: true,
     act: (plan, host) => setLink(plan, host, "up"),
   },
 };
@@ -57,7 +60,7 @@ export function hostCommand(): Command {
   for (const [name, verb] of Object.entries(VERBS)) {
     const sub = new Command(name).description(verb.help).argument("<host...>", "e.g. server1 or node2");
     withCluster(sub).action(async (names: string[], options: ClusterOption) => {
-      requireRoot();
+      (verb.needsNamespaces ? requireNamespaces : requireControl)(options.cluster);
       const plan = readCluster(options.cluster);
       const hosts = names.map((host) => hostOf(plan, host));
       await Promise.all(hosts.map((host) => verb.act(plan, host)));
@@ -75,7 +78,7 @@ function addCommand(): Command {
     .description("add a host with an address and no processes, for use with host exec")
     .argument("<name>", "e.g. server4");
   return withCluster(sub).action(async (name: string, options: ClusterOption) => {
-    requireRoot();
+    requireNamespaces(options.cluster);
     await withClusterLock(options.cluster, async () => {
       const host = await addHost(options.cluster, name);
       process.stdout.write(`${host.name} is at ${host.address}\n`);
@@ -94,7 +97,7 @@ function execCommand(): Command {
     .argument("<command...>", "after --")
     .addHelpText("after", EXEC_HELP);
   return withCluster(sub).action(async (name: string, words: string[], options: ClusterOption) => {
-    requireRoot();
+    requireNamespaces(options.cluster);
     process.exitCode = await execOn(hostOf(readCluster(options.cluster), name), words);
   });
 }

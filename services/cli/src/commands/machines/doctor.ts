@@ -10,12 +10,15 @@ import { checkFacts } from "../../doctor/checks.ts";
 import { checkContext, checkNodes } from "../../doctor/cluster.ts";
 import { collectFacts } from "../../doctor/facts.ts";
 import { dataDirFlag } from "../../doctor/installation-checks.ts";
+import { containerObstacle } from "../../doctor/privileges.ts";
 import { checkQuorum, isMember, probeMembers } from "../../doctor/quorum.ts";
 import { type CheckResult, fail, formatResult } from "../../doctor/result.ts";
 import { checkRotation } from "../../doctor/rotation.ts";
 import { checkWebhooks } from "../../doctor/webhooks.ts";
 import { localClusterOf } from "../../local/api.ts";
 import { isOffline } from "../../local/choose-plan.ts";
+import { checkDrivers } from "../../local/drivers/checks.ts";
+import { PROBES } from "../../local/drivers/probes.ts";
 import { keeperPid } from "../../local/keeper.ts";
 import { findCluster } from "../../local/state.ts";
 import { defaultAddress } from "../../machine/defaults.ts";
@@ -63,12 +66,21 @@ function report(results: readonly CheckResult[]): void {
 
 async function checkMachine(options: DoctorOptions): Promise<void> {
   const dir = resolve(options.dataDir);
-  if (isDataDirDenied(dir)) {
+  const cluster = options.cluster ?? "local";
+  const local = readHostFile(dir) === undefined && options.role === undefined ? findCluster(cluster) : undefined;
+  const obstacle = containerObstacle();
+  if (isDataDirDenied(dir) && local === undefined) {
     // The other checks would report the machine's own ports and routes as conflicts.
     report([fail("user", "not root, so the data directory is not readable", "use sudo to check this machine")]);
-    await checkCurrentContext(options);
-    return;
-  }
+  } else if (obstacle !== undefined && options.role === undefined && readHostFile(dir) === undefined) {
+    // The checks of a node would all fail, and hide this cause.
+    report(checkDrivers(obstacle, PROBES));
+  } else await checkHost(dir, options);
+  await checkCurrentContext(options);
+  if (local !== undefined && keeperPid(local) !== undefined) await checkCluster({ ...options, cluster });
+}
+
+async function checkHost(dir: string, options: DoctorOptions): Promise<void> {
   const facts = await collectFacts(dir, {
     ...options,
     ranges: newRanges(options),
@@ -82,11 +94,6 @@ async function checkMachine(options: DoctorOptions): Promise<void> {
     const { client } = await serverAccess(dir);
     report(await checkWebhooks(client).finally(() => client.close()));
   }
-  await checkCurrentContext(options);
-  if (!facts.isRoot) return;
-  const cluster = options.cluster ?? "local";
-  const local = readHostFile(dir) === undefined && options.role === undefined ? findCluster(cluster) : undefined;
-  if (local !== undefined && keeperPid(local) !== undefined) await checkCluster({ ...options, cluster });
 }
 
 /** Checks the selected context, or the current one if it is of Trireme. Returns false if it fails. */

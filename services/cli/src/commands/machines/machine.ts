@@ -16,7 +16,7 @@ import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
 import { finishRecovery } from "../../backup/recover.ts";
 import { checkFirstStart } from "../../doctor/preflight.ts";
-import { requireReadableDataDir } from "../../doctor/root.ts";
+import { requirePrivileges, requireReadableDataDir } from "../../doctor/root.ts";
 import { cliError } from "../../errors/problem.ts";
 import { checkNewNode, defaultAddress, defaultName } from "../../machine/defaults.ts";
 import { type ExternalNameOptions, externalNamesOf } from "../../machine/external-names.ts";
@@ -26,8 +26,11 @@ import { findPrograms } from "../../machine/programs.ts";
 import { checkNotRunning, describeStarted, execSupervisor, finishStart } from "../../machine/run.ts";
 import { type AcmeOptions, acmeSettings, applySettings } from "../../machine/settings.ts";
 import { SHUTDOWN_SECONDS, shutDownPods } from "../../machine/shutdown.ts";
-import { createProgress } from "../../progress.ts";
+import { type Progress, createProgress } from "../../progress.ts";
 import { collect, dataDirOption } from "../options/cluster-option.ts";
+import { ensureBuilt } from "../../setup/checkout.ts";
+import { installPrograms, keepPrograms } from "../../setup/install.ts";
+import { CLUSTER_PROGRAMS, SERVER_PROGRAMS } from "../../setup/packages.ts";
 
 /** Default cgroup under which the `pods` cgroup is created. */
 const CGROUP = "/trireme";
@@ -131,9 +134,10 @@ export function machineCommand(name: "server" | "agent", description: string): C
 }
 
 async function start(options: MachineOptions, role: HostRole): Promise<void> {
+  const progress = createProgress();
+  if (!options.postStart) await setUp(options, role, progress);
   const host = await machineOf(options, role);
   const settings = acmeSettings(options);
-  const progress = createProgress();
   if (!options.postStart) await checkFirstStart(host, options.join !== undefined, progress);
   const programs = findPrograms();
   if (options.postStart) return finishStart(host, settings, programs, progress);
@@ -149,6 +153,22 @@ async function start(options: MachineOptions, role: HostRole): Promise<void> {
   await progress.step(`${host.name} ready`, () => waitReady(host));
   await applySettings(host, settings);
   process.stdout.write(describeStarted(host, file));
+}
+
+/** Checks the privileges of a new node, and then installs and builds what the machine needs. */
+async function setUp(
+  { dataDir, install, withNode }: MachineOptions,
+  role: HostRole,
+  progress: Progress,
+): Promise<void> {
+  const file = readHostFile(dataDir);
+  const runsPods = isNode({ role, withNode: withNode ?? file?.withNode });
+  if (runsPods && file === undefined) requirePrivileges("a node");
+  const programs = runsPods ? CLUSTER_PROGRAMS : SERVER_PROGRAMS;
+  await installPrograms(programs, progress);
+  // A service starts without the installation of missing packages.
+  if (install) await keepPrograms(programs, progress);
+  if (runsPods) ensureBuilt("images");
 }
 
 function stopCommand(): Command {

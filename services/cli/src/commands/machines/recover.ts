@@ -16,7 +16,7 @@ import { dataDirFlag } from "../../doctor/installation-checks.ts";
 import { isMember, probeMembers } from "../../doctor/quorum.ts";
 import { requireReadableDataDir } from "../../doctor/root.ts";
 import { cliError } from "../../errors/problem.ts";
-import { requireRoot, withClusterLock } from "../../local/guards.ts";
+import { requireControl, withClusterLock } from "../../local/guards.ts";
 import { killHost, startHost } from "../../local/hosts.ts";
 import { hostPid, prepareHosts } from "../../local/keeper.ts";
 import { clusterNames, findCluster, readCluster } from "../../local/state.ts";
@@ -88,7 +88,7 @@ async function recoverMachine({ dataDir, cgroup, yes }: RecoverOptions, progress
 }
 
 async function recoverLocal(cluster: string, yes: boolean, progress: Progress): Promise<void> {
-  requireRoot();
+  requireControl(cluster);
   await withClusterLock(cluster, async () => {
     const plan = readCluster(cluster);
     const programs = findPrograms();

@@ -1,9 +1,16 @@
 import { existsSync } from "node:fs";
-import { createServerIdentities, readHostFile, readLivePid, signalProcess, writeRunFiles } from "@trireme/machine";
+import {
+  createServerIdentities,
+  isNode,
+  readHostFile,
+  readLivePid,
+  signalProcess,
+  writeRunFiles,
+} from "@trireme/machine";
 import { TriremeError } from "@trireme/base";
 import { Command } from "commander";
 import { requireRootFor } from "../../doctor/root.ts";
-import { withClusterLock } from "../../local/guards.ts";
+import { requireControl, withClusterLock } from "../../local/guards.ts";
 import { keeperPid } from "../../local/keeper.ts";
 import { findCluster, readCluster } from "../../local/state.ts";
 import { upgrade } from "../../local/upgrade.ts";
@@ -16,6 +23,7 @@ import { upgradeHost } from "../../machine/upgrade-host.ts";
 import { createProgress } from "../../progress.ts";
 import { type ClusterOption, withCluster, dataDirOption } from "../options/cluster-option.ts";
 import { cgroupOption } from "./machine.ts";
+import { ensureBuilt } from "../../setup/checkout.ts";
 
 const HELP = `
 With FILE, an archive or a .deb, that release is installed first. Processes that are older than the
@@ -38,12 +46,14 @@ export function upgradeCommand(): Command {
     .addOption(cgroupOption())
     .addHelpText("after", HELP);
   return withCluster(command).action(async (file: string | undefined, options: UpgradeOptions) => {
-    requireRootFor("an upgrade");
     const { cluster, dataDir } = options;
     const isOfService = command.getOptionValueSource("dataDir") === "default";
     const cgroup = (isOfService ? installedEnvironment()["TRIREME_CGROUP"] : undefined) ?? options.cgroup;
     const progress = createProgress();
     const isMachine = command.getOptionValueSource("cluster") !== "cli" && existsSync(`${dataDir}/host.json`);
+    if (isMachine || file !== undefined || findCluster(cluster) === undefined) requireRootFor("an upgrade");
+    else requireControl(cluster);
+    if (isMachine ? isNode(readHostFile(dataDir)!) : findCluster(cluster)?.nodes.length) ensureBuilt("images");
     if (file !== undefined) {
       const tri = await progress.step(`install ${file}`, () => installRelease(file));
       process.stdout.write(`Trireme ${installedRelease()!.version} is installed\n`);

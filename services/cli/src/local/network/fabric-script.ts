@@ -13,7 +13,7 @@ export interface ExistingNetwork {
  */
 export function fabricScript(plan: ClusterPlan, existing: ExistingNetwork): string {
   const { fabric } = plan;
-  const lines: string[] = [];
+  const lines = [`ip route replace ${backstopRoute(plan)}`];
   if (!existing.namespaces.has(fabric.netns)) {
     lines.push(
       `ip netns add ${fabric.netns}`,
@@ -40,7 +40,12 @@ export function fabricScript(plan: ClusterPlan, existing: ExistingNetwork): stri
   for (const host of plan.hosts) {
     if (!existing.namespaces.has(host.netns)) lines.push(...hostLines(plan, host));
   }
-  return lines.length === 0 ? "" : `${lines.join("\n")}\n`;
+  return `${lines.join("\n")}\n`;
+}
+
+/** The route behind that of the link. Without it, the subnet follows the machine's default route if the link is lost. */
+function backstopRoute({ fabric }: ClusterPlan): string {
+  return `unreachable ${fabric.subnet} metric 65535`;
 }
 
 /** Renders the script that creates a host's network namespace and link. Used to restart a killed host. */
@@ -72,6 +77,7 @@ export function teardownScript(plan: ClusterPlan): string {
   return [
     `ip link del ${fabric.rootLink} 2>/dev/null`,
     ...[fabric.netns, ...plan.hosts.map((host) => host.netns)].map((netns) => `ip netns del ${netns} 2>/dev/null`),
+    `ip route del ${backstopRoute(plan)} 2>/dev/null`,
     "true",
     "",
   ].join("\n");

@@ -72,7 +72,7 @@ export function uplinkChild(plan: ClusterPlan): ChildSpec {
     name: "uplink",
     command: [
       // The sandbox unmounts everything in a copy of its mount namespace. Shared mounts would propagate that back.
-      ...["unshare", "--mount", "--propagation=private"],
+      ...["unshare", "--mount", "--propagation=slave"],
       PROGRAM,
       `--cidr=${UPLINK_NETWORK.cidr}`,
       ...(fitsSandbox ? ["--enable-sandbox"] : []),
