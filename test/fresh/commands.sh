@@ -49,7 +49,7 @@ responds() {
 repeat_up() {
   local started=$SECONDS
   up && [ $((SECONDS - started)) -le 60 ] && grep -q 'demo unchanged' /tmp/up.log &&
-    ! grep -E '^  (apt-get|Node|npm|code from proto/|field descriptions|bundles) ' /tmp/up.log
+    ! grep -E '^  (apt-get|downloading|installing|code from proto/|field descriptions|bundles) ' /tmp/up.log
 }
 
 # Prints the network links of clusters. Other clusters of this machine may have some.

@@ -107,7 +107,7 @@ describe.each(CALLERS)("where $cause", ({ cause, prefix, hasNats }) => {
     });
     await sh(`./tri host kill ${name}`);
     expect(alive(Object.values(pids))).toEqual([]);
-    await eventually("a write succeeds", () => sh("./tri scale web=4 --no-wait"));
+    await eventually("a write succeeds", () => sh("./tri scale web=4"));
     await expectPods(4);
     await sh(`./tri host start ${name}`);
     expect(alive((await status()).servers.map((server) => server.pids.supervisor))).toHaveLength(3);

@@ -57,7 +57,8 @@ describe("the manual", () => {
 
   it("starts and ends the first session with the commands of the README", () => {
     const session = triCommandsOf(texts.get("docs/first-session.md")!);
-    expect(triCommandsOf(texts.get("README.md")!).slice(0, 2)).toEqual([session[0], session.at(-1)]);
+    const readme = triCommandsOf(texts.get("README.md")!);
+    expect([readme[0], readme.at(-1)]).toEqual([session[0], session.at(-1)]);
   });
 
   it("has a current reference; UPDATE=1 rewrites it", async () => {

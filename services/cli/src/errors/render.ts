@@ -8,7 +8,7 @@ const CONTEXT_LINES = 2;
 const MAX_WIDTH = 100;
 const INDENT = " ".repeat("  cause: ".length);
 
-/** Formats a problem as human-readable text. The script `tri` prints the same format. */
+/** Formats a problem as human-readable text. The script `tri` prints a similar format. */
 export function renderProblem({ id, message, place, fix }: Problem, paint: Paint): string {
   const row = (label: string, text: string): string =>
     `  ${paint("cyan", `${label}:`.padEnd(6))} ${text.split("\n").map(withVisibleTabs).join(`\n${INDENT}`)}`;

@@ -11,6 +11,8 @@ export interface OutsideOptions {
   readonly nodeCaFile: string;
   /** Path to a token file for the monitoring/prometheus ServiceAccount. */
   readonly tokenFile: string;
+  /** Path of a client certificate and its key, without `.crt` and `.key`. It replaces the token. */
+  readonly identity?: string | undefined;
   /** If set, targets are written as `static_configs` instead of using service discovery. */
   readonly found?: Discovered;
 }
@@ -30,10 +32,11 @@ const NODE_CA = "node-ca.crt";
  */
 export function outsideConfig(inside: string, options: OutsideOptions): string {
   const config = parse(inside) as { readonly scrape_configs: readonly ScrapeConfig[] };
-  const authorization = { credentials_file: options.tokenFile };
-  const tls = { ca_file: options.caFile };
-  const nodes = { ca_file: options.nodeCaFile };
-  const { found } = options;
+  const { found, identity } = options;
+  const authorization = identity === undefined ? { credentials_file: options.tokenFile } : undefined;
+  const client = identity === undefined ? {} : { cert_file: `${identity}.crt`, key_file: `${identity}.key` };
+  const tls = { ca_file: options.caFile, ...client };
+  const nodes = { ca_file: options.nodeCaFile, ...client };
   const scrapeConfigs = config.scrape_configs.map(({ kubernetes_sd_configs: discoveries = [], ...job }) => ({
     ...job,
     ...(job.authorization === undefined ? {} : { authorization }),

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ENDPOINTSLICES, type EndpointSlice, NODES, type Node, PODS, type Pod } from "@trireme/api";
-import { Command } from "commander";
+import { Command, Option } from "commander";
 import { withAdminClient } from "../../local/api.ts";
 import { apiAddressOf } from "../../local/cluster-plan.ts";
 import { readCluster } from "../../local/state.ts";
@@ -12,6 +12,7 @@ interface ConfigOptions extends ClusterOption {
   readonly caFile?: string;
   readonly nodeCaFile?: string;
   readonly tokenFile: string;
+  readonly admin?: true;
   readonly static?: boolean;
 }
 
@@ -22,6 +23,7 @@ export function metricsCommand(): Command {
     .option("--ca-file <file>", "path of the cluster's CA on the Prometheus server (default: the local cluster's file)")
     .option("--node-ca-file <file>", "path of the CA of the nodes' certificates on the Prometheus server")
     .option("--token-file <file>", "a token of ServiceAccount monitoring/prometheus; see deploy/prometheus", "token")
+    .addOption(new Option("--admin", "use the administrator's certificate instead, for a trial").conflicts("tokenFile"))
     .option(
       "--static",
       "list the current targets, for Prometheus builds without Kubernetes discovery such as Debian's",
@@ -32,7 +34,8 @@ export function metricsCommand(): Command {
       const plan = readCluster(options.cluster);
       const inside = readFileSync(join(process.env["TRIREME_ROOT"] ?? ".", "deploy/prometheus/prometheus.yml"), "utf8");
       const { tokenFile, caFile = `${plan.dir}/pki/ca.crt`, nodeCaFile = `${plan.dir}/pki/node-ca.crt` } = options;
-      const common = { apiServer: apiAddressOf(plan), caFile, nodeCaFile, tokenFile };
+      const identity = options.admin && `${plan.dir}/pki/admin`;
+      const common = { apiServer: apiAddressOf(plan), caFile, nodeCaFile, tokenFile, identity };
       if (options.static !== true) {
         process.stdout.write(outsideConfig(inside, common));
         return;
