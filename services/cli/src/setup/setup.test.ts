@@ -1,0 +1,89 @@
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { createProgress } from "../progress.ts";
+import { isStale, stampFile } from "./checkout.ts";
+import { runStep } from "./step.ts";
+
+let root: string;
+beforeEach(() => void (root = mkdtempSync(join(tmpdir(), "a checkout "))));
+afterEach(() => {
+  vi.unstubAllEnvs();
+  rmSync(root, { recursive: true });
+});
+
+function write(path: string, text = ""): void {
+  mkdirSync(dirname(join(root, path)), { recursive: true });
+  writeFileSync(join(root, path), text, { mode: 0o755 });
+}
+
+describe("the script tri", () => {
+  const tri = (env: object = {}) =>
+    spawnSync("sh", [join(root, "tri"), "a b"], {
+      encoding: "utf8",
+      env: { PATH: `${root}/bin:${dirname(process.execPath)}:${process.env.PATH}`, ...env },
+    });
+
+  beforeEach(() => {
+    write("tri", readFileSync(new URL("../../../../tri", import.meta.url), "utf8"));
+    write("package-lock.json", "1");
+    write("node_modules/.bin/tsc");
+    write("services/cli/src/setup/main.ts", "console.log(process.argv[2]);");
+    write("bin/npm", '#!/bin/sh\necho "npm $1" >&2; exit ${CODE:-0}');
+  });
+
+  it("runs npm ci until it has succeeded for the current lock file", () => {
+    expect(tri({ CODE: "1" })).toMatchObject({ status: 1, stdout: "" });
+    expect(tri()).toMatchObject({ stdout: "a b\n", stderr: expect.stringContaining("npm ci") });
+    expect(tri().stderr).toBe("");
+    write("package-lock.json", "2");
+    expect(tri().stderr).toContain("npm ci");
+  });
+
+  it("does not repeat the work of npm install", () => {
+    expect(tri({ npm_package_name: "trireme", npm_lifecycle_event: "prepare" }).stderr).toBe("");
+    expect(tri()).toMatchObject({ stdout: "a b\n", stderr: "" });
+  });
+
+  it("installs nothing for a service", () => {
+    expect(tri({ TRIREME_NO_BUILD: "1" }).stderr).toContain("this checkout is not built");
+    expect(existsSync(join(root, "node_modules/.tri-stamp"))).toBe(false);
+  });
+
+  it("rejects a Node that lacks the pinned checksum", () => {
+    write("bin/node", "#!/bin/sh\necho v20.0.0");
+    write("bin/npm", '#!/bin/sh\necho forged >"$(echo "$4" | tr @ -).tgz"');
+    expect(tri()).toMatchObject({ status: 1, stderr: expect.stringContaining("does not have the pinned SHA-512") });
+  });
+});
+
+it("rebuilds a target after a change of a source, or the loss of its output", () => {
+  vi.stubEnv("TRIREME_ROOT", root);
+  const touch = (path: string, laterSeconds: number): void => utimesSync(path, 0, Date.now() / 1000 + laterSeconds);
+  for (const path of ["libs/a/a.ts", ".build/cli.mjs", ".build/bundles.stamp"]) write(path);
+  touch(stampFile("bundles"), 100);
+  expect(isStale("bundles")).toBe(false);
+  touch(join(root, "libs/a/a.ts"), 200);
+  expect(isStale("bundles")).toBe(true);
+  touch(stampFile("bundles"), 300);
+  rmSync(join(root, ".build/cli.mjs"));
+  expect(isStale("bundles")).toBe(true);
+});
+
+it.each([
+  ["E: Could not get lock /var/lib/dpkg/lock", "packages-locked"],
+  ["E: Packages need to be removed but remove is disabled.", "packages-conflict"],
+  ["syntax error", "setup-failed"],
+])("classifies a step that fails with %j", async (line, id) => {
+  let printed = "";
+  const step = runStep(
+    "step",
+    ["sh", "-c", 'echo "$0"; exit 1', line],
+    createProgress((text) => (printed += text)),
+    {},
+  );
+  await expect(step).rejects.toMatchObject({ problems: [{ id }] });
+  expect(printed).toContain(line.replace("E: ", ""));
+});
