@@ -1,5 +1,6 @@
 import { assert } from "@trireme/base";
-import { membersOf, isVoter } from "./conf-change.ts";
+import { applyConfChange, membersOf, isVoter } from "./conf-change.ts";
+import { decodeConfChange } from "./conf-change-codec.ts";
 import { resolveConfig } from "./config.ts";
 import type { RaftConfig, ResolvedConfig } from "./config.ts";
 import { RaftLog, entriesBytes, entryBytes } from "./log.ts";
@@ -37,7 +38,7 @@ export class Core {
   transferElapsed = 0;
   /** No configuration change may be proposed until this index is applied. */
   pendingConfIndex = 0;
-  /** Whether this leader has appended a configuration change in which it is not a voter. */
+  /** Whether the log of this leader ends in a configuration in which it is not a voter. */
   isLeaving = false;
   uncommittedBytes = 0;
   /** Followers that need an append. The value is true when even an empty append must be sent. */
@@ -194,6 +195,7 @@ export class Core {
     this.pendingConfIndex = this.log.last;
     const tail = this.log.slice(this.log.committed + 1, this.log.last, Number.MAX_SAFE_INTEGER);
     this.uncommittedBytes = entriesBytes(tail);
+    this.isLeaving = this.isRemovedBy(tail);
     this.appendAsLeader([{ type: "empty", data: new Uint8Array(0) }]);
     this.eagerCommitIndex = this.log.last;
   }
@@ -221,11 +223,23 @@ export class Core {
     return !isVoter(this.conf, id);
   }
 
+  /** Whether the entries change the active configuration to one in which this member is not a voter. */
+  private isRemovedBy(entries: readonly Entry[]): boolean {
+    let { conf } = this;
+    for (const { type, data } of entries) {
+      if (type !== "confChange") continue;
+      const result = applyConfChange(conf, decodeConfChange(data));
+      if (!("refused" in result)) conf = result.conf;
+    }
+    return !isVoter(conf, this.id);
+  }
+
   appendAsLeader(drafts: readonly { type: EntryType; data: Uint8Array }[]): readonly Entry[] {
     let index = this.log.last;
     const entries = drafts.map(({ type, data }): Entry => ({ term: this.term, index: ++index, type, data }));
     this.log.append(entries);
     this.uncommittedBytes += entriesBytes(entries);
+    this.isLeaving ||= this.isRemovedBy(entries);
     // The leader's own acknowledgement comes from storageAppended: entries in memory do not count (B2).
     this.broadcastAppend(false);
     return entries;

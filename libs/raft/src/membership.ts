@@ -15,12 +15,6 @@ export function refuseConfChange(core: Core, change: ConfChange): RefusalReason 
   return undefined;
 }
 
-/** Whether this member is not a voter after the change. */
-export function removesSelf(core: Core, change: ConfChange): boolean {
-  const result = applyConfChange(core.conf, change);
-  return !("refused" in result) && !isVoter(result.conf, core.id);
-}
-
 /** Activates any configuration changes in the newly applied entries. */
 export function applyConfEntries(core: Core, entries: readonly Entry[]): void {
   for (const entry of entries) {

@@ -6,7 +6,7 @@ import { campaign, handleVote, handleVoteResp, hasRecentLeader, isPromotable } f
 import { handleApp, handleHeartbeat, handleSnap } from "./follower.ts";
 import { acknowledge, flushAppends, handleAppResp, handleHeartbeatResp, startTransfer, tickLeader } from "./leader.ts";
 import { entriesBytes } from "./log.ts";
-import { applyConfEntries, maybeLeaveJoint, refuseConfChange, removesSelf } from "./membership.ts";
+import { applyConfEntries, maybeLeaveJoint, refuseConfChange } from "./membership.ts";
 import { beginRead, expireReads, flushReads, handleReadIndex, handleReadIndexResp } from "./reads.ts";
 import { NONE } from "./types.ts";
 import type {
@@ -174,7 +174,6 @@ export class Raft {
     const index = core.log.last + 1;
     if (type === "confChange") {
       core.pendingConfIndex = index;
-      core.isLeaving = removesSelf(core, decodeConfChange(data));
       core.eagerCommitIndex = index;
     }
     core.appendAsLeader([{ type, data }]);
