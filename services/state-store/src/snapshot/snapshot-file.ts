@@ -5,6 +5,7 @@ import { TriremeError } from "@trireme/base";
 import type { SnapshotMeta } from "@trireme/raft";
 import { decodeSnapshotMeta, encodeSnapshotMeta } from "../wal/records.ts";
 import { syncDirectory } from "../wal/wal.ts";
+import { writeAll } from "../wal/write-all.ts";
 
 // Format, little endian: magic 8 | length u32, metadata as JSON | (length u32, frame)* | 0 u32 | SHA-256 of all
 // previous bytes. A file gets its final name only once it is complete and durable.
@@ -32,20 +33,22 @@ export async function writeSnapshotFile(
   let bytes = 0;
   const write = async (piece: Uint8Array): Promise<void> => {
     hash.update(piece);
-    for (let done = 0; done < piece.length;) done += (await handle.write(piece, done)).bytesWritten;
+    await writeAll(handle, piece);
     bytes += piece.length;
   };
   try {
     await write(snapshotHead(meta));
     for (let frame = next(); frame !== undefined; frame = next()) await write(snapshotPiece(frame));
     await write(snapshotEnd());
-    const digest = hash.digest();
-    await handle.write(digest);
+    await writeAll(handle, hash.digest());
     await handle.sync();
+    await rename(`${file}.tmp`, file);
+  } catch (error) {
+    await rm(`${file}.tmp`, { force: true });
+    throw error;
   } finally {
     await handle.close();
   }
-  await rename(`${file}.tmp`, file);
   await syncDirectory(dir);
   return { file, bytes: bytes + HASH_BYTES };
 }
@@ -180,7 +183,7 @@ export class SnapshotReceiver {
 
   async push(piece: Uint8Array): Promise<void> {
     this.parser.push(piece);
-    for (let done = 0; done < piece.length;) done += (await this.handle.write(piece, done)).bytesWritten;
+    await writeAll(this.handle, piece);
   }
 
   /** Resolves when the file is durable under its final name. */

@@ -11,6 +11,7 @@ import {
   readSnapshotRecord,
   wasSynced,
 } from "./records.ts";
+import { writeAll } from "./write-all.ts";
 
 /** Disks write whole sectors. After a crash, sectors of a torn write that were not written are read as zeros. */
 const SECTOR_BYTES = 512;
@@ -215,7 +216,7 @@ class LogReader implements LogContents {
     await writeFile(`${file}.broken`, buffer.subarray(at, used));
     const handle = await open(file, "r+");
     try {
-      await handle.write(Buffer.alloc(used - at), 0, used - at, at);
+      await writeAll(handle, Buffer.alloc(used - at), at);
       await handle.sync();
     } finally {
       await handle.close();

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import type { Entry, SnapshotMeta } from "@trireme/raft";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { shortenWrites } from "../../testing/short-writes.ts";
 import { readLog } from "./read.ts";
 import { Wal, type WalWrite } from "./wal.ts";
 
@@ -65,6 +66,16 @@ function damage(change: (bytes: Buffer) => void, name = segments().at(-1)!): voi
 }
 
 describe("Wal", () => {
+  it("completes short writes of a header, of entries, and of the zeros over a torn tail", async () => {
+    await shortenWrites();
+    await filled(2);
+    damage((bytes) => bytes.fill(0, bytes.indexOf("2 x") + 100));
+    const { wal, contents } = await openWal();
+    await wal.close();
+    expect(contents.entries.map(({ index }) => index)).toEqual([1]);
+    expect(readFileSync(path.join(dir, segments()[0]!)).includes("2 x")).toBe(false);
+  });
+
   it("recovers durable entries, overwritten suffixes, the hard state and snapshot records", async () => {
     const { wal } = await openWal();
     await write(wal, {

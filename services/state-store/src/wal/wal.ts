@@ -13,6 +13,7 @@ import {
   writeSnapshotRecord,
 } from "./records.ts";
 import { isNoSpace } from "./reserve.ts";
+import { writeAll } from "./write-all.ts";
 
 /** Maximum size of a batch, so that one sync takes at most a few heartbeat intervals. */
 const MAX_BATCH_BYTES = 8 * 1024 * 1024;
@@ -250,7 +251,7 @@ async function createSegment(dir: string, sequence: number, header: Buffer, byte
   const handle = await open(`${name}.tmp`, "w+", 0o600);
   try {
     await handle.truncate(bytes);
-    await handle.write(header, 0, header.length, 0);
+    await writeAll(handle, header, 0);
     await handle.sync();
     await rename(`${name}.tmp`, name);
     await syncDirectory(dir);
