@@ -50,6 +50,9 @@ describe("expressions that are true", () => {
     'a' + "b" == 'ab' && r'\\d' == '\\\\d' && '\\u00e9\\x41\\101' == 'éAA' && b'\\xff' != b'a'
     '''a"b''' == 'a"b' && "tab\\t" == 'tab\t'
     true ? true : 1 / 0 == 1
+    {'c': {}}.c[?'missing'].orValue('default') == 'default'
+    [][?0].orValue(1) == 1 && {}[?'a'][?'b'].orValue([]) == []
+    [].all(x, x == x && [x] == x && {x: x} == {x: [x]}) && [{}, {}].size() == 2
     false || !false && !(1 > 2)
     1 / 0 == 1 || true
     !(false && 1 / 0 == 1)

@@ -17,6 +17,7 @@ import {
   TYPE,
   type Type,
   UINT,
+  UNKNOWN,
   formatType,
   isAssignable,
   listOf,
@@ -140,7 +141,7 @@ export class Checker implements ExpressionChecker {
       }
       if (common.kind === "null") common = type;
     }
-    return common ?? parameter("unknown");
+    return common ?? UNKNOWN;
   }
 
   private entry({ value, isOptional }: Entry): Node {

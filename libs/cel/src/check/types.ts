@@ -69,6 +69,9 @@ export const optionalOf = (type: Type): Type => ({ kind: "optional", of: [type] 
 export const opaque = (name: string): Type => ({ kind: "opaque", name });
 export const parameter = (name: string): Type => ({ kind: "parameter", name });
 
+/** The element type of an empty literal. It matches any type and is never bound, so bindings cannot form a cycle. */
+export const UNKNOWN = parameter("unknown");
+
 const NAMES: Partial<Record<Type["kind"], string>> = {
   null: "null",
   timestamp: "timestamp",
@@ -87,6 +90,7 @@ export type Bindings = Map<string, Type>;
 
 /** Returns whether `given` is assignable to `expected`. Binds the type parameters of `expected`. */
 export function isAssignable(given: Type, expected: Type, bindings: Bindings): boolean {
+  if (expected === UNKNOWN) return true;
   if (expected.kind === "parameter") {
     const bound = bindings.get(expected.name!);
     // The element type of a literal such as `[]` is unknown, so let a later argument refine the binding.
@@ -107,7 +111,7 @@ function isNullable({ kind }: Type): boolean {
 }
 
 function isUnknown(type: Type): boolean {
-  return type.kind === "null" || (type.of?.some((inner) => inner.kind === "parameter" || isUnknown(inner)) ?? false);
+  return type === UNKNOWN || type.kind === "null" || (type.of?.some(isUnknown) ?? false);
 }
 
 /** Substitutes bound types for type parameters. Unbound parameters become dyn. */
