@@ -22,4 +22,9 @@ const response = execFileSync(process.execPath, ["node_modules/.bin/protoc-gen-t
   stdio: ["inherit", "pipe", "inherit"],
   maxBuffer: Infinity,
 });
-writeResponse(readResponse(response).map(({ name, content }) => ({ name, content: rewrite(content) })));
+const files = readResponse(response);
+for (const { from } of REPLACEMENTS) {
+  if (files.some(({ content }) => content.search(from) >= 0)) continue;
+  throw new Error(`the output of ts-proto no longer matches ${from}; update REPLACEMENTS in ${import.meta.filename}`);
+}
+writeResponse(files.map(({ name, content }) => ({ name, content: rewrite(content) })));
