@@ -71,6 +71,13 @@ describe("evictions", () => {
     ((await fixture.pipeline.get(ADMIN, at(PODDISRUPTIONBUDGETS, "web"))).object as PodDisruptionBudget).status!;
   const REFUSED = "Cannot evict pod as it would violate the pod's disruption budget.";
 
+  it("of a pod without labels respect a budget with an empty selector", async () => {
+    await running("a");
+    await patch(at(PODS, "a"), { metadata: { labels: null } });
+    await budget({ selector: {}, minAvailable: 1 }, { disruptionsAllowed: 0 });
+    await expect(evict("a")).rejects.toThrow(REFUSED);
+  });
+
   it("decrement the budget, and are rejected at zero", async () => {
     for (const name of ["a", "b"]) await running(name);
     await budget({ minAvailable: 1 }, { disruptionsAllowed: 1 });

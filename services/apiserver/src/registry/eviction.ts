@@ -71,8 +71,7 @@ function newest({ object, revision }: StoredObject, observed: Observed): Budget 
 }
 
 function covers({ spec }: PodDisruptionBudget, { metadata }: Pod): boolean {
-  // As in Kubernetes, no budget covers pods without labels.
-  return Object.keys(metadata.labels ?? {}).length > 0 && labelSelectorMatches(spec?.selector, metadata.labels);
+  return labelSelectorMatches(spec?.selector, metadata.labels);
 }
 
 /** Evicting a pod that is not running needs no disruption budget. */

@@ -58,6 +58,15 @@ it("computes the allowed disruptions of a Deployment and writes them once", asyn
   expect(cluster.requests).toEqual(["status poddisruptionbudgets"]);
 });
 
+it("counts a pod without labels if the selector is empty", async () => {
+  const { cluster, controller, budget } = setup();
+  cluster.put(PODS, { metadata: { name: "bare", namespace: "default" }, spec: { containers: [] } } as Pod);
+  cluster.put(PODDISRUPTIONBUDGETS, { ...budget(), spec: { selector: {}, minAvailable: 1 } } as PodDisruptionBudget);
+  cluster.deliver();
+  await controller.reconcile(KEY);
+  expect(budget().status).toMatchObject({ expectedPods: 3 });
+});
+
 it("does not overwrite an eviction with a stale cache", async () => {
   const { cluster, controller, budget } = setup();
   await controller.reconcile(KEY);

@@ -106,5 +106,5 @@ function scaleOfObject(object: Scalable | undefined, uid: string): Scale | undef
 }
 
 function selects({ spec }: PodDisruptionBudget, { metadata }: Pod): boolean {
-  return Object.keys(metadata.labels ?? {}).length > 0 && labelSelectorMatches(spec?.selector, metadata.labels);
+  return labelSelectorMatches(spec?.selector, metadata.labels);
 }
