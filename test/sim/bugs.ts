@@ -329,6 +329,12 @@ export const BUGS: readonly Bug[] = [
       { file: APPLIED_ONCE, from: 'new TriremeError("Unknown",', to: 'new TriremeError("ServiceUnavailable",' },
     ],
   },
+  {
+    name: "accept proposals after an inherited removal",
+    profile: "members",
+    quick: true,
+    changes: [{ file: CORE, from: "this.isLeaving = this.isRemovedBy(tail);", to: "" }],
+  },
   // Regression case: the oracle must distinguish a leader's incarnations within a term to find this bug early.
   {
     name: "ask for votes before fsync",

@@ -35,6 +35,15 @@ export class Faults {
     this.world.schedule(1500, () => this.next());
   }
 
+  /** Kills the leader, so that its successor inherits a removal. Slow disks delay the successor's first commit. */
+  interruptRemoval(): void {
+    const rate = this.scenario.interruptedRemovalRate;
+    const leader = this.machines().find(({ isLeader }) => isLeader);
+    if (this.healed || rate === 0 || leader === undefined || this.prng.next() >= rate) return;
+    for (const { host } of this.machines()) host.disk.syncMs = 20;
+    this.world.schedule(0, () => this.crash(leader, false, this.prng.next() * 2000));
+  }
+
   private next(): void {
     if (this.healed) return;
     const { faults, faultIntervalMs } = this.scenario;

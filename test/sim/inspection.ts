@@ -1,5 +1,5 @@
 import type { ConfState, Entry, Message, Raft, StorageAppend } from "@trireme/raft";
-import { isVoter } from "@trireme/raft";
+import { decodeConfChange, isVoter } from "@trireme/raft";
 import type { StoreApp } from "@trireme/state-store";
 import type { Coverage } from "./coverage.ts";
 import type { Oracle } from "./oracle.ts";
@@ -9,6 +9,7 @@ import type { World } from "./world/world.ts";
 
 /** The Raft core internals that the checks read. */
 interface CoreInside {
+  readonly id: bigint;
   readonly role: string;
   readonly term: number;
   readonly conf: ConfState;
@@ -38,6 +39,8 @@ interface Inspected {
   readonly raft: Raft;
   /** Returns the incarnation of the member with this id, undefined while it is down. */
   readonly incarnationOf: (id: bigint) => number | undefined;
+  /** Called when the member appends its own removal as a follower. */
+  readonly onOwnRemoval: () => void;
 }
 
 const isConfChange = (entry: Entry): boolean => entry.type === "confChange";
@@ -51,11 +54,15 @@ export function inspect(inspected: Inspected): void {
   watchElections(inspected, core);
 }
 
-function watchLog({ host, world, coverage, app }: Inspected, core: CoreInside): void {
+function watchLog({ host, world, coverage, app, onOwnRemoval }: Inspected, core: CoreInside): void {
   const { log } = core;
+  const isOwnRemoval = (entry: Entry): boolean =>
+    isConfChange(entry) &&
+    decodeConfChange(entry.data).operations.some(({ op, id }) => op === "remove" && id === core.id);
   const append = log.append.bind(log);
   log.append = (entries) => {
     if (entries[0] !== undefined && entries[0].index <= log.last) coverage.add("log truncations");
+    if (core.role === "follower" && entries.some(isOwnRemoval)) onOwnRemoval();
     if (core.role === "leader" && entries.some(isConfChange)) {
       // Only one configuration change may be pending, and none is allowed before the term's first commit (B17, B18).
       // Report the violation instead of throwing it, since the caller would swallow the exception.
@@ -90,7 +97,12 @@ function watchCommit({ host, oracle, raft }: Inspected, core: CoreInside): void 
   };
   const applied = raft.applied.bind(raft);
   raft.applied = (index) => {
+    const wasLeader = core.role === "leader";
     applied(index);
+    // It cannot campaign, and with a longer log it denies its vote to the voters that have missed the commit (B24).
+    if (wasLeader && !isVoter(core.conf, id)) {
+      must(log.last === log.committed, `L1: ${host.name} is removed as leader with uncommitted entries`);
+    }
     must(core.role !== "leader" || isVoter(core.conf, id), `S1: ${host.name} still leads although it is not a voter`);
   };
 }

@@ -70,6 +70,7 @@ export class Machine {
   private readonly config: StoreConfig;
   /** Returns the incarnation of the member with this id, undefined while it is down. */
   private readonly incarnationOf: (id: bigint) => number | undefined;
+  private readonly onOwnRemoval: () => void;
   private readonly onLog: (line: string) => void;
   /** The machine's 1-based index. */
   readonly number: number;
@@ -83,6 +84,7 @@ export class Machine {
     readonly joins: boolean;
     readonly scenario: Scenario;
     readonly incarnationOf: (id: bigint) => number | undefined;
+    readonly onOwnRemoval: () => void;
     readonly onLog: (line: string) => void;
   }) {
     const { world, number, initialCluster, joins, scenario } = options;
@@ -90,6 +92,7 @@ export class Machine {
     this.number = number;
     this.oracle = options.oracle;
     this.coverage = options.coverage;
+    this.onOwnRemoval = options.onOwnRemoval;
     this.onLog = options.onLog;
     this.incarnationOf = options.incarnationOf;
     const name = `m${number}`;
@@ -217,6 +220,7 @@ export class Machine {
       app,
       raft,
       incarnationOf: this.incarnationOf,
+      onOwnRemoval: this.onOwnRemoval,
     });
     const replaceWith = store.replaceWith.bind(store);
     store.replaceWith = (other) => {

@@ -30,6 +30,8 @@ export interface Scenario {
   readonly changesMembers: boolean;
   /** Probability with which a learner is promoted at each opportunity. */
   readonly promotionRate: number;
+  /** Probability that the leader is killed when a follower appends its own removal. */
+  readonly interruptedRemovalRate: number;
   readonly clients: number;
   /** Typical interval between two requests of a client, in milliseconds. */
   readonly requestIntervalMs: number;
@@ -77,6 +79,7 @@ const PROFILES = {
   members: () => ({
     changesMembers: true,
     promotionRate: 0.3,
+    interruptedRemovalRate: 0.8,
     requestIntervalMs: 100,
     faultIntervalMs: 2000,
     faults: ["partition", "partition", "transfer", "transfer", "kill", "pause", "network"],
@@ -153,6 +156,7 @@ export function drawScenario(seed: number, prng: Prng): Scenario {
     sizes: { walSegmentBytes: 16 * 1024, snapshotBytes: 8 * 1024, trailingEntries: 10 },
     changesMembers: prng.next() < 0.5,
     promotionRate: 1,
+    interruptedRemovalRate: 0,
     clients: 3,
     requestIntervalMs: draw([100, 250, 500, 1000]),
     burstRate: 0.6,

@@ -51,7 +51,8 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
   const initialCluster = new Map(numbers.map((number) => [`m${number}`, peerAddressOf(number)]));
   const incarnationOf = (id: bigint): number | undefined =>
     machines.find((machine) => machine.id === id && machine.host.up)?.host.incarnation;
-  const common = { world, oracle, coverage, onLog, scenario, incarnationOf };
+  const onOwnRemoval = (): void => faults.interruptRemoval();
+  const common = { world, oracle, coverage, onLog, scenario, incarnationOf, onOwnRemoval };
   const machines: Machine[] = [];
   machines.push(...numbers.map((number) => new Machine({ ...common, number, initialCluster, joins: false })));
   const all = {
