@@ -77,6 +77,7 @@ export {
   tooManyElements,
 } from "./schema/decode.ts";
 export { asGoMap, stringifyObject, withGoEscapes } from "./schema/go-json.ts";
+export { repairTimes } from "./schema/repair-times.ts";
 export {
   type Field,
   type Fields,

@@ -1,6 +1,6 @@
 import { isQuantity, parseQuantity } from "../values/quantity.ts";
 import { shorten } from "../values/shorten.ts";
-import { parseTime } from "../values/time.ts";
+import { type TimeType, canonicalTime } from "../values/time.ts";
 import type { Scalar } from "./message.ts";
 
 /** The normalized value, or the reason why it is invalid. */
@@ -31,8 +31,7 @@ export function readScalar(type: Exclude<Scalar, "any">, value: unknown): Scalar
       return readQuantity(value);
     case "time":
     case "microTime":
-      if (typeof value !== "string") return expected("a time such as 2026-01-31T10:00:00Z", value);
-      return parseTime(value) === undefined ? expected("a time such as 2026-01-31T10:00:00Z", value) : { value };
+      return readTime(type, value);
     case "bytes":
       return readBytes(value);
     case "strings":
@@ -52,6 +51,13 @@ function readInteger(type: "int32" | "int64", value: unknown, words = `an intege
     return { problem: `expected ${words}, got a number beyond ±${Number.MAX_SAFE_INTEGER}, which would be rounded` };
   }
   return { value: value === 0 ? 0 : value };
+}
+
+function readTime(type: TimeType, value: unknown): ScalarResult {
+  const text = typeof value === "string" ? canonicalTime(type, value) : undefined;
+  if (text !== undefined) return { value: text };
+  if (type === "time") return expected("a time such as 2026-01-31T10:00:00Z", value);
+  return expected("a time with six fractional digits, such as 2026-01-31T10:00:00.000000Z", value);
 }
 
 function readQuantity(value: unknown): ScalarResult {

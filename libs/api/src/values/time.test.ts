@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { formatMicroTime, formatTime, parseTime } from "./time.ts";
+import { canonicalTime, formatMicroTime, formatTime, parseTime, repairTime } from "./time.ts";
 
 it("formats and parses dates like the Date class", () => {
   fc.assert(
@@ -18,4 +18,31 @@ it("parses offsets and fractions, and rejects invalid times", () => {
   for (const bad of ["", "2026-02-29T00:00:00Z", "2026-13-01T00:00:00Z", "2026-11-22", "2026-11-22T10:00:00"]) {
     expect(parseTime(bad), bad).toBeUndefined();
   }
+});
+
+// Compared with Go's time.Parse. It accepts the last two, but cannot parse its own encoding of them.
+it.each([
+  ["2026-01-01t00:00:00z", undefined, undefined],
+  ["2026-01-01T00:00:60Z", undefined, undefined],
+  ["2026-01-01T24:00:00Z", undefined, undefined],
+  ["2026-01-01T01:00:00.Z", undefined, undefined],
+  ["2026-01-01T01:00:00+25:00", undefined, undefined],
+  ["2026-01-01T01:00:00+24:60", "2025-12-31T00:00:00Z", undefined],
+  ["2026-01-01T1:00:00Z", "2026-01-01T01:00:00Z", undefined],
+  ["2026-01-01T01:00:00.123Z", "2026-01-01T01:00:00Z", undefined],
+  ["2026-01-01T01:00:00.1234567891234Z", "2026-01-01T01:00:00Z", undefined],
+  ["2026-01-01T01:00:00,123456Z", "2026-01-01T01:00:00Z", "2026-01-01T01:00:00.123456Z"],
+  ["0000-01-01T00:00:00+01:00", undefined, undefined],
+  ["9999-12-31T23:59:59-01:00", undefined, undefined],
+])("reads %s as the Time %s and the MicroTime %s", (text, time, microTime) => {
+  expect([canonicalTime("time", text), canonicalTime("microTime", text)]).toEqual([time, microTime]);
+});
+
+it.each([
+  ["2026-01-01t00:00:60z", "2026-01-01T00:00:59", "000000"],
+  ["2026-01-01T02:00:00.123456789+02:00", "2026-01-01T00:00:00", "123456"],
+  ["0000-01-01T00:00:00.5+01:00", "0000-01-01T00:00:00", "500000"],
+  ["+033715-01-01T00:00Z", "9999-12-31T23:59:59", "000000"],
+])("repairs %s", (text, seconds, micros) => {
+  expect([repairTime("time", text), repairTime("microTime", text)]).toEqual([`${seconds}Z`, `${seconds}.${micros}Z`]);
 });

@@ -1,21 +1,56 @@
-const RFC3339 = /^(\d{4})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d):(\d\d)(?:\.(\d{1,9}))?(?:[Zz]|([+-])(\d\d):(\d\d))$/;
+/** Go's dialect: upper case only, an hour of one or two digits, and a fraction of any length after a point or comma. */
+const RFC3339 = /^(\d{4})-(\d\d)-(\d\d)T(\d\d?):(\d\d):(\d\d)(?:[.,](\d+))?(?:Z|([+-])(\d\d):(\d\d))$/;
 const DAY_MS = 86_400_000;
+/** The years 0000 to 9999. Go cannot parse others. */
+const MIN_MS = -62_167_219_200_000;
+const MAX_MS = 253_402_300_799_999;
 
-/** Parses an RFC 3339 time to milliseconds since the epoch. Returns undefined if it is invalid. */
+export type TimeType = "time" | "microTime";
+
+const CANONICAL = {
+  time: /^\d{4}-\d\d-\d\dT\d\d:\d\d:[0-5]\dZ$/,
+  microTime: /^\d{4}-\d\d-\d\dT\d\d:\d\d:[0-5]\d\.\d{6}Z$/,
+};
+
+/** Parses an RFC 3339 time to milliseconds since the epoch, as Go does. Returns undefined if it is invalid. */
 export function parseTime(text: string): number | undefined {
   const match = RFC3339.exec(text);
   if (match === null) return undefined;
   const part = (index: number): number => Number(match[index] ?? 0);
   const [year, month, day] = [part(1), part(2), part(3)];
   if (month < 1 || month > 12 || day < 1 || day > daysIn(year, month)) return undefined;
-  if (part(4) > 23 || part(5) > 59 || part(6) > 60 || part(9) > 23 || part(10) > 59) return undefined;
-  const milliseconds = Math.floor(Number((match[7] ?? "0").padEnd(9, "0")) / 1e6);
+  if (part(4) > 23 || part(5) > 59 || part(6) > 59 || part(9) > 24 || part(10) > 60) return undefined;
+  const milliseconds = Number((match[7] ?? "").slice(0, 3).padEnd(3, "0"));
   const offset = (part(9) * 60 + part(10)) * (match[8] === "-" ? -1 : 1);
   const seconds = (part(4) * 60 + part(5) - offset) * 60 + part(6);
   return daysFromCivil(year, month, day) * DAY_MS + seconds * 1000 + milliseconds;
 }
 
-/** Formats a `metav1.Time`: `2026-11-22T10:00:00Z`. */
+/** Returns a `metav1.Time` or `MicroTime` as Go encodes it, or undefined if Go cannot parse the text or the result. */
+export function canonicalTime(type: TimeType, text: string): string | undefined {
+  const ms = parseTime(text);
+  if (ms === undefined || ms < MIN_MS || ms > MAX_MS) return undefined;
+  if (CANONICAL[type].test(text)) return text;
+  return type === "microTime" && fractionOf(text).length !== 6 ? undefined : reformat(type, ms, text);
+}
+
+/** Returns the canonical form of a stored time. Earlier releases stored lower case, leap seconds and any fraction. */
+export function repairTime(type: TimeType, text: string): string {
+  if (CANONICAL[type].test(text)) return text;
+  // The only other invalid text is a deletionTimestamp after the year 9999.
+  return reformat(type, parseTime(text.toUpperCase().replace(":60", ":59")) ?? MAX_MS, text);
+}
+
+/** Takes the fraction from `text`, because milliseconds in a double cannot hold every microsecond. */
+function reformat(type: TimeType, ms: number, text: string): string {
+  return type === "time" ? formatTime(ms) : `${formatSeconds(ms)}.${fractionOf(text).slice(0, 6).padEnd(6, "0")}Z`;
+}
+
+function fractionOf(text: string): string {
+  return /[.,](\d+)/.exec(text)?.[1] ?? "";
+}
+
+/** Formats a `metav1.Time`: `2026-11-22T10:00:00Z`. Limits it to the years 0000 to 9999. */
 export function formatTime(ms: number): string {
   return `${formatSeconds(ms)}Z`;
 }
@@ -26,7 +61,8 @@ export function formatMicroTime(ms: number): string {
   return `${formatSeconds(ms)}.${String(micros).padStart(6, "0")}Z`;
 }
 
-function formatSeconds(ms: number): string {
+function formatSeconds(time: number): string {
+  const ms = Math.min(Math.max(time, MIN_MS), MAX_MS);
   const days = Math.floor(ms / DAY_MS);
   const seconds = Math.floor((ms - days * DAY_MS) / 1000);
   const [year, month, day] = civilFromDays(days);

@@ -1,8 +1,7 @@
 import { TriremeError } from "@trireme/base";
-import { type KubeObject, type Resource, conflict } from "@trireme/api";
+import { type KubeObject, type Resource, conflict, formatTime } from "@trireme/api";
 import type { DeletionOptions } from "../request/request.ts";
 import { strategyFor } from "./kinds/strategies.ts";
-import { rfc3339 } from "./metadata.ts";
 
 /** The effect of a delete request. `mark` keeps the object as terminating while finalizers or a grace period remain. */
 export type Deletion =
@@ -106,7 +105,7 @@ function mark(
     metadata: {
       ...metadata,
       finalizers,
-      ...(hasChanged ? { deletionTimestamp: rfc3339(nowMs + grace * 1000), deletionGracePeriodSeconds: grace } : {}),
+      ...(hasChanged ? { deletionTimestamp: formatTime(nowMs + grace * 1000), deletionGracePeriodSeconds: grace } : {}),
       ...(isNew && metadata.generation !== undefined ? { generation: metadata.generation + 1 } : {}),
     },
   };

@@ -7,8 +7,9 @@ import {
   PodTemplateSpec,
   type Resource,
   asGoMap,
+  repairTimes,
 } from "@trireme/api";
-import { assert, hasCode } from "@trireme/base";
+import { assert, cloneJson, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { templateHash, templatesEqual } from "./deployment/template.ts";
 import { controllerOf, controllerReference } from "../shared/ownership.ts";
@@ -69,7 +70,9 @@ function patchOf({ data }: ControllerRevision): PodTemplateSpec | undefined {
 export function templateOf(revision: ControllerRevision): PodTemplateSpec {
   const template = patchOf(revision);
   assert(template !== undefined, "a revision must contain a template");
-  const { $patch: _, ...rest } = template as PodTemplateSpec & { $patch?: string };
+  const { $patch: _, ...rest } = cloneJson(template) as PodTemplateSpec & { $patch?: string };
+  // The apiserver does the same with the owner's template, but does not interpret the data of a revision.
+  repairTimes(PodTemplateSpec, rest);
   return rest;
 }
 
