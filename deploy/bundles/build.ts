@@ -3,7 +3,6 @@ import { globSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { deflateSync } from "node:zlib";
 import { type BuildOptions, type Plugin, build } from "esbuild";
-import { keepByteOrderMarks } from "./byte-order-marks.ts";
 import { buildUi } from "./ui.ts";
 
 const outdir = process.argv[2]!;
@@ -63,7 +62,7 @@ const common = {
   sourcemap: "external",
   metafile: true,
   logLevel: "warning",
-  plugins: [lazyBuiltins, packedDescriptions, keepByteOrderMarks],
+  plugins: [lazyBuiltins, packedDescriptions],
 } satisfies BuildOptions;
 
 /** Defines the variables that CommonJS packages use. */

@@ -21,6 +21,7 @@ const RUNTIMES = new Set([
 
 /** External packages that only one package may import, so that they can be replaced in one place. */
 const ISOLATED: Readonly<Record<string, string>> = {
+  msgpackr: "libs/bus",
   nats: "libs/bus",
   "prom-client": "libs/telemetry",
   pino: "libs/telemetry",

@@ -1,8 +1,5 @@
 import { TriremeError, isRecord } from "@trireme/base";
-import { Packr } from "msgpackr";
-
-// Disable msgpackr records: they require shared structures, without which a peer silently decodes wrong values.
-const packr = new Packr({ useRecords: false, moreTypes: false, int64AsType: "number" });
+import { pack, unpack } from "./msgpack.ts";
 
 /** Payload format version used by this release. */
 export const PAYLOAD_VERSION = 1;
@@ -22,11 +19,11 @@ export interface Codec<T> {
 export function createCodec<T extends { readonly v: 1 }>(name: string, check: Check): Codec<T> {
   return {
     name,
-    encode: (message) => packr.pack(message),
+    encode: pack,
     decode(bytes) {
       let value: unknown;
       try {
-        value = packr.unpack(bytes);
+        value = unpack(bytes);
       } catch (cause) {
         throw new TriremeError("BadRequest", `${name}: invalid msgpack`, { cause });
       }

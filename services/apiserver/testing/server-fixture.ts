@@ -40,7 +40,7 @@ export interface ServerFixture {
 }
 
 /** Starts a server on ephemeral loopback ports. */
-export async function startServer(bus?: Bus): Promise<ServerFixture> {
+export async function startServer(bus?: Bus, store = createMemoryStore()): Promise<ServerFixture> {
   const dir = mkdtempSync(join(tmpdir(), "apiserver-"));
   const ca = await createCa("test CA");
   writePrivateFile(join(dir, "ca.crt"), ca.cert);
@@ -73,7 +73,7 @@ export async function startServer(bus?: Bus): Promise<ServerFixture> {
       grpcPort: 0,
       metricsPort: 0,
     },
-    { store: createMemoryStore(), log: silentLogger, uiDir: join(dir, "ui"), ...(bus === undefined ? {} : { bus }) },
+    { store, log: silentLogger, uiDir: join(dir, "ui"), ...(bus === undefined ? {} : { bus }) },
   );
   const ports = await server.start();
   return {

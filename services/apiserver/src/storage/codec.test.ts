@@ -1,11 +1,11 @@
-import { Packr } from "msgpackr";
+import { pack } from "@trireme/bus/msgpack";
 import { expect, it } from "vitest";
 import { FORMAT_GZIP, decodeObject, encodeObject, uncompressedBytes } from "./codec.ts";
 
 const objectOf = (kind: string, bytes = 50_000) => ({ kind, metadata: { name: "a" }, spec: "x".repeat(bytes) });
 const DEFINITION = objectOf("CustomResourceDefinition");
 const DECODED = { ...DEFINITION, metadata: { name: "a", resourceVersion: "7" } };
-const UNCOMPRESSED = Buffer.concat([Buffer.from([1, 0]), new Packr({ useRecords: false }).pack(DEFINITION)]);
+const UNCOMPRESSED = Buffer.concat([Buffer.from([1, 0]), pack(DEFINITION)]);
 
 it("compresses definitions, and reports their size without compression", () => {
   // Values arrive as views into larger messages.
@@ -28,4 +28,16 @@ it("uses the format of the first release by default", () => {
 
 it("limits the size before compression", () => {
   expect(() => encodeObject(objectOf(DEFINITION.kind, 1_500_000), FORMAT_GZIP)).toThrow("too large");
+});
+
+it("repairs times in maps and in the metadata of custom resources, and no other text", () => {
+  const objects = (time: string) => {
+    const metadata = { name: "a", resourceVersion: "7", managedFields: [{ time }] };
+    return [
+      { apiVersion: "policy/v1", kind: "PodDisruptionBudget", metadata, status: { disruptedPods: { a: time } } },
+      { apiVersion: "example.com/v1", kind: "Event", metadata, eventTime: "2026-01-01t00:00:00z" },
+    ];
+  };
+  const read = objects("2026-01-01t00:00:00z").map((object) => decodeObject(encodeObject(object), 7));
+  expect(read).toEqual(objects("2026-01-01T00:00:00Z"));
 });

@@ -1,7 +1,7 @@
 import { constants, gunzipSync, gzipSync } from "node:zlib";
 import { TriremeError, assert } from "@trireme/base";
-import { Packr, Unpackr } from "msgpackr";
-import type { KubeObject } from "@trireme/api";
+import { pack, unpack } from "@trireme/bus/msgpack";
+import { type KubeObject, ObjectMeta, repairTimes, resourceForKind } from "@trireme/api";
 
 /** Format marker in byte 0 of a stored value. It identifies the payload encoding. */
 export const FORMAT_MSGPACK = 1;
@@ -19,17 +19,13 @@ export const NEWEST_FORMAT = 2;
 const OPEN = 0;
 export const SEALED = 1;
 
-/** msgpackr's record extension is disabled, so each value is self-contained and any release can decode it. */
-const packr = new Packr({ useRecords: false });
-const unpackr = new Unpackr({ useRecords: false });
-
 /** Maximum size of a stored object. The store's limit for a request is 1.5 MiB, as in etcd. */
 export const MAX_OBJECT_BYTES = 1_400_000;
 
 /** Encodes an object for the store. The resourceVersion is omitted, since it is derived from the key's mod revision. */
 export function encodeObject(object: KubeObject, format = FORMAT_MSGPACK): Uint8Array {
   const { resourceVersion: _, ...metadata } = object.metadata;
-  const body = packr.pack({ ...object, metadata });
+  const body = pack({ ...object, metadata });
   if (body.length > MAX_OBJECT_BYTES) {
     throw new TriremeError(
       "RequestEntityTooLarge",
@@ -54,12 +50,15 @@ export function uncompressedBytes(value: Uint8Array): number {
   return new DataView(value.buffer, value.byteOffset).getUint32(value.length - 4, true);
 }
 
-/** Decodes a stored value and sets its resourceVersion. */
+/** Decodes a stored value, makes its times canonical, and sets its resourceVersion. */
 export function decodeObject(value: Uint8Array, modRevision: number): KubeObject {
   assert(value[0] === FORMAT_MSGPACK || value[0] === FORMAT_GZIP, `stored object has unknown format ${value[0]}`);
   assert(value[1] === OPEN, "an encrypted value was read without the sealed store");
   const payload = value.subarray(2);
-  const object = unpackr.unpack(value[0] === FORMAT_GZIP ? gunzipSync(payload) : payload) as KubeObject;
+  const object = unpack(value[0] === FORMAT_GZIP ? gunzipSync(payload) : payload) as KubeObject;
+  const builtIn = resourceForKind(object.apiVersion ?? "", object.kind ?? "");
+  if (builtIn === undefined) repairTimes(ObjectMeta, object.metadata);
+  else repairTimes(builtIn.schema, object);
   object.metadata.resourceVersion = String(modRevision);
   return object;
 }

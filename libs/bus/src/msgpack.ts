@@ -1,0 +1,28 @@
+/** MessagePack, for messages on the bus and for stored objects. */
+// Unlike "msgpackr", this entry point never loads the optional native decoder, which a release lacks.
+import { Packr } from "msgpackr/pack";
+
+// Records require shared structures, without which a peer or another release silently decodes wrong values.
+// `toJSON` can be a key of a user's map.
+const OPTIONS = { useRecords: false, useToJSON: false, int64AsType: "number" } as const;
+const packr = new Packr(OPTIONS);
+/** Reads binary values without `subarray`. */
+const copying = new Packr({ ...OPTIONS, copyBuffers: true });
+
+const BYTE_ORDER_MARK = Buffer.from("\ufeff");
+
+export function pack(value: unknown): Buffer {
+  return packr.pack(value);
+}
+
+/** Decodes a value. A string keeps a leading byte order mark, such as that of a file from Windows in a ConfigMap. */
+export function unpack(bytes: Uint8Array): unknown {
+  const source = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  if (!source.includes(BYTE_ORDER_MARK)) return packr.unpack(source);
+  // msgpackr passes the `subarray` of a long string to a TextDecoder, which drops one mark. No option prevents that.
+  const subarray = (start: number, end: number): Uint8Array => {
+    const part = bytes.subarray(start, end);
+    return BYTE_ORDER_MARK.equals(part.subarray(0, 3)) ? Buffer.concat([BYTE_ORDER_MARK, part]) : part;
+  };
+  return copying.unpack(Object.assign(source, { subarray }));
+}
