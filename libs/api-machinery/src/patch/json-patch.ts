@@ -9,7 +9,6 @@ const MAX_COPIED = 3 * 1024 * 1024;
 const VALUE_BYTES = 20;
 /** Maximum number of list elements shifted by insertions and removals. */
 const MAX_SHIFTED = 10_000_000;
-const PROTOTYPE_KEYS: ReadonlySet<string> = new Set(["__proto__", "constructor"]);
 
 /** Holds the document under a key, so that the root can be replaced like any other value. */
 interface Root {
@@ -114,7 +113,7 @@ class Pointer {
     let container: unknown = root;
     let key = "value";
     for (const segment of segments) {
-      if (PROTOTYPE_KEYS.has(segment)) fail(index, `"${path}" contains a key that is not allowed`);
+      if (segment === "__proto__") fail(index, `"${path}" contains a key that is not allowed`);
       container = this.child(container, key);
       key = segment;
     }

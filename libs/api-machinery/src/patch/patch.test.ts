@@ -186,6 +186,7 @@ describe("jsonPatch", () => {
     expect(run({ op: "add", path: "/a/5", value: 1 })).toThrow("does not exist");
     expect(run({ op: "test", path: "/a/0", value: 2 })).toThrow("differs");
     expect(run({ op: "add", path: "/__proto__/x", value: 1 })).toThrow("not allowed");
+    expect(run({ op: "add", path: "/constructor/prototype/x", value: 1 })).toThrow("/constructor/prototype/x");
     expect(run({ op: "jump", path: "/a" })).toThrow("not a JSON patch operation");
   });
 

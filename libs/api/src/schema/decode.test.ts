@@ -62,7 +62,6 @@ describe("decodeStrict", () => {
     for (const text of [
       '{"metadata":{"name":"a"},"__proto__":{"admin":true}}',
       '{"metadata":{"name":"a","labels":{"__proto__":"x"}}}',
-      '{"metadata":{"name":"a"},"data":{"constructor":"x"}}',
       '{"metadata":{"name":"a","managedFields":[{"fieldsV1":{"__proto__":{}}}]}}',
     ]) {
       expect(

@@ -33,8 +33,8 @@ export const MAX_ELEMENTS = 100_000;
 const ELEMENTS_PER_ENTRY = 4;
 /** Maximum number of errors in one response. */
 const MAX_PROBLEMS = 20;
-/** Keys that could cause prototype pollution. Rejected both as field names and as map keys. */
-const FORBIDDEN_KEYS: ReadonlySet<string> = new Set(["__proto__", "constructor"]);
+/** Rejected as a field name and as a map key: assigning it sets the prototype, and the storage decoder renames it. */
+const FORBIDDEN_KEY = "__proto__";
 
 /**
  * Decodes parsed JSON against a kind's schema. Returns a deep copy without unknown fields and null fields. Throws
@@ -165,7 +165,7 @@ class Decoder {
   }
 
   private unknownField(schema: Message, key: string, path: string): void {
-    if (FORBIDDEN_KEYS.has(key)) {
+    if (key === FORBIDDEN_KEY) {
       this.report(path, "the field name is not allowed");
       return;
     }
@@ -195,7 +195,7 @@ class Decoder {
     for (const [key, item] of entries) {
       const itemPath = `${path}.${key}`;
       this.checkRepeated(itemPath);
-      if (FORBIDDEN_KEYS.has(key)) this.report(itemPath, "the key is not allowed");
+      if (key === FORBIDDEN_KEY) this.report(itemPath, "the key is not allowed");
       else result[key.toWellFormed()] = this.value(of, item, itemPath, depth + 1);
     }
     return result;
@@ -226,7 +226,7 @@ class Decoder {
     for (const [key, item] of Object.entries(value)) {
       const itemPath = `${path}.${key}`;
       this.checkRepeated(itemPath);
-      if (FORBIDDEN_KEYS.has(key)) this.report(itemPath, "the key is not allowed");
+      if (key === FORBIDDEN_KEY) this.report(itemPath, "the key is not allowed");
       else result[key.toWellFormed()] = this.anything(item, itemPath, depth + 1);
     }
     return result;

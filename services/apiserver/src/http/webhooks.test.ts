@@ -157,11 +157,12 @@ describe("a mutating webhook", () => {
     let name = "added";
     decide = () => ({
       allowed: true,
-      patch: [{ op: "add", path: "/spec/initContainers", value: [{ name, image: "x" }] }],
+      patch: [{ op: "add", path: "/spec/initContainers", value: [{ name, image: "x", workingDir: "" }] }],
     });
     await configure("mutating", { path: "/pods.x", ...rule("pods") });
     const created = await send("POST", "/api/v1/namespaces/default/pods", podNamed("defaulted"));
     expect(created.body.spec).toMatchObject({ initContainers: [{ name, terminationMessagePolicy: "File" }] });
+    expect(created.body.spec).not.toHaveProperty("initContainers.0.workingDir");
     expect(calls).toHaveLength(1);
     name = "Invalid!";
     const refused = await send("POST", "/api/v1/namespaces/default/pods", podNamed("invalid"));

@@ -8,7 +8,14 @@ import {
   decodeStrict,
   servedForm,
 } from "@trireme/api";
-import { RuleBudget, applyDefaults, compileConditions, conditionsHold, jsonPatch } from "@trireme/api-machinery";
+import {
+  RuleBudget,
+  applyDefaults,
+  compileConditions,
+  conditionsHold,
+  jsonPatch,
+  withoutOmittedFields,
+} from "@trireme/api-machinery";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { adoptPath } from "../../registry/metadata.ts";
 import type { Admission, Warnings } from "../../registry/admission.ts";
@@ -226,7 +233,7 @@ function accepted(
 
 async function patched(
   { webhook, version }: Match,
-  { resource, calls }: ReviewedRequest,
+  { resource, calls, old }: ReviewedRequest,
   object: KubeObject,
   patch: readonly unknown[],
 ): Promise<KubeObject> {
@@ -244,6 +251,6 @@ async function patched(
     const stored = version.conversion?.toStored(decoded) ?? decoded;
     // A patch cannot change the object's name or namespace.
     const { name, namespace } = object.metadata;
-    return applyDefaults(resource, adoptPath(resource, stored, namespace, name));
+    return withoutOmittedFields(resource, applyDefaults(resource, adoptPath(resource, stored, namespace, name)), old);
   });
 }

@@ -524,3 +524,13 @@ describe("a container that stays ended after success", () => {
     ["does not run again after a reboot", { pod: completed, sandboxes: rebooted }, "wait"],
   ])("%s", (_, change, type) => expect(nextStep(facts({ pod: task, ...change }), NOW).type).toBe(type));
 });
+
+it("treats a container and an image named constructor like any other", () => {
+  const stepFor = (name: string, images: PodFacts["images"]) =>
+    JSON.stringify(nextStep(facts({ pod: pod({ containers: [{ name, image: name }] }), images }), NOW)).replaceAll(
+      name,
+      "",
+    );
+  expect(stepFor("constructor", {})).toBe(stepFor("other", {}));
+  expect(stepFor("constructor", { constructor: present })).toBe(stepFor("other", { other: present }));
+});

@@ -1,4 +1,5 @@
 import type { Container, Pod } from "@trireme/api";
+import { ownValue } from "@trireme/base";
 import { probeFact } from "./probe-state.ts";
 import { reportedCompletion, staysEnded } from "./completion.ts";
 import { isOutdated, isReplaced, restartOf } from "./crash-delay.ts";
@@ -61,7 +62,7 @@ export function restarts(facts: FactsOfPod, ended: ContainerFact, role: Role): b
 }
 
 function retry(facts: PodFacts, name: string, now: number): Step | undefined {
-  const failure = facts.failures[name];
+  const failure = ownValue(facts.failures, name);
   return failure !== undefined && failure.retryAt > now ? { type: "wait", until: failure.retryAt } : undefined;
 }
 
@@ -207,7 +208,7 @@ function stepOf(pod: Pod, facts: PodFacts, container: Container, role: Role, now
   const waiting = retry(facts, container.name, now);
   if (waiting !== undefined) return waiting;
   const name = container.image ?? "";
-  const image = facts.images[name];
+  const image = ownValue(facts.images, name);
   if (image === undefined || (image.state === "failed" && image.retryAt <= now)) {
     return { type: "pullImage", image: name, policy: pullPolicyOf(container), failures: image?.failures ?? 0 };
   }

@@ -1,6 +1,6 @@
 import type { Behaviour, Transition } from "@trireme/actor";
 import { type Pod, type PodStatus, findCondition } from "@trireme/api";
-import { assert, backoffDelay } from "@trireme/base";
+import { assert, backoffDelay, ownValue } from "@trireme/base";
 import { onSuccessOf } from "@trireme/extensions";
 import { podStatus } from "./pod-status.ts";
 import { statusEvents } from "./status-events.ts";
@@ -252,7 +252,7 @@ function failed(state: PodState, step: Step, reason: string, message: string, at
     return { ...state, facts: { ...facts, killing } };
   }
   const subject = subjectOf(step);
-  const failures = (facts.failures[subject]?.failures ?? 0) + 1;
+  const failures = (ownValue(facts.failures, subject)?.failures ?? 0) + 1;
   const retryAt = at + backoffDelay(RETRY_BACKOFF, failures - 1);
   const failure = { reason, message, failures, retryAt };
   const images = { ...facts.images };

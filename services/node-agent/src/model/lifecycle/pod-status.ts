@@ -11,6 +11,7 @@ import {
   formatTime,
   qosClassOf,
 } from "@trireme/api";
+import { ownValue } from "@trireme/base";
 import { onSuccessOf } from "@trireme/extensions";
 import {
   type ContainerFact,
@@ -212,15 +213,15 @@ function stateOf(
       const message = `back-off ${seconds}s restarting failed container=${container.name} pod=${podNameOf(facts.pod)}`;
       return { waiting: { reason: "CrashLoopBackOff", message } };
     }
-    if (facts.failures[container.name] === undefined) return { terminated: terminated(newest) };
+    if (ownValue(facts.failures, container.name) === undefined) return { terminated: terminated(newest) };
   }
   return { waiting: waitingOf(facts, container, now) };
 }
 
 function waitingOf(facts: PodFacts & { readonly pod: Pod }, container: Container, now: number) {
-  const failure = facts.failures[container.name] ?? facts.failures[""];
+  const failure = ownValue(facts.failures, container.name) ?? facts.failures[""];
   if (failure !== undefined) return { reason: failure.reason, message: failure.message };
-  const image = facts.images[container.image ?? ""];
+  const image = ownValue(facts.images, container.image ?? "");
   if (image?.state !== "failed") return usualWait(facts);
   const { reason, message } = image;
   if (reason !== "ErrImagePull" || now < image.failedAt + PULL_FAILURE_SHOWN_MS) return { reason, message };

@@ -147,6 +147,7 @@ describe("cri configuration", () => {
   };
   it("has neither host name nor port mappings on the host network", () => {
     expect(sandboxConfig(pod({ hostNetwork: true }), 0, around).hostname).toBe("");
+    expect(sandboxConfig(pod({ hostname: "" }), 0, around).hostname).toBe("p");
     const ports = [{ containerPort: 80, hostPort: 8080 }];
     const config = sandboxConfig(pod({ containers: [{ ...container, ports }] }), 2, around);
     expect(config.metadata).toEqual({ name: "p", uid: "u", namespace: "ns", attempt: 2 });
@@ -224,6 +225,7 @@ describe("cri configuration", () => {
     const subPath = (path: string) => subPathOf(mount(path).volumeMounts[0]!, new Map([["POD", "p"]]));
     expect(subPath("a/b")).toBe("a/b");
     expect(subPathOf({ name: "v", mountPath: "/v", subPathExpr: "x-$(POD)" }, new Map([["POD", "p"]]))).toBe("x-p");
+    expect(subPathOf({ name: "v", mountPath: "/v", subPath: "a", subPathExpr: "" }, new Map())).toBe("a");
     for (const path of ["a/../../etc", "/etc", ".."]) expect(() => subPath(path)).toThrow("escapes its volume");
   });
 

@@ -38,7 +38,7 @@ export function uidOfLogDirectory(name: string): string {
 
 /** Returns the pod's host name: a DNS label with at most 63 characters. */
 export function hostnameOf(pod: Pod): string {
-  return (pod.spec.hostname ?? pod.metadata.name).slice(0, 63).replace(/[-.]+$/, "");
+  return (pod.spec.hostname || pod.metadata.name).slice(0, 63).replace(/[-.]+$/, "");
 }
 
 /** Returns the pod's FQDN if it has a subdomain. */
@@ -242,7 +242,7 @@ const PROPAGATION: Readonly<Record<string, MountPropagation>> = {
 
 /** Returns the subPath of a mount, or "". Throws if it escapes the volume. */
 export function subPathOf(mount: VolumeMount, env: ReadonlyMap<string, string>): string {
-  const sub = mount.subPathExpr === undefined ? (mount.subPath ?? "") : expand(mount.subPathExpr, env);
+  const sub = mount.subPathExpr ? expand(mount.subPathExpr, env) : (mount.subPath ?? "");
   if (sub.startsWith("/") || sub.split("/").includes("..")) {
     throw new TriremeError("Invalid", `subPath "${sub}" of volume "${mount.name}" escapes its volume`);
   }

@@ -1,6 +1,6 @@
 import type { Container, EnvVar, Pod, ResourceFieldSelector } from "@trireme/api";
 import { parseQuantity } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, ownValue } from "@trireme/base";
 import { ProgramSize, expand } from "./expand.ts";
 
 /** Decoded data of a ConfigMap or Secret. */
@@ -98,7 +98,7 @@ function missing(kind: string, name: string): TriremeError {
 /** Returns a field of the pod for the downward API. */
 export function fieldOf(pod: Pod, path: string, sources: EnvironmentSources): string {
   const keyed = /^metadata\.(labels|annotations)\['([^']+)'\]$/.exec(path);
-  if (keyed !== null) return pod.metadata[keyed[1] as "labels" | "annotations"]?.[keyed[2]!] ?? "";
+  if (keyed !== null) return ownValue(pod.metadata[keyed[1] as "labels" | "annotations"], keyed[2]!) ?? "";
   switch (path) {
     case "metadata.name":
       return pod.metadata.name;
