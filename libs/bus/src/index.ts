@@ -35,6 +35,7 @@ export {
   streamCodec,
 } from "./messages.ts";
 export { SAMPLE_TTL_MS, UsageCache } from "./usage-cache.ts";
+export { pack, unpack } from "./msgpack.ts";
 export { publicKeyOfSeed } from "./nkeys.ts";
 export {
   type BusPermissions,

@@ -1,4 +1,4 @@
-import { pack } from "@trireme/bus/msgpack";
+import { pack } from "@trireme/bus";
 import { expect, it } from "vitest";
 import { FORMAT_GZIP, decodeObject, encodeObject, uncompressedBytes } from "./codec.ts";
 

@@ -1,6 +1,6 @@
 import { constants, gunzipSync, gzipSync } from "node:zlib";
 import { TriremeError, assert } from "@trireme/base";
-import { pack, unpack } from "@trireme/bus/msgpack";
+import { pack, unpack } from "@trireme/bus";
 import { type KubeObject, ObjectMeta, repairTimes, resourceForKind } from "@trireme/api";
 
 /** Format marker in byte 0 of a stored value. It identifies the payload encoding. */
