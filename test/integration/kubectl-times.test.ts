@@ -1,6 +1,4 @@
 /** Goal: no time that a client sends, or that an earlier release has stored, makes kubectl fail. */
-import { execFile } from "node:child_process";
-import { promisify } from "node:util";
 import { EVENTS, type KubeObject, PODS, type Resource } from "@trireme/api";
 import { type StoreClient, createMemoryStore } from "@trireme/store-client";
 import { afterEach, beforeEach, expect, it } from "vitest";
@@ -8,6 +6,8 @@ import { encodeObject } from "../../services/apiserver/src/storage/codec.ts";
 import { keyOfObject } from "../../services/apiserver/src/storage/keys.ts";
 import { podNamed } from "../../services/apiserver/testing/fixture.ts";
 import { type ServerFixture, sendTo, startServer } from "../../services/apiserver/testing/server-fixture.ts";
+import { kubectlPath } from "../e2e/cluster.ts";
+import { must } from "../e2e/process.ts";
 
 let store: StoreClient;
 let server: ServerFixture;
@@ -43,7 +43,7 @@ async function send(path: string, body: unknown, method = "POST"): Promise<numbe
 async function kubectl(...args: string[]): Promise<string> {
   const flags = ["--certificate-authority=ca.crt", "--client-certificate=admin.crt", "--client-key=admin.key"];
   flags.push(`--server=https://127.0.0.1:${server.ports.rest}`, "--kubeconfig=/dev/null", "--cache-dir=cache");
-  return (await promisify(execFile)("kubectl", [...args, ...flags], { cwd: server.dir })).stdout;
+  return must(await kubectlPath(), [...args, ...flags], { cwd: server.dir });
 }
 
 /** Unlike `get`, these commands decode into Go's types. */
