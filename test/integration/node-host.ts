@@ -4,7 +4,7 @@ import type { ChildProcess } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createHash } from "node:crypto";
 import { join } from "node:path";
-import { findCniFolder } from "@trireme/machine";
+import { containerdConfig, criSocketOf, findRuntime } from "@trireme/machine";
 import { type TarEntry, packTar } from "../../deploy/images/tar.ts";
 
 const sh = (command: string, ...args: string[]): string =>
@@ -65,7 +65,7 @@ function pauseImage(): Promise<Buffer> {
   elf.writeBigUInt64LE(BigInt(120 + code.length), 104);
   elf.writeBigUInt64LE(0x1000n, 112);
   const layer: TarEntry[] = [{ type: "file", path: "pause", content: Buffer.concat([elf, code]), mode: 0o755 }];
-  return image("local.test/pause:1", layer, { Entrypoint: ["/pause"] });
+  return image("trireme.local/pause:1", layer, { Entrypoint: ["/pause"] });
 }
 
 /** An image with one file, which contains the image's name. */
@@ -73,7 +73,7 @@ export function smallImage(name: string): Promise<Buffer> {
   return image(name, [{ type: "file", path: "name", content: Buffer.from(name) }], {});
 }
 
-function busyboxImage(): Promise<Buffer> {
+export function busyboxImage(name = "local.test/busybox:1", labels?: object): Promise<Buffer> {
   const names = sh("/bin/busybox", "--list").trim().split("\n");
   const layer: TarEntry[] = [
     { type: "directory", path: "bin/", mode: 0o755 },
@@ -90,7 +90,7 @@ function busyboxImage(): Promise<Buffer> {
       .filter((n) => n !== "busybox")
       .map((n) => ({ type: "symlink", path: `bin/${n}`, target: "busybox" }) as const),
   ];
-  return image("local.test/busybox:1", layer, { Cmd: ["sh"], Env: ["PATH=/bin"] });
+  return image(name, layer, { Cmd: ["sh"], Env: ["PATH=/bin"], Labels: labels });
 }
 
 /** Creates a host with its own network `172.30.<octet>.0/24`, a running containerd and the two images. */
@@ -110,29 +110,8 @@ export async function createNodeHost(octet: number, podCidr?: string): Promise<N
   sh("ip", "-n", netns, "link", "set", "lo", "up");
   sh("ip", "-n", netns, "route", "add", "default", "via", gateway);
   mkdirSync(join(dir, "cni"));
-  writeFileSync(
-    join(dir, "config.toml"),
-    `version = 2
-root = "${dir}/root"
-state = "${dir}/state"
-[grpc]
-  address = "${dir}/containerd.sock"
-[ttrpc]
-  address = "${dir}/ttrpc.sock"
-[plugins."io.containerd.internal.v1.opt"]
-  path = "${dir}/opt"
-[plugins."io.containerd.grpc.v1.cri"]
-  sandbox_image = "local.test/pause:1"
-  restrict_oom_score_adj = true
-  netns_mounts_under_state_dir = true
-  stream_server_address = "127.0.0.1"
-  [plugins."io.containerd.grpc.v1.cri".cni]
-    bin_dir = "${findCniFolder()}"
-    conf_dir = "${dir}/cni"
-  [plugins."io.containerd.grpc.v1.cri".registry]
-    config_path = "${dir}/containerd/certs.d"
-`,
-  );
+  const machine = { name: netns, role: "node", address, dir, cgroup: cgroupParent } as const;
+  writeFileSync(join(dir, "config.toml"), containerdConfig(machine, findRuntime()));
   if (podCidr !== undefined) writeFileSync(join(dir, "cni/10-pods.conflist"), testConflist(dir, podCidr));
   const enter = (command: string, args: readonly string[]): string[] => [`--net=/run/netns/${netns}`, command, ...args];
   const log = await import("node:fs").then((fs) => fs.openSync(join(dir, "containerd.log"), "a"));
@@ -140,7 +119,7 @@ state = "${dir}/state"
     stdio: ["ignore", log, log],
     detached: true,
   });
-  const socket = join(dir, "containerd.sock");
+  const socket = criSocketOf(machine);
   const ctr = (...args: string[]): string => sh("ctr", "-a", socket, "-n", "k8s.io", ...args);
   for (let attempt = 0; ; attempt++) {
     try {

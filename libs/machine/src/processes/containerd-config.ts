@@ -6,6 +6,27 @@ import { criSocketOf } from "./processes.ts";
 /** The pod sandbox image, built by deploy/images. */
 export const PAUSE_IMAGE = "trireme.local/pause:1";
 
+/**
+ * The plugins that a node does not use, under their ids in all versions; containerd ignores an id that it lacks. It has
+ * no allow-list, so test/integration/containerd.test.ts compares the remaining plugins with one.
+ */
+const UNUSED_PLUGINS = [
+  // The restart monitor runs a program that a container's labels name, and an image can set them (CVE-2026-53488).
+  "internal.v1.restart",
+  "monitor.container.v1.restart",
+  "internal.v1.opt",
+  "internal.v1.tracing",
+  "tracing.processor.v1.otlp",
+  "ttrpc.v1.otelttrpc",
+  "monitor.v1.cgroups",
+  "monitor.task.v1.cgroups",
+  "grpc.v1.healthcheck",
+  "grpc.v1.sandboxes",
+  "grpc.v1.sandbox-controllers",
+  "differ.v1.erofs",
+  ...["aufs", "blockfile", "btrfs", "devmapper", "erofs", "native", "zfs"].map((name) => `snapshotter.v1.${name}`),
+].map((id) => `io.containerd.${id}`);
+
 /** The installed container runtime. */
 export interface Runtime {
   /** The version of containerd. */
@@ -34,15 +55,13 @@ export function containerdConfig(host: Machine, runtime: Runtime): string {
 root = "${dir}/root"
 state = "${dir}/state"
 imports = []
+disabled_plugins = ${JSON.stringify(UNUSED_PLUGINS)}
 
 [grpc]
   address = "${criSocketOf(host)}"
 
 [ttrpc]
   address = "${criSocketOf(host)}.ttrpc"
-
-[plugins."io.containerd.internal.v1.opt"]
-  path = "${dir}/opt"
 
 [plugins."io.containerd.nri.v1.nri"]
   disable = true

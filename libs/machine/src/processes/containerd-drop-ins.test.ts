@@ -21,6 +21,18 @@ it("adds runtimes and keeps the rest of the section", () => {
   });
 });
 
+it("lets a drop-in disable further plugins, and enable only the snapshotter that it selects", () => {
+  const disabled = (...texts: string[]) => parse(merge(...texts))["disabled_plugins"] as string[];
+  const own = disabled();
+  expect(own).toContain("io.containerd.internal.v1.restart");
+  expect(own).toContain("io.containerd.monitor.container.v1.restart");
+  expect(disabled('disabled_plugins = ["a.b.c.d"]', "disabled_plugins = []")).toEqual([...own, "a.b.c.d"]);
+  const withZfs = disabled(`[${CRI}.containerd]\nsnapshotter = "zfs"`);
+  expect(own.filter((id) => !withZfs.includes(id))).toEqual(["io.containerd.snapshotter.v1.zfs"]);
+  expect(() => merge('imports = ["other.toml"]')).toThrow("imports is set by Trireme");
+  expect(() => merge("Disabled_Plugins = []")).toThrow("Disabled_Plugins is set by Trireme");
+});
+
 it("keeps integers and floats apart", () => {
   expect(merge("[a]\nint = 1\nfloat = 1.0")).toContain("int = 1\nfloat = 1.0\n");
 });

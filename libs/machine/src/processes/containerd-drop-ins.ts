@@ -15,6 +15,8 @@ const CHECK_TIMEOUT_MS = 60_000;
 /** TOML distinguishes integers from floats, and containerd rejects the wrong one. */
 const PARSE_OPTIONS = { integersAsBigInt: true };
 
+const DISABLED = "disabled_plugins";
+
 type Table = Record<string, unknown>;
 
 export interface DropIn {
@@ -43,7 +45,10 @@ export function withDropIns(config: string, dir: string): string {
   throw new TriremeError("Invalid", `containerd rejects the files in ${dir}: ${error?.message ?? stderr.trim()}`);
 }
 
-/** Merges tables key by key. A later drop-in overrides an earlier one, but none may change `config`. Pure. */
+/**
+ * Merges tables key by key. A later drop-in overrides an earlier one, but none may change `config`. A drop-in can
+ * disable further plugins, and enables only a snapshotter that it selects. Pure.
+ */
 export function mergeDropIns(config: string, dropIns: readonly DropIn[]): string {
   const own = parse(config, PARSE_OPTIONS);
   let merged: Table = own;
@@ -54,18 +59,30 @@ export function mergeDropIns(config: string, dropIns: readonly DropIn[]): string
       throw new TriremeError("Invalid", `${path}: ${errorFrom(cause).message}`, { cause });
     }
   }
+  const selected = snapshottersOf(merged).flatMap((name) =>
+    ["snapshotter", "differ"].map((type) => `io.containerd.${type}.v1.${name}`),
+  );
+  merged[DISABLED] = (merged[DISABLED] as string[]).filter((id) => !selected.includes(id));
   return `${stringify(merged, { numbersAsFloat: true })}\n`;
 }
 
 function merge(base: Table, added: Table, own: Table, parents: readonly string[]): Table {
   const entries = Object.entries(added).map(([key, value]) => {
-    const [present, fixed] = [base[key], own[key]];
+    // containerd 2 ignores the case of keys.
+    const [present, fixed] = [base[key], own[key] ?? own[key.toLowerCase()]];
     const keys = [...parents, key.includes(".") ? `"${key}"` : key];
     if (isTable(present) && isTable(value)) return [key, merge(present, value, isTable(fixed) ? fixed : {}, keys)];
+    if (key === DISABLED && Array.isArray(present)) return [key, [...new Set(present.concat(value))]];
     if (fixed === undefined || isDeepStrictEqual(fixed, value)) return [key, value];
     throw new TriremeError("Invalid", `${keys.join(".")} is set by Trireme and cannot be changed; remove it`);
   });
   return { ...base, ...(Object.fromEntries(entries) as Table) };
+}
+
+function snapshottersOf(table: Table): unknown[] {
+  return Object.entries(table).flatMap(([key, value]) =>
+    isTable(value) ? snapshottersOf(value) : key === "snapshotter" ? [value] : [],
+  );
 }
 
 function isTable(value: unknown): value is Table {

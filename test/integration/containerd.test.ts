@@ -1,0 +1,69 @@
+// Goal: containerd runs only the plugins that a node needs, so an image cannot reach the others. Method: the installed
+// containerd with a node's configuration, and an image whose labels address the restart monitor.
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { sleep } from "@trireme/base";
+import { processIdOf, writePidFile, writeRunFiles } from "@trireme/machine";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { Agent, canRunPods, podOf } from "./agent-process.ts";
+import { type NodeHost, busyboxImage, createNodeHost } from "./node-host.ts";
+
+const POD_CIDR = "10.244.209.0/24";
+/** The restart monitor lists the containers every 10 s. */
+const MONITOR_MS = 12_000;
+
+/** The plugins of 1.6, 1.7 and 2.1 that the CRI, the agent and `ctr` use or depend on. NRI is off by its own setting. */
+const ALLOWED = [
+  /^(content|cri|event|gc|lease|metadata|nri|podsandbox|runtime|sandbox|service|shim|streaming|transfer|warning)\./,
+  /^(differ.v1.walking|image-verifier.v1.bindir|snapshotter.v1.overlayfs)$/,
+  /^grpc.v1.(containers|content|cri|diff|events|images|introspection|leases|namespaces)$/,
+  /^grpc.v1.(snapshots|streaming|tasks|transfer|version)$/,
+];
+
+describe.runIf(canRunPods)("a node's containerd", () => {
+  let host: NodeHost;
+  let agent: Agent;
+
+  beforeAll(async () => {
+    host = await createNodeHost(209, POD_CIDR);
+  });
+  afterAll(async () => {
+    await agent?.kill();
+    host?.destroy();
+  });
+
+  it("loads only the allowed plugins", () => {
+    const rows = [...host.ctr("plugins", "ls").matchAll(/^io\.containerd\.(\S+) +(\S+) +\S+ +(\S+)/gm)];
+    const ids = rows.map(([, type, name]) => `${type}.${name}`);
+    expect(ids).toContain("grpc.v1.cri");
+    expect(ids.filter((id) => !ALLOWED.some((one) => one.test(id)))).toEqual([]);
+    expect(rows.filter((row) => row[3] === "error").map(([line]) => line)).toEqual([]);
+  });
+
+  it("runs no program that the labels of an image name", async () => {
+    const [image, program] = ["local.test/hostile:1", `${host.dir}/program`];
+    writeFileSync(program, '#!/bin/sh\n: >"$0.ran"\n', { mode: 0o755 });
+    const labels = { "containerd.io/restart.status": "running", "containerd.io/restart.loguri": `binary://${program}` };
+    writeFileSync(`${host.dir}/hostile.tar`, await busyboxImage(image, labels));
+    host.ctr("images", "import", `${host.dir}/hostile.tar`);
+    agent = new Agent(host, POD_CIDR);
+    agent.send({ op: "listed" });
+    await agent.ready();
+    agent.send({ op: "put", pod: podOf("hostile", { image, command: ["true"] }, { restartPolicy: "Never" }) });
+    await expect.poll(() => agent.statuses.get("hostile")?.phase).toBe("Succeeded");
+    await sleep(MONITOR_MS);
+    expect(existsSync(`${program}.ran`)).toBe(false);
+  });
+
+  it("is terminated for a restart if it has the configuration of an older release", async () => {
+    const { address, containerd, dir } = host;
+    const machine = { name: "n", role: "node", address, dir, cgroup: host.cgroupParent } as const;
+    const configure = (): unknown => writeRunFiles(machine, undefined, { node: "", bundles: "" });
+    const path = `${dir}/containerd/config.toml`;
+    configure();
+    writeFileSync(path, readFileSync(path, "utf8").replace(/^disabled_plugins.*\n/m, ""));
+    writePidFile(`${dir}/run/containerd.pid`, processIdOf(containerd.pid!)!);
+    configure();
+    expect(readFileSync(path, "utf8")).toContain("disabled_plugins");
+    await expect.poll(() => containerd.exitCode).toBe(0);
+  });
+});
