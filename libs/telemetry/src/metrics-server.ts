@@ -83,6 +83,8 @@ export class MetricsServer {
       handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
     };
     this.server = createServer({ ...tls, requestTimeout: REQUEST_TIMEOUT_MS }, (request, response) => {
+      // A write after the end emits an error, which would end the process.
+      response.on("error", (error) => options.log.debug("response failed", { err: error }));
       this.handle(request, response).catch((thrown: unknown) => {
         options.log.error("failed to render metrics", { path: request.url, err: thrown });
         if (!response.headersSent) response.writeHead(500, { "content-type": "text/plain" });

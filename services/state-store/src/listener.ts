@@ -1,4 +1,5 @@
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
+import { dropResetCalls } from "@trireme/overload";
 import { type TlsFiles, TlsListener } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 
@@ -14,6 +15,7 @@ export class GrpcListener {
     this.server = server;
     // The injected connections are already decrypted.
     const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
+    dropResetCalls(server);
     this.tls = new TlsListener({
       files,
       rejectUnauthorized: true,

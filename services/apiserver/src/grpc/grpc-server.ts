@@ -1,4 +1,5 @@
 import { Server, ServerCredentials } from "@grpc/grpc-js";
+import { dropResetCalls } from "@trireme/overload";
 import { TlsListener } from "@trireme/pki";
 import { HealthService as HealthDefinition } from "@trireme/proto/grpc/health/v1/health";
 import { ServerReflectionService as ReflectionV1 } from "@trireme/proto/grpc/reflection/v1/reflection";
@@ -67,6 +68,7 @@ export class GrpcServer {
     });
     // The listener terminates TLS, so the injected connections are secure.
     const injector = this.server.createConnectionInjector(ServerCredentials.createInsecure());
+    dropResetCalls(this.server);
     this.calls = new CallHandler(parts, receiver);
     const services = servicesOf(SERVED);
     this.health = new HealthService(parts, services);

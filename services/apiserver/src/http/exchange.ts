@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Http2ServerRequest, Http2ServerResponse } from "node:http2";
-import { Readable, type Writable } from "node:stream";
+import type { Writable } from "node:stream";
+import { pipeline } from "node:stream/promises";
 import type { TLSSocket } from "node:tls";
 import { createGzip } from "node:zlib";
 import { TriremeError } from "@trireme/base";
@@ -176,8 +177,11 @@ async function sendCompressed(response: Response, pieces: Iterable<Buffer>): Pro
     }
   };
   // Level 1 is several times faster than higher levels and compresses nearly as well.
-  const gzip = Readable.from(paced(), { highWaterMark: 1 }).compose(createGzip({ level: 1 }));
-  for await (const piece of gzip) await write(response, piece as Buffer);
+  const gzip = createGzip({ level: 1 });
+  await pipeline(paced, gzip, async () => {
+    // Otherwise leaving the loop replaces the error of `write` with an AbortError.
+    for await (const piece of gzip.iterator({ destroyOnReturn: false })) await write(response, piece as Buffer);
+  });
   response.end();
 }
 

@@ -2,7 +2,7 @@ import { type IncomingMessage, STATUS_CODES, ServerResponse } from "node:http";
 import { type Http2SecureServer, type ServerHttp2Stream, createSecureServer } from "node:http2";
 import type { TLSSocket } from "node:tls";
 import { systemClock } from "@trireme/base";
-import { type ConnectionGuard, PortListener } from "@trireme/overload";
+import { type ConnectionGuard, PortListener, dropResetStreams } from "@trireme/overload";
 import { MIN_TLS_VERSION, type TlsFiles, followTls } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { Request, Response, Upgrade } from "./exchange.ts";
@@ -39,6 +39,9 @@ const STATUS_OF_CLIENT_ERROR: Readonly<Record<string, number>> = {
   HPE_HEADER_OVERFLOW: 431,
   ERR_HTTP_REQUEST_TIMEOUT: 408,
 };
+
+/** A connection with its current HTTP/1.1 response. */
+type HttpSocket = TLSSocket & { _httpMessage?: ServerResponse | null };
 
 type KeyPair = Pick<TlsFiles, "cert" | "key">;
 
@@ -78,9 +81,12 @@ export class HttpsServer {
       http1Options: { keepAliveTimeout: KEEP_ALIVE_MS, maxHeaderSize: MAX_HEADER_BYTES },
     } as Parameters<typeof createSecureServer>[0];
     const answer = (request: Request, response: Response, upgrade?: Upgrade): void => {
-      handle(request, response, upgrade).catch((thrown: unknown) =>
-        log.error("request handler failed", { err: thrown }),
-      );
+      // A write after the end emits an error, which would end the process.
+      response.on("error", (error) => log.debug("response failed", { err: error }));
+      handle(request, response, upgrade).catch((thrown: unknown) => {
+        log.error("request handler failed", { err: thrown });
+        response.destroy();
+      });
     };
     this.connections = new OpenConnections(guard, KEEP_ALIVE_MS, systemClock);
     this.server = createSecureServer(options, (request, response) => {
@@ -93,6 +99,7 @@ export class HttpsServer {
     });
     this.server.on("upgrade", (request: IncomingMessage, socket: TLSSocket, head: Buffer) => {
       const response = this.responseOn(socket, request);
+      if (response === undefined) return;
       const detach = (): void => {
         response.statusCode = 101;
         response.detachSocket(socket);
@@ -103,12 +110,14 @@ export class HttpsServer {
     });
     // Without a listener Node closes the connection on CONNECT.
     this.server.on("connect", (request: Request, to: TLSSocket | Response) => {
-      answer(request, "stream" in request ? (to as Response) : this.responseOn(to as TLSSocket, request));
+      const response = "stream" in request ? (to as Response) : this.responseOn(to as TLSSocket, request);
+      if (response !== undefined) answer(request, response);
     });
     this.listener = new PortListener(this.server, HANDSHAKE_TIMEOUT_MS);
     this.tls = tls;
     followTls(this.server, tls);
     tls.onChange?.(() => this.named.forEach((pair, host) => this.presentFor(host, pair)));
+    dropResetStreams(this.server);
     guard.follow(this.server);
     this.follow(log);
   }
@@ -166,7 +175,9 @@ export class HttpsServer {
   }
 
   /** Node provides only the socket for upgrade requests. Attach a response, so that errors are sent the usual way. */
-  private responseOn(socket: TLSSocket, request: Request): ServerResponse {
+  private responseOn(socket: HttpSocket, request: Request): ServerResponse | undefined {
+    // The request is pipelined behind one whose response still uses the socket. `assignSocket` would throw.
+    if (socket._httpMessage) return void socket.destroy();
     const response = new ServerResponse(request as IncomingMessage);
     response.shouldKeepAlive = false;
     response.assignSocket(socket);
@@ -180,10 +191,7 @@ export class HttpsServer {
  * Responds to a malformed HTTP/1.1 request and closes the connection. Node's default closes it without flushing, which
  * loses the response if the request arrives together with the end of the TLS handshake.
  */
-function rejectMalformed(
-  { code = "" }: NodeJS.ErrnoException,
-  socket: TLSSocket & { _httpMessage?: ServerResponse },
-): void {
+function rejectMalformed({ code = "" }: NodeJS.ErrnoException, socket: HttpSocket): void {
   const status = STATUS_OF_CLIENT_ERROR[code] ?? (code.startsWith("HPE_") ? 400 : undefined);
   if (status === undefined || socket._httpMessage?.headersSent === true) socket.destroy();
   else if (socket.writable) {

@@ -152,8 +152,11 @@ async function* decompressed(input: AsyncIterable<Buffer>): AsyncGenerator<Buffe
     yield head;
     yield* { [Symbol.asyncIterator]: () => chunks };
   }
-  const isGzip = first.value[0] === 0x1f;
-  yield* isGzip ? Readable.from(all(first.value), { objectMode: false }).compose(createGunzip()) : all(first.value);
+  if (first.value[0] !== 0x1f) return yield* all(first.value);
+  const gunzip = createGunzip();
+  // An error also destroys `gunzip`, whose reader throws it.
+  pipeline(all(first.value), gunzip).catch(() => undefined);
+  yield* gunzip;
 }
 
 /** Reports the size of each chunk of content as it is read. */

@@ -5,6 +5,7 @@ import type { ErrorCode } from "@trireme/base";
 import { errorFrom } from "@trireme/base";
 import type { LogsRequest, LogsResponse } from "@trireme/proto/trireme/node/v1/node";
 import { NodeServiceService } from "@trireme/proto/trireme/node/v1/node";
+import { dropResetCalls } from "@trireme/overload";
 import { type TlsFiles, TlsListener } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { PodLogs } from "../../runtime/logs/pod-logs.ts";
@@ -61,6 +62,7 @@ export class GrpcServer {
     });
     // The listener terminates TLS and limits connections.
     const injector = this.server.createConnectionInjector(ServerCredentials.createInsecure());
+    dropResetCalls(this.server);
     this.listener = new TlsListener({
       files: tls,
       rejectUnauthorized: true,

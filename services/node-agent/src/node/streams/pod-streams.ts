@@ -81,7 +81,7 @@ function upgrade(
     const failed = (cause: Error): void =>
       reject(new TriremeError("ServiceUnavailable", "the runtime's streaming server is not responding", { cause }));
     request.setTimeout(RESPONSE_TIMEOUT_MS, () => request.destroy(new Error("timeout")));
-    request.once("error", failed);
+    request.on("error", failed);
     request.once("upgrade", (response: IncomingMessage, socket: Socket, head: Buffer) => {
       socket.setTimeout(0);
       resolve({ status: response.statusCode ?? 0, headers: pairsOf(response.rawHeaders), socket, head });
