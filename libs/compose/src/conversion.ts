@@ -82,6 +82,8 @@ export interface Conversion {
   /** Object names of the services whose profiles are not active. Their objects should not be pruned. */
   readonly inactive: readonly string[];
   readonly volumes: readonly ProjectVolume[];
+  /** The folders out of which no symbolic link may be followed. */
+  readonly folders: readonly string[];
   readonly images: readonly ServiceImage[];
   readonly builds: readonly Build[];
   readonly ports: readonly PublishedPort[];

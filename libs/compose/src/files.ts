@@ -5,9 +5,11 @@ export interface FileInfo {
   readonly mode: number;
   readonly uid: number;
   readonly gid: number;
+  /** Set if a symbolic link in the path leads out of its folder. Reading the path throws this error. */
+  readonly refusal?: Error | undefined;
 }
 
-/** Read access to the files of a project. Paths are absolute, and symbolic links are followed. */
+/** Read access to the files of a project. Paths are absolute. Only `read` refuses any symbolic link. */
 export interface Files {
   /** Returns undefined if the path does not exist. */
   stat(path: string): FileInfo | undefined;

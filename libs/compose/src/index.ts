@@ -20,3 +20,4 @@ export { type LoadOptions, type Project, loadProject, projectNameOf } from "./lo
 export type { StoredSecret } from "./load/stored-secrets.ts";
 export { dnsLabel, serviceName } from "./names.ts";
 export { type WatchRule, watchRulesOf } from "./watch.ts";
+export { foldersOf } from "./convert/storage/bind-sources.ts";

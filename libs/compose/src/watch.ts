@@ -2,6 +2,7 @@
 import { buildContext } from "./convert/images.ts";
 import { networkOwner } from "./convert/dependencies.ts";
 import type { Place } from "./error.ts";
+import { foldersOf } from "./convert/storage/bind-sources.ts";
 import { isWithin, resolvePath } from "./files.ts";
 import type { Project } from "./load/load.ts";
 import { splitWords } from "./load/short-syntax.ts";
@@ -29,6 +30,8 @@ export interface WatchRule {
   readonly matches: (path: string) => boolean;
   /** Whether the rule can apply to anything in a folder. */
   readonly enters: (folder: string) => boolean;
+  /** The folders out of which no symbolic link may be followed. */
+  readonly folders: readonly string[];
   readonly place: Place;
 }
 
@@ -43,7 +46,8 @@ export function watchRulesOf(project: Project): WatchRule[] {
   );
 }
 
-function ruleOf({ files }: Project, key: string, source: Value, item: Value): WatchRule {
+function ruleOf(project: Project, key: string, source: Value, item: Value): WatchRule {
+  const { files } = project;
   const written = item.require("action");
   const action = written.oneOf("sync", "sync+restart", "sync+exec", "restart", "rebuild");
   const context = buildContext(source);
@@ -78,6 +82,7 @@ function ruleOf({ files }: Project, key: string, source: Value, item: Value): Wa
     matches: (one) =>
       isNamed(one) || (isCandidate(one) && !ignored.some((it) => it.matches(one)) && (included?.matches(one) ?? true)),
     enters: (one) => isNamed(one) || (isCandidate(one) && !ignored.some((it) => it.covers(one))),
+    folders: foldersOf(project),
     place: item.origin.place,
   };
 }

@@ -22,6 +22,7 @@ import { convertHealthcheck, probePorts } from "./readiness.ts";
 import { convertSecurity } from "./security.ts";
 import { needsServerSideApply } from "./stored-files.ts";
 import { withStoredSecrets } from "./stored-secrets.ts";
+import { foldersOf } from "./storage/bind-sources.ts";
 import { convertVolumes } from "./storage/volumes.ts";
 import { addWorkload, convertRestart, kindOf, reportSharedPod, writesAlone } from "./workload.ts";
 
@@ -73,6 +74,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
       place: source.origin.keyPlace,
     })),
     volumes,
+    folders: foldersOf(whole),
     inactive: project.root.entries("services").flatMap(([key]) => (whole.services.has(key) ? [] : serviceName(key))),
     images: services.map((service) => imageOf(context, service)),
     builds: services.flatMap((service) => buildOf(context, service, imageOf(context, service).image)),

@@ -102,19 +102,27 @@ export function buildOf({ isPortable, project }: Context, { name, note, source }
   if (build === undefined || context === undefined) return [];
   if (isPortable) note("build", "adapted", `the cluster needs the image ${image}: build and push it first`);
   const flag = (option: string, value?: Value): string[] => (value ? [`--${option}=${value.text}`] : []);
+  // The builder follows links in the paths that it is given, though not in the content of a context.
+  const checked = (path: string): string => {
+    const refusal = path.startsWith("/") && project.files.stat(path)?.refusal;
+    if (refusal) throw refusal;
+    return path;
+  };
   const flags = [
     ...["target", "network", "shm_size"].flatMap((key) => flag(key.replace("_", "-"), build.given(key))),
     ...flag("platform", source.given("platform")),
     ...["no_cache", "pull"].flatMap((key) => (build.isTrue(key) ? `--${key.replace("_", "-")}` : [])),
     ...variablesOf(build, "args").map(([key, text]) => `--build-arg=${key}=${text}`),
     ...build.entries("labels").map(([key, { text }]) => `--label=${key}=${text}`),
-    ...build.entries("additional_contexts").map(([key, value]) => `--build-context=${key}=${locationOf(value)}`),
-    ...build.entries("ssh").map(([key, value]) => `--ssh=${key}${value.text && `=${value.path()}`}`),
+    ...build
+      .entries("additional_contexts")
+      .map(([key, value]) => `--build-context=${key}=${checked(locationOf(value))}`),
+    ...build.entries("ssh").map(([key, value]) => `--ssh=${key}${value.text && `=${checked(value.path())}`}`),
     ...build.list("extra_hosts").map(({ text }) => `--add-host=${text.replace("=", ":")}`),
     ...build.list("secrets").map((item) => {
       const secret = definitionOf(project.root, "secrets", item.require("source"));
       const variable = secret.given("environment");
-      const from = variable ? `env=${variable.text}` : `src=${secret.require("file").path()}`;
+      const from = variable ? `env=${variable.text}` : `src=${checked(secret.require("file").path())}`;
       const fields = [`id=${(item.given("target") ?? item.require("source")).text}`, from];
       // A comma would start another field, such as a second `src`.
       if (fields.some((field) => /[,"\n]/.test(field)))
@@ -124,6 +132,7 @@ export function buildOf({ isPortable, project }: Context, { name, note, source }
   ];
   const file = build.given("dockerfile")?.text;
   const dockerfile = file !== undefined && context.startsWith("/") ? resolvePath(context, file) : file;
+  for (const path of [context, dockerfile ?? `${context}/Dockerfile`]) checked(path);
   if (file?.endsWith(".in")) {
     build
       .require("dockerfile")

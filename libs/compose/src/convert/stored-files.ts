@@ -25,6 +25,8 @@ export interface StoredFile {
   readonly mode: number | undefined;
   /** `UID:GID` on the caller's machine. */
   readonly owner: string;
+  /** Set for a link out of the folder, which has no content. The folder can be mounted, but not stored. */
+  readonly refusal?: Error | undefined;
 }
 
 type StoreKind = "ConfigMap" | "Secret";
@@ -38,7 +40,8 @@ export function readFiles(files: Files, folder: string): StoredFile[] | undefine
     const absolute = resolvePath(folder, path);
     const info = files.stat(absolute);
     if (info?.type === "other") return undefined;
-    if (info?.type === "folder") {
+    if (info?.type === "folder" && info.refusal && path === "") return undefined;
+    if (info?.type === "folder" && !info.refusal) {
       const names = files.list(absolute).filter((name) => !SKIPPED.has(name));
       if (paths.length + names.length > MAX_ENTRIES) return undefined;
       paths.push(...names.toSorted().map((name) => (path === "" ? name : `${path}/${name}`)));
@@ -48,7 +51,8 @@ export function readFiles(files: Files, folder: string): StoredFile[] | undefine
       const mode = info.mode === 0o644 ? undefined : info.mode;
       found.push({
         path: path || baseName(folder),
-        content: files.read(absolute),
+        content: info.refusal ? new Uint8Array() : files.read(absolute),
+        refusal: info.refusal,
         mode,
         owner: `${info.uid}:${info.gid}`,
       });

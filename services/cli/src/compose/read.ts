@@ -1,18 +1,17 @@
-import { accessSync, constants, existsSync, readdirSync, readlinkSync, realpathSync, statSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { basename, delimiter, dirname, join, relative, resolve } from "node:path";
 import {
   ComposeError,
   type ComposeErrorKind,
   type Conversion,
   type ConvertOptions,
-  type FileInfo,
-  type Files,
   type LoadOptions,
   type Place,
   type Project,
   convert,
   dnsLabel,
   edgesOf,
+  foldersOf,
   isReservedName,
   loadProject,
   projectNameOf,
@@ -20,7 +19,7 @@ import {
 import type { Command } from "commander";
 import type { ErrorId } from "../errors/catalogue.ts";
 import { type SourcePlace, cliError } from "../errors/problem.ts";
-import { readInput } from "../stdin.ts";
+import { confinedFiles, readInFolder, stat } from "../project-files.ts";
 
 export interface ComposeOptions {
   readonly projectName?: string;
@@ -61,7 +60,7 @@ export function isCompose(path: string): boolean {
   const type = stat(path)?.type;
   if (type === "folder") return defaultFiles(path).length > 0;
   if (type !== "file" && path !== "-") return false;
-  const text = readInput(path).toString();
+  const text = readInFolder(path).toString();
   if (/^(?:apiVersion|kind):|^[\s{]*"apiVersion":/m.test(text)) return false;
   return (
     /^\uFEFF?(?:services|include|volumes|networks|secrets|configs)\s*:|^[\s{]*"services":/m.test(text) ||
@@ -71,7 +70,11 @@ export function isCompose(path: string): boolean {
 
 /** Loads files or folders; `-` is stdin. Without any, uses COMPOSE_FILE or searches upwards, as compose does. */
 export function readProject(given: readonly string[], options: ComposeOptions): Project {
-  const project = withCliErrors(() => loadProject(loadOptions(given, options)));
+  const project = withCliErrors(() => {
+    // The first pass only finds the mounted folders, which may contain files that it has read.
+    const first = loadOptions(given, options);
+    return loadProject({ ...first, files: confinedFiles(foldersOf(loadProject(first))) });
+  });
   if (!isReservedName(project.name) || options.projectName !== undefined) return project;
   throw cliError(
     "compose-invalid",
@@ -139,7 +142,7 @@ function loadOptions(given: readonly string[], options: ComposeOptions): LoadOpt
   const envFiles = envFile?.map((file) => resolve(file));
   return {
     paths: [first, ...rest],
-    files: createFiles(),
+    files: confinedFiles([dirname(first)]),
     environment,
     name,
     profiles,
@@ -178,60 +181,4 @@ function defaultFiles(folder: string): string[] {
 function nearestProject(folder: string): string {
   if (defaultFiles(folder).length > 0) return folder;
   return folder === dirname(folder) ? resolve() : nearestProject(dirname(folder));
-}
-
-const SPECIAL: FileInfo = { type: "other", bytes: 0, mode: 0, uid: 0, gid: 0 };
-
-/** The content of pipes, which can be read only once. A project is loaded again once its secrets are known. */
-const pipes = new Map<string, Uint8Array>();
-
-function createFiles(): Files {
-  const stdin = resolve("-");
-  const files = new Map<string, Uint8Array>();
-  return {
-    stat: (path) => (path === stdin ? SPECIAL : stat(path)),
-    list: (path) => readdirSync(path),
-    realPath,
-    read(path) {
-      const cache = stat(path)?.type === "file" ? files : pipes;
-      const content = cache.get(path) ?? readInput(path === stdin ? "-" : path);
-      cache.set(path, content);
-      return content;
-    },
-  };
-}
-
-/** The kernel's limit for the links in one path. */
-const MAX_LINKS = 40;
-
-function realPath(path: string, links = 0): string {
-  try {
-    return realpathSync.native(path);
-  } catch {
-    // The path is missing or unreadable. A link to a missing path still leads there once it is created.
-    if (path === dirname(path)) return path;
-    const parent = realPath(dirname(path), links);
-    const own = join(parent, basename(path));
-    try {
-      return links < MAX_LINKS ? realPath(resolve(parent, readlinkSync(own)), links + 1) : own;
-    } catch {
-      return own;
-    }
-  }
-}
-
-function stat(path: string): FileInfo | undefined {
-  try {
-    accessSync(path, constants.R_OK);
-    const info = statSync(path);
-    if (!info.isFile() && !info.isDirectory()) return SPECIAL;
-    const { gid, mode, size: bytes, uid } = info;
-    return { type: info.isFile() ? "file" : "folder", bytes, mode: mode & 0o777, uid, gid };
-  } catch (thrown) {
-    const { code } = thrown as NodeJS.ErrnoException;
-    if (code === "ENOENT" || code === "ENOTDIR") return undefined;
-    // Data folders written by containers often belong to another user.
-    if (code === "EACCES" || code === "ELOOP") return SPECIAL;
-    throw thrown;
-  }
 }

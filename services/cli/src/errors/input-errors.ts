@@ -21,6 +21,14 @@ export const INPUT_ERRORS = {
       "the first compose file. A folder that is passed with -f must contain a compose file or manifests " +
       "(*.yaml, *.yml, *.json).",
   },
+  "unsafe-file": {
+    code: "Forbidden",
+    title: "a file of the project leads out of its folder",
+    fix: "remove the link; if you created it, replace it with a copy, or name its target instead",
+    details:
+      "A pod can leave a symbolic link in a folder that it mounts. So a link in a mounted folder is followed only " +
+      "within that folder, and any other link of a project only within the project's folder.",
+  },
   "file-exists": {
     code: "AlreadyExists",
     title: "the file already exists",

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { problemsOf } from "../errors/classify.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
-import { readInput } from "../stdin.ts";
+import { readInFolder } from "../project-files.ts";
 import { type ManifestObject, parseManifests } from "./parse.ts";
 
 const MANIFEST = /\.(ya?ml|json)$/;
@@ -23,7 +23,7 @@ export function readManifests(paths: readonly string[]): ManifestObject[] {
   for (const file of paths.flatMap(manifestFiles)) {
     try {
       if (file !== "-" && !existsSync(file)) throw cliError("file-not-found", `${file}: no such file`, { place: file });
-      found.push(...parseManifests(file === "-" ? "stdin" : file, readInput(file).toString()));
+      found.push(...parseManifests(file === "-" ? "stdin" : file, readInFolder(file).toString()));
     } catch (thrown) {
       problems.push(...problemsOf(thrown, file));
     }

@@ -9,6 +9,7 @@ import { CliError, cliError } from "../errors/problem.ts";
 import type { Change } from "../manifests/apply.ts";
 import { printLine } from "../objects/output.ts";
 import { type Progress, formatBytes } from "../progress.ts";
+import { type ProjectFiles, confinedFiles } from "../project-files.ts";
 import type { ClaimRef } from "../volumes/copy-pod.ts";
 import {
   type DockerContainer,
@@ -95,6 +96,7 @@ export async function planFills(
   const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
   let state: Promise<DockerState | undefined> | undefined;
   const docker: typeof readDocker = () => (state ??= readDocker());
+  const files = confinedFiles(conversion?.folders ?? []);
   const fills: Fill[] = [];
   for (const name of names) {
     const claim = { client, namespace, name };
@@ -109,7 +111,7 @@ export async function planFills(
     const hasWriters = isWritten([...specs, ...pods.map(({ spec }) => spec)], name);
     const treatment = treatmentOf(live, { hasPods: pods.length > 0, hasWriters });
     const annotations = live?.metadata.annotations ?? {};
-    const target = { claim, volume, treatment, hasWriters, annotations };
+    const target = { claim, volume, treatment, hasWriters, annotations, files };
     const fill = treatment === "keep" ? keep(target, options) : await copy(target, docker, options);
     if (fill === undefined && isInterrupted(target)) {
       throw cliError("conflict", `the import into volume ${name} was interrupted, so its data is incomplete`, {
@@ -127,6 +129,7 @@ export async function planFills(
 interface Target {
   readonly claim: ClaimRef;
   readonly volume: ProjectVolume | undefined;
+  readonly files: ProjectFiles;
   readonly treatment: ReturnType<typeof treatmentOf>;
   readonly hasWriters: boolean;
   readonly annotations: Readonly<Record<string, string | undefined>>;
@@ -148,7 +151,7 @@ function folderOf({ volume }: Target): string | undefined {
 function keep(target: Target, { progress }: FillOptions): Fill | undefined {
   const { claim, annotations } = target;
   const folder = folderOf(target);
-  if (folder !== undefined) noteChange(claim, folder, annotations[IMPORT_FINGERPRINT], progress);
+  if (folder !== undefined) noteChange(target, folder, annotations[IMPORT_FINGERPRINT], progress);
   return annotations[IMPORT_READ_ONLY] === undefined ? undefined : { claim, annotations: { [IMPORT_READ_ONLY]: null } };
 }
 
@@ -158,7 +161,7 @@ async function copy(target: Target, docker: typeof readDocker, options: FillOpti
   if (options.import === false) found = treatment === "fill" && isInterrupted(target) ? { source: NOTHING } : undefined;
   else if (treatment === "refresh") found = changedData(target);
   else if (treatment === "fill" && volume)
-    found = await findData(claim.namespace, volume, docker).catch(withAlternative);
+    found = await findData(claim.namespace, volume, target.files, docker).catch(withAlternative);
   if (found === undefined) return undefined;
   const { source, fingerprint } = found;
   const annotations = {
@@ -171,7 +174,7 @@ async function copy(target: Target, docker: typeof readDocker, options: FillOpti
 /** An empty folder never replaces a copy: it is more likely an unmounted disk than a deletion. */
 function changedData(target: Target): Found | undefined {
   const folder = folderOf(target);
-  const found = folder === undefined ? undefined : folderData(folder);
+  const found = folder === undefined ? undefined : folderData(folder, target.files);
   if (found === undefined || found.isEmpty) return undefined;
   return isInterrupted(target) || found.fingerprint !== target.annotations[IMPORT_FINGERPRINT] ? found : undefined;
 }
@@ -220,18 +223,19 @@ interface Found {
 async function findData(
   project: string,
   volume: ProjectVolume,
+  files: ProjectFiles,
   docker: () => Promise<DockerState | undefined>,
 ): Promise<Found | undefined> {
   const { origin } = volume;
   if (origin && "folder" in origin) {
-    const found = folderData(origin.folder);
+    const found = folderData(origin.folder, files);
     if (found) await checkFolderUnused(origin.folder, docker);
     return found;
   }
   const state = await docker();
   if (state === undefined) {
     const folder = origin && abandonedVolume(origin.dockerVolume);
-    const found = folder === undefined ? undefined : folderData(folder);
+    const found = folder === undefined ? undefined : folderData(folder, files);
     return found && !found.isEmpty ? { source: found.source } : undefined;
   }
   const dockerVolume = dockerVolumeOf(project, volume, state);
@@ -245,21 +249,21 @@ async function findData(
   return undefined;
 }
 
-function folderData(folder: string): Found | undefined {
+function folderData(folder: string, files: ProjectFiles): Found | undefined {
   if (isMissing(folder)) return undefined;
-  const { count, bytes, fingerprint } = surveyFolder(folder);
-  return { source: folderSource(folder, bytes, shown(folder)), fingerprint, isEmpty: count === 0 };
+  const { count, bytes, fingerprint } = surveyFolder(folder, files);
+  return { source: folderSource(folder, bytes, shown(folder), files), fingerprint, isEmpty: count === 0 };
 }
 
 function noteChange(
-  { name, namespace }: ClaimRef,
+  { claim: { name, namespace }, files }: Target,
   folder: string,
   copied: string | undefined,
   progress: Progress,
 ): void {
   if (copied === undefined) return;
   try {
-    const found = folderData(folder);
+    const found = folderData(folder, files);
     if (found === undefined || found.isEmpty || found.fingerprint === copied) return;
   } catch (thrown) {
     // Nothing is copied in any case, so a folder that only root can read must not stop later applies.

@@ -5,6 +5,7 @@ import { dirname, join, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
 import { cliError } from "../errors/problem.ts";
+import type { ProjectFiles } from "../project-files.ts";
 import { abandonedVolume, readDocker, readDockerVolume, runningUsers, writeDockerVolume } from "./docker.ts";
 import { type Entries, type Warn, decode, encode } from "./entries.ts";
 import { readFolder, surveyFolder, writeFolder } from "./folder.ts";
@@ -24,8 +25,8 @@ export interface Destination {
 const ARCHIVE = /\.(?:tar|tar\.gz|tgz)$/;
 const COMPRESSED = /gz$/;
 
-export function folderSource(folder: string, bytes: number, name = folder): Source {
-  return { name, bytes, read: (warn) => readFolder(folder, warn) };
+export function folderSource(folder: string, bytes: number, name = folder, files?: ProjectFiles): Source {
+  return { name, bytes, read: (warn) => readFolder(folder, warn, files) };
 }
 
 export function dockerSource(volume: string): Source {

@@ -95,7 +95,7 @@ it("reads nothing through a folder that becomes a link during the walk", async (
       fs.symlinkSync("../node", join(work, "volume/sub"));
     }
   };
-  await expect(walk()).rejects.toThrow("changed while it was copied");
+  await expect(walk()).rejects.toThrow("changed while it was opened");
   expect(read).toEqual([]);
 });
 

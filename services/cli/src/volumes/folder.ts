@@ -5,6 +5,7 @@ import { basename, dirname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { TriremeError } from "@trireme/base";
 import { cliError } from "../errors/problem.ts";
+import { confinedFiles, openResolved } from "../project-files.ts";
 import type { Entries, Entry, Warn } from "./entries.ts";
 
 export interface Survey {
@@ -25,10 +26,10 @@ export function isMissing(path: string): boolean {
 }
 
 /** Measures a folder. Throws if any part of it is unreadable. */
-export function surveyFolder(root: string): Survey {
+export function surveyFolder(root: string, files = confinedFiles([])): Survey {
   const hash = createHash("sha256");
   let [count, bytes] = [0, 0];
-  for (const { path, type, size = 0, mtime, mode, uid, gid, target } of walk(root, () => {})) {
+  for (const { path, type, size = 0, mtime, mode, uid, gid, target } of walk(root, files.resolve(root), () => {})) {
     hash.update(JSON.stringify([path, type, size, type === "file" && mtime, mode, uid, gid, target]));
     if (path !== "") count++;
     bytes += size;
@@ -37,26 +38,26 @@ export function surveyFolder(root: string): Survey {
 }
 
 /** Returns the content of a folder. Throws if a file is unreadable, or changes while it is read. */
-export async function* readFolder(root: string, warn: Warn): Entries {
-  yield* walk(root, warn);
+export async function* readFolder(root: string, warn: Warn, files = confinedFiles([])): Entries {
+  yield* walk(root, files.resolve(root), warn);
 }
 
-const { O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
+const { O_DIRECTORY, O_NOFOLLOW } = fs.constants;
 
 /** A pod may replace a folder by a link during the walk, so each name is resolved in its parent's descriptor. */
-function* walk(root: string, warn: Warn): Generator<Entry> {
+function* walk(root: string, real: string, warn: Warn): Generator<Entry> {
   /** The first path of each inode that has several. */
   const linked = new Map<string, string>();
   function* visit(path: string, at: string): Generator<Entry> {
-    const file = join(root, path);
+    const file = join(real, path);
     try {
-      const stats = (path === "" ? fs.statSync : fs.lstatSync)(at, { bigint: true });
+      const stats = fs.lstatSync(at, { bigint: true });
       const [mode, uid, gid] = [Number(stats.mode) & 0o7777, Number(stats.uid), Number(stats.gid)];
       const entry = { path, mode, uid, gid, mtime: new Date(Math.max(0, Number(stats.mtimeMs))) };
       const inode = `${stats.dev}:${stats.ino}`;
       const original = linked.get(inode);
       if (stats.isDirectory()) {
-        const fd = fs.openSync(at, O_DIRECTORY | (path === "" ? 0 : O_NOFOLLOW));
+        const fd = at === file ? openResolved(file, O_DIRECTORY) : fs.openSync(at, O_DIRECTORY | O_NOFOLLOW);
         try {
           yield { ...entry, type: "directory" };
           const opened = process.platform === "linux" ? `/proc/self/fd/${fd}` : file;
@@ -77,27 +78,28 @@ function* walk(root: string, warn: Warn): Generator<Entry> {
       throw unreadable(file, thrown);
     }
   }
-  if (fs.statSync(root).isDirectory()) return yield* visit("", root);
+  if (fs.statSync(real).isDirectory()) return yield* visit("", real);
   // A single file becomes the only entry of the volume.
   const name = basename(root);
-  for (const entry of visit("", root)) yield { ...entry, path: name };
+  for (const entry of visit("", real)) yield { ...entry, path: name };
 }
 
 async function* contentOf(file: string, before: fs.BigIntStats): AsyncGenerator<Buffer> {
-  let handle: fs.promises.FileHandle | undefined;
+  let stream: fs.ReadStream | undefined;
   try {
-    // The path may lead to another file by now. Opening a pipe would block.
-    handle = await fs.promises.open(file, O_NONBLOCK);
+    // The path may lead to another file by now.
+    const fd = openResolved(file);
+    stream = fs.createReadStream(file, { fd, end: Math.max(0, Number(before.size) - 1) });
     const check = (now: fs.BigIntStats): void => {
       if ((["dev", "ino", "size", "mtimeNs"] as const).some((key) => now[key] !== before[key])) throw changed(file);
     };
-    check(fs.fstatSync(handle.fd, { bigint: true }));
-    if (before.size > 0) yield* handle.createReadStream({ end: Number(before.size) - 1 });
+    check(fs.fstatSync(fd, { bigint: true }));
+    if (before.size > 0) yield* stream;
     check(fs.statSync(file, { bigint: true }));
   } catch (thrown) {
     throw unreadable(file, thrown);
   } finally {
-    await handle?.close();
+    stream?.destroy();
   }
 }
 
@@ -111,7 +113,7 @@ function unreadable(place: string, cause: unknown): unknown {
   const { code } = cause as NodeJS.ErrnoException;
   if (code === "ENOENT" && place.includes("\uFFFD"))
     return cliError("copy-failed", `the name of ${place} is not valid UTF-8`, { place, fix: "rename the file" });
-  if (code === "ENOENT" || code === "ENOTDIR") return changed(place);
+  if (code === "ENOENT" || code === "ENOTDIR" || code === "ELOOP") return changed(place);
   if (code !== "EACCES" && code !== "EPERM") return cause;
   const fix = "run this command with `sudo -E`; files that a container wrote often belong to another user";
   return cliError("needs-root", `${place} is not readable`, { place, fix, cause });

@@ -1,5 +1,5 @@
 import type { Stats } from "node:fs";
-import { lstat, readFile, readlink, stat } from "node:fs/promises";
+import { lstat, readlink, stat } from "node:fs/promises";
 import { join, relative } from "node:path";
 import type { Readable } from "node:stream";
 import type { WatchRule } from "@trireme/compose";
@@ -9,6 +9,7 @@ import { plainLine } from "../colour.ts";
 import { CliError, cliError } from "../errors/problem.ts";
 import type { ContainerRef } from "../pods/containers.ts";
 import { exec } from "../pods/exec.ts";
+import { confinedFiles, readResolved } from "../project-files.ts";
 import { isMissing } from "./files.ts";
 import { GATE_BUSYBOX } from "./gate.ts";
 
@@ -44,7 +45,7 @@ export async function syncPaths(to: Destination, rule: WatchRule, paths: readonl
   if (present.size === 0) return;
   // The gate runs as root, so it gives the files the owner of the target. In the service, they belong to its user.
   const owner = to.isGate ? await ownerOf(to, rule.target ?? "/") : {};
-  await runTool(to, ["tar", to.isGate ? "-xmf" : "-xmof", "-", "-C", "/"], archiveOf(present, targetOf, owner));
+  await runTool(to, ["tar", to.isGate ? "-xmf" : "-xmof", "-", "-C", "/"], archiveOf(rule, present, targetOf, owner));
 }
 
 async function ownerOf(to: Destination, path: string): Promise<{ uid: number; gid: number }> {
@@ -54,10 +55,13 @@ async function ownerOf(to: Destination, path: string): Promise<{ uid: number; gi
 }
 
 async function* archiveOf(
+  rule: WatchRule,
   files: ReadonlyMap<string, Stats>,
   targetOf: (path: string) => string,
   owner: object,
 ): AsyncGenerator<Buffer> {
+  const { resolve: resolveLinks } = confinedFiles(rule.folders);
+  const read = async (path: string): Promise<Buffer> => readResolved(resolveLinks(path));
   const archive = pack();
   const add = (header: Partial<Header> & { name: string }, content: Buffer = Buffer.alloc(0)): Promise<void> =>
     new Promise((resolve, reject) => archive.entry(header, content, (error) => (error ? reject(error) : resolve())));
@@ -68,7 +72,7 @@ async function* archiveOf(
         throw cliError("watch-failed", `${path} is too large to sync`, { fix: "list it under `ignore`" });
       }
       // A file that is deleted meanwhile causes another change.
-      const content = stats.isFile() ? await unlessMissing(readFile(path)) : undefined;
+      const content = stats.isFile() ? await unlessMissing(read(path)) : undefined;
       const linkname = stats.isSymbolicLink() ? await unlessMissing(readlink(path)) : undefined;
       if (content !== undefined) await add(header, content);
       else if (linkname !== undefined) await add({ ...header, type: "symlink", linkname });

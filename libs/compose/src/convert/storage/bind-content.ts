@@ -48,6 +48,7 @@ export function checksumOfFiles(
   for (const path of paths) {
     const absolute = resolvePath(root, path);
     const info = files.stat(absolute);
+    if (info?.refusal) continue;
     if (info?.type === "folder" && paths.length < MAX_VISITED) {
       const names = files.list(absolute).filter((name) => name !== ".git");
       paths.push(

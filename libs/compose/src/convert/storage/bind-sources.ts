@@ -46,6 +46,18 @@ export function localBindsOf(context: Pick<Context, "project">, source: Value): 
     .filter((path) => !isNodePath(context, { source }, path) && !isIgnoredSocket(source, path.path()));
 }
 
+/** Returns the folder of a project and the paths that its pods may have written, also under another profile. */
+export function foldersOf(project: Context["project"]): string[] {
+  const { directory, root } = project;
+  const devices = root.entries("volumes").flatMap(([, volume]) => volume.given("driver_opts.device") ?? []);
+  const binds = root
+    .entries("services")
+    .flatMap(([, service]) => service.list("volumes"))
+    .flatMap((mount) => (mount.get("type")?.text === "bind" && mount.given("source")) || []);
+  // Links such as /etc/localtime remain the machine's own, even if a service mounts /etc.
+  return [directory, ...[...devices, ...binds].map((source) => source.path()).filter((path) => path !== "/etc")];
+}
+
 interface Use extends MountPoint {
   readonly mount: Value;
   readonly source: Value;

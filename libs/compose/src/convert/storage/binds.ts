@@ -1,6 +1,6 @@
 /** Bind mounts: the folder itself where the project and the node share a machine, and a copy elsewhere. */
 import type { Outcome } from "../../conversion.ts";
-import { baseName, isWithin } from "../../files.ts";
+import { baseName, isWithin, parentOf } from "../../files.ts";
 import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import { checksumOfFiles, isConfigurationFile, isState } from "./bind-content.ts";
@@ -71,6 +71,8 @@ class BindMount {
     const mayCreate = mount.given("bind.create_host_path")?.boolean() ?? true;
     if (context.storage && !mayCreate && info === undefined && existing === undefined)
       mount.fail(`${bind.label} does not exist`, "create it, or remove create_host_path", "file");
+    // A link such as ./data to another disk can be mounted, unless it lies where a pod may have made it.
+    if (info?.refusal && bindsOf(context).some(({ path }) => isWithin(parentOf(bind.path), path))) throw info.refusal;
     const isData = this.isData(bind);
     const isCopy = existing === undefined && !isData && content !== undefined && !this.prefersImage(content);
     if (isCopy && isFile && writers.length === 0 && !isState(baseName(bind.path)))
@@ -212,6 +214,7 @@ class BindMount {
     const bind = own.existing || context.isPortable ? own : (bindsOf(context).find(isAround) ?? own);
     const { content, info, isFile, path } = bind;
     const holdsData = this.isData(bind);
+    if (info?.refusal && bind.existing === undefined) throw info.refusal;
     const isSeeded = context.isPortable && content !== undefined && !this.prefersImage(content);
     if (context.isPortable && !isSeeded && info !== undefined && (this.isBuilt || isFile || !holdsData)) {
       const fix = this.isBuilt ? "the copy in the built image is used" : "`tri apply` copies any size";
@@ -261,6 +264,7 @@ class BindMount {
   /** Adds an object with the files, and returns the name of its volume. */
   private store(files: readonly StoredFile[], description: string, prefix = ""): string {
     const { bind, context, service } = this;
+    for (const { refusal } of files) if (refusal) throw refusal;
     const isSecret = ({ mode = 0o644, path }: StoredFile): boolean =>
       (mode & 0o044) === 0 || SECRET_FILE.test(`${bind.label}/${path}`);
     const kind = files.some(isSecret) ? "Secret" : "ConfigMap";
