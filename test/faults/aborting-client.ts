@@ -30,6 +30,8 @@ export interface Request {
 
 /** Aborts a request repeatedly within the time that it takes. It must succeed before and afterwards. */
 export async function abortRepeatedly(endpoint: Endpoint, request: Request): Promise<void> {
+  // The first request of a kind is much slower.
+  await complete(endpoint, request);
   const tookMs = await complete(endpoint, request);
   for (const [round, percent] of fc.sample(fc.noBias(fc.nat(110)), ROUNDS).entries()) {
     const { aborts, close, stream } = await send(endpoint, request);

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { type AddressInfo, Server } from "node:net";
+import { type AddressInfo, Server, type Socket } from "node:net";
 import { HandshakeQueue } from "./handshake-queue.ts";
 
 /**
@@ -16,6 +16,7 @@ export class PortListener {
   private readonly server: Server;
   private readonly handshakes: HandshakeQueue;
   private readonly sockets: Server[] = [];
+  private readonly connections = new Set<Socket>();
 
   /** `timeoutMs` limits the time from accepting a connection to the start of its handshake. */
   constructor(server: Server, timeoutMs: number) {
@@ -34,7 +35,10 @@ export class PortListener {
     await once(probe, "close");
     const options = { port: free, host, backlog: BACKLOG, reusePort: true };
     while (this.sockets.length < SOCKETS) {
-      const socket = new Server({ noDelay: true }, (connection) => this.handshakes.add(connection));
+      const socket = new Server({ noDelay: true }, (connection) => {
+        this.connections.add(connection.once("close", () => this.connections.delete(connection)));
+        this.handshakes.add(connection);
+      });
       this.sockets.push(socket);
       await start(socket, options);
     }
@@ -50,6 +54,11 @@ export class PortListener {
     for (const server of servers) server.close();
     this.handshakes.clear();
     await Promise.all(closed);
+  }
+
+  /** Destroys all connections. Node does not close every connection whose HTTP/2 session a client has aborted. */
+  destroyConnections(): void {
+    for (const connection of this.connections) connection.destroy();
   }
 }
 

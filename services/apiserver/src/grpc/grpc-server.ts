@@ -89,7 +89,12 @@ export class GrpcServer {
     this.health.close();
     this.calls.stop();
     await new Promise<void>((resolve) => {
-      const timer = setTimeout(() => this.server.forceShutdown(), graceMs);
+      const timer = setTimeout(() => {
+        this.server.forceShutdown();
+        // A session that its client has aborted may never close by itself.
+        this.listener.destroyConnections();
+        resolve();
+      }, graceMs);
       this.server.tryShutdown(() => {
         clearTimeout(timer);
         resolve();

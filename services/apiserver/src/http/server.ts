@@ -146,7 +146,10 @@ export class HttpsServer {
   async close(graceMs: number): Promise<void> {
     const closed = this.listener.close();
     this.connections.drain();
-    const timer = setTimeout(() => this.connections.destroy(), graceMs);
+    const timer = setTimeout(() => {
+      this.connections.destroy();
+      this.listener.destroyConnections();
+    }, graceMs);
     await closed;
     clearTimeout(timer);
   }

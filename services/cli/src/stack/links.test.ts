@@ -2,6 +2,7 @@
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { watchRulesOf } from "@trireme/compose";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -146,7 +147,7 @@ it("does not fill a volume from a folder that becomes a link after the plan", as
   const changes = conversion.objects.map((object) => ({ manifest: { object }, result: "created" }));
   const [fill] = await planFills(client as never, "shop", { changes: changes as never, conversion }, {} as never);
   put({ "site/a": "-> ../../root" });
-  await expect(Array.fromAsync(fill!.source!.read(() => {}))).rejects.toThrow(OUTSIDE);
+  await expect(Readable.from(fill!.source!.read(() => {})).toArray()).rejects.toThrow(OUTSIDE);
 });
 
 it("does not sync a watched file whose folder has become a link", async () => {
