@@ -1,4 +1,5 @@
 /** Clients that abort their requests at random moments. The seed is that of the property tests. */
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { type OutgoingHttpHeaders, connect as connectHttp2, constants } from "node:http2";
 import { connect } from "node:net";
@@ -46,26 +47,21 @@ export async function abortRepeatedly(endpoint: Endpoint, request: Request): Pro
   await complete(endpoint, request);
 }
 
-/** Sends HTTP/2 requests in one write with their resets, which Node's client cannot do. Waits until a ping returns. */
-export async function resetAtOnce({ host = HOST, port, tls }: Endpoint): Promise<void> {
-  const [HEADERS, RST_STREAM, SETTINGS, PING, END_HEADERS] = [1, 3, 4, 6, 4];
-  const frame = (type: number, flags: number, id: number, payload = ""): string =>
-    String.fromCharCode(0, 0, payload.length, type, flags, 0, 0, 0, id) + payload;
-  const literal = (text: string): string => String.fromCharCode(text.length) + text;
-  const common = { ":method": "POST", ":scheme": "https", ":authority": "a", ":path": "/missing" };
-  let [bytes, id] = [`PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n${frame(SETTINGS, 0, 0)}`, 1];
-  for (const more of [{ expect: "100-continue" }, { "content-type": "application/grpc" }]) {
-    const fields = Object.entries({ ...common, ...more }).map((field) => `\0${field.map(literal).join("")}`);
-    for (const code of [constants.NGHTTP2_NO_ERROR, constants.NGHTTP2_INTERNAL_ERROR, constants.NGHTTP2_CANCEL]) {
-      bytes += frame(HEADERS, END_HEADERS, id, fields.join(""));
-      bytes += frame(RST_STREAM, 0, id, String.fromCharCode(0, 0, 0, code));
-      id += 2;
-    }
+/**
+ * Sends requests whose streams are closed before a server of this process emits them. A client causes that with a
+ * burst of requests and resets, but only now and then, so the streams are closed directly.
+ */
+export async function resetAtOnce(endpoint: Endpoint): Promise<void> {
+  const reset = (message: unknown): unknown => (message as { stream: Duplex }).stream.destroy();
+  subscribe("http2.server.stream.created", reset);
+  try {
+    const headers = { ":method": "POST", expect: "100-continue", "content-type": "application/grpc" };
+    const { close, stream } = await send(endpoint, { headers, until: /^/ });
+    await new Promise((resolve) => stream.resume().on("close", resolve));
+    close();
+  } finally {
+    unsubscribe("http2.server.stream.created", reset);
   }
-  const socket = connectTls({ ...tls, host, port, ALPNProtocols: ["h2"] });
-  socket.write(bytes + frame(PING, 0, 0, "finished"), "latin1");
-  for await (const data of socket) if (String(data).includes("finished")) return;
-  throw new Error("the server closed the connection");
 }
 
 async function complete(endpoint: Endpoint, request: Request): Promise<number> {

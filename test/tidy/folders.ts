@@ -44,7 +44,16 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["machine"],
     ["access", "completion", "compose", "doctor", "monitoring"],
     ["addresses"],
-    ["errors", "colour.ts", "progress.ts", "service-settings.ts", "shell.ts", "stdin.ts", "table.ts"],
+    [
+      "errors",
+      "colour.ts",
+      "progress.ts",
+      "project-files.ts",
+      "service-settings.ts",
+      "shell.ts",
+      "stdin.ts",
+      "table.ts",
+    ],
   ],
   "libs/compose": [
     ["convert", "deployed"],
