@@ -1,6 +1,10 @@
-import { describe, expect, it } from "vitest";
+import { measureMemory } from "node:vm";
+import { describe, expect, it, vi } from "vitest";
 import { collectWhenIdle } from "./idle-collection.ts";
 import { ManualClock } from "./manual-clock.ts";
+
+// V8 also collects on its own, so freed memory alone proves nothing.
+vi.mock("node:vm", { spy: true });
 
 const MB = 1024 * 1024;
 const usedMb = (): number => process.memoryUsage().arrayBuffers / MB;
@@ -14,6 +18,7 @@ describe("collectWhenIdle", () => {
     expect(usedMb() - before).toBeGreaterThan(30);
     buffers.length = 0;
     clock.advance(31_000);
+    expect(measureMemory).toHaveBeenCalledOnce();
     await expect.poll(() => usedMb() - before).toBeLessThan(10);
     stop();
   });

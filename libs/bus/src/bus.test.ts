@@ -130,9 +130,18 @@ describe.each(adapters)("bus compliance: $name", ({ open }) => {
     const a = await open(ALL_PERMITTED);
     const statuses: string[] = [];
     a.onStatus((status) => statuses.push(status));
+    const b = await open(ALL_PERMITTED);
+    const received: string[] = [];
+    a.subscribe("t.x", (payload) => received.push(`a: ${text(payload)}`));
+    b.subscribe("t.x", (payload) => received.push(`b: ${text(payload)}`));
+    await Promise.all([a.flush(), b.flush()]);
     await a.close();
     await a.close();
     a.publish("t.x", bytes("late"));
+    b.publish("t.x", bytes("end"));
+    await until(() => received.includes("b: end"));
+    await b.close();
+    expect(received).toEqual(["b: end"]);
     expect([a.status(), statuses]).toEqual(["disconnected", ["disconnected"]]);
     await expect(a.flush()).rejects.toMatchObject({ code: "ServiceUnavailable" });
   });

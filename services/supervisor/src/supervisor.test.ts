@@ -103,12 +103,12 @@ describe("Supervisor", () => {
     const starts = (): number => readFileSync(one.logFile, "utf8").match(/started/g)?.length ?? 0;
     await until(() => starts() === 1);
     const first = readLivePid(one.pidFile);
-    process.kill(first?.pid ?? 0, "SIGKILL");
+    process.kill(first!.pid, "SIGKILL");
     await until(() => (readLivePid(one.pidFile)?.pid ?? first?.pid) !== first?.pid);
     writeFileSync(hold, "");
     await until(() => starts() === 2);
     const second = readLivePid(one.pidFile);
-    process.kill(second?.pid ?? 0, "SIGKILL");
+    process.kill(second!.pid, "SIGKILL");
     await until(() => readLivePid(one.pidFile) === undefined);
     await new Promise((resolve) => setTimeout(resolve, 200));
     expect(readLivePid(one.pidFile)).toBeUndefined();
@@ -138,7 +138,7 @@ describe("Supervisor", () => {
     const successor = supervise(one);
     expect(readLivePid(one.pidFile)).toEqual(before);
     expect(successor.logged).toEqual(["child adopted adopted"]);
-    process.kill(before?.pid ?? 0, "SIGKILL");
+    process.kill(before!.pid, "SIGKILL");
     await until(() => (readLivePid(one.pidFile)?.pid ?? before?.pid) !== before?.pid);
     expect(successor.logged).toContain("adopted child exited adopted");
   });

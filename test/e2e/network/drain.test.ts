@@ -148,11 +148,13 @@ describe("an acknowledged drain", () => {
     const pod = (await livePods("app=drained", NS)).find(isReady);
     const name = pod.metadata.name;
     await kubectl("label", "pod", name, "app-", "-n", NS);
+    await eventually("its replacement is ready", async () => {
+      expect((await livePods("app=drained", NS)).filter(isReady)).toHaveLength(3);
+      expect(await kubectl("get", "endpointslices", "-n", NS, "-o", "json")).not.toContain(pod.metadata.uid);
+    });
     const before = await drains();
     await kubectl("delete", "pod", name, "-n", NS, "--timeout=90s");
     const after = await drains();
-    expect((after["unlisted"] ?? 0) + (after["acknowledged"] ?? 0)).toBeGreaterThan(
-      (before["unlisted"] ?? 0) + (before["acknowledged"] ?? 0),
-    );
+    expect(after["unlisted"]).toBeGreaterThan(before["unlisted"] ?? 0);
   });
 });

@@ -128,6 +128,7 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata: { name: agent, namespace: ${NS} }
 spec:
+  minReadySeconds: 2
   selector: { matchLabels: { app: agent } }
   template:
     metadata: { labels: { app: agent } }
@@ -144,8 +145,11 @@ spec:
     await kubectl("set", "env", "daemonset/agent", "-n", NS, "COLOUR=green");
     await kubectl("rollout", "status", "daemonset/agent", "-n", NS, "--timeout=90s");
     expect(await places()).toEqual(nodes.toSorted());
-    for (const pod of await livePods("app=agent", NS)) expect(before).not.toContain(pod.metadata.uid);
+    const updated = await livePods("app=agent", NS);
+    for (const pod of updated) expect(before).not.toContain(pod.metadata.uid);
     const count = nodes.length;
+    // Each pod waits for minReadySeconds of the previous one, so no two are created in the same second.
+    expect(new Set(updated.map((pod) => pod.metadata.creationTimestamp)).size).toBe(count);
     expect(await kubectl("get", "ds", "-n", NS)).toMatch(new RegExp(`\nagent( +${count}){5} +<none>`));
   });
 

@@ -71,17 +71,14 @@ it("does not overwrite an eviction with a stale cache", async () => {
   const { cluster, controller, budget } = setup();
   await controller.reconcile(KEY);
   cluster.deliver();
-  const status = { ...budget().status!, disruptionsAllowed: 0, disruptedPods: { "old-1": "2026-11-22T10:00:00Z" } };
-  cluster.put(PODDISRUPTIONBUDGETS, { ...budget(), status } as PodDisruptionBudget);
   const pod = cluster.list("pods")[0] as Pod;
   cluster.put(PODS, { ...pod, status: { phase: "Running", conditions: [] } } as Pod);
-  // The informers have received neither write; the pod update alone would have changed the status.
-  await controller.reconcile(KEY);
-  cluster.deliver(1);
-  await controller.reconcile(KEY);
   cluster.deliver();
-  await controller.reconcile(KEY);
-  expect(budget().status).toMatchObject({ currentHealthy: 1, disruptionsAllowed: 0 });
+  // The cache has the pod's update, which changes the status, but not the eviction.
+  const status = { ...budget().status!, disruptionsAllowed: 0, disruptedPods: { "new-1": "2026-11-22T10:00:00Z" } };
+  cluster.put(PODDISRUPTIONBUDGETS, { ...budget(), status } as PodDisruptionBudget);
+  await expect(controller.reconcile(KEY)).rejects.toMatchObject({ code: "Conflict" });
+  expect(budget().status).toEqual(status);
 });
 
 it("reconciles only the budgets that select a changed pod", () => {
