@@ -1,6 +1,10 @@
-import { globSync } from "node:fs";
-import { defineConfig } from "vitest/config";
+import { readFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { join, relative } from "node:path";
+import { type Plugin, defineConfig } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
+import { PURGE, ROOT, testFiles, testPatterns } from "./test/runner/files.ts";
+import { findObstacle } from "./test/runner/needs.ts";
 
 // No test sends a packet beyond this machine. Workers and the programs that they start inherit the variable.
 process.env.TRIREME_OFFLINE = "1";
@@ -12,8 +16,7 @@ process.env.TRIREME_OFFLINE = "1";
  */
 class ByName extends BaseSequencer {
   override sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = (path: string): number =>
-      path.includes("/e2e/operations/") ? 0 : path.endsWith("/purge.test.ts") ? 2 : 1;
+    const rank = (path: string): number => (path.includes("/e2e/operations/") ? 0 : path.endsWith(PURGE) ? 2 : 1);
     const key = ({ moduleId, project }: TestSpecification): string => `${project.name} ${rank(moduleId)} ${moduleId}`;
     return Promise.resolve(files.toSorted((a, b) => (key(a) < key(b) ? -1 : 1)));
   }
@@ -22,21 +25,32 @@ class ByName extends BaseSequencer {
 /** A sequencer overrides vitest's own shuffling. */
 const isShuffled = process.argv.includes("--sequence.shuffle.files");
 
-/** Tests that can run without isolation, because they use no servers, module mocks or memory measurements. */
-const PURE = globSync(
-  [
-    "libs/{api,api-machinery,base,cel,compose,controller,extensions,history,mvcc,raft,scheduling}/{src,testing}/**/*.test.ts",
-    "services/{controllers,node-agent,scheduler}/src/**/*.test.ts",
-    "services/apiserver/src/{admission,auth,bootstrap,registry,relay,request,storage}/**/*.test.ts",
-  ],
-  {
-    cwd: import.meta.dirname,
-    exclude: [
-      "**/{acme,backups,oidc,streams}/**",
-      "**/{authenticator,checks,enforcer,haproxy,idle-collection,renewal,volumes}.test.ts",
-    ],
-  },
+/** The suites that change the machine run only if an argument names them, as a project or in a path. */
+const namedSuites = ["integration", "e2e", "chaos", "machines"].filter((suite) =>
+  process.argv.slice(2).some((word) => word.split(/[=/]/).includes(suite)),
 );
+
+/** The files that cannot run on this machine. */
+const leftOut = ["unit", "tidy", ...namedSuites].flatMap(testFiles).filter((file) => findObstacle(file) !== undefined);
+
+/** Replaces each of these files by one skipped test, and prints the reason. */
+const skipWithReason: Plugin = {
+  name: "skip-with-reason",
+  enforce: "pre",
+  load(path) {
+    const file = relative(ROOT, path);
+    if (!leftOut.includes(file)) return undefined;
+    const reason = JSON.stringify(`left out, ${findObstacle(file)?.reason}`);
+    return `import { it } from "vitest"; console.warn(${reason}); it("all tests", ({ skip }) => skip(${reason}));`;
+  },
+};
+
+/** A unit test that changes or measures its process gets a new one. The others share processes and loaded modules. */
+const USES_PROCESS = /\bvi\s*\.(mock|doMock|spyOn|stub|useFakeTimers)|\bprocess\.(chdir|env|memoryUsage|on|set)/;
+const isolated = testFiles("unit").filter((file) => USES_PROCESS.test(readFileSync(join(ROOT, file), "utf8")));
+
+/** Node loads the modules itself, which takes a third of the CPU time of Vite's transformation. */
+const shared = { isolate: false, experimental: { viteModuleRunner: false, nodeLoader: false } };
 
 /** Length at which assertion messages truncate values. The CI summary shows messages but no diffs. */
 const chaiConfig = { truncateThreshold: 400 };
@@ -57,29 +71,23 @@ const slow = {
 /** The first hook downloads Debian, and a virtual machine is emulated. */
 const machines = { testTimeout: 900_000, hookTimeout: 1_800_000 };
 
+function suiteProject(name: string, except: readonly string[] = []) {
+  return { name, include: testPatterns(name), exclude: [...leftOut, ...except, "**/node_modules/**"] };
+}
+
 export default defineConfig({
   test: {
     sequence: isShuffled ? {} : { sequencer: ByName },
+    // Unit tests spend about half of their time waiting, so two workers keep a core busy.
+    maxWorkers: 2 * availableParallelism(),
     projects: [
-      { test: { name: "unit-pure", include: PURE, isolate: false, ...unit } },
-      {
-        test: {
-          name: "unit",
-          include: [
-            "libs/*/{src,testing}/**/*.test.ts",
-            "services/*/{src,testing}/**/*.test.ts",
-            "deploy/**/*.test.ts",
-            "test/{bench,faults,guarantees,runner,sim}/**/*.test.ts",
-          ],
-          exclude: [...PURE, "**/node_modules/**"],
-          ...unit,
-        },
-      },
-      { test: { name: "tidy", include: ["test/tidy/**/*.test.ts"], ...common } },
-      { test: { name: "integration", include: ["test/integration/**/*.test.ts"], ...slow } },
-      { test: { name: "chaos", include: ["test/chaos/**/*.test.ts"], ...slow } },
-      { test: { name: "machines", include: ["test/machines/**/*.test.ts"], ...slow, ...machines } },
-      { test: { name: "e2e", include: ["test/e2e/**/*.test.ts"], ...slow } },
+      { test: { ...suiteProject("unit", isolated), ...unit, ...shared } },
+      { test: { name: "unit-isolated", include: isolated, exclude: leftOut, ...unit } },
+      { test: { ...suiteProject("tidy"), ...common } },
+      ...namedSuites.map((name) => ({
+        test: { ...suiteProject(name), ...slow, ...(name === "machines" && machines) },
+      })),
+      { test: { name: "left-out", include: leftOut, fsModuleCache: false }, plugins: [skipWithReason] },
     ],
   },
 });

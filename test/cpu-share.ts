@@ -4,6 +4,7 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { containerObstacle } from "@trireme/cli";
 import { cgroupRoots, createCgroup, enterCgroup, removeEmptyCgroup } from "@trireme/machine";
 
 const GROUP = "/trireme-tests";
@@ -12,6 +13,8 @@ const WEIGHT_IN_PROCESSES = 4;
 
 /** Moves this process, and thus its later children, into the tests' cgroup. Returns a function that moves it back. */
 export function setup(): () => void {
+  // Without cgroups, no cluster has a higher weight either.
+  if (containerObstacle() !== undefined) return () => undefined;
   const legacy = cgroupRoots().filter((root) => existsSync(join(root, "cpu.shares")));
   const roots = legacy.length > 0 ? legacy : cgroupRoots();
   // Each line is `id:controllers:path`. The controller list is empty for cgroup v2. See cgroups(7).

@@ -3,7 +3,7 @@
  * paused, restarted or disconnected, one or two at a time. Method: testcontainers starts the three servers and two
  * nodes of deploy/compose.yaml. Throughout, kubectl and gRPC clients write, a client sends requests to a Service
  * through both nodes, and the process lists of both nodes are read twice a second. Each fault is verified.
- * `TRIREME_CHAOS_ROUNDS` sets the number of rounds (default: one).
+ * `TRIREME_CHAOS_ROUNDS` sets the number of rounds (default: one), and `TRIREME_CHAOS_FAULT` selects one fault.
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -27,6 +27,9 @@ import { MANIFEST, NODE_PORT, STATEFUL_SET } from "./workload.ts";
 import { type Writers, startWriters } from "./writers.ts";
 
 const ROUNDS = Number(process.env.TRIREME_CHAOS_ROUNDS ?? 1);
+const SELECTED = FAULTS.filter(({ name }) => name === (process.env.TRIREME_CHAOS_FAULT ?? name));
+expectThat(Number.isInteger(ROUNDS) && ROUNDS > 0, "--rounds must be a positive number");
+expectThat(SELECTED.length > 0, `--fault must be one of: ${FAULTS.map(({ name }) => name).join("; ")}`);
 /** Time limit to recover after a fault. A restarted node starts containerd and its pods again. */
 const CONVERGED_MS = 60_000;
 /**
@@ -40,7 +43,7 @@ const RATES = { fresh: 5, kept: 5, timeoutMs: 5_000 };
 /** The suite's own address in the containers' network. */
 const OUTSIDE = ".254/24";
 
-describe(`twelve faults, ${ROUNDS} times`, () => {
+describe("faults of machines", () => {
   const dir = mkdtempSync(join(tmpdir(), "trireme-chaos-"));
   const hosts = new Map<string, Host>();
   const outcomes: Outcome[] = [];
@@ -133,7 +136,7 @@ describe(`twelve faults, ${ROUNDS} times`, () => {
     return sumOf(await Promise.all(loads.map((load) => load.results())));
   }
 
-  const cases = Array.from({ length: ROUNDS }, (_, round) => FAULTS.map((fault) => ({ ...fault, round }))).flat();
+  const cases = Array.from({ length: ROUNDS }, (_, round) => SELECTED.map((fault) => ({ ...fault, round }))).flat();
 
   it.each(cases)(
     "$name (round $round)",

@@ -3,13 +3,9 @@ import type { ChildProcess } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { Container, Pod, PodStatus } from "@trireme/api";
-import { findCniFolder, findProgram } from "@trireme/machine";
 import type { NodeHost } from "./node-host.ts";
 
 const HARNESS = fileURLToPath(new URL("node-harness.ts", import.meta.url));
-
-export const canRunPods =
-  process.getuid?.() === 0 && findProgram("containerd") !== undefined && findCniFolder() !== undefined;
 
 /** An agent process running on a test host. */
 export class Agent {

@@ -6,13 +6,12 @@ import { createCri } from "@trireme/cri";
 import { ImageCollector, PullRecords } from "@trireme/node-agent";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { canRunPods } from "./agent-process.ts";
 import { type NodeHost, createNodeHost, smallImage } from "./node-host.ts";
-import { PrivateRegistry, hasRegistry } from "./registry.ts";
+import { PrivateRegistry } from "./registry.ts";
 
 const SECRET = { namespace: "default", name: "s", uid: "u", hash: "h" };
 
-describe.runIf(canRunPods && hasRegistry)("image garbage collection", () => {
+describe("image garbage collection", () => {
   let host: NodeHost;
   let registry: PrivateRegistry;
   let cri: ReturnType<typeof createCri>;

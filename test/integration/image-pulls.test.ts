@@ -4,14 +4,14 @@ import { spawn } from "node:child_process";
 import type { Pod } from "@trireme/api";
 import { createCri } from "@trireme/cri";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Agent, canRunPods, podOf } from "./agent-process.ts";
+import { Agent, podOf } from "./agent-process.ts";
 import { type NodeHost, createNodeHost } from "./node-host.ts";
-import { PrivateRegistry, hasRegistry } from "./registry.ts";
+import { PrivateRegistry } from "./registry.ts";
 
 const MIB = 1024 * 1024;
 const POD_CIDR = "10.244.201.0/24";
 
-describe.runIf(canRunPods && hasRegistry)("images of a private registry", () => {
+describe("images of a private registry", () => {
   let host: NodeHost;
   let registry: PrivateRegistry;
   let agent: Agent;

@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readFileSync, readdirSync } from "node:fs";
 import type { Pod, PodStatus } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Agent, canRunPods, podOf } from "./agent-process.ts";
+import { Agent, podOf } from "./agent-process.ts";
 import type { NodeHost } from "./node-host.ts";
 import { createNodeHost } from "./node-host.ts";
 
@@ -24,7 +24,7 @@ const deleted = (pod: Pod): Pod => ({
 
 const idOf = (status: PodStatus): string => status.containerStatuses![0]!.containerID!.replace("containerd://", "");
 
-describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
+describe("the node's agent on a real containerd", () => {
   let host: NodeHost;
   let agent: Agent;
   /** Status after the first restart of the agent. */

@@ -8,7 +8,6 @@ import { PUSHED_IMAGES_CONFIGMAP } from "@trireme/extensions";
 import { BlobUploads, PushedImages } from "@trireme/node-agent";
 import { silentLogger as log } from "@trireme/telemetry";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { canRunPods } from "./agent-process.ts";
 import { type NodeHost, createNodeHost } from "./node-host.ts";
 
 const NAME = "docker.io/library/shop:latest";
@@ -36,7 +35,7 @@ interface TestNode {
   readonly images: PushedImages;
 }
 
-describe.runIf(canRunPods)("pushed images", () => {
+describe("pushed images", () => {
   const list = new Map<string, Buffer>();
   const listeners: (() => void)[] = [];
   let source: TestNode;

@@ -1,12 +1,10 @@
 // A private image registry with TLS, for tests: Debian's docker-registry.
 import { type ChildProcess, spawn } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { createCa, issue } from "@trireme/pki";
 import type { NodeHost } from "./node-host.ts";
-
-export const hasRegistry = existsSync("/usr/bin/docker-registry");
 
 /** User and password of the registry, and the password's bcrypt hash. */
 const USER = "robot";

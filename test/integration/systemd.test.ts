@@ -1,15 +1,14 @@
-import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { run } from "../e2e/process.ts";
 
 // Goal: the units in deploy/systemd run the commands that docs/machines.md documents, and are valid. Method: parse the
-// units and, if systemd-analyze is installed, verify them with the paths of this clone.
+// units and verify them with systemd-analyze and the paths of this clone.
 
 const ROOT = join(import.meta.dirname, "../..");
 const UNITS = join(ROOT, "deploy/systemd");
-const VERIFIER = "/usr/bin/systemd-analyze";
 const dir = mkdtempSync(join(tmpdir(), "units-"));
 afterAll(() => rmSync(dir, { recursive: true }));
 
@@ -58,10 +57,10 @@ describe("systemd units", () => {
     expect(timer.get("Install.WantedBy")).toBe("timers.target");
   });
 
-  it.runIf(existsSync(VERIFIER)).each(files)("%s passes systemd-analyze verify", async (file) => {
+  it.each(files)("%s passes systemd-analyze verify", async (file) => {
     const text = readFileSync(join(UNITS, file), "utf8").replaceAll("/opt/trireme", ROOT);
     writeFileSync(join(dir, file), text);
-    const done = await run(VERIFIER, ["verify", "--man=no", "--recursive-errors=no", join(dir, file)]);
+    const done = await run("systemd-analyze", ["verify", "--man=no", "--recursive-errors=no", join(dir, file)]);
     expect(done.stderr).toBe("");
     expect(done.code).toBe(0);
   });

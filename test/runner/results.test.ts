@@ -1,65 +1,38 @@
-import { describe, expect, it } from "vitest";
-import { countLines, countReport, summary } from "./results.ts";
+import { expect, it } from "vitest";
+import { EMPTY, type Result, countLines, strictly, summary } from "./results.ts";
 
-const report = {
-  numPassedTests: 3,
-  numFailedTests: 0,
-  numPendingTests: 0,
-  numTodoTests: 0,
-  numFailedTestSuites: 0,
-  success: true,
-  testResults: [],
-};
+const RESULTS: Result[] = [
+  { ...EMPTY, item: "a", passed: 3, skipped: ["quota: no kernel support"] },
+  { ...EMPTY, item: "b", passed: 1, failures: ["adds"] },
+  { ...EMPTY, item: "c", leftOut: "needs root" },
+];
 
-describe("countReport", () => {
-  it("counts a suite that did not run as failed", () => {
-    const failed = (it: object): number => countReport("s", { ...report, ...it }, 1).failed;
-    expect(failed({})).toBe(0);
-    expect(failed({ numFailedTests: 2, success: false })).toBe(2);
-    expect(failed({ success: false })).toBe(1);
-    expect(failed({ numPassedTests: 0 })).toBe(1);
-    expect(countReport("s", undefined, 1).failed).toBe(1);
+const render = (results: Result[], earlier: Result[] = []): string =>
+  summary([{ suite: "unit", results, seconds: 90 }], earlier, 90);
+
+it("counts result lines, and missing ones as a failure", () => {
+  expect(countLines("f", "ok a\nnot ok b\n  # why\nok c\n# x\n", 1, 1)).toMatchObject({
+    passed: 2,
+    failures: ["b\n  # why"],
   });
-
-  it("lists failed tests and files that failed to load", () => {
-    const file = { name: "/a.test.ts", status: "failed", message: "" };
-    const bad = {
-      status: "failed",
-      fullName: "adds",
-      failureMessages: ["Error: \u001B[31m3\u001B[39m\n at /node_modules/x"],
-    };
-    const { failures } = countReport(
-      "s",
-      {
-        ...report,
-        testResults: [
-          { ...file, assertionResults: [bad, { status: "passed", fullName: "more" }] },
-          { ...file, message: "no such module", assertionResults: [] },
-          { ...file, status: "passed", assertionResults: [] },
-        ],
-      },
-      1,
-    );
-    expect(failures).toEqual(["adds: Error: 3", "/a.test.ts: no such module"]);
-  });
+  expect(countLines("f", "ok a\n", 0, 1).failures).toEqual([]);
+  expect(countLines("f", "ok a\n", 1, 1).failures).toHaveLength(1);
+  expect(countLines("f", "", 0, 1).failures).toHaveLength(1);
 });
 
-describe("countLines", () => {
-  it("counts result lines, and missing ones as a failure", () => {
-    expect(countLines("f", "ok a\n# x\nnot ok b\nok c\n", 1, 1)).toMatchObject({ passed: 2, failed: 1 });
-    expect(countLines("f", "not ok b (1 s)\n   # why\n   # how\nok c\n# x\n", 1, 1).failures).toEqual([
-      "b (1 s)\n   # why\n   # how",
-    ]);
-    expect(countLines("f", "ok a\n", 1, 1)).toMatchObject({ passed: 1, failed: 1 });
-    expect(countLines("f", "", 0, 1)).toMatchObject({ passed: 0, failed: 1 });
-  });
+it("names the tests that failed or did not run, and ends with the only line of totals", () => {
+  const text = render(RESULTS);
+  expect(text).toContain("FAILED b: adds\n\nSKIPPED a: quota: no kernel support\n\nLEFT OUT, needs root\n  c\n");
+  expect(text).toMatch(/^unit +1\.5 +4 +1 +1 +1$/m);
+  expect(text.match(/.*\d+ passed[^]*/)![0]).toBe("4 passed, 1 failed\n");
 });
 
-describe("summary", () => {
-  it("ends with exactly one line that sums all suites", () => {
-    const text = summary([countReport("unit", report, 1.25), countLines("fresh", "ok a\nnot ok b\n", 1, 2)]);
-    expect(text.match(/\d+ passed, \d+ failed/g)).toEqual(["4 passed, 1 failed"]);
-    expect(text).toMatch(/^FAILED fresh: b$/m);
-    expect(text.trimEnd().split("\n").at(-1)).toBe("4 passed, 1 failed");
-  });
+it("counts tests that did not run as failures in strict mode", () => {
+  expect(render(RESULTS.map(strictly))).toMatch(/\n4 passed, 3 failed\n$/);
+});
+
+it("shows the files that passed only on a repeat", () => {
+  const earlier = RESULTS.map(({ item }) => ({ ...EMPTY, item, failures: ["timeout"] }));
+  expect(render(RESULTS, earlier).match(/repeat.*/g)).toEqual(["repeat: a"]);
+  expect(render(RESULTS, RESULTS)).not.toContain("repeat");
 });

@@ -1,26 +1,59 @@
-import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { globSync } from "node:fs";
 import { expect, it } from "vitest";
-import { SUITES } from "./suites.ts";
-import { FULL, HELP, SHORT, selectSuites } from "./tiers.ts";
+import { PURGE, ROOT } from "./files.ts";
+import { type Host, NEEDS, findObstacle } from "./needs.ts";
+import { EMPTY } from "./results.ts";
+import { resume, select } from "./tiers.ts";
 
-const filesOf = (tier: typeof FULL): string[] =>
-  Object.values(tier).flatMap((args) => args.filter((arg) => !arg.startsWith("-")));
+const steps = (...words: string[]) => select(words).stages.flat(2);
+const items = (...words: string[]): string[] => steps(...words).flatMap((step) => step.items);
+const full = items("full");
 
-it("runs every suite but soak and conformance in the full tier, with all its files", () => {
-  const all = SUITES.map(({ name }) => name).filter((name) => name !== "soak" && name !== "conformance");
-  expect(selectSuites("full", []).map(({ name }) => name)).toEqual(all);
-  expect(filesOf(FULL)).toEqual([]);
+it("runs every test file of the repository once in the full tier", () => {
+  const files = globSync("**/*.test.ts", { cwd: ROOT, exclude: ["**/node_modules/**"] });
+  const scripts = ["bounds", "check", "faults", "fresh", "sim", "sim-control"];
+  expect(full.toSorted()).toEqual([...files, ...scripts].toSorted());
 });
 
-// vitest ignores a filter that matches no file.
-it("names only files that exist in the short tier", () => {
-  expect(filesOf(SHORT).filter((file) => !existsSync(join(import.meta.dirname, "../..", file)))).toEqual([]);
+it("divides a tier into shards, each of which removes its cluster", () => {
+  const shards = [...items("full", "--shard", "1/2"), ...items("full", "--shard=2/2")];
+  expect(shards.toSorted()).toEqual([...full, PURGE].toSorted());
 });
 
-it("has its current help in the file that the tri script prints", () => expect(HELP).toMatchFileSnapshot("help.txt"));
+it.each([
+  ["full 12", "Unexpected argument"],
+  ["full --shard 3/2", "must be K/N"],
+  ["tidy manual nowhere", 'matches "nowhere"'],
+])("rejects %s", (words, message) => expect(() => select(words.split(" "))).toThrow(message));
 
-it("passes arguments to a single suite, and rejects them for a tier", () => {
-  expect(selectSuites("e2e", ["12"])).toMatchObject([{ name: "e2e", args: ["12"] }]);
-  expect(() => selectSuites("full", ["12"])).toThrow("takes no arguments");
+it("records only runs that equal those of the full tier", () => {
+  const file = "test/tidy/manual.test.ts";
+  expect(steps("tidy", `./${file}`)).toMatchObject([{ items: [file], args: [], isRecorded: true }]);
+  expect(steps("tidy", "-t", "x", "manual")).toMatchObject([{ items: [file], args: ["-t", "x"], isRecorded: false }]);
+  expect(steps().flatMap(({ suite, isRecorded }) => (isRecorded ? [] : suite.name))).toEqual(["chaos", "sim"]);
+});
+
+it("resumes with the files whose last run did not pass", () => {
+  const step = { ...steps("e2e")[0]!, items: ["new", "repaired", "broken", PURGE] };
+  const passed = (item: string) => ({ ...EMPTY, item, passed: 1 });
+  const failed = (item: string) => ({ ...EMPTY, item, failures: ["x"] });
+  const earlier = [failed("repaired"), passed("broken"), passed(PURGE), passed("repaired"), failed("broken")];
+  expect(resume(step, earlier)).toMatchObject({ items: ["new", "broken", PURGE], kept: [passed("repaired")] });
+  expect(resume(step, step.items.map(passed)).items).toEqual([]);
+});
+
+it("declares needs only for tests that exist", () => {
+  const all = [...full, "conformance", "soak"];
+  expect(Object.keys(NEEDS).filter((key) => !all.some((item) => item.startsWith(key)))).toEqual([]);
+});
+
+it("installs no program for a test that lacks its privileges", () => {
+  const host: Host = {
+    isRoot: true,
+    containerObstacle: () => ({ cause: "no capabilities", fix: "" }),
+    missingPrograms: (names) => [...names],
+  };
+  expect(findObstacle(PURGE, host)).toEqual({ reason: "cannot create containers: no capabilities", programs: [] });
+  expect(findObstacle("test/integration/bus.test.ts", host)?.programs).toEqual(["nats-server"]);
+  expect(items("unit", "libs/raft").flatMap((item) => findObstacle(item, host) ?? [])).toEqual([]);
 });

@@ -1,62 +1,140 @@
+import { isAbsolute, normalize, relative } from "node:path";
+import { isDeepStrictEqual, parseArgs } from "node:util";
 import { TriremeError } from "@trireme/base";
-import { SUITES, type Selected, suiteOf } from "./suites.ts";
+import { parseCLI } from "vitest/node";
+import { PURGE, ROOT, testFiles } from "./files.ts";
+import type { Stages } from "./lanes.ts";
+import { type Result, hasFailed } from "./results.ts";
+import { SUITES, type Suite, suiteOf } from "./suites.ts";
 
-/** The suites of a tier in their order, each with its arguments. */
-type Tier = Readonly<Record<string, readonly string[]>>;
+/** A suite and its arguments, as on the command line. */
+type Command = readonly [suite: string, ...args: string[]];
 
-/** The simulations' fixed seeds. The control plane's has one worker, since each spends seconds on compiling. */
-const SIMULATIONS: Tier = { sim: ["--ci"], "sim-control": ["--ci", "--jobs=1"] };
+const files = (suite: string, ...names: string[]): Command => [
+  suite,
+  ...names.map((name) => `test/${suite}/${name}.test.ts`),
+];
+
+/** It has one worker, since each spends seconds on compiling. */
+const SIM_CONTROL: Command = ["sim-control", "--ci", "--jobs=1"];
 
 /**
- * `tri test`, which CI runs: every test that needs no real process, and the main paths of a real cluster. It takes
- * about 16 minutes on two cores, so a new file of `integration`, `e2e` or `machines` belongs to the full tier only.
+ * `tri test`, which CI runs: every test that needs no real process, and the main paths of a real cluster. A new file of
+ * `integration`, `e2e` or `machines` belongs to the full tier only.
  */
-export const SHORT: Tier = {
-  check: [],
-  unit: [],
-  tidy: [],
-  integration: ["control-plane", "proxy", "store-etcdctl"].map((name) => `test/integration/${name}.test.ts`),
-  e2e: [
-    "clients/grpc",
-    "clients/kubectl",
-    "control-plane/raft",
-    "local-cluster/purge",
-    "local-cluster/up",
-    "observability/prometheus",
-  ].map((name) => `test/e2e/${name}.test.ts`),
-  chaos: [],
-  ...SIMULATIONS,
-  // As many seeds as fit into the time of CI. The full tier runs all.
-  sim: ["--ci", "--seeds=100"],
-};
+const SHORT: Stages<Command> = [
+  [
+    [
+      ["check"],
+      ["tidy"],
+      ["unit"],
+      files("integration", "control-plane", "proxy", "store-etcdctl"),
+      files(
+        "e2e",
+        "clients/grpc",
+        "clients/kubectl",
+        "compose/keeps-data",
+        "control-plane/raft",
+        "local-cluster/purge",
+        "local-cluster/up",
+        "observability/scrape",
+      ),
+      ["chaos", "--fault", "kill the leader"],
+    ],
+    [SIM_CONTROL, ["sim", "--ci", "--seeds=100"]],
+  ],
+];
 
-/** `tri test full`: every test but `soak`, which runs for an hour, and `conformance`, which needs Kubernetes' programs. */
-export const FULL: Tier = {
-  check: [],
-  unit: [],
-  tidy: [],
-  bounds: [],
-  integration: [],
-  fresh: [],
-  e2e: [],
-  chaos: [],
-  machines: [],
-  faults: ["--ci"],
-  ...SIMULATIONS,
-};
+/**
+ * `tri test full`: every test but `soak`, which runs for an hour, and `conformance`, which needs Kubernetes' programs.
+ * A file runs in the first step that selects it. DESIGN.md explains which suites can run at the same time.
+ */
+const FULL: Stages<Command> = [
+  [[["check"], ["tidy"], ["unit"], ["bounds"]]],
+  [[["integration"], ["fresh"], ["faults", "--ci"], ["e2e", "test/e2e/operations/"]], [["machines"]]],
+  [
+    [["e2e"], ["chaos"]],
+    [SIM_CONTROL, ["sim", "--ci"]],
+  ],
+];
 
-export const HELP = `Usage: tri test [suite] [args...]
+export const HELP = `Usage: tri test [full] [--strict] [--resume] [--shard K/N]
+       tri test SUITE [--strict] [--resume] [ARGS...]
 
-Runs the tests of CI (about 16 minutes), all tests ("full"), or one suite. Arguments go to the suite, such as a file name.
+Runs the tests of CI, all tests ("full"), or one suite. Arguments go to the suite, such as a file name.
+As root on Debian, it installs the programs that these tests need. Tests that cannot run are left out and listed.
+
+Options:
+  --strict     fail if a test is left out or skipped
+  --resume     run only the files that have not passed on these sources
+  --shard K/N  run the Kth of N parts
 
 Suites:
 ${SUITES.map(({ name, help }) => `  ${name.padEnd(12)} ${help}\n`).join("")}`;
 
-/** Returns the suites that `tri test [NAME] [ARGS...]` runs. Throws NotFound for an unknown name. */
-export function selectSuites(name: string | undefined, args: readonly string[]): Selected[] {
-  if (name === "full" && args.length > 0) {
-    throw new TriremeError("BadRequest", `"full" takes no arguments; name a suite before "${args.join(" ")}"`);
+/** A suite, or a part of one. */
+export interface Step {
+  readonly suite: Suite;
+  /** The test files, or the name of a suite that is one script. */
+  readonly items: readonly string[];
+  /** The arguments, without those that select files. */
+  readonly args: readonly string[];
+  /** Whether the items run as in the full tier, so that their results belong in the record. */
+  readonly isRecorded: boolean;
+}
+
+export interface Selection {
+  readonly stages: Stages<Step>;
+  readonly isStrict: boolean;
+  readonly resumes: boolean;
+}
+
+/** Returns the tests that `tri test WORDS...` runs. Throws if the words are invalid or name no test. */
+export function select(words: readonly string[]): Selection {
+  const flags = { isStrict: words.includes("--strict"), resumes: words.includes("--resume") };
+  const rest = words.filter((word) => word !== "--strict" && word !== "--resume");
+  const [name = "-", ...args] = rest;
+  if (name !== "full" && !name.startsWith("-")) return { ...flags, stages: [[[createStep([name, ...args])]]] };
+  const { values } = parseArgs({ args: name === "full" ? args : rest, options: { shard: { type: "string" } } });
+  const [, shard = 0, shards = 0] = /^(\d+)\/(\d+)$/.exec(values.shard ?? "1/1")?.map(Number) ?? [];
+  if (shard < 1 || shard > shards) {
+    throw new TriremeError("BadRequest", `--shard must be K/N with K from 1 to N, got "${values.shard}"`);
   }
-  const tier = name === undefined ? SHORT : name === "full" ? FULL : { [name]: args };
-  return Object.entries(tier).map(([suite, own]) => ({ ...suiteOf(suite), args: own }));
+  const seen = new Set<string>();
+  const isDue = (item: string): boolean => !seen.has(item) && (seen.add(item).size - 1) % shards === shard - 1;
+  const toSteps = (lane: readonly Command[]): Step[] =>
+    lane.map((command) => narrow(createStep(command), isDue)).filter(({ items }) => items.length > 0);
+  return { ...flags, stages: (name === "full" ? FULL : SHORT).map((lanes) => lanes.map(toSteps)) };
+}
+
+function createStep([name, ...words]: Command): Step {
+  const suite = suiteOf(name);
+  if (suite.hasFiles !== true) {
+    const isRecorded = FULL.flat(2).some((command) => isDeepStrictEqual(command, [name, ...words]));
+    return { suite, items: [name], args: words, isRecorded };
+  }
+  const { filter: filters } = parseCLI(["vitest", "run", ...words], { allowUnknownOptions: true });
+  const all = testFiles(name);
+  const args = [...words];
+  const matches = filters.flatMap((filter) => {
+    args.splice(args.indexOf(filter), 1);
+    const found = all.filter((file) => file.includes(isAbsolute(filter) ? relative(ROOT, filter) : normalize(filter)));
+    if (found.length === 0) throw new TriremeError("NotFound", `no file of the suite "${name}" matches "${filter}"`);
+    return found;
+  });
+  return { suite, items: filters.length === 0 ? all : [...new Set(matches)], args, isRecorded: args.length === 0 };
+}
+
+/** Keeps the items that are due, and with them the file that removes their cluster. */
+function narrow(step: Step, isDue: (item: string) => boolean): Step {
+  const items = step.items.filter(isDue);
+  const lacksPurge = items.length > 0 && step.items.includes(PURGE) && !items.includes(PURGE);
+  return { ...step, items: lacksPurge ? [...items, PURGE] : items };
+}
+
+/** Splits a step into the items that must run, and the results of those whose last run passed. */
+export function resume(step: Step, earlier: readonly Result[]): Step & { readonly kept: readonly Result[] } {
+  const last = new Map(step.isRecorded ? earlier.map((result) => [result.item, result]) : []);
+  const due = narrow(step, (item) => !last.has(item) || hasFailed(last.get(item)!));
+  return { ...due, kept: step.items.filter((item) => !due.items.includes(item)).map((item) => last.get(item)!) };
 }

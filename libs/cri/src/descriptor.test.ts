@@ -1,4 +1,5 @@
-import { existsSync, readFileSync } from "node:fs";
+import { execSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { fileURLToPath } from "node:url";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
@@ -7,7 +8,7 @@ import { describe, expect, it } from "vitest";
 // Goal: our subset of the CRI proto matches the original. Method: containerd contains the gzipped FileDescriptorProto
 // of runtime.v1; each field of the subset must have the same name, number and type there.
 
-const CONTAINERD = "/usr/bin/containerd";
+const CONTAINERD = execSync("command -v containerd", { encoding: "utf8" }).trim();
 const SCALARS: Readonly<Record<number, string>> = {
   3: "int64",
   4: "uint64",
@@ -85,7 +86,7 @@ function subsetFields(): string[] {
   return out;
 }
 
-describe.runIf(existsSync(CONTAINERD))("proto/runtime/v1", () => {
+describe("proto/runtime/v1", () => {
   it("contains only fields of the original CRI, with their numbers and types", () => {
     const original = originalFields();
     const subset = subsetFields();

@@ -17,7 +17,7 @@ it.each([
   expect([mapLogPath(path, "/own"), mapLogPath(path, "/var/log")]).toEqual([expected, path]);
 });
 
-describe.runIf(process.getuid?.() === 0)("the log mounts", () => {
+describe("the log mounts", () => {
   let [root, dir, varLog] = ["", "", ""];
   const write = (folder: string, text: string): void => {
     mkdirSync(join(folder, "pods"), { recursive: true });

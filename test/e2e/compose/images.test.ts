@@ -8,7 +8,7 @@ import { IMAGE_API_PATH } from "@trireme/extensions";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { helloImages } from "../../../deploy/images/hello.ts";
 import { type Image, digestOf, imageDigest, layerOf, packImages } from "../../../deploy/images/image.ts";
-import { PrivateRegistry, hasRegistry } from "../../integration/registry.ts";
+import { PrivateRegistry } from "../../integration/registry.ts";
 import {
   type NodeStatus,
   ROOT,
@@ -176,7 +176,7 @@ describe("images without a registry", () => {
   });
 });
 
-describe.runIf(hasRegistry)("images in a private registry", () => {
+describe("images in a private registry", () => {
   const settings = ["configmap", "trireme-settings", "-n", "kube-system"];
   let registry: PrivateRegistry;
 

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { helloImages } from "../../../deploy/images/hello.ts";
 import { layerOf, packImages } from "../../../deploy/images/image.ts";
-import { PrivateRegistry, hasRegistry } from "../../integration/registry.ts";
+import { PrivateRegistry } from "../../integration/registry.ts";
 import { apiRequest, serverIdentity, towardsNodes } from "../api-request.ts";
 import {
   CLUSTER,
@@ -126,7 +126,7 @@ describe("tri image push", () => {
   });
 });
 
-describe.runIf(hasRegistry)("a private registry", () => {
+describe("a private registry", () => {
   const settings = ["configmap", "trireme-settings", "-n", "kube-system"];
   let registry: PrivateRegistry;
   let image: string;

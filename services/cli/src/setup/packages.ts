@@ -3,6 +3,7 @@
  * which one suffices, or the path of a file.
  */
 export const PACKAGES = {
+  "/usr/bin/python3": "python3",
   "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf": "fonts-dejavu-core",
   age: "age",
   busybox: "busybox-static",
@@ -40,6 +41,7 @@ export const PACKAGES = {
   ss: "iproute2",
   ssh: "openssh-client",
   strace: "strace",
+  "systemd-analyze": "systemd",
   unzip: "unzip",
   "update-ca-certificates update-ca-trust": "ca-certificates",
   wg: "wireguard-tools",

@@ -30,7 +30,7 @@ function runScript(path: string, args: readonly string[], cwd = process.cwd()): 
 
 function testCommand(): Command {
   return new Command("test")
-    .description("run the tests of CI (about 16 minutes), all tests, or one suite")
+    .description("run the tests of CI, all tests, or one suite")
     .argument("[args...]", 'a suite with its arguments, or "full"; tri test --help lists the suites')
     .helpOption(false)
     .allowUnknownOption()

@@ -110,7 +110,7 @@ describe("writeAtomically", () => {
   });
 });
 
-describe.runIf(process.getuid?.() === 0)("giveToGroup", () => {
+describe("giveToGroup", () => {
   it("changes all files of the volume and no others", async () => {
     writeFileSync(join(root, "a", "file"), "", { mode: 0o600 });
     symlinkSync("../../outside/secret", join(root, "a", "link"));

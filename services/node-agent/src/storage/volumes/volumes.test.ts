@@ -226,7 +226,7 @@ describe("a folder inside of another volume", () => {
   });
 });
 
-it.runIf(process.getuid?.() === 0).each([
+it.each([
   [{}, {}, "644 0:0"],
   [{ runAsUser: 1000 }, {}, "600 1000:0"],
   [{ fsGroup: 2000 }, {}, "640 0:2000"],

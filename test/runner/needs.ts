@@ -1,0 +1,105 @@
+import { existsSync } from "node:fs";
+import { CLUSTER_PROGRAMS, type ProgramName, containerObstacle, missingPrograms } from "@trireme/cli";
+
+/** A program, the user root, or the privileges to create namespaces, cgroups and mounts. */
+export type Need = ProgramName | "root" | "containers";
+
+const CLUSTER: readonly Need[] = ["containers", ...CLUSTER_PROGRAMS];
+/** A cluster with the programs of the helpers in test/e2e. kubectl is downloaded as a zip file. */
+const E2E: readonly Need[] = [...CLUSTER, "curl", "etcdctl", "openssl", "ps", "ss", "strace", "unzip"];
+const STORES: readonly Need[] = ["containers", "etcdctl", "ip", "nft", "strace"];
+const BROWSER: readonly Need[] = ["chromium", "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf"];
+const LAB: readonly Need[] = [...E2E, "debootstrap", "git", "pebble", "restic", "ssh"];
+const hasEngine = process.env.DOCKER_HOST !== undefined || existsSync("/var/run/docker.sock");
+
+/**
+ * The needs of tests, other than Node and Debian's essential programs. A key is the start of a path, or the name of a
+ * suite that is one script. Only the longest matching key applies.
+ */
+export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
+  "libs/bus/src/bus.test.ts": ["nats-server"],
+  "libs/bus/src/permissions.test.ts": ["nats-server"],
+  "libs/cri/src/descriptor.test.ts": ["containerd"],
+  "libs/machine/src/confinement.test.ts": ["containers", "mount"],
+  "libs/machine/src/log-mounts.test.ts": ["containers", "mount"],
+  "libs/pki/src/request.test.ts": ["openssl"],
+  "services/cli/src/backup/backup.test.ts": ["age"],
+  "services/controllers/src/network/acme/client.test.ts": ["pebble"],
+  "services/node-agent/src/storage/backups/volume-backups.test.ts": ["containers", "mount", "restic"],
+  "services/node-agent/src/storage/volumes/files.test.ts": ["root"],
+  "services/node-agent/src/storage/volumes/volumes.test.ts": ["containers", "mount"],
+  "services/node-agent/src/traffic/ingress/haproxy.test.ts": ["haproxy"],
+  "test/tidy/tidy.test.ts": ["git"],
+
+  "test/integration/": CLUSTER,
+  "test/integration/bus.test.ts": ["nats-server"],
+  "test/integration/control-plane.test.ts": [],
+  "test/integration/image-": [...CLUSTER, "docker-registry"],
+  "test/integration/quotas.test.ts": ["containers", "mkfs.ext4", "mount"],
+  "test/integration/store-": STORES,
+  "test/integration/systemd.test.ts": ["systemd-analyze"],
+  "test/integration/tunnels.test.ts": [...CLUSTER, "wg", "wireguard-go"],
+
+  "test/e2e/": E2E,
+  "test/e2e/clients/client-libraries.test.ts": [...E2E, "/usr/bin/python3"],
+  "test/e2e/compose/images.test.ts": [...E2E, "docker-registry"],
+  "test/e2e/examples/blog.test.ts": [...E2E, ...BROWSER],
+  "test/e2e/examples/shop.test.ts": [...E2E, "pebble", "restic"],
+  "test/e2e/observability/prometheus.test.ts": [...E2E, "prometheus"],
+  "test/e2e/observability/scrape.test.ts": [...E2E, "prometheus"],
+  "test/e2e/operations/": [...E2E, "git", "mkfs.ext4", "restic", "slirp4netns"],
+  "test/e2e/pods/images.test.ts": [...E2E, "docker-registry"],
+  "test/e2e/storage/": [...E2E, "restic"],
+  "test/e2e/web/": [...E2E, ...BROWSER, "pebble", "restic"],
+
+  "test/chaos/chaos.test.ts": hasEngine ? E2E : [...E2E, "dockerd"],
+
+  "test/machines/": LAB,
+  "test/machines/laptop.test.ts": [...LAB, "dnsmasq", "slirp4netns"],
+  "test/machines/release.test.ts": [...LAB, "qemu-aarch64"],
+  "test/machines/virtual-machine.test.ts": [...LAB, "mkfs.ext4", "qemu-system-x86_64"],
+
+  bounds: ["etcdctl"],
+  conformance: E2E,
+  faults: [...STORES, "faketime", "git", "mkfs.ext4", "mount", "nsenter", "ps"],
+  fresh: ["containers", "debootstrap", "git"],
+  soak: E2E,
+};
+
+/** Returns the needs of a test file, or of a suite that is one script. */
+export function declaredNeeds(item: string): readonly Need[] {
+  const keys = Object.keys(NEEDS).filter((key) => item.startsWith(key));
+  return keys.length === 0 ? [] : NEEDS[keys.reduce((a, b) => (a.length > b.length ? a : b))]!;
+}
+
+/** The privileges and programs that tests can use. */
+export interface Host {
+  readonly isRoot: boolean;
+  readonly containerObstacle: typeof containerObstacle;
+  readonly missingPrograms: typeof missingPrograms;
+}
+
+let probed: { readonly obstacle: ReturnType<typeof containerObstacle> } | undefined;
+
+export const THIS_HOST: Host = {
+  isRoot: process.getuid?.() === 0,
+  containerObstacle: () => (probed ??= { obstacle: containerObstacle() }).obstacle,
+  missingPrograms,
+};
+
+/** Why tests cannot run. */
+export interface Obstacle {
+  readonly reason: string;
+  /** The programs to install. Empty if the tests could not run with them either. */
+  readonly programs: readonly ProgramName[];
+}
+
+/** Returns why a test file or a script cannot run, or undefined if it can. */
+export function findObstacle(item: string, host = THIS_HOST): Obstacle | undefined {
+  const needs = declaredNeeds(item);
+  const cause = needs.includes("containers") ? host.containerObstacle()?.cause : undefined;
+  if (cause !== undefined) return { reason: `cannot create containers: ${cause}`, programs: [] };
+  if (needs.includes("root") && !host.isRoot) return { reason: "needs root", programs: [] };
+  const programs = host.missingPrograms(needs.filter((need) => need !== "root" && need !== "containers"));
+  return programs.length === 0 ? undefined : { reason: `not installed: ${programs.join(", ")}`, programs };
+}
