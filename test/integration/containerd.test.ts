@@ -4,7 +4,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { sleep } from "@trireme/base";
 import { processIdOf, writePidFile, writeRunFiles } from "@trireme/machine";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Agent, canRunPods, podOf } from "./agent-process.ts";
+import { Agent, podOf } from "./agent-process.ts";
 import { type NodeHost, busyboxImage, createNodeHost } from "./node-host.ts";
 
 const POD_CIDR = "10.244.209.0/24";
@@ -19,7 +19,7 @@ const ALLOWED = [
   /^grpc.v1.(snapshots|streaming|tasks|transfer|version)$/,
 ];
 
-describe.runIf(canRunPods)("a node's containerd", () => {
+describe("a node's containerd", () => {
   let host: NodeHost;
   let agent: Agent;
 
