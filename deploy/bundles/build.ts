@@ -13,6 +13,8 @@ const PROGRAMS = {
   yaml: "services/apiserver/src/yaml/main.ts",
   // The worker thread of `tri simulate`.
   simulate: "services/simulator/src/main.ts",
+  // Runs in the build of the container of the driver docker.
+  "build-images": "deploy/images/build.ts",
 };
 
 /**
@@ -90,7 +92,7 @@ const [programs, cli, ui] = await Promise.all([
   // Each command loads only the chunks that it needs.
   build({
     ...common,
-    entryPoints: { cli: "services/cli/src/main.ts" },
+    entryPoints: { cli: "services/cli/src/main.ts", docker: "services/cli/src/docker/main.ts" },
     outExtension: { ".js": ".mjs" },
     banner: { js: commonJs("import.meta") },
     splitting: true,

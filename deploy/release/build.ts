@@ -49,6 +49,7 @@ const portable = [
   ...[...filesIn("deploy/systemd", /./), ...filesIn("docs/images", /./)].map(copy),
   ...["docs", "docs/reference"].flatMap((folder) => filesIn(folder, /\.md$/)).map(copy),
   ...["SECURITY.md", "deploy/examples/demo/compose.yaml"].map(copy),
+  ...filesIn("deploy/images/hosts", /\.(?:sh|Dockerfile)$/).map(copy),
   ...bundles.map(readBundle),
   fileEntry("share/man/man1/tri.1.gz", gzipSync(runCli("dev", "man", "--as", version))),
   fileEntry("share/bash-completion/completions/tri", runCli("completion", "bash")),

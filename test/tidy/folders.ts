@@ -38,7 +38,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["history", "stack", "uninstall"],
     ["backup", "cluster", "forecast", "images", "manifests", "trace", "users", "volumes"],
     ["pods"],
-    ["objects"],
+    ["docker", "objects"],
     ["local"],
     ["setup"],
     ["machine"],

@@ -1,12 +1,11 @@
 #!/bin/sh
 # `start-host server|agent`: prepares the machine, then runs `tri server` or `tri agent` in the foreground, configured by environment
 # variables (TRIREME_NAME, TRIREME_ADDRESS, TRIREME_JOIN, TRIREME_TOKEN ...).
+# `start-host local COMMAND...`: prepares the machine of a local cluster, then runs the command. Idempotent.
 set -eu
 role=$1
 shift
 data=${TRIREME_DATA_DIR:-/var/lib/trireme/host}
-export TRIREME_DATA_DIR="$data"
-mkdir -p "$data"
 
 # With cgroups version 2 only groups without processes can delegate controllers, so move all processes to a group of their own.
 delegate_cgroups() {
@@ -29,7 +28,6 @@ prepare_node() {
   for path in $(awk '$2 ~ /^\/sys\/fs\/cgroup/ { print $2 }' /proc/mounts); do mount -o remount,bind,rw "$path"; done
   delegate_cgroups
   mount --make-rshared /
-  echo 1 >/proc/sys/net/ipv4/ip_forward
 }
 
 # A container start corresponds to a boot: delete state that refers to processes and mounts of the previous run.
@@ -60,8 +58,11 @@ shut_down() {
   exit 0
 }
 
-delete_runtime_state
 [ "$role" = server ] || prepare_node
+[ "$role" != local ] || exec "$@"
+[ "$role" = server ] || echo 1 >/proc/sys/net/ipv4/ip_forward
+export TRIREME_DATA_DIR="$data"
+delete_runtime_state
 tri "$role" "$@" &
 main=$!
 trap shut_down TERM INT

@@ -82,6 +82,7 @@ export {
   type InstalledProgram,
   type Version,
   findCniFolder,
+  REQUIRED_PROGRAMS,
   findProgram,
   inspectPrograms,
   isOlder,

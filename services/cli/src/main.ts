@@ -1,6 +1,7 @@
 import { searchPath } from "@trireme/machine";
 import { CommanderError } from "commander";
 import { canonicalArguments, commandPath } from "./commands/conventions.ts";
+import { runInDocker } from "./commands/in-docker.ts";
 import { FAMILIES, createProgram } from "./commands/program.ts";
 import { EXIT } from "./errors/exit-codes.ts";
 import { reportFailure } from "./errors/report.ts";
@@ -23,9 +24,11 @@ try {
     FAMILIES.flatMap(({ names }) => names),
   );
   const program = await createProgram(args[0]);
-  program.hook("preAction", (_, command) => {
+  program.hook("preAction", async (_, command) => {
     running = commandPath(command);
     checkAvailable(running, command.opts());
+    const code = await runInDocker(command, args);
+    if (code !== undefined) await exit(code);
   });
   await program.parseAsync(args, { from: "user" });
 } catch (thrown) {
@@ -34,6 +37,11 @@ try {
     process.exitCode = thrown.exitCode === 0 ? EXIT.ok : EXIT.usage;
   else process.exitCode = reportFailure(thrown, running);
 }
-// Exit explicitly: a connection attempt to an unreachable host would keep the process alive for 40 s.
-for (const stream of [process.stdout, process.stderr]) await new Promise((resolve) => stream.write("", resolve));
-process.exit();
+await exit(process.exitCode);
+
+/** Exits explicitly: a connection attempt to an unreachable host would keep the process alive for 40 s. */
+async function exit(code: typeof process.exitCode): Promise<never> {
+  process.exitCode = code;
+  for (const stream of [process.stdout, process.stderr]) await new Promise((resolve) => stream.write("", resolve));
+  process.exit();
+}

@@ -90,7 +90,7 @@ async function createPlan(options: UpOptions): Promise<ClusterPlan> {
   try {
     const hosts = options.small ? 1 : DEFAULT_HOSTS;
     const { driver, servers = hosts, nodes = driver === "loopback" ? 0 : hosts, small } = options;
-    if (driver !== "loopback") recordSharedFolders();
+    if ((driver ?? "native") === "native") recordSharedFolders();
     const offline = isOffline(options, process.env.TRIREME_OFFLINE) || undefined;
     const shape = await createShape(options.cluster, { driver, servers, nodes, small, offline });
     writeShape(shape);
@@ -104,7 +104,7 @@ async function createPlan(options: UpOptions): Promise<ClusterPlan> {
 const LOCK_TRIES = 200;
 const LOCK_POLL_MS = 25;
 
-async function waitForLock(name: string): Promise<() => void> {
+export async function waitForLock(name: string): Promise<() => void> {
   for (let i = 0; i < LOCK_TRIES; i++) {
     const release = await tryLock(name);
     if (release !== undefined) return release;

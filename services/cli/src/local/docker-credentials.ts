@@ -3,7 +3,7 @@ import type { SpawnOptions } from "node:child_process";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { homedir } from "node:os";
 import { errorFrom } from "@trireme/base";
-import { isNode, writeIfChanged } from "@trireme/machine";
+import { findProgram, isNode, writeIfChanged } from "@trireme/machine";
 import { run } from "../shell.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 
@@ -95,8 +95,10 @@ async function readConfig(dir: string, user: User, warn: Warn): Promise<Auths> {
 
 /** Returns a helper's credentials for a registry, or undefined if it has none or fails. */
 async function runHelper(helper: string, registry: string, user: User, warn: Warn): Promise<Auths[string] | undefined> {
-  const command = ["timeout", "--kill-after=1", `${HELPER_SECONDS}`, helper, "get"];
-  const { code, stdout, stderr } = await run(command, registry, user.options);
+  // `timeout` also ends the helper's children, but macOS does not have it.
+  const limit = findProgram("timeout") ? ["timeout", "--kill-after=1", `${HELPER_SECONDS}`] : ["env"];
+  const options = { ...user.options, timeout: (HELPER_SECONDS + 2) * 1000 };
+  const { code, stdout, stderr } = await run([...limit, helper, "get"], registry, options);
   if (code !== 0 && stdout.includes("credentials not found")) return undefined;
   const found = code === 0 ? parseHelperOutput(stdout) : undefined;
   if (found !== undefined) return found;

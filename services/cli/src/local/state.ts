@@ -1,5 +1,6 @@
-import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
+import { closeSync, constants, existsSync, openSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { createServer } from "node:net";
+import { tmpdir } from "node:os";
 import path from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { PORTS, readHostFile } from "@trireme/machine";
@@ -67,9 +68,11 @@ export async function createShape(
 ): Promise<ClusterShape> {
   const others = clusterNames().map((other) => readCluster(other).shape);
   const taken = new Set(others.map(({ index }) => index));
+  // With the driver docker, the subnet is chosen again in the container.
+  const routes = (size.driver ?? "native") === "native" ? await readRoutes() : [];
   const shape = {
     name,
-    ...(size.driver === "loopback" ? await chooseLoopbackSubnet(taken) : chooseSubnet(taken, await readRoutes())),
+    ...(size.driver === "loopback" ? await chooseLoopbackSubnet(taken) : chooseSubnet(taken, routes)),
     ...size,
     ...(size.servers === 0 ? { added: [] } : {}),
     ...(await freePorts(others)),
@@ -104,11 +107,26 @@ function isFree(port: number): Promise<boolean> {
   });
 }
 
+/** The flag of open(2) on macOS that takes an exclusive lock. Node has no name for it. */
+const O_EXLOCK = 0x20;
+
+/** The lock of macOS, which has no abstract sockets. Each user has a temporary folder there. */
+function tryLockFile(file: string): (() => void) | undefined {
+  try {
+    const fd = openSync(file, constants.O_CREAT | constants.O_NONBLOCK | O_EXLOCK, 0o600);
+    return () => closeSync(fd);
+  } catch (thrown) {
+    if ((thrown as NodeJS.ErrnoException).code === "EAGAIN") return undefined;
+    throw thrown;
+  }
+}
+
 /**
  * Tries to take a lock by listening on an abstract socket, so the lock leaves no file behind and is freed when the
  * process exits. Returns a release function, or undefined if another process holds the lock.
  */
 export function tryLock(name: string): Promise<(() => void) | undefined> {
+  if (process.platform === "darwin") return Promise.resolve(tryLockFile(`${tmpdir()}/trireme-${name}.lock`));
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => socket.destroy());
     server.once("error", (error: NodeJS.ErrnoException) => {

@@ -143,7 +143,7 @@ async function joinAndWait(plan: ClusterPlan, isNew: boolean, programs: Programs
 }
 
 /** Another program may have taken a port while the cluster was stopped. */
-async function requireApiPorts({ dir, shape }: ClusterPlan): Promise<void> {
+export async function requireApiPorts({ dir, shape }: ClusterPlan): Promise<void> {
   const ports = [
     [shape.httpsPort, "API"],
     [shape.grpcPort, "gRPC API"],

@@ -17,7 +17,7 @@ import {
 import { sleep } from "@trireme/base";
 import { NO_INGRESS_TEXT, type PublishedUrl, urlsOf } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
-import { describePort, takenPorts } from "../doctor/ports.ts";
+import { describePort, listenError, takenPorts } from "../doctor/ports.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { ClusterPlan } from "../local/cluster-plan.ts";
 import { STATE_ROOT } from "../local/state.ts";
@@ -51,6 +51,7 @@ export async function publishedUrls(
   progress: Progress,
 ): Promise<PublishedUrls> {
   const plan = localClusterOf(access);
+  const isInDocker = plan?.shape.driver === "docker";
   const nodes = (await ignoreForbidden(access.client.resource<Node>(NODES).list()))?.items ?? [];
   const node = nodes.find(isNodeReady);
   const reload = (target: Target): Promise<KubeObject> =>
@@ -66,12 +67,14 @@ export async function publishedUrls(
       const local = localPorts(plan)[port];
       return local === undefined ? undefined : { address: LOCALHOST, port: local };
     }
+    if (isInDocker) return undefined;
     const { spec, status } = object as Service;
     const [balancer] = status?.loadBalancer?.ingress ?? [];
     const address = spec.type === "NodePort" ? node && publishedIpv4(node) : (balancer?.ip ?? balancer?.hostname);
     return address === undefined ? undefined : { address, port };
   };
   const confirm = async (target: Target, url: PublishedUrl): Promise<string> => {
+    if (isInDocker && url.scheme === "udp") return `UDP port ${url.port} is not forwarded from the Docker container`;
     const deadline = performance.now() + URL_TIMEOUT_MS;
     let { object } = target;
     for (; ; await sleep(POLL_MS)) {
@@ -156,7 +159,8 @@ function hintOf({ host }: PublishedUrl, { address }: Endpoint): string {
 
 async function describeConflict(port: number, instead: number): Promise<string> {
   const [taken] = await takenPorts(STATE_ROOT, [[port, "published"]], LOCALHOST);
-  return `warning: port ${taken ? describePort(taken).message : `${port} was in use`}; using port ${instead} instead`;
+  const reason = (await listenError(port, LOCALHOST)) === "EACCES" ? "needs root" : "was in use";
+  return `warning: port ${taken ? describePort(taken).message : `${port} ${reason}`}; using port ${instead} instead`;
 }
 
 function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {

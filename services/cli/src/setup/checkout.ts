@@ -30,7 +30,7 @@ export const TARGETS = {
   },
   bundles: {
     title: "bundles",
-    sources: ["libs", "services", "deploy/bundles", "package-lock.json", "node_modules/.tri-stamp"],
+    sources: ["libs", "services", "deploy/bundles", "deploy/images", "package-lock.json", "node_modules/.tri-stamp"],
     output: ".build/cli.mjs",
     script: ["deploy/bundles/build.ts", ".build"],
   },

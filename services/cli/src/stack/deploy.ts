@@ -17,6 +17,7 @@ import { type Expectations, expectationsOf } from "./progress/expectations.ts";
 import { markSavedFolders } from "./folder-backups.ts";
 import { type Application, type Revision, recordRevision } from "./releases/history.ts";
 import { withCurrentVolumes } from "./releases/old-revisions.ts";
+import { checkSharedMounts } from "./mounts.ts";
 import { resetOverrides } from "./overrides.ts";
 import { isProjectChange, printChanges, printUrls } from "./plan-output.ts";
 import { checkPodSecurity } from "./host-access.ts";
@@ -85,6 +86,7 @@ export async function planStack(
   options: PlanOptions,
 ): Promise<Change[]> {
   const { client } = access;
+  checkSharedMounts(access, manifests, conversion, options.progress);
   const converted = application === undefined ? [] : manifestsOf(conversion ?? application, conversion);
   const namespace = options.namespace ?? application?.name ?? access.namespace;
   // The project's users can write its history, so it is applied with no more than their permissions.

@@ -19,17 +19,20 @@ import { sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import {
   ANNOUNCED,
+  ANY_ADDRESS,
   HOST_IP,
   INGRESS_SERVICE,
+  type Listener,
   PORT_CONFLICT,
   addressesOfNode,
   boundPortsOf,
   hostSocketsOf,
   managedIngresses,
 } from "@trireme/extensions";
-import { readListeners } from "@trireme/machine";
+import { findProgram, readListeners } from "@trireme/machine";
 import type { Access } from "../access/access.ts";
 import { printable } from "../colour.ts";
+import { listenError } from "../doctor/ports.ts";
 import { CliError, type Problem } from "../errors/problem.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { Change } from "../manifests/apply.ts";
@@ -114,8 +117,24 @@ async function findConflicts(
   if (!isCompose || conflicts.length > 0 || localClusterOf(access) === undefined) return conflicts;
   // The local cluster's balancer moves an Ingress to a free port, because the file does not name one.
   const fixed = wanted.filter(({ metadata }) => metadata.annotations?.[HOST_IP] === "0.0.0.0");
-  const machine = { name: "this machine", published: [], addresses: [], listeners: await readListeners() };
+  const machine = {
+    name: "this machine",
+    published: [],
+    addresses: [],
+    listeners: await ownListeners(fixed as Service[]),
+  };
   return portConflicts({ wanted: fixed, others: [], current, machines: [machine] });
+}
+
+/** Returns the sockets of this machine. One that only runs Docker may lack `ss`, so the ports are tried there. */
+async function ownListeners(services: readonly Service[]): Promise<Listener[]> {
+  if (findProgram("ss") !== undefined) return readListeners();
+  const taken: Listener[] = [];
+  for (const { port } of services.flatMap(boundPortsOf)) {
+    if ((await listenError(port, "127.0.0.1")) !== "EADDRINUSE") continue;
+    taken.push({ protocol: "tcp", address: ANY_ADDRESS, port, program: "" });
+  }
+  return taken;
 }
 
 const isIngressService = (service: Service): boolean => keyOf(service) === keyOf({ metadata: INGRESS_SERVICE });

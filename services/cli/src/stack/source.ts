@@ -25,6 +25,7 @@ export interface Source {
   ) => Conversion | undefined;
   /** The name of the compose project, if there is one. */
   readonly projectName: string | undefined;
+  readonly projectFolder: string | undefined;
   /** The keys of the services to apply. Undefined for all. */
   readonly selected: readonly string[] | undefined;
   /** Returns the same files, with the variables that are kept in the cluster. */
@@ -77,6 +78,7 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
     manifests,
     convert: (target, known) => loaded && convertProject(loaded, { ...known, target }),
     projectName: project?.name,
+    projectFolder: project?.directory,
     selected,
     withSecrets: (secrets) => sourceOf(load([...secrets, ...own])),
     imageFolders: imageFolders(project === undefined ? others : [project.directory, ...others]),

@@ -1,5 +1,7 @@
 import { Command, Option } from "commander";
 import { type ComposeOptions, withComposeOptions } from "../../compose/read.ts";
+import { containerOf } from "../../docker/container.ts";
+import { downInDocker, purgeInDocker } from "../../docker/driver.ts";
 import { cliError } from "../../errors/problem.ts";
 import { localClusterAt } from "../../local/api.ts";
 import { down, purge } from "../../local/down.ts";
@@ -77,11 +79,13 @@ async function stopCluster({ cluster = "local", purge: isPurged }: DownOptions):
       return printLine(`there is no local cluster "${cluster}"`);
     }
     requireControl(cluster);
+    const isInDocker = plan.shape.driver === "docker";
     if (!isPurged) {
-      await down(plan, createProgress());
-      return printLine(`cluster ${plan.name} is stopped. Its data stays in ${plan.dir}; ./tri up restarts it`);
+      await (isInDocker ? downInDocker : down)(plan, createProgress());
+      const place = isInDocker ? `the Docker volume ${containerOf(plan)}` : plan.dir;
+      return printLine(`cluster ${plan.name} is stopped. Its data stays in ${place}; ./tri up restarts it`);
     }
-    await purge(plan, createProgress());
+    await (isInDocker ? purgeInDocker : purge)(plan, createProgress());
     const caches =
       installedRelease() === undefined ? "and the caches of this checkout (.tools, .build, node_modules) " : "";
     printLine(`cluster ${plan.name} is deleted, including its data. Installed packages ${caches}stay`);

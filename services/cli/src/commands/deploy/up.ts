@@ -1,5 +1,6 @@
 import { Command, Option } from "commander";
 import { printReport } from "../../compose/report.ts";
+import { upInDocker } from "../../docker/driver.ts";
 import { DRIVERS, apiAddressOf, kubeconfigPath } from "../../local/cluster-plan.ts";
 import { buildImages, loadEverywhere, permittedFolders } from "../../local/folder-images.ts";
 import { withClusterLock } from "../../local/guards.ts";
@@ -7,6 +8,7 @@ import { up } from "../../local/up.ts";
 import { createProgress } from "../../progress.ts";
 import { defaultDataDir } from "../../service-settings.ts";
 import { pushArchives } from "../../stack/deploy.ts";
+import { expectedMounts } from "../../stack/mounts.ts";
 import { type Source, readSource } from "../../stack/source.ts";
 import { withClient } from "../options/access-options.ts";
 import { applyFiles } from "./apply.ts";
@@ -70,15 +72,19 @@ async function run(options: UpOptions & ApplyOptions): Promise<void> {
   progress.note(line);
   const archives = await withClusterLock(options.cluster, async () => {
     const folders = permittedFolders(source.imageFolders, options, progress);
-    const [plan, built] = await Promise.all([up({ ...options, driver }, progress), buildImages(folders, progress)]);
-    await loadEverywhere(plan, built, progress);
+    const started =
+      driver === "docker"
+        ? upInDocker({ ...options, driver }, expectedMounts(source), progress)
+        : up({ ...options, driver }, progress);
+    const [plan, built] = await Promise.all([started, buildImages(folders, progress)]);
+    if (driver !== "docker") await loadEverywhere(plan, built, progress);
     process.stdout.write(`cluster ${plan.name} is ready at ${apiAddressOf(plan)}\n`);
     process.stdout.write(`export KUBECONFIG=${kubeconfigPath(plan)}\n`);
     return built;
   });
   if (options.file === undefined) return;
   await withClient({ cluster: options.cluster, dataDir: DATA_DIR }, async (access) => {
-    // The nodes already have the images. Push anyway, to register them for nodes that join later.
+    // Native nodes already have the images. Push anyway, to register them for nodes that join later.
     await pushArchives(access, archives, progress);
     await deployFiles(access, source, { ...options, progress, waitsForManifests: true });
   });

@@ -2,6 +2,7 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { processesIn } from "@trireme/machine";
 import { Command, Option } from "commander";
+import { downInDocker, purgeInDocker } from "../../docker/driver.ts";
 import { requireRootFor } from "../../doctor/root.ts";
 import { cliError } from "../../errors/problem.ts";
 import type { ClusterPlan } from "../../local/cluster-plan.ts";
@@ -66,7 +67,10 @@ async function removeEverything(
   deletesData: boolean,
 ): Promise<void> {
   const progress = createProgress();
-  for (const plan of clusters) await withClusterLock(plan.name, () => (deletesData ? purge : down)(plan, progress));
+  for (const plan of clusters) {
+    const [stop, remove] = plan.shape.driver === "docker" ? [downInDocker, purgeInDocker] : [down, purge];
+    await withClusterLock(plan.name, () => (deletesData ? remove : stop)(plan, progress));
+  }
   const groups = await progress.step("services", stopUnits);
   for (const machine of machines) {
     await progress.step("processes and containers", () => stopMachine(machine));

@@ -51,7 +51,7 @@ export function planUplink(plan: ClusterPlan, env: Environment): Uplink {
 }
 
 /** Returns the port of a proxy on the loopback interface, otherwise undefined. The scheme is optional, as in Go. */
-function loopbackPortOf(proxy: string): number | undefined {
+export function loopbackPortOf(proxy: string): number | undefined {
   const url = URL.parse(proxy.includes("://") ? proxy : `http://${proxy}`);
   if (url === null || !/^(localhost|127(\.\d+){3}|0\.0\.0\.0)$/.test(url.hostname)) return undefined;
   return Number(url.port) || (DEFAULT_PORTS[url.protocol] ?? SOCKS_PORT);

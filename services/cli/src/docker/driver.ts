@@ -1,0 +1,99 @@
+/** The driver docker: a native local cluster in one privileged container. Only its volume outlasts `down`. */
+import { hash } from "node:crypto";
+import { existsSync, readdirSync, rmSync, rmdirSync } from "node:fs";
+import { cliError } from "../errors/problem.ts";
+import { type UpOptions, choosePlan } from "../local/choose-plan.ts";
+import type { ClusterPlan, ClusterShape } from "../local/cluster-plan.ts";
+import { readCredentials } from "../local/docker-credentials.ts";
+import { STATE_ROOT, readCluster } from "../local/state.ts";
+import type { Progress } from "../progress.ts";
+import { run } from "../shell.ts";
+import {
+  GUEST,
+  containerOf,
+  copyClientFiles,
+  docker,
+  execCommand,
+  inspectContainer,
+  proxyVariables,
+  runAttached,
+  runOptions,
+} from "./container.ts";
+import { ensureForwarder, waitForForwarderExit } from "./forwarder.ts";
+import { ensureImage, removeImages } from "./image.ts";
+import { type Mounts, chooseShares, readShares, writeShares } from "./shares.ts";
+
+/** The input of the action `up` of main.ts. */
+export interface UpRequest {
+  readonly shape: ClusterShape;
+  /** Registry credentials. Their helpers run only on this machine. */
+  readonly auths: object;
+}
+
+const MODULES = "/lib/modules";
+const SHUTDOWN_MS = 120_000;
+
+/** Creates and starts what is missing of the container, its cluster and the forwarder. */
+export async function upInDocker(options: UpOptions, mounts: Mounts, progress: Progress): Promise<ClusterPlan> {
+  const plan = await choosePlan(options);
+  const { name, shape } = plan;
+  for (const variable of shape.offline ? [] : proxyVariables().onLoopback) {
+    progress.note(`warning: ${variable} is not used, because a container cannot reach this machine's 127.0.0.1`);
+  }
+  await ensureContainer(plan, mounts, progress);
+  const request: UpRequest = { shape, auths: shape.offline ? {} : await readCredentials(process.env, progress.note) };
+  const command = execCommand(plan, ["start-host", "local", ...GUEST, "up", name], ["--interactive"]);
+  if ((await runAttached(command, JSON.stringify(request))) !== 0) {
+    throw cliError("program-failed", "the cluster did not start in its container; the reason is above", {
+      place: `container ${containerOf(plan)}`,
+      fix: `the paths above are in the container: \`docker exec -it ${containerOf(plan)} bash\``,
+    });
+  }
+  await copyClientFiles(plan);
+  await progress.step("port forwarder", () => ensureForwarder(readCluster(name)));
+  return readCluster(name);
+}
+
+/** Replaces the container unless it runs with the current image and shares. */
+async function ensureContainer(plan: ClusterPlan, mounts: Mounts, progress: Progress): Promise<void> {
+  const name = containerOf(plan);
+  const shares = chooseShares(readShares(plan), mounts, progress.note);
+  const image = await ensureImage(name, progress);
+  const spec = hash("sha256", JSON.stringify([image, shares]));
+  const found = await inspectContainer(plan);
+  if (!found?.isRunning || found.spec !== spec) {
+    if (found?.isRunning) progress.note("the cluster restarts, because its programs or shared folders have changed");
+    await downInDocker(plan, progress);
+    // On other systems, the path refers to the virtual machine of the engine.
+    const modules = process.platform !== "linux" || existsSync(MODULES) ? [`--volume=${MODULES}:${MODULES}:ro`] : [];
+    const options = [...runOptions(name, spec, Object.keys(shares)), ...modules];
+    await progress.step(`container ${name}`, () => docker("run", ...options, image));
+  }
+  writeShares(plan, shares);
+  await removeImages(name, image);
+}
+
+/** Stops the cluster and removes its container. */
+export async function downInDocker(plan: ClusterPlan, progress: Progress): Promise<void> {
+  const found = await inspectContainer(plan);
+  await progress.step("processes and containers", async () => {
+    if (found?.isRunning) {
+      const { code, stderr } = await run(execCommand(plan, ["tri", "down", "--all"]), "", { timeout: SHUTDOWN_MS });
+      if (code !== 0) progress.note(`warning: the cluster is killed, because it failed to stop: ${stderr.trim()}`);
+    }
+    // --volumes applies only to volumes without a name.
+    if (found !== undefined) await docker("rm", "--force", "--volumes", containerOf(plan));
+    await waitForForwarderExit(plan);
+  });
+}
+
+/** Deletes the cluster. The mounts of shared folders have ended with the container before any file is deleted. */
+export async function purgeInDocker(plan: ClusterPlan, progress: Progress): Promise<void> {
+  await downInDocker(plan, progress);
+  await progress.step("volume and image", async () => {
+    await docker("volume", "rm", "--force", containerOf(plan));
+    await removeImages(containerOf(plan));
+  });
+  rmSync(plan.dir, { recursive: true });
+  if (readdirSync(STATE_ROOT).length === 0) rmdirSync(STATE_ROOT);
+}

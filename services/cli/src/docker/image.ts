@@ -1,0 +1,67 @@
+import { createHash } from "node:crypto";
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { Readable } from "node:stream";
+import { REQUIRED_PROGRAMS } from "@trireme/machine";
+import { pack } from "tar-stream";
+import { cliError } from "../errors/problem.ts";
+import { repoRoot } from "../machine/programs.ts";
+import type { Progress } from "../progress.ts";
+import { run } from "../shell.ts";
+import { INSIDE, docker, proxyVariables } from "./container.ts";
+
+const PACKAGES = new Set([
+  ...REQUIRED_PROGRAMS.map(({ debianPackage }) => debianPackage),
+  ...["busybox-static", "ca-certificates", "kmod", "mount", "restic", "slirp4netns", "tini"],
+]);
+
+/** The lines of a failed build that are shown. */
+const LOG_LINES = 15;
+
+/** Returns the files of the build context, by name. */
+function readContext(): [name: string, content: Buffer][] {
+  const bundles = globSync(["*.{js,mjs}", "cli/*.mjs", "ui/**/*.*"], { cwd: join(repoRoot(), ".build") }).toSorted();
+  const sources = {
+    Dockerfile: "deploy/images/hosts/local.Dockerfile",
+    "root/usr/local/bin/start-host": "deploy/images/hosts/start.sh",
+    "root/usr/local/bin/tri": "deploy/images/hosts/tri.sh",
+    ...Object.fromEntries(bundles.map((file) => [`root${INSIDE.bundles}/${file}`, `.build/${file}`])),
+  };
+  return Object.entries(sources).map(([name, source]) => [name, readFileSync(join(repoRoot(), source))]);
+}
+
+/** Builds the container's image unless it exists, and returns its name. The tag is a digest of the inputs. */
+export async function ensureImage(repository: string, progress: Progress): Promise<string> {
+  const base = process.env.TRIREME_BASE_IMAGE;
+  const files = readContext();
+  const digest = createHash("sha256").update(base ?? "");
+  for (const [name, content] of files) digest.update(name).update(content);
+  const image = `${repository}:${digest.digest("hex").slice(0, 12)}`;
+  if ((await listImages(repository)).includes(image)) return image;
+
+  const context = pack();
+  for (const [name, content] of files) context.entry({ name, mode: 0o755 }, content);
+  context.finalize();
+  const args = [`PACKAGES=${[...PACKAGES].join(" ")}`, ...(base ? [`BASE=${base}`] : []), ...proxyVariables().usable];
+  const command = ["docker", "build", "--force-rm", `--tag=${image}`, ...args.map((one) => `--build-arg=${one}`), "-"];
+  await progress.step("docker build", async () => {
+    const { code, stdout, stderr } = await run(command, Readable.from(context));
+    if (code === 0) return;
+    for (const line of `${stdout}${stderr}`.trim().split("\n").slice(-LOG_LINES)) progress.note(line);
+    throw cliError("setup-failed", "failed to build the image of the cluster's container; the output is above", {
+      place: "docker build",
+      fix: "let Docker reach its registry and Debian's mirror, or set TRIREME_BASE_IMAGE (see docs/docker.md)",
+    });
+  });
+  return image;
+}
+
+function listImages(repository: string): Promise<string[]> {
+  return docker("images", "--format={{.Repository}}:{{.Tag}}", repository);
+}
+
+/** Removes the images of a cluster, other than `kept`. */
+export async function removeImages(repository: string, kept?: string): Promise<void> {
+  const others = (await listImages(repository)).filter((image) => image !== kept);
+  if (others.length > 0) await docker("rmi", ...others);
+}

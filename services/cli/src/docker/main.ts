@@ -1,0 +1,65 @@
+/** `docker.mjs ACTION CLUSTER`: the processes of the driver docker. All but `forward` run in the container. */
+import { once } from "node:events";
+import { existsSync, readFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { Duplex } from "node:stream";
+import { writePrivateFile } from "@trireme/pki";
+import { reportFailure } from "../errors/report.ts";
+import { choosePlan } from "../local/choose-plan.ts";
+import { withClusterLock } from "../local/guards.ts";
+import { balancerConfigOf } from "../local/processes.ts";
+import { findCluster, readCluster, writeShape } from "../local/state.ts";
+import { up } from "../local/up.ts";
+import { createProgress } from "../progress.ts";
+import { CLIENT_FILES, INSIDE } from "./container.ts";
+import type { UpRequest } from "./driver.ts";
+import { forward } from "./forwarder.ts";
+import { serveTunnel } from "./tunnel.ts";
+
+const ACTIONS: Readonly<Record<string, (cluster: string) => Promise<unknown>>> = {
+  forward: (cluster) => forward(readCluster(cluster)),
+
+  async up(cluster) {
+    // `docker exec` forwards no signals, but the input ends if the caller is interrupted.
+    const input = createInterface(process.stdin).on("close", () => process.exit(1));
+    const [line] = (await once(input, "line")) as [string];
+    const { shape, auths } = JSON.parse(line) as UpRequest;
+    const { servers, nodes, small, offline, httpsPort, grpcPort } = shape;
+    const options = {
+      cluster,
+      servers,
+      nodes,
+      small,
+      offline,
+      online: !offline || undefined,
+      driver: "native",
+    } as const;
+    writePrivateFile(`${INSIDE.docker}/config.json`, JSON.stringify({ auths }));
+    await withClusterLock(cluster, async () => {
+      // The subnet must be free in the container, and the ports outside of it.
+      if (findCluster(cluster) === undefined) writeShape({ ...(await choosePlan(options)).shape, httpsPort, grpcPort });
+      await up(options, createProgress());
+    });
+  },
+
+  export(cluster) {
+    const { dir, shape } = readCluster(cluster);
+    const files = CLIENT_FILES.map((file) => readFileSync(`${dir}/${file}`, "utf8"));
+    return new Promise((resolve) => process.stdout.write(JSON.stringify({ shape, files }), resolve));
+  },
+
+  tunnel(cluster) {
+    const file = balancerConfigOf(readCluster(cluster)).nodePortsFile;
+    const connection = Duplex.from({ readable: process.stdin, writable: process.stdout });
+    serveTunnel(connection, () => (existsSync(file) ? readFileSync(file, "utf8") : "{}\n"));
+    return once(process.stdin, "end");
+  },
+};
+
+const [action = "", name = ""] = process.argv.slice(2);
+try {
+  await ACTIONS[action]!(name);
+} catch (thrown) {
+  process.exitCode = reportFailure(thrown, "tri up");
+}
+process.exit();

@@ -1,0 +1,91 @@
+/**
+ * Carries TCP connections from this machine's loopback interface to that of the container, as HTTP/2 streams on one
+ * connection: the input and output of a `docker exec`. `POST /PORT` is a connection. `GET /` streams the balancer's
+ * ports, one line of JSON for each change.
+ */
+import { once } from "node:events";
+import { type ClientHttp2Session, type Http2Stream, connect as connectHttp2, performServerHandshake } from "node:http2";
+import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
+import { createInterface } from "node:readline";
+import type { Duplex } from "node:stream";
+
+/** For each published port, the port on 127.0.0.1 that serves it. */
+export type PortMap = Readonly<Record<string, number>>;
+
+const LOCALHOST = "127.0.0.1";
+const POLL_MS = 200;
+/** For each port. */
+const MAX_CONNECTIONS = 4_096;
+/** Memory is in megabytes. Clients may reset connections at any rate, which HTTP/2 would treat as an attack. */
+const SESSION = { maxSessionMemory: 1_024, streamResetBurst: 2 ** 30, streamResetRate: 2 ** 30 };
+/** Without root, a port below 1024 is served at this offset. Browsers block port 10080. */
+const LOW_PORT_OFFSET = 20_000;
+
+/** Copies both directions, each until its own end. A failure on one side resets the other. */
+function splice(socket: Socket, stream: Http2Stream): void {
+  const reset = (): void =>
+    void (socket.connecting || socket.writableEnded ? socket.destroy() : socket.resetAndDestroy());
+  socket.on("error", (error) => stream.destroy(error));
+  stream.on("error", reset).on("aborted", reset);
+  socket.pipe(stream).pipe(socket);
+}
+
+/** Serves the container's end. `readPorts` returns a {@link PortMap} as a line of JSON. */
+export function serveTunnel(connection: Duplex, readPorts: () => string): void {
+  performServerHandshake(connection, SESSION).on("stream", (stream, headers) => {
+    if (stream.closed) return void stream.on("error", () => undefined); // The client has already reset it.
+    stream.respond();
+    const port = Number(headers[":path"]?.slice(1));
+    if (port > 0) return splice(connect({ host: LOCALHOST, port, allowHalfOpen: true, noDelay: true }), stream);
+    let sent = "";
+    const timer = setInterval(() => {
+      const line = readPorts();
+      if (line !== sent) stream.write((sent = line));
+    }, POLL_MS);
+    stream.on("close", () => clearInterval(timer));
+  });
+}
+
+/** This machine's end. */
+export class Tunnel {
+  readonly #session: ClientHttp2Session;
+
+  constructor(connection: Duplex) {
+    this.#session = connectHttp2("http://container", { ...SESSION, createConnection: () => connection });
+  }
+
+  /** Listens on the first of the ports that is available, and forwards to the container's port `target()`. */
+  async listen([port, ...others]: readonly number[], target: () => number): Promise<Server> {
+    const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
+      splice(socket, this.#session.request({ ":method": "POST", ":path": `/${target()}` })),
+    );
+    server.maxConnections = MAX_CONNECTIONS;
+    try {
+      await once(server.listen(port, LOCALHOST), "listening");
+      return server;
+    } catch (thrown) {
+      if (others.length === 0) throw thrown;
+      return this.listen(others, target);
+    }
+  }
+
+  /** Forwards the published ports until the tunnel closes. Like the balancer, it moves a port that is taken. */
+  async follow(publish: (ports: PortMap) => void): Promise<void> {
+    const servers = new Map<string, Server>();
+    let inside: PortMap = {};
+    const targetOf = (key: string) => (): number => inside[key]!;
+    for await (const line of createInterface(this.#session.request({ ":path": "/" }))) {
+      inside = JSON.parse(line) as PortMap;
+      for (const [key, server] of servers) {
+        if (key in inside) continue;
+        server.close();
+        servers.delete(key);
+      }
+      for (const key of Object.keys(inside).filter((one) => !servers.has(one))) {
+        const port = Number(key);
+        servers.set(key, await this.listen([port, ...(port < 1024 ? [port + LOW_PORT_OFFSET] : []), 0], targetOf(key)));
+      }
+      publish(Object.fromEntries([...servers].map(([key, server]) => [key, (server.address() as AddressInfo).port])));
+    }
+  }
+}

@@ -1,0 +1,32 @@
+/** The paths of this machine that an application needs in the container of the driver docker. */
+import type { Conversion } from "@trireme/compose";
+import type { Access } from "../access/access.ts";
+import { type Mounts, checkMounts, hostPathsIn, readShares } from "../docker/shares.ts";
+import { localClusterOf } from "../local/api.ts";
+import type { ManifestObject } from "../manifests/parse.ts";
+import type { Progress } from "../progress.ts";
+import type { Source } from "./source.ts";
+
+function mountsOf(manifests: readonly ManifestObject[], conversion: Conversion | undefined): Mounts {
+  return {
+    binds: conversion?.volumes.flatMap(({ folder }) => folder?.path ?? []) ?? [],
+    hostPaths: hostPathsIn([manifests.map(({ object }) => object), conversion?.objects]),
+  };
+}
+
+/** Returns the mounts that the files have on a new local cluster. */
+export function expectedMounts({ convert, manifests, projectFolder }: Source): Mounts {
+  const storage = { claims: [], workloads: [], machine: { node: undefined, canShare: true } };
+  return { ...mountsOf(manifests, convert("local", { storage })), project: projectFolder };
+}
+
+/** Throws if the cluster is in a container that lacks the folder of a bind mount. */
+export function checkSharedMounts(
+  access: Access,
+  manifests: readonly ManifestObject[],
+  conversion: Conversion | undefined,
+  progress: Progress,
+): void {
+  const plan = localClusterOf(access);
+  if (plan?.shape.driver === "docker") checkMounts(readShares(plan), mountsOf(manifests, conversion), progress.note);
+}
