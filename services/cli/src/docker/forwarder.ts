@@ -2,7 +2,6 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, openSync } from "node:fs";
-import { Duplex } from "node:stream";
 import { writePrivateFile } from "@trireme/pki";
 import { cliError } from "../errors/problem.ts";
 import { waitForLock } from "../local/choose-plan.ts";
@@ -51,7 +50,7 @@ export async function forward(plan: ClusterPlan): Promise<void> {
   const args = ["exec", "--interactive", containerOf(plan), ...GUEST, "tunnel", plan.name];
   const child = spawn("docker", args, { stdio: ["pipe", "pipe", "inherit"] });
   child.on("exit", (code) => process.exit(code ?? 1));
-  const tunnel = new Tunnel(Duplex.from({ readable: child.stdout, writable: child.stdin }));
+  const tunnel = new Tunnel(child.stdout, child.stdin);
   for (const port of [plan.shape.httpsPort, plan.shape.grpcPort]) await tunnel.listen([port], () => port);
   await tunnel.follow((ports) => {
     writePrivateFile(balancerConfigOf(plan).nodePortsFile, `${JSON.stringify(ports)}\n`);

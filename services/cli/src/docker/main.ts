@@ -2,7 +2,6 @@
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { Duplex } from "node:stream";
 import { writePrivateFile } from "@trireme/pki";
 import { reportFailure } from "../errors/report.ts";
 import { choosePlan } from "../local/choose-plan.ts";
@@ -50,8 +49,7 @@ const ACTIONS: Readonly<Record<string, (cluster: string) => Promise<unknown>>> =
 
   tunnel(cluster) {
     const file = balancerConfigOf(readCluster(cluster)).nodePortsFile;
-    const connection = Duplex.from({ readable: process.stdin, writable: process.stdout });
-    serveTunnel(connection, () => (existsSync(file) ? readFileSync(file, "utf8") : "{}\n"));
+    serveTunnel(process.stdin, process.stdout, () => (existsSync(file) ? readFileSync(file, "utf8") : "{}\n"));
     return once(process.stdin, "end");
   },
 };

@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { type ClientHttp2Session, type Http2Stream, connect as connectHttp2, performServerHandshake } from "node:http2";
 import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
-import type { Duplex } from "node:stream";
+import { Duplex, type Readable, Writable } from "node:stream";
 
 /** For each published port, the port on 127.0.0.1 that serves it. */
 export type PortMap = Readonly<Record<string, number>>;
@@ -21,6 +21,18 @@ const SESSION = { maxSessionMemory: 1_024, streamResetBurst: 2 ** 30, streamRese
 /** Without root, a port below 1024 is served at this offset. Browsers block port 10080. */
 const LOW_PORT_OFFSET = 20_000;
 
+/**
+ * Returns a connection whose writes complete at once. Node's HTTP/2 does not read during a write, so two ends that
+ * both write would deadlock. Flow control bounds what `output` buffers.
+ */
+function connectionOf(input: Readable, output: Writable): Duplex {
+  const write = (chunk: Buffer, _: unknown, done: () => void): void => {
+    output.write(chunk);
+    done();
+  };
+  return Duplex.from({ readable: input, writable: new Writable({ write }) });
+}
+
 /** Copies both directions, each until its own end. A failure on one side resets the other. */
 function splice(socket: Socket, stream: Http2Stream): void {
   const reset = (): void =>
@@ -31,8 +43,8 @@ function splice(socket: Socket, stream: Http2Stream): void {
 }
 
 /** Serves the container's end. `readPorts` returns a {@link PortMap} as a line of JSON. */
-export function serveTunnel(connection: Duplex, readPorts: () => string): void {
-  performServerHandshake(connection, SESSION).on("stream", (stream, headers) => {
+export function serveTunnel(input: Readable, output: Writable, readPorts: () => string): void {
+  performServerHandshake(connectionOf(input, output), SESSION).on("stream", (stream, headers) => {
     if (stream.closed) return void stream.on("error", () => undefined); // The client has already reset it.
     stream.respond();
     const port = Number(headers[":path"]?.slice(1));
@@ -50,8 +62,11 @@ export function serveTunnel(connection: Duplex, readPorts: () => string): void {
 export class Tunnel {
   readonly #session: ClientHttp2Session;
 
-  constructor(connection: Duplex) {
-    this.#session = connectHttp2("http://container", { ...SESSION, createConnection: () => connection });
+  constructor(input: Readable, output: Writable) {
+    this.#session = connectHttp2("http://container", {
+      ...SESSION,
+      createConnection: () => connectionOf(input, output),
+    });
   }
 
   /** Listens on the first of the ports that is available, and forwards to the container's port `target()`. */
