@@ -33,7 +33,7 @@ export async function setUpDockerHost(machine: TestMachine): Promise<void> {
 
 /** Returns a command that runs a script as the user, in the home folder and with the checkout's `tri` on PATH. */
 export function asUser(script: string): string {
-  const env = `HOME=/home/dev PATH=/home/dev/bin:${ROOT}:/usr/local/bin:/usr/bin TRIREME_BASE_IMAGE=${BASE_IMAGE} TRIREME_NO_BUILD=1`;
+  const env = `HOME=/home/dev PATH=/home/dev/bin:${ROOT}:/usr/local/bin:/usr/bin TRIREME_BASE_IMAGE=${BASE_IMAGE}`;
   const quoted = `'${script.replaceAll("'", String.raw`'\''`)}'`;
   return `cd /home/dev && setpriv --reuid dev --regid dev --init-groups env -i ${env} bash --norc -ec ${quoted}`;
 }
