@@ -82,7 +82,6 @@ export {
   type InstalledProgram,
   type Version,
   findCniFolder,
-  REQUIRED_PROGRAMS,
   findProgram,
   inspectPrograms,
   isOlder,

@@ -2,18 +2,15 @@ import { createHash } from "node:crypto";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Readable } from "node:stream";
-import { REQUIRED_PROGRAMS } from "@trireme/machine";
 import { pack } from "tar-stream";
 import { cliError } from "../errors/problem.ts";
 import { repoRoot } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
+import { CLUSTER_PROGRAMS, debianPackages } from "../setup/packages.ts";
 import { run } from "../shell.ts";
 import { INSIDE, docker, proxyVariables } from "./container.ts";
 
-const PACKAGES = new Set([
-  ...REQUIRED_PROGRAMS.map(({ debianPackage }) => debianPackage),
-  ...["busybox-static", "ca-certificates", "kmod", "mount", "restic", "slirp4netns", "tini"],
-]);
+const PACKAGES = [...debianPackages([...CLUSTER_PROGRAMS, "mount", "restic", "slirp4netns"]), "kmod", "tini"];
 
 /** The lines of a failed build that are shown. */
 const LOG_LINES = 15;
@@ -42,7 +39,7 @@ export async function ensureImage(repository: string, progress: Progress): Promi
   const context = pack();
   for (const [name, content] of files) context.entry({ name, mode: 0o755 }, content);
   context.finalize();
-  const args = [`PACKAGES=${[...PACKAGES].join(" ")}`, ...(base ? [`BASE=${base}`] : []), ...proxyVariables().usable];
+  const args = [`PACKAGES=${PACKAGES.join(" ")}`, ...(base ? [`BASE=${base}`] : []), ...proxyVariables().usable];
   const command = ["docker", "build", "--force-rm", `--tag=${image}`, ...args.map((one) => `--build-arg=${one}`), "-"];
   await progress.step("docker build", async () => {
     const { code, stdout, stderr } = await run(command, Readable.from(context));
