@@ -55,6 +55,6 @@ export async function forward(plan: ClusterPlan): Promise<void> {
   await tunnel.follow((ports) => {
     writePrivateFile(balancerConfigOf(plan).nodePortsFile, `${JSON.stringify(ports)}\n`);
     // Sending fails once `tri up` has exited.
-    process.send?.("ready", () => undefined);
+    process.send?.("ready", undefined, {}, () => undefined);
   });
 }
