@@ -1,4 +1,4 @@
-/** A machine with Debian's Docker engine, and a user who has nothing else. */
+/** A machine with Debian's Docker engine, and a user without root. */
 import { ROOT } from "../e2e/cluster.ts";
 import type { TestMachine } from "./lab.ts";
 
