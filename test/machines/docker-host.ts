@@ -1,5 +1,6 @@
 /** A machine with Debian's Docker engine, and a user without root. */
 import { ROOT } from "../e2e/cluster.ts";
+import { eventually } from "../e2e/process.ts";
 import type { TestMachine } from "./lab.ts";
 
 export const BASE_IMAGE = "base:1";
@@ -29,6 +30,7 @@ const SETUP = `set -e
 export async function setUpDockerHost(machine: TestMachine): Promise<void> {
   await machine.put(process.execPath, "/usr/local/bin/node");
   await machine.ok(SETUP, SLOW);
+  await eventually("the mirror listens", () => machine.ok("curl -fsI 127.0.0.1:3142/Packages"));
 }
 
 /** Returns a command that runs a script as the user, in the home folder and with the checkout's `tri` on PATH. */

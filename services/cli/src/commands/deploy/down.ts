@@ -1,7 +1,6 @@
 import { Command, Option } from "commander";
 import { type ComposeOptions, withComposeOptions } from "../../compose/read.ts";
 import { containerOf } from "../../docker/container.ts";
-import { downInDocker, purgeInDocker } from "../../docker/driver.ts";
 import { cliError } from "../../errors/problem.ts";
 import { localClusterAt } from "../../local/api.ts";
 import { down, purge } from "../../local/down.ts";
@@ -79,13 +78,14 @@ async function stopCluster({ cluster = "local", purge: isPurged }: DownOptions):
       return printLine(`there is no local cluster "${cluster}"`);
     }
     requireControl(cluster);
-    const isInDocker = plan.shape.driver === "docker";
+    // Loaded on demand, because it includes all of `up`.
+    const docker = plan.shape.driver === "docker" ? await import("../../docker/driver.ts") : undefined;
     if (!isPurged) {
-      await (isInDocker ? downInDocker : down)(plan, createProgress());
-      const place = isInDocker ? `the Docker volume ${containerOf(plan)}` : plan.dir;
+      await (docker?.downInDocker ?? down)(plan, createProgress());
+      const place = docker ? `the Docker volume ${containerOf(plan)}` : plan.dir;
       return printLine(`cluster ${plan.name} is stopped. Its data stays in ${place}; ./tri up restarts it`);
     }
-    await (isInDocker ? purgeInDocker : purge)(plan, createProgress());
+    await (docker?.purgeInDocker ?? purge)(plan, createProgress());
     const caches =
       installedRelease() === undefined ? "and the caches of this checkout (.tools, .build, node_modules) " : "";
     printLine(`cluster ${plan.name} is deleted, including its data. Installed packages ${caches}stay`);
