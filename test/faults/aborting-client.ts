@@ -49,7 +49,7 @@ export async function abortRepeatedly(endpoint: Endpoint, request: Request): Pro
 
 /**
  * Sends requests whose streams are closed before a server of this process emits them. A client causes that with a
- * burst of requests and resets, but only now and then, so the streams are closed directly.
+ * burst of requests and resets, but rarely, so the streams are closed directly.
  */
 export async function resetAtOnce(endpoint: Endpoint): Promise<void> {
   const reset = (message: unknown): unknown => (message as { stream: Duplex }).stream.destroy();

@@ -29,6 +29,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/node-agent/src/storage/volumes/files.test.ts": ["root"],
   "services/node-agent/src/storage/volumes/volumes.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/ingress/haproxy.test.ts": ["haproxy"],
+  "test/tidy/shell.test.ts": ["shellcheck"],
   "test/tidy/tidy.test.ts": ["git"],
 
   "test/integration/": CLUSTER,
@@ -52,7 +53,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/observability/scrape.test.ts": [...E2E, "prometheus"],
   "test/e2e/operations/": [...E2E, "git", "mkfs.ext4", "restic"],
   "test/e2e/operations/as-typed.test.ts": [...E2E, "mount", "slirp4netns"],
-  "test/e2e/operations/readme-tour.test.ts": [...E2E, "prometheus"],
+  "test/e2e/operations/readme-tour.test.ts": [...E2E, "mount", "slirp4netns", "prometheus"],
   "test/e2e/pods/images.test.ts": [...E2E, "docker-registry"],
   "test/e2e/storage/": [...E2E, "restic"],
   "test/e2e/web/": [...E2E, ...BROWSER, "pebble", "restic"],
@@ -62,7 +63,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/machines/": LAB,
   "test/machines/laptop.test.ts": [...LAB, "dnsmasq", "slirp4netns"],
   "test/machines/release.test.ts": [...LAB, "qemu-aarch64"],
-  "test/machines/virtual-machine.test.ts": [...LAB, "mkfs.ext4", "qemu-system-x86_64"],
+  "test/machines/virtual-": [...LAB, "mkfs.ext4", "qemu-system-x86_64"],
 
   bounds: ["etcdctl"],
   conformance: E2E,

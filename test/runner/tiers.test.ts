@@ -9,10 +9,10 @@ const steps = (...words: string[]) => select(words).stages.flat(2);
 const items = (...words: string[]): string[] => steps(...words).flatMap((step) => step.items);
 const full = items("full");
 
-it("runs every test file of the repository once in the full tier", () => {
+it("runs every test file of the repository but one once in the full tier", () => {
   const files = globSync("**/*.test.ts", { cwd: ROOT, exclude: ["**/node_modules/**"] });
   const scripts = ["bounds", "check", "faults", "fresh", "sim", "sim-control"];
-  expect(full.toSorted()).toEqual([...files, ...scripts].toSorted());
+  expect([...full, "test/machines/virtual-laptop.test.ts"].toSorted()).toEqual([...files, ...scripts].toSorted());
 });
 
 it("divides a tier into shards, each of which removes its cluster", () => {

@@ -28,7 +28,7 @@ const SHORT: Stages<Command> = [
       ["check"],
       ["tidy"],
       ["unit"],
-      files("integration", "control-plane", "proxy", "store-etcdctl"),
+      files("integration", "control-plane", "loopback", "proxy", "store-etcdctl"),
       files(
         "e2e",
         "clients/grpc",
@@ -38,6 +38,7 @@ const SHORT: Stages<Command> = [
         "local-cluster/purge",
         "local-cluster/up",
         "observability/scrape",
+        "operations/as-typed",
       ),
       ["chaos", "--fault", "kill the leader"],
     ],
@@ -45,16 +46,19 @@ const SHORT: Stages<Command> = [
   ],
 ];
 
+const IN_CONTAINERS = testFiles("machines").filter((file) => !file.includes("/virtual-"));
+
 /**
- * `tri test full`: every test but `soak`, which runs for an hour, and `conformance`, which needs Kubernetes' programs.
+ * `tri test full`: every test but `soak`, which runs for an hour, `conformance`, which needs Kubernetes' programs, and
+ * `machines/virtual-laptop`, which repeats `e2e/operations/as-typed` under emulation in a quarter of an hour.
  * A file runs in the first step that selects it. DESIGN.md explains which suites can run at the same time.
  */
 const FULL: Stages<Command> = [
   [[["check"], ["tidy"], ["unit"], ["bounds"]]],
-  [[["integration"], ["fresh"], ["faults", "--ci"], ["e2e", "test/e2e/operations/"]], [["machines"]]],
+  [[["integration"], ["fresh"], ["faults", "--ci"], ["e2e", "test/e2e/operations/"]], [["machines", ...IN_CONTAINERS]]],
   [
     [["e2e"], ["chaos"]],
-    [SIM_CONTROL, ["sim", "--ci"]],
+    [files("machines", "virtual-machine"), SIM_CONTROL, ["sim", "--ci"]],
   ],
 ];
 

@@ -35,12 +35,17 @@ const SHUTDOWN_MS = 120_000;
 
 /** Creates and starts what is missing of the container, its cluster and the forwarder. */
 export async function upInDocker(options: UpOptions, mounts: Mounts, progress: Progress): Promise<ClusterPlan> {
+  // A build that fails must not leave a cluster, whose driver could then not be changed.
+  const image = await ensureImage(
+    containerOf({ name: options.cluster, dir: `${STATE_ROOT}/${options.cluster}` }),
+    progress,
+  );
   const plan = await choosePlan(options);
   const { name, shape } = plan;
   for (const variable of shape.offline ? [] : proxyVariables().onLoopback) {
     progress.note(`warning: ${variable} is not used, because a container cannot reach this machine's 127.0.0.1`);
   }
-  await ensureContainer(plan, mounts, progress);
+  await ensureContainer(plan, image, mounts, progress);
   const request: UpRequest = { shape, auths: shape.offline ? {} : await readCredentials(process.env, progress.note) };
   const command = execCommand(plan, ["start-host", "local", ...GUEST, "up", name], ["--interactive"]);
   if ((await runAttached(command, JSON.stringify(request))) !== 0) {
@@ -55,10 +60,9 @@ export async function upInDocker(options: UpOptions, mounts: Mounts, progress: P
 }
 
 /** Replaces the container unless it runs with the current image and shares. */
-async function ensureContainer(plan: ClusterPlan, mounts: Mounts, progress: Progress): Promise<void> {
+async function ensureContainer(plan: ClusterPlan, image: string, mounts: Mounts, progress: Progress): Promise<void> {
   const name = containerOf(plan);
   const shares = chooseShares(readShares(plan), mounts, progress.note);
-  const image = await ensureImage(name, progress);
   const spec = hash("sha256", JSON.stringify([image, shares]));
   const found = await inspectContainer(plan);
   if (!found?.isRunning || found.spec !== spec) {

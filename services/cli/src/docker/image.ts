@@ -47,7 +47,9 @@ export async function ensureImage(repository: string, progress: Progress): Promi
     for (const line of `${stdout}${stderr}`.trim().split("\n").slice(-LOG_LINES)) progress.note(line);
     throw cliError("setup-failed", "failed to build the image of the cluster's container; the output is above", {
       place: "docker build",
-      fix: "let Docker reach its registry and Debian's mirror, or set TRIREME_BASE_IMAGE (see docs/docker.md)",
+      fix:
+        "let Docker reach its registry and Debian's mirror, or set TRIREME_BASE_IMAGE (see docs/docker.md); " +
+        "`--driver loopback` runs the servers without it",
     });
   });
   return image;
