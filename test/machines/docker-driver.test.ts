@@ -17,7 +17,7 @@ const SHOP = "/srv/projects/shop";
 const COMPOSE = `services:
   app:
     build: .
-    command: [sh, -c, "trap exit TERM; httpd -f -p 80 -h /www & wait"]
+    command: [sh, -c, "trap 'sleep 3; touch /kept/saved; exit' TERM; httpd -f -p 80 -h /www & wait"]
     ports: ["\${PORT:-8081}:80"]
     volumes: ["./data:/data", "kept:/kept"]
     develop: { watch: [{ action: sync, path: www, target: /www }] }
@@ -154,9 +154,11 @@ describe("a project outside of the home folder, with BuildKit", () => {
   });
 
   it("keeps the data through `down`, and through a crash of the container", async () => {
+    await inShop("tri exec app -- rm -f /kept/saved");
     expect(await ok(`tri down >&2; docker ps -aq; echo ${FORWARDER}`)).toBe("\n");
     await ok("tri up");
     await expectData();
+    expect(await inShop("tri exec app -- ls /kept")).toContain("saved");
     await ok(`docker kill ${CONTAINER}; tri up`);
     await expectData();
   });

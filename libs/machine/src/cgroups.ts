@@ -161,18 +161,19 @@ const TERMINATE_POLL_MS = 20;
 
 /**
  * Sends SIGTERM to the processes in `groups`, and waits up to `graceMs` until all but the ignored ones have exited.
- * Callers end the remaining ones with {@link killGroup}.
+ * Returns whether they have. Callers end the remaining ones with {@link killGroup}.
  */
 export async function terminateGroups(
   groups: readonly string[],
   graceMs: number,
   isIgnored: (pid: number) => boolean = () => false,
   roots = cgroupRoots(),
-): Promise<void> {
+): Promise<boolean> {
   for (const group of groups) signalGroup(group, "SIGTERM", roots);
   const deadline = performance.now() + graceMs;
   const hasExited = (group: string): boolean => [...processesIn(group, roots)].every(isIgnored);
   while (!groups.every(hasExited) && performance.now() < deadline) await sleep(TERMINATE_POLL_MS);
+  return groups.every(hasExited);
 }
 
 /** Kills processes in `group` until it is empty. Returns the pids of any that remain after two seconds. */

@@ -84,6 +84,7 @@ export async function downInDocker(plan: ClusterPlan, progress: Progress): Promi
     if (found?.isRunning) {
       const { code, stderr } = await run(execCommand(plan, ["tri", "down", "--all"]), "", { timeout: SHUTDOWN_MS });
       if (code !== 0) progress.note(`warning: the cluster is killed, because it failed to stop: ${stderr.trim()}`);
+      else for (const warning of stderr.match(/warning: .*/g) ?? []) progress.note(warning);
     }
     // --volumes applies only to volumes without a name.
     if (found !== undefined) await docker("rm", "--force", "--volumes", containerOf(plan));

@@ -2,6 +2,7 @@ import { rmSync } from "node:fs";
 import { killGroup, removeCgroup, removeEmptyCgroup, signalProcess, terminateGroups } from "@trireme/machine";
 import type { Progress } from "../progress.ts";
 import { run, runOk } from "../shell.ts";
+import { isSandbox } from "../uninstall/machine.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { removeCredentials } from "./docker-credentials.ts";
 import { teardownScript } from "./network/fabric-script.ts";
@@ -12,17 +13,21 @@ import { uplinkFile } from "./network/uplink.ts";
 import { killRecorded } from "./drivers/loopback.ts";
 import { STATE_ROOT } from "./state.ts";
 
-/** Time for containers to exit after SIGTERM. */
-const GRACE_MS = 1_000;
+/** Time for containers to exit after SIGTERM, in which a database saves its data. It is the default of a pod. */
+const GRACE_MS = 30_000;
+const PURGE_GRACE_MS = 1_000;
 
 /** Stops a local cluster and its containers. Data is preserved for the next `up`. */
-export async function down(plan: ClusterPlan, progress: Progress): Promise<void> {
+export async function down(plan: ClusterPlan, progress: Progress, graceMs = GRACE_MS): Promise<void> {
   if (plan.shape.driver === "loopback") {
     await stopKeeper(plan);
     for (const { dir } of [...plan.hosts, plan]) await killRecorded(dir);
     return;
   }
-  await progress.step("processes and containers", () => stopAll(plan));
+  const hasExited = await progress.step("processes and containers", () => stopAll(plan, graceMs));
+  if (!hasExited && graceMs === GRACE_MS) {
+    progress.note(`warning: killed the containers that still ran ${graceMs / 1000} s after SIGTERM`);
+  }
   await progress.step("mounts and network", async () => {
     for (const host of plan.hosts) await clearVolatileState(host);
     await run(["sh"], teardownScript(plan));
@@ -34,7 +39,7 @@ export async function down(plan: ClusterPlan, progress: Progress): Promise<void>
 
 /** Stops a local cluster and deletes all its files. */
 export async function purge(plan: ClusterPlan, progress: Progress): Promise<void> {
-  await down(plan, progress);
+  await down(plan, progress, PURGE_GRACE_MS);
   await unmountBelow(plan.dir);
   // Use rm, because Node.js fails to delete very deep directory trees, which containers can create.
   await runOk(["rm", "-rf", "--one-file-system", plan.dir]);
@@ -44,14 +49,16 @@ export async function purge(plan: ClusterPlan, progress: Progress): Promise<void
   await removeSharedFolders();
 }
 
-async function stopAll(plan: ClusterPlan): Promise<void> {
+/** Returns whether all containers have exited within `graceMs`. */
+async function stopAll(plan: ClusterPlan, graceMs: number): Promise<boolean> {
   await stopKeeper(plan);
   await killGroup(localCgroup(plan));
   // Kill supervisors and agents first, so that they cannot restart anything.
   for (const host of plan.hosts) killSupervisors(host);
   const pods = plan.hosts.map(({ cgroup }) => `${cgroup}/pods`);
-  await terminateGroups(pods, GRACE_MS);
+  const hasExited = await terminateGroups(pods, graceMs, isSandbox);
   await killGroup(plan.cgroup);
+  return hasExited;
 }
 
 function killSupervisors(host: HostPlan): void {

@@ -57,12 +57,16 @@ export async function removeUnits(groups: readonly string[]): Promise<void> {
   await runOk(["systemctl", "reset-failed", "trireme-*"]);
 }
 
+/** Returns whether a process is the sandbox of a pod, which ignores SIGTERM. */
+export function isSandbox(pid: number): boolean {
+  return commandOf(pid)[0] === "/pause";
+}
+
 /** Ends the processes and containers of a machine, and removes its cgroups and mounts. Its data stays. */
 export async function stopMachine({ dir, cgroup }: Installation): Promise<void> {
   await stopProcesses(dir, PROCESSES);
   const pods = `${cgroup}/pods`;
-  // The sandboxes ignore the signal.
-  await terminateGroups([pods], GRACE_MS, (pid) => commandOf(pid)[0] === "/pause");
+  await terminateGroups([pods], GRACE_MS, isSandbox);
   await stopProcesses(dir, ["containerd"]);
   await destroyCgroup(pods);
   const helpers = helpersOf(dir).flatMap((pid) => processIdOf(pid) ?? []);
