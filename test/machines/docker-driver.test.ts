@@ -183,4 +183,11 @@ describe("a project outside of the home folder, with BuildKit", () => {
     expect(await ok(LEFTOVERS)).toBe(before);
     expect(await inShop("cat data/*")).toBe("host\npod\n");
   });
+
+  it("reports a missing volume instead of starting an empty cluster", async () => {
+    await ok("tri up --small; tri down; docker volume prune --all --force");
+    for (const command of ["tri up", "tri down"]) await expect(ok(command)).rejects.toThrow("does not have the data");
+    expect(await ok("tri down --purge")).toContain("no data was deleted");
+    expect(await ok(LEFTOVERS)).toBe(before);
+  });
 });

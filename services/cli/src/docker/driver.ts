@@ -3,9 +3,9 @@ import { hash } from "node:crypto";
 import { existsSync, readdirSync, rmSync, rmdirSync } from "node:fs";
 import { cliError } from "../errors/problem.ts";
 import { type UpOptions, choosePlan } from "../local/choose-plan.ts";
-import type { ClusterPlan, ClusterShape } from "../local/cluster-plan.ts";
+import { type ClusterPlan, type ClusterShape, kubeconfigPath } from "../local/cluster-plan.ts";
 import { readCredentials } from "../local/docker-credentials.ts";
-import { STATE_ROOT, readCluster } from "../local/state.ts";
+import { STATE_ROOT, findCluster, readCluster } from "../local/state.ts";
 import type { Progress } from "../progress.ts";
 import { run } from "../shell.ts";
 import {
@@ -33,8 +33,26 @@ export interface UpRequest {
 const MODULES = "/lib/modules";
 const SHUTDOWN_MS = 120_000;
 
+/** Returns whether the cluster has run before, and the selected engine does not have its data. */
+export async function lacksVolume(plan: ClusterPlan): Promise<boolean> {
+  return existsSync(kubeconfigPath(plan)) && !(await docker("volume", "ls", "--quiet")).includes(containerOf(plan));
+}
+
+/** Throws if the volume is missing, which Docker would replace with an empty one. */
+export async function requireVolume(plan: ClusterPlan): Promise<void> {
+  if (!(await lacksVolume(plan))) return;
+  throw cliError("no-cluster", `this Docker engine does not have the data of cluster "${plan.name}"`, {
+    place: `volume ${containerOf(plan)}`,
+    fix:
+      "select the engine that has it (`docker context ls`, DOCKER_HOST); " +
+      `if the volume was removed, run ./tri down --purge --cluster ${plan.name}`,
+  });
+}
+
 /** Creates and starts what is missing of the container, its cluster and the forwarder. */
 export async function upInDocker(options: UpOptions, mounts: Mounts, progress: Progress): Promise<ClusterPlan> {
+  const found = findCluster(options.cluster);
+  if (found !== undefined) await requireVolume(found);
   // A build that fails must not leave a cluster, whose driver could then not be changed.
   const image = await ensureImage(
     containerOf({ name: options.cluster, dir: `${STATE_ROOT}/${options.cluster}` }),

@@ -81,11 +81,17 @@ async function stopCluster({ cluster = "local", purge: isPurged }: DownOptions):
     // Loaded on demand, because it includes all of `up`.
     const docker = plan.shape.driver === "docker" ? await import("../../docker/driver.ts") : undefined;
     if (!isPurged) {
+      await docker?.requireVolume(plan);
       await (docker?.downInDocker ?? down)(plan, createProgress());
       const place = docker ? `the Docker volume ${containerOf(plan)}` : plan.dir;
       return printLine(`cluster ${plan.name} is stopped. Its data stays in ${place}; ./tri up restarts it`);
     }
+    const lacksVolume = await docker?.lacksVolume(plan);
     await (docker?.purgeInDocker ?? purge)(plan, createProgress());
+    if (lacksVolume) {
+      const reason = `this Docker engine has no volume ${containerOf(plan)}`;
+      return printLine(`cluster ${plan.name} is removed, but no data was deleted: ${reason}`);
+    }
     const caches =
       installedRelease() === undefined ? "and the caches of this checkout (.tools, .build, node_modules) " : "";
     printLine(`cluster ${plan.name} is deleted, including its data. Installed packages ${caches}stay`);
