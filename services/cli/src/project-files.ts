@@ -45,7 +45,8 @@ export function confinedFiles(folders: readonly string[]): ProjectFiles {
     },
     stat(path) {
       const info = isStdin(path) ? SPECIAL : stat(path);
-      return info && { ...info, refusal: follow(path, confined).refusal };
+      const { real, refusal } = follow(path, confined);
+      return info && { ...info, refusal: refusal ?? mismatchOf(path, real) };
     },
     read(path) {
       if (isStdin(path)) return readInput("-");
@@ -87,6 +88,25 @@ function follow(path: string, folders: readonly string[]): { real: string; refus
     return target;
   };
   return { real: walk(".", resolve(path)), refusal };
+}
+
+/**
+ * Returns an error if the kernel, and so an image builder, resolves `path` to another file than `real`. That happens
+ * with a link's target that is not UTF-8, resolves to more than PATH_MAX bytes, or passes through /proc/PID/root.
+ */
+function mismatchOf(path: string, real: string): Error | undefined {
+  if (real === resolve(path) || INHERITED.test(path) || inodeOf(path) === inodeOf(real)) return undefined;
+  const place = printable(path);
+  return cliError("unsafe-file", `${place} has a link whose target cannot be checked`, { place });
+}
+
+function inodeOf(path: string): string | undefined {
+  try {
+    const { dev, ino } = fs.statSync(path, { bigint: true });
+    return `${dev}:${ino}`;
+  } catch {
+    return undefined; // Differs from that of any file.
+  }
 }
 
 function linkText(path: string): string | undefined {

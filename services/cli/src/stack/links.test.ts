@@ -101,6 +101,16 @@ it.each([
   expect(() => convert(service)).toThrow(OUTSIDE);
 });
 
+it("refuses a build context behind a link whose name is not UTF-8", ({ skip }) => {
+  skip(process.platform !== "linux", "other systems reject such names");
+  const name = Buffer.from([0xff]);
+  fs.symlinkSync("../../root", Buffer.concat([Buffer.from(at("site/")), name]));
+  fs.symlinkSync(name, at("site/b"));
+  // Node decodes the name as that of this folder.
+  put({ "site/\uFFFD/key": "KEY=public" });
+  expect(() => convert(`${SITE}, build: site/b`, "", true)).toThrow("has a link whose target cannot be checked");
+});
+
 it("mounts a folder that the administrator has moved to another disk", () => {
   put({ data: "-> ../root" });
   expect(convert("volumes: [./data:/data]", "", true).volumes).toMatchObject([{ folder: { path: at("data") } }]);
