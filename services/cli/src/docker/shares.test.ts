@@ -29,6 +29,11 @@ it("needs the target of a link", () => {
   expect(isShared(choose({ binds: [path] }), path)).toBe(true);
 });
 
+it("shares no system folder through a link", () => {
+  symlinkSync("/usr", `${home}/link`);
+  expect(Object.keys(choose({ binds: [`${home}/link`] }))).toEqual([home]);
+});
+
 it("detects a folder that was removed or replaced", () => {
   const shares = choose({ binds: [app] });
   renameSync(app, `${dir}/old`);

@@ -83,6 +83,10 @@ describe("fabricScript", () => {
     expect(removed.toSorted()).toEqual(made.toSorted());
   });
 
+  it("removes the unreachable route", () => {
+    expect(teardownScript(plan)).toContain("ip route del unreachable 172.30.7.0/24 metric 65535");
+  });
+
   it("sets a host's link down at the bridge", () => {
     expect(linkScript(plan, hostOf(plan, "node2"), "down")).toBe("ip -n tri-local-fabric link set node2 down\n");
   });

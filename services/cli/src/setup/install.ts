@@ -21,7 +21,7 @@ const UNITS: Readonly<Record<string, string>> = {
  * Installs the packages in its arguments without starting their services, and disables those in UNITS. It is one
  * script, so that it cleans up even if this process is killed. A policy file may be left from a power failure.
  */
-const INSTALL = `
+export const INSTALL = `
 policy=/usr/sbin/policy-rc.d
 if [ ! -e $policy ] || grep -q 'Written by tri' $policy; then
   trap 'rm -f $policy' EXIT

@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { createProgress } from "../progress.ts";
 import { isStale, stampFile } from "./checkout.ts";
+import { INSTALL } from "./install.ts";
 import { runStep } from "./step.ts";
 
 let root: string;
@@ -49,6 +50,8 @@ describe("the script tri", () => {
 
   it("installs nothing for a service", () => {
     expect(tri({ TRIREME_NO_BUILD: "1" }).stderr).toContain("this checkout is not built");
+    write("bin/node", "#!/bin/sh\necho v20.0.0");
+    expect(tri({ TRIREME_NO_BUILD: "1" }).stderr).toContain("this checkout is not built");
     expect(existsSync(join(root, "node_modules/.tri-stamp"))).toBe(false);
   });
 
@@ -70,6 +73,39 @@ it("rebuilds a target after a change of a source, or the loss of its output", ()
   touch(stampFile("bundles"), 300);
   rmSync(join(root, ".build/cli.mjs"));
   expect(isStale("bundles")).toBe(true);
+});
+
+it("keeps a target stale until its build succeeds", () => {
+  vi.stubEnv("TRIREME_ROOT", root);
+  write(".build/images/partial");
+  write("deploy/images/build.ts", "process.exit(process.env.CODE);");
+  for (const code of [1, 0]) {
+    vi.stubEnv("CODE", String(code));
+    expect(spawnSync(process.execPath, [join(import.meta.dirname, "build.ts"), "images"]).status).toBe(code);
+    expect(isStale("images")).toBe(code !== 0);
+  }
+});
+
+describe("the installation of packages", () => {
+  /** Returns the calls of apt-get and systemctl, each with the exit code of the policy at that time. */
+  function install(): string {
+    for (const name of ["apt-get", "systemctl"]) write(`bin/${name}`, '#!/bin/sh\n./policy-rc.d; echo "$? $*" >>calls');
+    const env = { PATH: `${root}/bin:${process.env.PATH}`, UNITS: "etcd" };
+    const args = ["-ec", INSTALL.replaceAll("/usr/sbin", "."), "sh", "etcd-server"];
+    expect(spawnSync("sh", args, { cwd: root, env }).status).toBe(0);
+    return readFileSync(join(root, "calls"), "utf8");
+  }
+
+  it("removes no package, and neither starts nor enables a service", () => {
+    expect(install()).toMatch(/^101 install .*--no-remove etcd-server\n101 disable etcd$/m);
+    expect(existsSync(join(root, "policy-rc.d"))).toBe(false);
+  });
+
+  it("keeps the administrator's policy", () => {
+    write("policy-rc.d", "exit 7");
+    install();
+    expect(readFileSync(join(root, "policy-rc.d"), "utf8")).toBe("exit 7");
+  });
 });
 
 it.each([

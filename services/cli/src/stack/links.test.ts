@@ -121,6 +121,11 @@ it("refuses a link out of a folder of manifests", () => {
   expect(() => readSource([at("site")], {})).toThrow(OUTSIDE);
 });
 
+it("does not read a device", () => {
+  put({ "../device": "-> /dev/null" });
+  expect(() => convert("env_file: ../device")).toThrow("is not a regular file");
+});
+
 it("follows links within a folder, and those of the machine", () => {
   put({
     "site/b/link": "-> ../a/key",

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { shortenWrites } from "../../testing/short-writes.ts";
-import { readSnapshotFile, writeSnapshotFile } from "./snapshot-file.ts";
+import { SnapshotReceiver, readSnapshotFile, writeSnapshotFile } from "./snapshot-file.ts";
 
 const conf = { voters: [9n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 const META = { index: 3, term: 1, conf };
@@ -21,6 +21,17 @@ it("completes short writes", async () => {
   const { file, bytes } = await write(Buffer.from("content"));
   expect(statSync(file).size).toBe(bytes);
   expect(await readSnapshotFile(file, () => {})).toEqual(META);
+});
+
+it("completes short writes of a received snapshot", async () => {
+  const { file } = await write(Buffer.from("content"));
+  const sent = readFileSync(file);
+  rmSync(file);
+  await shortenWrites();
+  const receiver = await SnapshotReceiver.create(dir, "received", () => {});
+  await receiver.push(sent);
+  await receiver.finish();
+  expect(readFileSync(file)).toEqual(sent);
 });
 
 it("leaves no file after a failure", async () => {
