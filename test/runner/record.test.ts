@@ -31,7 +31,8 @@ async function resultsFor(files: Record<string, string>): Promise<Record<string,
     items: Object.keys(files).filter((name) => name.includes(".test.")),
     args: ["--root", checkout(files), "--globals"],
     show: () => undefined,
-    report: (result) => (results[result.item.split(".")[0]!] = result),
+    // An interrupted run records only the first result of a file.
+    report: (result) => (results[result.item.split(".")[0]!] ??= result),
   });
   return results;
 }

@@ -1,6 +1,6 @@
 import { writeSync } from "node:fs";
 import { relative } from "node:path";
-import type { Reporter, SerializedError, TestModule } from "vitest/node";
+import type { Reporter, SerializedError, TestModule, Vitest } from "vitest/node";
 import { type Result, shorten } from "./results.ts";
 
 /** The pipe to the runner. */
@@ -8,8 +8,17 @@ const RESULTS_FD = 3;
 
 /** Sends each file's {@link Result} to the runner as a line of JSON, as soon as the file ends. */
 export default class ResultReporter implements Reporter {
+  #vitest!: Vitest;
+
+  onInit(vitest: Vitest): void {
+    this.#vitest = vitest;
+  }
+
+  /** Includes the file's unhandled errors so far. Otherwise an interrupted run would record it as passed. */
   onTestModuleEnd(file: TestModule): void {
-    send(file, []);
+    const errors = this.#vitest.state.getUnhandledErrors() as SerializedError[];
+    const own = errors.filter(({ VITEST_TEST_PATH: path }) => path === file.moduleId);
+    send(file, own);
   }
 
   /** Sends the results of files with unhandled errors again. An error that names no file fails all of them. */
