@@ -11,7 +11,7 @@ for dir in /proc/[0-9]*; do
   case $(tr '\0' ' ' <"$dir/cmdline" 2>/dev/null) in
     *trireme*|*containerd*|*nats-server*|*"/.build/"*) echo "$exe $(tr '\0\n' '  ' <"$dir/cmdline")" ;;
   esac
-done | grep -v machine-snapshot | grep -v -E 'vitest|\.build/cli\.mjs test|setup/main\.ts test|test/runner/|/tri test|test/sim/' | sort
+done | grep -v machine-snapshot | grep -v -E 'vitest|setup/main\.ts test|test/runner/|/tri test|test/sim/' | sort
 echo "== mounts"
 awk '{print $2, $3}' /proc/mounts | grep -v -E '^/tmp' | sort
 echo "== namespaces"

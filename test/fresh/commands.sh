@@ -52,6 +52,15 @@ repeat_up() {
     ! grep -E '^  (apt-get|downloading|installing|code from proto/|field descriptions|bundles) ' /tmp/up.log
 }
 
+# Uses a clone of its own, so that the first session still starts from nothing.
+without_root() {
+  useradd --create-home dev && cp -r /trireme /home/dev/clone && chown -R dev /home/dev/clone || return 1
+  HOME=/home/dev setpriv --reuid dev --regid dev --clear-groups bash -ec 'cd ~/clone
+    trap "./tri down --purge" EXIT
+    ./tri up
+    [ "$(./tri status | grep -c "nats [0-9]")" = 3 ]'
+}
+
 # Prints the network links of clusters. Other clusters of this machine may have some.
 links() { grep -oE '^ *tri[0-9]+:' /proc/net/dev || true; }
 links_before=$(links)
@@ -64,6 +73,8 @@ nothing_left() {
 }
 
 check "nothing is installed before" nothing_installed
+check "a user without root gets three servers with NATS" without_root
+check "nothing was installed for that user" nothing_installed
 check "${session[0]}" up
 check "the printed URL responds through the Service" responds
 check "a repeated ./tri up is fast and changes nothing" repeat_up

@@ -49,8 +49,8 @@ environment+=(TRIREME_OFFLINE=1)
 if [ -n "$registry" ]; then environment+=("npm_config_registry=$registry"); fi
 # Copy additional CA certificates.
 if [ -e "${NODE_EXTRA_CA_CERTS:-}" ]; then
-  cp --dereference "$NODE_EXTRA_CA_CERTS" "$ROOT/root/extra-ca.crt"
-  environment+=("NODE_EXTRA_CA_CERTS=/root/extra-ca.crt")
+  cp --dereference "$NODE_EXTRA_CA_CERTS" "$ROOT/etc/extra-ca.crt"
+  environment+=("NODE_EXTRA_CA_CERTS=/etc/extra-ca.crt")
 fi
 
 unshare --mount --pid --fork --kill-child --propagation private \

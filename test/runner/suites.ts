@@ -39,7 +39,7 @@ const CHECKS: readonly { readonly name: string; readonly command: readonly strin
   { name: "nothing unused", command: [...bin("knip/bin/knip.js"), "--no-progress"] },
 ];
 
-/** Command prefix that terminates a program when this process exits, so that a resumed run does not meet it. */
+/** Command prefix that terminates a program when this process exits, so that it cannot disturb a later run. */
 export const AS_CHILD = findProgram("setpriv") === undefined ? [] : ["setpriv", "--pdeathsig", "TERM"];
 
 const node = (path: string): readonly string[] => [process.execPath, join(ROOT, path)];

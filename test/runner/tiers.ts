@@ -65,7 +65,7 @@ const FULL: Stages<Command> = [
 export const HELP = `Usage: tri test [full] [--strict] [--resume] [--shard K/N]
        tri test SUITE [--strict] [--resume] [ARGS...]
 
-Runs the tests of CI, all tests ("full"), or one suite. Arguments go to the suite, such as a file name.
+Runs the tests of CI, the full tier, or one suite. Arguments go to the suite, such as a file name.
 As root on Debian, it installs the programs that these tests need. Tests that cannot run are left out and listed.
 
 Options:

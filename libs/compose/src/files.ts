@@ -9,8 +9,10 @@ export interface FileInfo {
   readonly refusal?: Error | undefined;
 }
 
-/** Read access to the files of a project. Paths are absolute. Only `read` refuses any symbolic link. */
+/** Read access to the files of a project. Paths are absolute. `read` refuses a link that leaves its folder. */
 export interface Files {
+  /** The folders that the cluster's pods mount, also those of other projects. */
+  readonly mounted?: readonly string[] | undefined;
   /** Returns undefined if the path does not exist. */
   stat(path: string): FileInfo | undefined;
   read(path: string): Uint8Array;

@@ -132,7 +132,8 @@ export function buildOf({ isPortable, project }: Context, { name, note, source }
   ];
   const file = build.given("dockerfile")?.text;
   const dockerfile = file !== undefined && context.startsWith("/") ? resolvePath(context, file) : file;
-  for (const path of [context, dockerfile ?? `${context}/Dockerfile`]) checked(path);
+  const defaults = ["Dockerfile", "Containerfile"].map((one) => `${context}/${one}`);
+  for (const path of [context, ...(dockerfile === undefined ? defaults : [dockerfile])]) checked(path);
   if (file?.endsWith(".in")) {
     build
       .require("dockerfile")

@@ -27,6 +27,8 @@ export interface ComposeOptions {
   readonly envFile?: readonly string[];
   readonly strict?: boolean;
   readonly secrets?: LoadOptions["secrets"];
+  /** The folders of the cluster's PersistentVolumes. */
+  readonly mounted?: readonly string[] | undefined;
   readonly report?: boolean;
 }
 
@@ -73,7 +75,10 @@ export function readProject(given: readonly string[], options: ComposeOptions): 
   const project = withCliErrors(() => {
     // The first pass only finds the mounted folders, which may contain files that it has read.
     const first = loadOptions(given, options);
-    return loadProject({ ...first, files: confinedFiles(foldersOf(loadProject(first))) });
+    return loadProject({
+      ...first,
+      files: { ...confinedFiles(foldersOf(loadProject(first))), mounted: options.mounted },
+    });
   });
   if (!isReservedName(project.name) || options.projectName !== undefined) return project;
   throw cliError(
@@ -142,7 +147,7 @@ function loadOptions(given: readonly string[], options: ComposeOptions): LoadOpt
   const envFiles = envFile?.map((file) => resolve(file));
   return {
     paths: [first, ...rest],
-    files: confinedFiles([dirname(first)]),
+    files: { ...confinedFiles([dirname(first)]), mounted: options.mounted },
     environment,
     name,
     profiles,

@@ -22,6 +22,8 @@ it("shares a project outside of the home folder only if it has bind mounts, and 
   expect(choose({}, shares)).toEqual(shares);
 });
 
+it("shares nothing for a hostPath", () => expect(Object.keys(choose({ hostPaths: [app] }))).toEqual([home]));
+
 it("needs the target of a link", () => {
   symlinkSync(app, `${home}/link`);
   const path = `${home}/link/missing`;

@@ -16,7 +16,7 @@ export interface Mounts {
   readonly project?: string | undefined;
   /** Bind mounts, which always refer to this machine. */
   readonly binds: readonly string[];
-  /** hostPath volumes, which may refer to the node's own files. */
+  /** hostPath volumes, which refer to the node's files. They add no share. */
   readonly hostPaths: readonly string[];
 }
 
@@ -44,17 +44,17 @@ export function isShared(shares: Shares, path: string): boolean {
 }
 
 /**
- * Returns the earlier shares with the home folder and the paths of `mounts`. Creates a missing folder that must be
+ * Returns the earlier shares with the home folder and the bind mounts. Creates a missing folder that must be
  * shared by itself, as Docker does.
  */
 export function chooseShares(earlier: Shares, mounts: Mounts, note: Progress["note"], home = homedir()): Shares {
   for (const path of Object.keys(earlier).filter((one) => !existsSync(one))) {
     note(`warning: ${path} no longer exists, so pods cannot mount it`);
   }
-  const { project, binds, hostPaths } = mounts;
+  const { project, binds } = mounts;
   // The whole project is shared, so that a further bind mount needs no restart.
   const projects = project !== undefined && binds.some((path) => isWithin(path, project)) ? [project] : [];
-  const existing = [home, ...Object.keys(earlier), ...projects, ...hostPaths].filter(existsSync);
+  const existing = [home, ...Object.keys(earlier), ...projects].filter(existsSync);
   const all = [...existing, ...binds].filter(canShare).flatMap(withTarget).toSorted();
   const outermost = all.filter((path) => !all.some((other) => other !== path && isWithin(path, other)));
   for (const path of outermost) if (!existsSync(path)) mkdirSync(path, { recursive: true });

@@ -24,7 +24,7 @@ export const INPUT_ERRORS = {
   "unsafe-file": {
     code: "Forbidden",
     title: "a file of the project leads out of its folder",
-    fix: "remove the link; if you created it, replace it with a copy, or name its target instead",
+    fix: "remove the link; if you created it, replace it with a copy, or name its target (for .env: --env-file)",
     details:
       "A pod can leave a symbolic link in a folder that it mounts. So a link in a mounted folder is followed only " +
       "within that folder, and any other link of a project only within the project's folder.",

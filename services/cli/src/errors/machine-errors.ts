@@ -137,7 +137,7 @@ export const MACHINE_ERRORS = {
     fix: "check the network, DNS and proxy settings of this machine, and run this command again",
     details:
       "The first run downloads Debian packages with apt, and Node and libraries from the npm registry. It uses " +
-      "apt's sources and the variables https_proxy, npm_config_registry and NODE_EXTRA_CA_CERTS.",
+      "apt's sources and the variables https_proxy and npm_config_registry. Only npm reads NODE_EXTRA_CA_CERTS.",
   },
   "setup-failed": {
     code: "InternalError",

@@ -2,7 +2,6 @@ import { rmSync } from "node:fs";
 import { killGroup, removeCgroup, removeEmptyCgroup, signalProcess, terminateGroups } from "@trireme/machine";
 import type { Progress } from "../progress.ts";
 import { run, runOk } from "../shell.ts";
-import { isSandbox } from "../uninstall/machine.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { removeCredentials } from "./docker-credentials.ts";
 import { teardownScript } from "./network/fabric-script.ts";
@@ -10,22 +9,24 @@ import { clearVolatileState, unmountBelow } from "./hosts.ts";
 import { hostPid, localCgroup, stopKeeper } from "./keeper.ts";
 import { removeIfEmpty, removeSharedFolders } from "./shared-folders.ts";
 import { uplinkFile } from "./network/uplink.ts";
-import { killRecorded } from "./drivers/loopback.ts";
+import { killByPidFiles } from "./drivers/loopback.ts";
+import { isSandbox } from "./runtime-leftovers.ts";
 import { STATE_ROOT } from "./state.ts";
 
 /** Time for containers to exit after SIGTERM, in which a database saves its data. It is the default of a pod. */
 const GRACE_MS = 30_000;
-const PURGE_GRACE_MS = 1_000;
+/** Docker's default. Data in bind mounts outlasts a purge. */
+const PURGE_GRACE_MS = 10_000;
 
 /** Stops a local cluster and its containers. Data is preserved for the next `up`. */
 export async function down(plan: ClusterPlan, progress: Progress, graceMs = GRACE_MS): Promise<void> {
   if (plan.shape.driver === "loopback") {
     await stopKeeper(plan);
-    for (const { dir } of [...plan.hosts, plan]) await killRecorded(dir);
+    for (const { dir } of [...plan.hosts, plan]) await killByPidFiles(dir);
     return;
   }
   const hasExited = await progress.step("processes and containers", () => stopAll(plan, graceMs));
-  if (!hasExited && graceMs === GRACE_MS) {
+  if (!hasExited) {
     progress.note(`warning: killed the containers that still ran ${graceMs / 1000} s after SIGTERM`);
   }
   await progress.step("mounts and network", async () => {

@@ -1,10 +1,12 @@
 import { cliError } from "../errors/problem.ts";
 import { requirePrivileges } from "../doctor/root.ts";
-import { findCluster, tryLock } from "./state.ts";
+import { findCluster, readCluster, tryLock } from "./state.ts";
 
 /** Throws unless this process can change the cluster, or create it with the driver native. */
 export function requireControl(cluster: string): void {
-  if ((findCluster(cluster)?.shape.driver ?? "native") === "native") requirePrivileges("this local cluster");
+  // For other users, only `tri up` creates a cluster.
+  const plan = process.getuid?.() === 0 ? findCluster(cluster) : readCluster(cluster);
+  if ((plan?.shape.driver ?? "native") === "native") requirePrivileges("this local cluster");
 }
 
 /** Like {@link requireControl}, for commands that act on the network namespace of a host. */

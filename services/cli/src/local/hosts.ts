@@ -5,7 +5,7 @@ import { mkdirPrivate } from "@trireme/pki";
 import { cancelShutdown } from "../machine/shutdown.ts";
 import { run, runScript } from "../shell.ts";
 import { type ClusterPlan, type HostPlan, isIsolated } from "./cluster-plan.ts";
-import { killRecorded, signalRecorded } from "./drivers/loopback.ts";
+import { killByPidFiles, signalByPidFiles } from "./drivers/loopback.ts";
 import { hostScript, linkScript } from "./network/fabric-script.ts";
 import { hasProcesses, hostPid, keeperPid } from "./keeper.ts";
 import { existingNetwork } from "./network/network.ts";
@@ -51,7 +51,7 @@ export async function restoreHosts(plan: ClusterPlan): Promise<void> {
 /** Simulates a power failure: kills every process and container of a host, and prevents their restart. */
 export async function killHost(host: HostPlan): Promise<void> {
   writeFileSync(holdFileOf(host), "killed by tri host kill\n");
-  if (!isIsolated(host)) return killRecorded(host.dir);
+  if (!isIsolated(host)) return killByPidFiles(host.dir);
   const left = await killGroup(host.cgroup);
   if (left.length > 0) throw new TriremeError("Timeout", `${host.name}: failed to kill processes ${left.join(", ")}`);
 }
@@ -123,7 +123,7 @@ export function freezeHost(host: HostPlan, state: "frozen" | "running"): void {
   const signal = state === "frozen" ? "SIGSTOP" : "SIGCONT";
   for (let round = 0; round < 2; round++) {
     if (isIsolated(host)) signalGroup(host.cgroup, signal);
-    else signalRecorded(host.dir, signal);
+    else signalByPidFiles(host.dir, signal);
   }
 }
 

@@ -1,5 +1,5 @@
 // containerd keeps some files in machine-wide directories, regardless of its root and state directories.
-import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { basename } from "node:path";
@@ -57,4 +57,17 @@ function refusesConnections(path: string): Promise<boolean> {
 
 function pathsIn(dir: string): string[] {
   return existsSync(dir) ? readdirSync(dir).map((name) => `${dir}/${name}`) : [];
+}
+
+/** Returns whether a process is the sandbox of a pod, which ignores SIGTERM. */
+export function isSandbox(pid: number): boolean {
+  return commandOf(pid)[0] === "/pause";
+}
+
+export function commandOf(pid: number): string[] {
+  try {
+    return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
+  } catch {
+    return []; // The process has exited.
+  }
 }

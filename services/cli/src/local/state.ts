@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { PORTS, readHostFile } from "@trireme/machine";
-import { writePrivateFile } from "@trireme/pki";
+import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import { readRoutes } from "../addresses/ranges.ts";
 import { cliError } from "../errors/problem.ts";
 import { type ClusterPlan, type ClusterShape, planCluster } from "./cluster-plan.ts";
@@ -57,7 +57,19 @@ export function clusterNames(): string[] {
   return readdirSync(STATE_ROOT).filter((name) => existsSync(clusterFile(name)));
 }
 
+/** Creates the state directory. Throws with a fix if this user cannot. */
+function createStateRoot(): void {
+  try {
+    mkdirPrivate(STATE_ROOT);
+  } catch (cause) {
+    if (STATE_ROOT === SYSTEM_STATE_ROOT) throw cause;
+    const fix = "set XDG_STATE_HOME to a folder that this user can write";
+    throw cliError("permission-denied", errorFrom(cause).message, { place: STATE_ROOT, fix, cause });
+  }
+}
+
 export function writeShape(shape: ClusterShape): void {
+  if (!existsSync(STATE_ROOT)) createStateRoot();
   writePrivateFile(clusterFile(shape.name), `${JSON.stringify(shape, null, 2)}\n`);
 }
 
@@ -133,7 +145,8 @@ export function tryLock(name: string): Promise<(() => void) | undefined> {
       if (error.code === "EADDRINUSE") resolve(undefined);
       else reject(errorFrom(error));
     });
-    server.listen(`\0trireme-${name}`, () => {
+    // Each user has clusters of their own.
+    server.listen(`\0trireme-${process.getuid?.() || ""}${name}`, () => {
       server.unref();
       resolve(() => void server.close());
     });

@@ -72,6 +72,7 @@ describe.each(["../../root/key", "../.env", "../other/key"])("a link in a mounte
     ["a config", `${SITE}, configs: [a]`, "configs: {a: {file: site/link}}"],
     ["a secret", `${SITE}, secrets: [a]`, "secrets: {a: {file: site/link}}"],
     ["a mounted file", "volumes: [./site:/site, ./site/link:/a.conf:ro]", ""],
+    ["a mount in another profile's folder", `volumes: [./site/link:/data]}, off: {profiles: [a], ${SITE}`, ""],
     ["a Dockerfile", `${SITE}, build: {dockerfile: site/link}`, ""],
     ["a secret of a build", `${SITE}, build: {secrets: [a]}`, "secrets: {a: {file: site/link}}"],
     ["a file of another profile's folder", `env_file: site/link}, off: {profiles: [a], ${SITE}`, ""],
@@ -92,6 +93,7 @@ describe.each(["../../root/key", "../.env", "../other/key"])("a link in a mounte
 it.each([
   ["a folder", { "site/b": "-> ../other" }, SITE],
   ["a build context", { "site/b": "-> ../../root" }, "build: site/b"],
+  ["a Containerfile", { Containerfile: "-> ../root/key" }, "build: ."],
   ["a folder of data", { data: "-> ../root" }, "volumes: [./data:/data]"],
   ["the default env file", { ".env": "-> ../root/key" }, ""],
   ["an override file", { "compose.override.yaml": "-> ../root/key" }, ""],
@@ -120,6 +122,19 @@ it("refuses a link out of a folder of manifests", () => {
   put({ "site/a.yaml": "-> ../other/key" });
   expect(() => readSource([at("site")], {})).toThrow(OUTSIDE);
 });
+
+it.each(["env_file: ../blog/site/app/key", "volumes: [../blog/site/app:/c:ro]"])(
+  "refuses a link in a folder that another project mounts (%s)",
+  (service) => {
+    put({ "../blog/site/app": "-> ../../root" });
+    convert(service);
+    expect(() =>
+      readSource([at(".")], {})
+        .inCluster([], [at("../blog/site")])
+        .convert("trireme"),
+    ).toThrow(OUTSIDE);
+  },
+);
 
 it("does not read a device", () => {
   put({ "../device": "-> /dev/null" });

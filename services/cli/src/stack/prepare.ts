@@ -11,13 +11,15 @@ import { warnOfOldNodes } from "./old-nodes.ts";
 import { readStoredSecrets } from "./secrets.ts";
 import { revisionObjects, skippedServices, withoutSkipped } from "./selection.ts";
 import type { Source } from "./source.ts";
-import { type StorageOptions, readStorage } from "./storage.ts";
+import { type StorageOptions, readMountedFolders, readStorage } from "./storage.ts";
 
 export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOptions {}
 
 /** Returns the desired state of the files on this cluster, and prints the report. Changes no running application. */
 export async function prepareStack(access: Access, files: Source, options: PrepareOptions): Promise<Stack> {
-  const source = files.projectName ? files.withSecrets(await readStoredSecrets(access, files.projectName)) : files;
+  const source = files.projectName
+    ? files.inCluster(await readStoredSecrets(access, files.projectName), await readMountedFolders(access))
+    : files;
   const { manifests } = source;
   const target = localClusterOf(access) === undefined ? "trireme" : "local";
   // The first conversion validates the files and lists their images.

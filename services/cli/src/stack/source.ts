@@ -28,8 +28,8 @@ export interface Source {
   readonly projectFolder: string | undefined;
   /** The keys of the services to apply. Undefined for all. */
   readonly selected: readonly string[] | undefined;
-  /** Returns the same files, with the variables that are kept in the cluster. */
-  readonly withSecrets: (secrets: readonly StoredSecret[]) => Source;
+  /** Returns the same files, with the variables that are kept in the cluster and the folders that its pods mount. */
+  readonly inCluster: (secrets: readonly StoredSecret[], mounted: readonly string[]) => Source;
   /** Folders with an `images.ts`. */
   readonly imageFolders: readonly string[];
 }
@@ -47,10 +47,10 @@ export interface SourceOptions extends ComposeOptions {
 export function readSource(paths: readonly string[], options: SourceOptions): Source {
   const { namespace, projectName = namespace, services = [] } = options;
   const composePaths = paths.filter((path) => isCompose(path));
-  const load = (secrets: ComposeOptions["secrets"]) =>
+  const load = (secrets: ComposeOptions["secrets"], mounted?: readonly string[]) =>
     composePaths.length === 0
       ? undefined
-      : readProject(composePaths, { ...options, secrets, ...(projectName && { projectName }) });
+      : readProject(composePaths, { ...options, secrets, mounted, ...(projectName && { projectName }) });
   // A dry run consults no cluster, so it cannot postpone the error for a missing variable.
   const project = load(options.dryRun ? undefined : "unknown");
   const others = paths.filter((path) => !composePaths.includes(path));
@@ -80,7 +80,7 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
     projectName: project?.name,
     projectFolder: project?.directory,
     selected,
-    withSecrets: (secrets) => sourceOf(load([...secrets, ...own])),
+    inCluster: (secrets, mounted) => sourceOf(load([...secrets, ...own], mounted)),
     imageFolders: imageFolders(project === undefined ? others : [project.directory, ...others]),
   });
   return sourceOf(project);

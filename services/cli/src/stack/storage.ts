@@ -50,6 +50,12 @@ export async function readStorage(access: Access, namespace: string, options: St
   };
 }
 
+/** Returns the folders of all PersistentVolumes, in which pods may have left links. Empty without the permission. */
+export async function readMountedFolders({ client }: Access): Promise<string[]> {
+  const list = await ignoreForbidden(client.resource<PersistentVolume>(PERSISTENTVOLUMES).list());
+  return list?.items.flatMap(({ spec }) => (spec.hostPath ?? spec.local)?.path ?? []) ?? [];
+}
+
 async function findMachine(access: Access): Promise<Storage["machine"]> {
   const { client } = access;
   if (localClusterOf(access) !== undefined) return { node: undefined, canShare: await mayCreateVolumes(client) };

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, rmSync } from "node:fs";
 import { basename } from "node:path";
 import { TriremeError, sleep } from "@trireme/base";
 import {
@@ -13,7 +13,7 @@ import {
   unmountLogs,
 } from "@trireme/machine";
 import { unmountBelow } from "../local/hosts.ts";
-import { removeCniResults, removeDeadShimSockets } from "../local/runtime-leftovers.ts";
+import { commandOf, isSandbox, removeCniResults, removeDeadShimSockets } from "../local/runtime-leftovers.ts";
 import { SYSTEMD_RUNNING, UNITS_DIR } from "../machine/install.ts";
 import { CONFIG_DIR } from "../service-settings.ts";
 import { runOk } from "../shell.ts";
@@ -57,11 +57,6 @@ export async function removeUnits(groups: readonly string[]): Promise<void> {
   await runOk(["systemctl", "reset-failed", "trireme-*"]);
 }
 
-/** Returns whether a process is the sandbox of a pod, which ignores SIGTERM. */
-export function isSandbox(pid: number): boolean {
-  return commandOf(pid)[0] === "/pause";
-}
-
 /** Ends the processes and containers of a machine, and removes its cgroups and mounts. Its data stays. */
 export async function stopMachine({ dir, cgroup }: Installation): Promise<void> {
   await stopProcesses(dir, PROCESSES);
@@ -98,14 +93,6 @@ function helpersOf(dir: string): number[] {
     const [program = "", ...args] = commandOf(pid);
     return /^(?:containerd-shim|haproxy$)/.test(basename(program)) && args.some((arg) => arg.startsWith(`${dir}/`));
   });
-}
-
-function commandOf(pid: number): string[] {
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
-  } catch {
-    return []; // The process has exited.
-  }
 }
 
 async function waitFor(isDone: () => boolean, timeoutMs: number): Promise<boolean> {

@@ -44,7 +44,8 @@ function validateEndpointSlice(slice: EndpointSlice, problems: Problems): void {
     if (addresses.length > ADDRESSES_MAX) problems.tooMany(`${at}.addresses`, addresses.length, ADDRESSES_MAX);
     for (const [addressIndex, address] of addresses.slice(0, ADDRESSES_MAX).entries()) {
       const path = `${at}.addresses[${addressIndex}]`;
-      if (!listsServers || !isIp(address)) validateAddress(slice.addressType, address, path, problems);
+      const isExempt = listsServers && isIp(address) && (namespace === "default" || address.startsWith("127."));
+      if (!isExempt) validateAddress(slice.addressType, address, path, problems);
     }
     const { hints, hostname, nodeName } = endpoint;
     for (const [i, { name }] of (hints?.forZones ?? []).entries()) {

@@ -46,16 +46,22 @@ export function localBindsOf(context: Pick<Context, "project">, source: Value): 
     .filter((path) => !isNodePath(context, { source }, path) && !isIgnoredSocket(source, path.path()));
 }
 
-/** Returns the folder of a project and the paths that its pods may have written, also under another profile. */
+/** Returns the folders out of which no link is followed. */
 export function foldersOf(project: Context["project"]): string[] {
-  const { directory, root } = project;
+  return [project.directory, ...mountedPaths(project)];
+}
+
+/** Returns the paths that pods may have written, also under another profile or in another project. */
+export function mountedPaths({ files, root }: Context["project"]): string[] {
   const devices = root.entries("volumes").flatMap(([, volume]) => volume.given("driver_opts.device") ?? []);
   const binds = root
     .entries("services")
     .flatMap(([, service]) => service.list("volumes"))
     .flatMap((mount) => (mount.get("type")?.text === "bind" && mount.given("source")) || []);
   // Links such as /etc/localtime remain the machine's own, even if a service mounts /etc.
-  return [directory, ...[...devices, ...binds].map((source) => source.path()).filter((path) => path !== "/etc")];
+  return [...[...devices, ...binds].map((source) => source.path()), ...(files.mounted ?? [])].filter(
+    (path) => path !== "/etc",
+  );
 }
 
 interface Use extends MountPoint {

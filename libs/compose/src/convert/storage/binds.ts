@@ -4,7 +4,7 @@ import { baseName, isWithin, parentOf } from "../../files.ts";
 import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import { checksumOfFiles, isConfigurationFile, isState } from "./bind-content.ts";
-import { Bind, bindsOf, boundPath, isIgnoredSocket, isNodePath, targetOf } from "./bind-sources.ts";
+import { Bind, bindsOf, boundPath, isIgnoredSocket, isNodePath, mountedPaths, targetOf } from "./bind-sources.ts";
 import { claimFor, describeClaim, nameFor } from "./claims.ts";
 import { type Claim, type Context, type Service, hasHostAccess } from "../context.ts";
 import { isReplicated } from "../dependencies.ts";
@@ -72,7 +72,8 @@ class BindMount {
     if (context.storage && !mayCreate && info === undefined && existing === undefined)
       mount.fail(`${bind.label} does not exist`, "create it, or remove create_host_path", "file");
     // A link such as ./data to another disk can be mounted, unless it lies where a pod may have made it.
-    if (info?.refusal && bindsOf(context).some(({ path }) => isWithin(parentOf(bind.path), path))) throw info.refusal;
+    if (info?.refusal && mountedPaths(context.project).some((path) => isWithin(parentOf(bind.path), path)))
+      throw info.refusal;
     const isData = this.isData(bind);
     const isCopy = existing === undefined && !isData && content !== undefined && !this.prefersImage(content);
     if (isCopy && isFile && writers.length === 0 && !isState(baseName(bind.path)))

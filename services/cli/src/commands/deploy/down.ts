@@ -75,7 +75,8 @@ async function stopCluster({ cluster = "local", purge: isPurged }: DownOptions):
     const plan = findCluster(cluster);
     if (plan === undefined) {
       requireReadable(cluster);
-      return printLine(`there is no local cluster "${cluster}"`);
+      const hint = process.env.SUDO_USER ? "; to stop one that was started without sudo, omit sudo" : "";
+      return printLine(`there is no local cluster "${cluster}"${hint}`);
     }
     requireControl(cluster);
     // Loaded on demand, because it includes all of `up`.

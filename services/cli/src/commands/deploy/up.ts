@@ -1,4 +1,5 @@
 import { Command, Option } from "commander";
+import { quote } from "../../cluster/ssh.ts";
 import { printReport } from "../../compose/report.ts";
 import { upInDocker } from "../../docker/driver.ts";
 import { DRIVERS, apiAddressOf, kubeconfigPath } from "../../local/cluster-plan.ts";
@@ -79,7 +80,8 @@ async function run(options: UpOptions & ApplyOptions): Promise<void> {
     const [plan, built] = await Promise.all([started, buildImages(folders, progress)]);
     if (driver !== "docker") await loadEverywhere(plan, built, progress);
     process.stdout.write(`cluster ${plan.name} is ready at ${apiAddressOf(plan)}\n`);
-    process.stdout.write(`export KUBECONFIG=${kubeconfigPath(plan)}\n`);
+    const path = kubeconfigPath(plan);
+    process.stdout.write(`export KUBECONFIG=${/^[\w./-]+$/.test(path) ? path : quote(path)}\n`);
     return built;
   });
   if (options.file === undefined) return;

@@ -30,7 +30,7 @@ function runScript(path: string, args: readonly string[], cwd = process.cwd()): 
 
 function testCommand(): Command {
   return new Command("test")
-    .description("run the tests of CI, all tests, or one suite")
+    .description("run the tests of CI, the full tier, or one suite")
     .argument("[args...]", 'a suite with its arguments, or "full"; tri test --help lists the suites')
     .helpOption(false)
     .allowUnknownOption()
@@ -72,7 +72,6 @@ function devCommand(): Command {
   const command = new Command("dev").description("development tasks").addCommand(profileCommand());
   command.addCommand(
     new Command("build")
-      .alias("gen")
       .description("generate code and build the bundles; every ./tri command does this if necessary")
       .action(() => {
         // Nothing to do: setup/main.ts has built everything before it loaded this module.

@@ -47,7 +47,7 @@ export async function provideNats(progress: Progress): Promise<void> {
 }
 
 /** Signals the processes that have a pid file in a data directory, the supervisor first. Returns their pids. */
-export function signalRecorded(dir: string, signal: NodeJS.Signals): number[] {
+export function signalByPidFiles(dir: string, signal: NodeJS.Signals): number[] {
   const files = existsSync(`${dir}/run`) ? readdirSync(`${dir}/run`).filter((name) => name.endsWith(".pid")) : [];
   const pids = [...new Set(["supervisor.pid", ...files])].flatMap(
     (name) => readLivePid(`${dir}/run/${name}`)?.pid ?? [],
@@ -57,9 +57,9 @@ export function signalRecorded(dir: string, signal: NodeJS.Signals): number[] {
 }
 
 /** Kills the processes that have a pid file in a data directory, and waits until they have exited. */
-export async function killRecorded(dir: string): Promise<void> {
+export async function killByPidFiles(dir: string): Promise<void> {
   const deadline = performance.now() + KILL_TIMEOUT_MS;
-  for (let left; (left = signalRecorded(dir, "SIGKILL")).length > 0; await sleep(POLL_MS)) {
+  for (let left; (left = signalByPidFiles(dir, "SIGKILL")).length > 0; await sleep(POLL_MS)) {
     if (performance.now() > deadline) throw new TriremeError("Timeout", `failed to kill processes ${left.join(", ")}`);
   }
 }

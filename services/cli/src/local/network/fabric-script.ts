@@ -13,7 +13,7 @@ export interface ExistingNetwork {
  */
 export function fabricScript(plan: ClusterPlan, existing: ExistingNetwork): string {
   const { fabric } = plan;
-  const lines = [`ip route replace ${backstopRoute(plan)}`];
+  const lines = [`ip route replace ${unreachableRoute(plan)}`];
   if (!existing.namespaces.has(fabric.netns)) {
     lines.push(
       `ip netns add ${fabric.netns}`,
@@ -44,7 +44,7 @@ export function fabricScript(plan: ClusterPlan, existing: ExistingNetwork): stri
 }
 
 /** The route behind that of the link. Without it, the subnet follows the machine's default route if the link is lost. */
-function backstopRoute({ fabric }: ClusterPlan): string {
+function unreachableRoute({ fabric }: ClusterPlan): string {
   return `unreachable ${fabric.subnet} metric 65535`;
 }
 
@@ -77,7 +77,7 @@ export function teardownScript(plan: ClusterPlan): string {
   return [
     `ip link del ${fabric.rootLink} 2>/dev/null`,
     ...[fabric.netns, ...plan.hosts.map((host) => host.netns)].map((netns) => `ip netns del ${netns} 2>/dev/null`),
-    `ip route del ${backstopRoute(plan)} 2>/dev/null`,
+    `ip route del ${unreachableRoute(plan)} 2>/dev/null`,
     "true",
     "",
   ].join("\n");
