@@ -138,8 +138,9 @@ export function openResolved(real: string, flags = fs.constants.O_NONBLOCK): num
 }
 
 function isOpenedAt(fd: number, real: string): boolean {
-  if (process.platform === "linux") return [real, `${real} (deleted)`].includes(fs.readlinkSync(`/proc/self/fd/${fd}`));
-  // Node cannot get the path of a descriptor elsewhere. Without O_NOFOLLOW_ANY, three timed swaps can pass this check.
+  const path = process.platform === "linux" ? linkText(`/proc/self/fd/${fd}`) : undefined;
+  if (path !== undefined) return path === real || path === `${real} (deleted)`;
+  // Only /proc has the path of a descriptor. Without O_NOFOLLOW_ANY, three timed swaps can pass this check.
   if (follow(real, []).real !== real) return false;
   const [opened, named] = [fs.fstatSync(fd, { bigint: true }), fs.lstatSync(real, { bigint: true })];
   return opened.dev === named.dev && opened.ino === named.ino;

@@ -128,7 +128,8 @@ describe("a node that is cut off", () => {
       );
       // The node completes the eviction, and the pod is created again on its volume.
       await ready("pinned-0");
-      expect(await startsOf("pinned-0")).toBe("started\nstarted\n");
+      const starts = await within(SLOW_MS, "the apiserver reconnects to the agent", () => startsOf("pinned-0"));
+      expect(starts).toBe("started\nstarted\n");
     },
   );
 

@@ -61,7 +61,8 @@ async function findListener(port: number, address: string, dataDir: string): Pro
   const sockets = (await run(["ss", "-Hltnp", `sport = :${port}`])).stdout.split("\n");
   const hosts = [address, ANY, "*", "[::]"];
   const socket = sockets.find((line) => address === ANY || hosts.some((host) => line.includes(` ${host}:${port} `)));
-  const pid = /pid=(\d+)/.exec(socket ?? "")?.[1];
+  // ss lists the oldest process last. A child also has the socket between its fork and its exec.
+  const pid = /.*pid=(\d+)/.exec(socket ?? "")?.[1];
   if (pid === undefined) return undefined;
   const read = (file: string): string => readFileSync(`/proc/${pid}/${file}`, "utf8");
   return { pid: Number(pid), ...identify(read("cmdline").split("\0"), read("cgroup"), resolve(dataDir)) };
