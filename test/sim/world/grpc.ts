@@ -16,6 +16,8 @@ export class Client {}
 type Definition = Readonly<Record<string, Method>>;
 
 export class Server {
+  /** The field of grpc-js that `dropResetCalls` requires. Simulated calls have no HTTP/2 streams. */
+  readonly http2Servers = new Map([[new EventEmitter(), {}]]);
   readonly host: Host;
   readonly incarnation: number;
   readonly methods = new Map<string, { readonly method: Method; readonly handler: Handler }>();
