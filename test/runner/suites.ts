@@ -49,6 +49,7 @@ export const SUITES: readonly Suite[] = [
   { name: "check", help: "proto lint, types, lint, format, nothing unused", run: runChecks },
   vitestSuite("unit", "one module at a time"),
   vitestSuite("tidy", "repository rules"),
+  scriptSuite("guards", "removes each guard of user data, and requires its test to fail: [WORD...]"),
   scriptSuite("bounds", "memory, disk and delays of three real stores: --full, --only PART, --minutes N"),
   vitestSuite("integration", "several parts together"),
   scriptSuite("fresh", "the manual's first session inside a bare Debian root", ["bash", "test/fresh/fresh.sh"]),

@@ -54,7 +54,7 @@ const IN_CONTAINERS = testFiles("machines").filter((file) => !file.includes("/vi
  * A file runs in the first step that selects it. DESIGN.md explains which suites can run at the same time.
  */
 const FULL: Stages<Command> = [
-  [[["check"], ["tidy"], ["unit"], ["bounds"]]],
+  [[["check"], ["tidy"], ["unit"], ["guards"], ["bounds"]]],
   [[["integration"], ["fresh"], ["faults", "--ci"], ["e2e", "test/e2e/operations/"]], [["machines", ...IN_CONTAINERS]]],
   [
     [["e2e"], ["chaos"]],

@@ -1,0 +1,77 @@
+/** `tri test guards [WORD...]`: removes each guard in a copy of the sources, and requires its test to fail. */
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestCase, createVitest } from "vitest/node";
+import { ROOT } from "../runner/files.ts";
+import { type Guard, PLACES, type Place } from "./list.ts";
+
+/** The links to the workspaces are relative, so their copies lead to the copied sources. */
+const COPIED = new Set(["deploy", "libs", "services", "test", "node_modules/@trireme"]);
+const TIMEOUT_MS = 120_000;
+
+const words = process.argv.slice(2);
+const selected = PLACES.flatMap((place) => place.guards.map((guard) => ({ ...place, ...guard }))).filter(
+  ({ file, test, it }) => words.length === 0 || words.some((word) => `${file} ${test} ${it}`.includes(word)),
+);
+
+const copy = mkdtempSync(join(tmpdir(), "guards-"));
+process.once("exit", () => rmSync(copy, { recursive: true }));
+mkdirSync(join(copy, "node_modules"));
+const modules = readdirSync(join(ROOT, "node_modules")).map((name) => `node_modules/${name}`);
+for (const name of [...readdirSync(ROOT), ...modules]) {
+  if (COPIED.has(name)) cpSync(join(ROOT, name), join(copy, name), { recursive: true, verbatimSymlinks: true });
+  else if (name !== "node_modules") symlinkSync(join(ROOT, name), join(copy, name));
+}
+
+// Each run has a new process, which compiles only the changed file.
+Object.assign(process.env, { TRIREME_OFFLINE: "1", NODE_COMPILE_CACHE: join(copy, ".compiled") });
+const vitest = await createVitest({
+  root: copy,
+  config: false,
+  watch: false,
+  cache: false,
+  reporters: [{}],
+  setupFiles: ["test/property-seed.ts"],
+  testTimeout: TIMEOUT_MS,
+  hookTimeout: TIMEOUT_MS,
+  expect: { poll: { timeout: TIMEOUT_MS / 4 } },
+  experimental: { viteModuleRunner: false, nodeLoader: false },
+});
+await vitest.standalone();
+
+/** Runs the tests whose names contain one of the titles. Returns none if the file does not load. */
+async function runTests(test: string, titles: readonly string[]): Promise<TestCase[]> {
+  const testNamePattern = new RegExp(titles.map((title) => title.replaceAll(/\W/g, "\\$&")).join("|"));
+  const specification = vitest.getRootProject().createSpecification(join(copy, test), { testNamePattern });
+  await vitest.runTestSpecifications([specification]);
+  return [...(specification.testModule?.children.allTests() ?? [])];
+}
+
+/** Returns why the test does not cover the guard, or undefined if it does. */
+async function findGap({ file, test, it, code, without }: Place & Guard): Promise<string | undefined> {
+  const path = join(copy, file);
+  const parts = readFileSync(path, "utf8").split(code);
+  if (parts.length !== 2) return "the code does not occur exactly once";
+  writeFileSync(path, parts.join(without));
+  const errors = (await runTests(test, [it])).flatMap((one) => one.result().errors ?? []);
+  writeFileSync(path, parts.join(code));
+  if (errors.length === 0) return "no test fails without the guard";
+  return errors.find(({ name }) => name === "ReferenceError" || name === "SyntaxError")?.message;
+}
+
+let isGood = selected.length > 0;
+for (const [test, guards] of Map.groupBy(selected, (guard) => guard.test)) {
+  const titles = guards.map(({ it }) => it);
+  const baseline = (await runTests(test, titles)).map((one) => ({ name: one.fullName, state: one.result().state }));
+  for (const guard of guards) {
+    const own = baseline.filter(({ name }) => name.includes(guard.it));
+    const passes = own.length > 0 && own.every(({ state }) => state === "passed");
+    const gap = passes ? await findGap(guard) : `${test} does not pass with the guard`;
+    const name = `${guard.file}: ${guard.it}`;
+    console.log(gap === undefined ? `ok ${name}` : `not ok ${name}: ${JSON.stringify(guard.code)}: ${gap}`);
+    isGood &&= gap === undefined;
+  }
+}
+await vitest.close();
+process.exitCode = isGood ? 0 : 1;
