@@ -37,12 +37,21 @@ const DATA = "/.data";
 interface Access {
   readonly mount?: ConfinedMount;
   readonly cwd?: string;
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface Snapshot {
   readonly id: string;
-  /** RFC 3339. */
-  readonly time: string;
+  /** Milliseconds since the epoch, rounded down to a second. */
+  readonly at: number;
+  readonly tags: readonly string[];
+}
+
+interface SaveOptions {
+  readonly descriptor?: number | undefined;
+  readonly at?: number;
+  readonly tags?: readonly string[];
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface RepositoryOptions {
@@ -85,6 +94,7 @@ export class Repository {
     this.isConfined = isConfined;
     this.env = {
       PATH: process.env["PATH"],
+      TZ: "UTC",
       RESTIC_CACHE_DIR: this.cacheDir,
       RESTIC_REPOSITORY: this.location,
       ...(isConfined && { TMPDIR: this.cacheDir }),
@@ -108,14 +118,26 @@ export class Repository {
    * Backs up the file or directory `parent/name`. Creates the repository if it does not exist. A confined backup fails
    * if the path no longer refers to `descriptor`.
    */
-  async save(parent: string, name: string, descriptor?: number): Promise<void> {
+  async save(parent: string, name: string, { descriptor, at, tags = [], signal }: SaveOptions = {}): Promise<string> {
     const mount = { source: join(parent, name), target: join(DATA, name), descriptor };
-    const access = this.isConfined ? { mount, cwd: DATA } : { cwd: parent };
-    const args = ["backup", "--quiet", "--host", "trireme", `./${name}`];
-    const { code, errors } = await this.start(args, access);
-    if (code === 0) return;
-    if (errors.includes(MISSING)) await this.create();
-    await this.run(args, access);
+    const access = this.isConfined ? { mount, cwd: DATA, signal } : { cwd: parent, signal };
+    const time = at === undefined ? [] : ["--time", new Date(at).toISOString().slice(0, 19).replace("T", " ")];
+    const args = [
+      "backup",
+      "--quiet",
+      "--json",
+      "--host",
+      "trireme",
+      ...time,
+      ...tags.map((tag) => `--tag=${tag}`),
+      `./${name}`,
+    ];
+    const output = await this.run(args, access).catch(async (error: Error) => {
+      if (!error.message.includes(MISSING)) throw error;
+      await this.create();
+      return this.run(args, access);
+    });
+    return /"snapshot_id":"(\w{8})/.exec(output)![1]!;
   }
 
   /** Deletes snapshots older than `days`, always keeping the latest. -1 disables pruning. */
@@ -132,18 +154,24 @@ export class Repository {
 
   /** Returns all snapshots, newest first. */
   async list(): Promise<readonly Snapshot[]> {
-    const listed = JSON.parse(await this.run(["snapshots", "--json"])) as { short_id: string; time: string }[];
-    return listed.map(({ short_id: id, time }) => ({ id, time })).toReversed();
+    const output = await this.run(["snapshots", "--json", "--no-lock"]).catch((error: Error) => {
+      if (error.message.includes(MISSING)) return "[]";
+      throw error;
+    });
+    const listed = JSON.parse(output) as { short_id: string; time: string; tags?: string[] }[];
+    return listed
+      .map(({ short_id: id, time, tags = [] }) => ({ id, at: Math.floor(Date.parse(time) / 1000) * 1000, tags }))
+      .toReversed();
   }
 
   /** Restores a snapshot (an ID or `latest`) into the `target` directory. */
-  async restore(snapshot: string, target: string): Promise<void> {
+  async restore(snapshot: string, target: string, signal?: AbortSignal): Promise<void> {
     if (!/^(?:latest|[0-9a-f]{8,64})$/.test(snapshot)) {
       throw new TriremeError("Invalid", `snapshot "${snapshot}" must be "latest" or the id of a snapshot`);
     }
     await mkdir(target, { recursive: true, mode: 0o700 });
     const mount = { source: target, isWritable: true };
-    await this.run(["restore", "--quiet", snapshot, "--target", target], { mount });
+    await this.run(["restore", "--quiet", snapshot, "--verify", "--target", target], { mount, signal });
   }
 
   private async run(args: readonly string[], access?: Access): Promise<string> {
@@ -171,7 +199,7 @@ export class Repository {
     const [command, words] = this.isConfined ? await this.confine(args, access) : [restic, args];
     return new Promise((resolve, reject) => {
       const options = { cwd: this.isConfined ? "/" : (access.cwd ?? "/"), env: this.env, timeout: TIMEOUT_MS };
-      const child = spawn(command, words, { ...options, stdio: ["ignore", "pipe", "pipe"] });
+      const child = spawn(command, words, { ...options, signal: access.signal, stdio: ["ignore", "pipe", "pipe"] });
       let output = "";
       let errors = "";
       child.stdout.setEncoding("utf8").on("data", (text: string) => {

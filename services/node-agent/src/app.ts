@@ -12,6 +12,7 @@ import { ClusterConnection } from "./cluster/cluster-connection.ts";
 import type { AgentConfig } from "./config.ts";
 import { BackupHooks } from "./storage/backups/hooks.ts";
 import { VolumeBackups } from "./storage/backups/volume-backups.ts";
+import { SnapshotStore } from "./storage/repositories/snapshot-store.ts";
 import { Drainer } from "./traffic/drain/drainer.ts";
 import { LeaseAcks } from "./traffic/drain/lease-acks.ts";
 import { Fencer } from "./node/fencing/fencer.ts";
@@ -170,14 +171,18 @@ export class Agent {
     const { pods } = informers;
     const evict = (pod: Pod, message: string): void => kubelet.evictions.end(pod, "emptydirfs.limit", message);
     this.run(new SizeLimits({ ...local, pods, events, evict, podsRoot: join(dir, "volumes") }));
+    const store = new SnapshotStore({
+      settings: () => kubelet.settings.current,
+      config: new ApiConfigSource(client),
+      cacheDir: join(dir, "restic"),
+    });
     const backups = new VolumeBackups({
       ...local,
       pods,
       hooks: new BackupHooks(cri, index),
       settings: () => kubelet.settings.current,
-      config: new ApiConfigSource(client),
+      store,
       events,
-      cacheDir: join(dir, "restic"),
     });
     this.run(backups);
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));

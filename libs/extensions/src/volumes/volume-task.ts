@@ -1,5 +1,6 @@
-import { type PersistentVolume, parseTime } from "@trireme/api";
+import type { PersistentVolume } from "@trireme/api";
 import { VOLUME_DISCARDED } from "./deleted-volumes.ts";
+import { SNAPSHOTS } from "./snapshots.ts";
 
 /** PVC annotation. Setting it to a new value triggers a backup. */
 export const BACKUP_REQUEST = "backup.trireme.dev/request";
@@ -17,8 +18,6 @@ export const MOVED_FROM = "trireme.dev/moved-from";
 export const VOLUME_TASK = "trireme.dev/volume-task";
 /** PV annotation that records the last completed task. */
 export const VOLUME_TASK_DONE = "trireme.dev/volume-task-done";
-/** PV annotation that lists the most recent snapshots. See {@link snapshotsOf}. */
-export const SNAPSHOTS = "backup.trireme.dev/snapshots";
 /** Admin-only annotation that allows a volume to be restored from snapshots of the claim `NAMESPACE/NAME`. */
 export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
 /** Annotation of a hostPath volume. If it is "true", the node that the volume's label names backs up the path. */
@@ -66,20 +65,4 @@ export function volumeBlockedReason(volume: PersistentVolume): string | undefine
   if (task?.type === "archive") return "the volume is moving to another node";
   if (task?.type !== "restore" || isVolumeTaskDone(volume)) return undefined;
   return `the volume is being restored from snapshot "${task.snapshot}"`;
-}
-
-/** A backup of a volume. */
-export interface VolumeSnapshot {
-  readonly id: string;
-  /** Creation time, in milliseconds since the epoch. */
-  readonly at: number;
-}
-
-/** Returns the snapshots that a volume's annotation lists, newest first. */
-export function snapshotsOf({ metadata }: PersistentVolume): readonly VolumeSnapshot[] {
-  return (metadata.annotations?.[SNAPSHOTS] ?? "").split(",").flatMap((entry) => {
-    const [id = "", time = ""] = entry.split("@");
-    const at = parseTime(time);
-    return at === undefined ? [] : [{ id, at }];
-  });
 }

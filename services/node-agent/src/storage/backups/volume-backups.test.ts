@@ -6,6 +6,8 @@ import { systemClock } from "@trireme/base";
 import { clusterSettings } from "@trireme/extensions";
 import { Repository } from "@trireme/machine";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { directoryStore } from "../../../testing/directory-store.ts";
+import { SnapshotStore } from "../repositories/snapshot-store.ts";
 import { VolumeBackups, type VolumeBackupsOptions } from "./volume-backups.ts";
 
 const NAME = "pvc-1";
@@ -57,11 +59,10 @@ function start(node: string, task: string, inUse: Set<string> = new Set()): { pa
     volumes: { pathsInUse: async () => inUse },
     hooks: { around: (_: unknown, save: () => Promise<void>) => save() },
     settings: () => clusterSettings({ "backup.repository": work, "backup.schedule": "none" }),
-    config: { get: async () => new Map([["RESTIC_PASSWORD", Buffer.from("secret")]]) },
+    store: directoryStore(work),
     events: { normal: record, warning: record },
     node,
     localPathRoot,
-    cacheDir: join(work, "cache"),
     clock: systemClock,
     log: { info() {}, warn() {} },
   } as unknown as VolumeBackupsOptions);
@@ -79,7 +80,7 @@ it(
     const saved = start("n1", "backup now");
     writeFileSync(join(saved.path, "rows"), "first\n");
     await vi.waitFor(() => isDone(saved.volume), TIMEOUT_MS);
-    expect(saved.volume.metadata.annotations?.["backup.trireme.dev/snapshots"]).toMatch(/^[0-9a-f]{8}@\d{4}-[^,]+Z$/);
+    expect(saved.volume.metadata.annotations?.["backup.trireme.dev/snapshots"]).toMatch(/^[0-9a-f]{8}@\d{4}-[^,]+Z@0$/);
 
     const inUse = new Set([join(work, "n2", NAME)]);
     const restored = start("n2", "restore latest", inUse);
@@ -97,11 +98,11 @@ it(
 
 it("a failure is an event of the claim", async () => {
   start("n1", "restore ../../other");
-  await vi.waitFor(() => expect(events[0]).toMatch(/^VolumeRestoreFailed: .*must be "latest" or the id/), TIMEOUT_MS);
+  await vi.waitFor(() => expect(events[0]).toMatch(/^VolumeRestoreFailed: .*has no snapshot/), TIMEOUT_MS);
 });
 
 it("a snapshot cannot replace a volume by a link to a directory of the node", async () => {
-  vi.spyOn(Repository.prototype, "restore").mockImplementation(async (_, target) => {
+  vi.spyOn(SnapshotStore.prototype, "restore").mockImplementation(async (_, _id, target) => {
     mkdirSync(target);
     symlinkSync(work, join(target, NAME));
   });

@@ -6,29 +6,27 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
-  formatTime,
   parseCronSchedule,
-  parseTime,
 } from "@trireme/api";
 import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import {
-  BACKUP_SECRET,
   type ClusterSettings,
   RESTORE_SOURCE,
   SNAPSHOTS,
   VOLUME_TASK,
   VOLUME_TASK_DONE,
+  type VolumeSnapshot,
   type VolumeTask,
+  formatSnapshots,
   extractedPath,
   savedFolderOf,
 } from "@trireme/extensions";
-import { Repository, type Snapshot } from "@trireme/machine";
 import { claimNamesOf } from "@trireme/scheduling";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf, makeLocalPath } from "../volumes/claims.ts";
-import type { ConfigSource } from "../../cluster/config-source.ts";
+import type { SnapshotStore } from "../repositories/snapshot-store.ts";
 import { openFolder, resolveFolder } from "../volumes/folders.ts";
 import { removeTree } from "../volumes/mounts.ts";
 import type { Volumes } from "../volumes/volumes.ts";
@@ -53,12 +51,11 @@ export interface VolumeBackupsOptions {
   readonly volumes: Pick<Volumes, "pathsInUse">;
   readonly hooks: BackupHooks;
   readonly settings: () => ClusterSettings;
-  readonly config: ConfigSource;
+  readonly store: SnapshotStore;
   readonly events: Pick<EventRecorder, "normal" | "warning">;
   /** Name of this node. */
   readonly node: string;
   readonly localPathRoot: string;
-  readonly cacheDir: string;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -185,51 +182,31 @@ export class VolumeBackups {
 
   /** Runs a task and returns the message for its success event. */
   private async execute(volume: PersistentVolume, task: VolumeTask): Promise<string> {
-    const { events, localPathRoot, node, settings } = this.options;
+    const { localPathRoot, node, settings } = this.options;
     const folder = task.type === "backup" || task.type === "extract" ? savedFolderOf(volume) : undefined;
     const path = folder ?? localPathOf(volume, localPathRoot, node);
     if (path === undefined) throw new TriremeError("Invalid", "only local-path volumes can be backed up");
-    const repository = await this.open(claimNameOf(volume));
     let message: string;
     if ("snapshot" in task) {
       const source = sourceOf(volume);
       const target = task.type === "extract" ? extractedPath(volume, localPathRoot) : path;
-      await this.restore(target, task, await this.open(source));
+      await this.restore(target, task, volume);
       const subject = `snapshot "${task.snapshot}" of claim ${source.namespace}/${source.name}`;
       message = `${task.type === "extract" ? `extracted ${subject} to ${target}` : `restored ${subject}`} on node ${node}`;
     } else {
       if (folder === undefined) {
         await makeLocalPath(path);
-        await this.save(volume, path, task, repository);
-      } else await this.saveFolder(volume, folder, task, repository);
-      await repository.prune(settings()["backup.keep-days"]).catch((error: unknown) => {
-        events.warning(claimOf(volume), "BackupPruneFailed", errorFrom(error).message);
-      });
+        await this.save(volume, path, task);
+      } else await this.saveFolder(volume, folder, task);
       message = `saved the volume to ${settings()["backup.repository"]}`;
     }
-    const snapshots = await repository.list().catch((error: unknown) => {
-      // A claim restored from a different claim's backup has no snapshots of its own yet.
-      if ("snapshot" in task) return [];
-      throw error;
-    });
+    const snapshots = await this.options.store.list(volume);
     await this.report(volume, snapshots);
     return "snapshot" in task ? message : `${message}: snapshot ${snapshots[0]?.id}`;
   }
 
-  private async open(claim: ClaimName): Promise<Repository> {
-    const { cacheDir, config, settings } = this.options;
-    const credentials = await config.get("Secret", BACKUP_SECRET.namespace, BACKUP_SECRET.name);
-    const path = `volumes/${claim.namespace}/${claim.name}`;
-    return new Repository({ root: settings()["backup.repository"], path, credentials, cacheDir, isConfined: true });
-  }
-
   /** Saves the files that pods see. restic follows no link, so it would save only the link to a folder on another disk. */
-  private async saveFolder(
-    volume: PersistentVolume,
-    path: string,
-    task: VolumeTask,
-    repository: Repository,
-  ): Promise<void> {
+  private async saveFolder(volume: PersistentVolume, path: string, task: VolumeTask): Promise<void> {
     const { informer, settings } = this.options;
     const folder = await resolveFolder(path, informer.list());
     const root = settings()["backup.repository"];
@@ -239,19 +216,20 @@ export class VolumeBackups {
     const handle = await openFolder(folder).catch((cause: unknown) => {
       throw hasCode(cause, "NotFound") ? new TriremeError("NotFound", `${path} does not exist`, { cause }) : cause;
     });
-    await this.save(volume, folder.path, task, repository, handle.fd).finally(() => handle.close());
+    await this.save(volume, folder.path, task, handle.fd).finally(() => handle.close());
   }
 
-  private async save(
-    volume: PersistentVolume,
-    path: string,
-    task: VolumeTask,
-    repository: Repository,
-    descriptor?: number,
-  ): Promise<void> {
+  private async save(volume: PersistentVolume, path: string, task: VolumeTask, descriptor?: number): Promise<void> {
     const { events, pods } = this.options;
     const { namespace, name } = claimNameOf(volume);
-    const save = (): Promise<void> => repository.save(dirname(path), basename(path), descriptor);
+    const save = async (): Promise<void> => {
+      const at = Math.floor(this.options.clock.now() / 1000) * 1000;
+      await this.options.store.save(
+        volume,
+        { parent: dirname(path), name: basename(path), descriptor },
+        { at, bytes: 0 },
+      );
+    };
     if (task.type === "archive") {
       await this.checkUnused(path);
       await save();
@@ -270,12 +248,14 @@ export class VolumeBackups {
   private async restore(
     path: string,
     { snapshot, type }: Extract<VolumeTask, { snapshot: string }>,
-    repository: Repository,
+    volume: PersistentVolume,
   ): Promise<void> {
     const [fresh, old] = [`${path}.restored`, `${path}.replaced`];
     await this.checkUnused(path);
     await removeTree(fresh);
-    await repository.restore(snapshot, fresh);
+    const { store } = this.options;
+    const [latest] = snapshot === "latest" ? await store.list(volume) : [];
+    await store.restore(volume, latest?.id ?? snapshot, fresh);
     const [content, ...others] = await readdir(fresh);
     // Snapshots are untrusted, since other nodes can write them. A symlink could expose any host directory to pods.
     const found = content === undefined || others.length > 0 ? undefined : await lstat(join(fresh, content));
@@ -299,10 +279,12 @@ export class VolumeBackups {
   }
 
   /** Records the snapshots and marks the task as done. */
-  private async report(volume: PersistentVolume, snapshots: readonly Snapshot[]): Promise<void> {
+  private async report(volume: PersistentVolume, snapshots: readonly VolumeSnapshot[]): Promise<void> {
     const { name, uid, annotations } = volume.metadata;
-    const listed = snapshots.slice(0, MAX_LISTED).map(({ id, time }) => `${id}@${formatTime(parseTime(time) ?? 0)}`);
-    const changes = { [SNAPSHOTS]: listed.join(","), [VOLUME_TASK_DONE]: annotations?.[VOLUME_TASK] ?? null };
+    const changes = {
+      [SNAPSHOTS]: formatSnapshots(snapshots.slice(0, MAX_LISTED)),
+      [VOLUME_TASK_DONE]: annotations?.[VOLUME_TASK] ?? null,
+    };
     const body = { metadata: { uid, annotations: changes } };
     try {
       const api = this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
