@@ -1,0 +1,146 @@
+/**
+ * A replacement gives a set of volumes new content: a restore, an import, a move, or the undo of one. A user requests
+ * it on a claim, the controller records its phase on the volumes, and the agents report on the first volume.
+ */
+import { HOSTNAME_LABEL, type KubeObject, type PersistentVolume, VOLUME_REPLACEMENT } from "@trireme/api";
+
+/** Claim annotation: a {@link ReplaceRequest}. The controller removes it at the end. Removing it earlier cancels it. */
+export const REPLACE_REQUEST = "trireme.dev/replace";
+/** Claim condition. The reason is the phase of the last request, and the message is `ID: TEXT`. */
+export const REPLACED_CONDITION = "Replaced";
+/** PV annotation: a {@link PhaseReport}. Only the {@link actingNode} can write it. */
+export const REPLACEMENT_REPORT = "trireme.dev/replacement-report";
+/** PV annotation: the volume's folder has existed, so a missing one means lost data. */
+export const VOLUME_HAS_DATA = "trireme.dev/has-data";
+/** Pod annotation: the name of a claim. The pod mounts the folder for an upload in place of that claim's volume. */
+export const UPLOAD_FOR = "trireme.dev/upload-for";
+/** Label of the pods that copy a volume. The value is `import` or `export`. */
+export const COPY_LABEL = "trireme.dev/volume-copy";
+
+const SOURCES = ["snapshot", "upload", "kept", "move"] as const;
+const MAX_CLAIMS = 64;
+
+export interface ReplaceRequest {
+  /** Unique for the claim. For an upload, the uid of the pod that receives it. */
+  readonly id: string;
+  readonly source: (typeof SOURCES)[number];
+  /** A snapshot of one of the claims, or the request whose kept folders return. Default: the newest common snapshot. */
+  readonly ref?: string | undefined;
+  /** The node that has the volumes afterwards. Default: their present one. */
+  readonly node?: string | undefined;
+  /** Further claims of the namespace that switch together with this one. */
+  readonly others?: readonly string[] | undefined;
+  /** Fails the request if a volume has data. */
+  readonly ifEmpty?: boolean | undefined;
+  readonly isUploaded?: boolean | undefined;
+}
+
+/** The phases in their order. Pods run until `Stopping`, and a failure before `Switching` changes no data. */
+export const REPLACEMENT_PHASES = {
+  Checking: { actor: "node", text: "checking the source" },
+  Receiving: { only: "upload", text: "receiving the data" },
+  Sending: { only: "move", actor: "from", text: "sending the data" },
+  Preparing: { actor: "node", text: "filling a new folder" },
+  Stopping: { blocks: true, text: "stopping the pods" },
+  SendingChanges: { only: "move", actor: "from", blocks: true, text: "sending the last changes" },
+  Confirming: { actor: "node", blocks: true, text: "completing the new folder" },
+  Switching: { actor: "node", blocks: true, text: "switching to the new folder" },
+  Done: { text: "done" },
+  Failed: { text: "failed" },
+} as const satisfies Record<string, PhaseRule>;
+
+export type ReplacementPhase = keyof typeof REPLACEMENT_PHASES;
+
+export interface PhaseRule {
+  readonly only?: ReplaceRequest["source"];
+  /** The field of the replacement with the node that does the work. */
+  readonly actor?: "node" | "from";
+  /** Whether pods are neither scheduled nor started. */
+  readonly blocks?: boolean;
+  readonly text: string;
+}
+
+/** The last replacement of a volume. That of the first volume is authoritative, and the others are copies. */
+export interface Replacement extends Pick<ReplaceRequest, "id" | "source" | "ref" | "ifEmpty">, PhaseResult {
+  readonly volumes: readonly string[];
+  readonly node: string;
+  /** The node that the volumes leave, unless it was lost. */
+  readonly from?: string | undefined;
+  readonly phase: ReplacementPhase;
+  /** The start of the phase, in milliseconds since the epoch. */
+  readonly since: number;
+  /** The last request that switched, and the node that keeps the folders from before it. */
+  readonly kept?: { readonly id: string; readonly node: string } | undefined;
+  /** Whether an earlier switch was abandoned. The volume is blocked until another one completes. */
+  readonly isTorn?: boolean | undefined;
+}
+
+export interface PhaseResult {
+  /** The snapshot that fills each volume. */
+  readonly snapshots?: readonly { readonly id: string; readonly bytes?: number | undefined }[] | undefined;
+  /** Describes the new content, or the failure. */
+  readonly message?: string | undefined;
+}
+
+export interface PhaseReport extends PhaseResult, Pick<Replacement, "id" | "phase"> {
+  readonly hasFailed?: boolean;
+}
+
+function parsed<T>({ metadata }: KubeObject, key: string): T | undefined {
+  const text = metadata.annotations?.[key];
+  try {
+    return text === undefined ? undefined : ((JSON.parse(text) as T | null) ?? undefined);
+  } catch {
+    return undefined; // The controller rejects a malformed request.
+  }
+}
+
+const isName = (text: unknown): boolean => typeof text === "string" && /^[a-z0-9][a-z0-9.-]{0,252}$/.test(text);
+
+/** Returns a claim's request, unless it is malformed. Tenants write it, and its ids become names of folders. */
+export function replaceRequestOf(claim: KubeObject): ReplaceRequest | undefined {
+  const request = parsed<ReplaceRequest>(claim, REPLACE_REQUEST);
+  if (request === undefined || !SOURCES.includes(request.source)) return undefined;
+  const { id, ref = id, node = id, others = [] } = request;
+  const isValid = Array.isArray(others) && others.length < MAX_CLAIMS && [id, ref, node, ...others].every(isName);
+  return isValid ? request : undefined;
+}
+
+export function replacementOf(volume: PersistentVolume): Replacement | undefined {
+  return parsed(volume, VOLUME_REPLACEMENT);
+}
+
+/** Returns the replacement that is in progress. No backup of the volume starts meanwhile. */
+export function activeReplacementOf(volume: PersistentVolume): Replacement | undefined {
+  const replacement = replacementOf(volume);
+  return replacement?.phase === "Done" || replacement?.phase === "Failed" ? undefined : replacement;
+}
+
+/** Returns the report on the current phase. */
+export function phaseReportOf(volume: PersistentVolume): PhaseReport | undefined {
+  const [report, replacement] = [parsed<PhaseReport>(volume, REPLACEMENT_REPORT), replacementOf(volume)];
+  return report?.id === replacement?.id && report?.phase === replacement?.phase ? report : undefined;
+}
+
+/** A phase of a later release blocks the volume. */
+export function phaseRule(phase: string): PhaseRule {
+  return (REPLACEMENT_PHASES as Record<string, PhaseRule>)[phase] ?? { blocks: true, text: phase };
+}
+
+/** Returns the node whose agent does the work of the current phase. */
+export function actingNode(volume: PersistentVolume): string | undefined {
+  const replacement = replacementOf(volume);
+  const actor = replacement && phaseRule(replacement.phase).actor;
+  return actor && replacement?.[actor];
+}
+
+/** Returns the node of a volume, and the target of a move or restore that is in progress. */
+export function nodesOfVolume(volume: PersistentVolume): string[] {
+  const nodes = [volume.metadata.labels?.[HOSTNAME_LABEL], activeReplacementOf(volume)?.node];
+  return [...new Set(nodes.filter((node) => node !== undefined))];
+}
+
+/** Whether the volume is tied to another node. The folders of a local cluster are tied to none. */
+export function isPinnedElsewhere({ metadata, spec }: PersistentVolume, node: string): boolean {
+  return spec.nodeAffinity !== undefined && (metadata.labels?.[HOSTNAME_LABEL] ?? node) !== node;
+}
