@@ -94,6 +94,7 @@ export type { StubDomain } from "./settings/stub-domains.ts";
 export { UNDO_MANAGER } from "./undo-manager.ts";
 export * from "./volumes/deleted-volumes.ts";
 export * from "./volumes/local-path.ts";
+export * from "./volumes/replacement.ts";
 export * from "./volumes/snapshots.ts";
 export * from "./volumes/volume-task.ts";
 export * from "./web.ts";

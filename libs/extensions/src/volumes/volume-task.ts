@@ -1,6 +1,7 @@
 import type { PersistentVolume } from "@trireme/api";
 import { VOLUME_DISCARDED } from "./deleted-volumes.ts";
-import { SNAPSHOTS } from "./snapshots.ts";
+import { VOLUME_HAS_DATA, activeReplacementOf, phaseRule, replacementOf } from "./replacement.ts";
+import { SNAPSHOTS, snapshotsOf } from "./snapshots.ts";
 
 /** PVC annotation. Setting it to a new value triggers a backup. */
 export const BACKUP_REQUEST = "backup.trireme.dev/request";
@@ -26,7 +27,12 @@ export const BACKUP_FOLDER = "backup.trireme.dev/folder";
 export const CLUSTER_SAVED = "backup.trireme.dev/cluster-saved";
 
 /** Volume annotations that are written by the node agent. */
-export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [VOLUME_TASK_DONE, SNAPSHOTS, VOLUME_DISCARDED];
+export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [
+  VOLUME_TASK_DONE,
+  SNAPSHOTS,
+  VOLUME_DISCARDED,
+  VOLUME_HAS_DATA,
+];
 
 /** An operation that the node agent performs on a volume. */
 export type VolumeTask =
@@ -61,8 +67,21 @@ export function isVolumeTaskDone({ metadata: { annotations = {} } }: PersistentV
 
 /** Returns the reason why pods cannot currently use the volume, or undefined if they can. */
 export function volumeBlockedReason(volume: PersistentVolume): string | undefined {
+  const replacement = replacementOf(volume);
+  if (replacement && phaseRule(replacement.phase).blocks) return "the volume's data is being replaced or moved";
+  if (replacement?.isTorn) return "the volume's node failed during a switch: run `tri volume restore`";
   const task = volumeTaskOf(volume);
   if (task?.type === "archive") return "the volume is moving to another node";
   if (task?.type !== "restore" || isVolumeTaskDone(volume)) return undefined;
   return `the volume is being restored from snapshot "${task.snapshot}"`;
+}
+
+/** Whether a backup may start. It must neither overlap a switch nor save a volume that waits for its data. */
+export function mayBackUp(volume: PersistentVolume): boolean {
+  return activeReplacementOf(volume) === undefined && volumeBlockedReason(volume) === undefined;
+}
+
+/** Whether a missing folder means lost data, as opposed to a new volume. */
+export function hasHadData(volume: PersistentVolume): boolean {
+  return volume.metadata.annotations?.[VOLUME_HAS_DATA] !== undefined || snapshotsOf(volume).length > 0;
 }

@@ -3,6 +3,7 @@ import {
   type VolumeTask,
   isKeptForUndo,
   isVolumeTaskDone,
+  mayBackUp,
   savedFolderOf,
   snapshotsOf,
   volumeTaskOf,
@@ -18,11 +19,10 @@ export function dueTask(
   const { creationTimestamp = "", deletionTimestamp, labels } = volume.metadata;
   if (labels?.[HOSTNAME_LABEL] !== node || deletionTimestamp !== undefined) return undefined;
   // Snapshots are stored by the name of the claim, which a new claim may have by now.
-  if (volume.spec.claimRef?.uid === undefined || isKeptForUndo(volume)) return undefined;
+  if (volume.spec.claimRef?.uid === undefined || isKeptForUndo(volume) || !mayBackUp(volume)) return undefined;
   const task = volumeTaskOf(volume);
-  if (task !== undefined && !isVolumeTaskDone(volume)) return task;
-  // Skip scheduled backups of an archived volume, since the controller is about to replace it.
-  if (schedule === undefined || task?.type === "archive") return undefined;
+  if (task?.type === "backup" && !isVolumeTaskDone(volume)) return task;
+  if (schedule === undefined) return undefined;
   if (volume.spec.hostPath !== undefined && savedFolderOf(volume) === undefined) return undefined;
   const last = snapshotsOf(volume)[0]?.at ?? parseTime(creationTimestamp);
   const next = last === undefined ? undefined : nextStart(schedule, () => 0, last);

@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { PersistentVolume } from "@trireme/api";
@@ -7,7 +7,6 @@ import { clusterSettings } from "@trireme/extensions";
 import { Repository } from "@trireme/machine";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { directoryStore } from "../../../testing/directory-store.ts";
-import { SnapshotStore } from "../repositories/snapshot-store.ts";
 import { VolumeBackups, type VolumeBackupsOptions } from "./volume-backups.ts";
 
 const NAME = "pvc-1";
@@ -70,47 +69,6 @@ function start(node: string, task: string, inUse: Set<string> = new Set()): { pa
   agent.start();
   return { path, volume };
 }
-
-const isDone = ({ metadata: { annotations = {} } }: PersistentVolume): void =>
-  expect(annotations["trireme.dev/volume-task-done"], events.join("\n")).toBe(annotations["trireme.dev/volume-task"]);
-
-it(
-  "a volume is restored on another node, once no pod uses it",
-  async () => {
-    const saved = start("n1", "backup now");
-    writeFileSync(join(saved.path, "rows"), "first\n");
-    await vi.waitFor(() => isDone(saved.volume), TIMEOUT_MS);
-    expect(saved.volume.metadata.annotations?.["backup.trireme.dev/snapshots"]).toMatch(/^[0-9a-f]{8}@\d{4}-[^,]+Z@0$/);
-
-    const inUse = new Set([join(work, "n2", NAME)]);
-    const restored = start("n2", "restore latest", inUse);
-    writeFileSync(join(restored.path, "other"), "");
-    await new Promise((resolve) => setTimeout(resolve, 100));
-    expect(readdirSync(restored.path)).toEqual(["other"]);
-    inUse.clear();
-    await vi.waitFor(() => isDone(restored.volume), TIMEOUT_MS);
-    expect(readdirSync(join(work, "n2"))).toEqual([NAME]);
-    expect(readdirSync(restored.path)).toEqual(["rows"]);
-    expect(readFileSync(join(restored.path, "rows"), "utf8")).toBe("first\n");
-  },
-  2 * TIMEOUT_MS,
-);
-
-it("a failure is an event of the claim", async () => {
-  start("n1", "restore ../../other");
-  await vi.waitFor(() => expect(events[0]).toMatch(/^VolumeRestoreFailed: .*has no snapshot/), TIMEOUT_MS);
-});
-
-it("a snapshot cannot replace a volume by a link to a directory of the node", async () => {
-  vi.spyOn(SnapshotStore.prototype, "restore").mockImplementation(async (_, _id, target) => {
-    mkdirSync(target);
-    symlinkSync(work, join(target, NAME));
-  });
-  const { path } = start("n1", "restore latest");
-  await vi.waitFor(() => expect(events).not.toEqual([]), TIMEOUT_MS);
-  expect(events[0]).toContain("is not a volume backup");
-  expect(readdirSync(path)).toEqual([]);
-});
 
 it(
   "restic cannot reach the node's files through a link in a volume",

@@ -1,4 +1,4 @@
-import { lstat, readdir, realpath, rename } from "node:fs/promises";
+import { realpath } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import {
   PERSISTENTVOLUMECLAIMS,
@@ -13,14 +13,13 @@ import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import {
   type ClusterSettings,
-  RESTORE_SOURCE,
   SNAPSHOTS,
   VOLUME_TASK,
   VOLUME_TASK_DONE,
   type VolumeSnapshot,
   type VolumeTask,
   formatSnapshots,
-  extractedPath,
+  hasHadData,
   savedFolderOf,
 } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
@@ -28,8 +27,6 @@ import type { Logger } from "@trireme/telemetry";
 import { localPathOf, makeLocalPath } from "../volumes/claims.ts";
 import type { SnapshotStore } from "../repositories/snapshot-store.ts";
 import { openFolder, resolveFolder } from "../volumes/folders.ts";
-import { removeTree } from "../volumes/mounts.ts";
-import type { Volumes } from "../volumes/volumes.ts";
 import { dueTask } from "./due-task.ts";
 import type { BackupHooks } from "./hooks.ts";
 
@@ -48,7 +45,6 @@ export interface VolumeBackupsOptions {
   readonly informer: Pick<Informer<PersistentVolume>, "get" | "list" | "onChange">;
   /** The pods that are bound to this node. */
   readonly pods: Pick<Informer<Pod>, "list">;
-  readonly volumes: Pick<Volumes, "pathsInUse">;
   readonly hooks: BackupHooks;
   readonly settings: () => ClusterSettings;
   readonly store: SnapshotStore;
@@ -71,15 +67,7 @@ interface Retry {
   readonly notBefore: number;
 }
 
-/** The reasons of the events for the success and the failure of each task. */
-const REASONS = {
-  backup: ["VolumeBackedUp", "VolumeBackupFailed"],
-  archive: ["VolumeBackedUp", "VolumeBackupFailed"],
-  restore: ["VolumeRestored", "VolumeRestoreFailed"],
-  extract: ["SnapshotExtracted", "SnapshotExtractFailed"],
-} as const;
-
-/** Backs up and restores a node's local-path volumes and folders, one at a time. */
+/** Backs up a node's local-path volumes and folders, one at a time. */
 export class VolumeBackups {
   private readonly options: VolumeBackupsOptions;
   private readonly retries = new Map<string, Retry>();
@@ -109,6 +97,11 @@ export class VolumeBackups {
     this.stopped = true;
     this.unsubscribe?.();
     this.cancel?.();
+  }
+
+  /** Whether a backup of the volume may be running. */
+  isSaving(_volume: string): boolean {
+    return this.isBusy;
   }
 
   private wake(delayMs: number): void {
@@ -162,10 +155,10 @@ export class VolumeBackups {
     const { name } = volume.metadata;
     const claim = claimOf(volume);
     try {
-      const message = await this.execute(volume, task);
+      const message = await this.execute(volume);
       this.retries.delete(name);
       log.info("volume task completed", { volume: name, task: task.type });
-      events.normal(claim, REASONS[task.type][0], message);
+      events.normal(claim, "VolumeBackedUp", message);
     } catch (thrown) {
       const error = errorFrom(thrown);
       const failures = (this.retries.get(name)?.failures ?? 0) + 1;
@@ -176,37 +169,27 @@ export class VolumeBackups {
       this.retries.set(name, { failures, notBefore: clock.monotonic() + (isEarly ? START_CHECK_MS : backoff) });
       if (isEarly && failures !== CHECKS_BEFORE_EVENT) return;
       log.warn("volume task failed", { volume: name, task: task.type, err: error });
-      events.warning(claim, REASONS[task.type][1], error.message);
+      events.warning(claim, "VolumeBackupFailed", error.message);
     }
   }
 
   /** Runs a task and returns the message for its success event. */
-  private async execute(volume: PersistentVolume, task: VolumeTask): Promise<string> {
+  private async execute(volume: PersistentVolume): Promise<string> {
     const { localPathRoot, node, settings } = this.options;
-    const folder = task.type === "backup" || task.type === "extract" ? savedFolderOf(volume) : undefined;
+    const folder = savedFolderOf(volume);
     const path = folder ?? localPathOf(volume, localPathRoot, node);
     if (path === undefined) throw new TriremeError("Invalid", "only local-path volumes can be backed up");
-    let message: string;
-    if ("snapshot" in task) {
-      const source = sourceOf(volume);
-      const target = task.type === "extract" ? extractedPath(volume, localPathRoot) : path;
-      await this.restore(target, task, volume);
-      const subject = `snapshot "${task.snapshot}" of claim ${source.namespace}/${source.name}`;
-      message = `${task.type === "extract" ? `extracted ${subject} to ${target}` : `restored ${subject}`} on node ${node}`;
-    } else {
-      if (folder === undefined) {
-        await makeLocalPath(path);
-        await this.save(volume, path, task);
-      } else await this.saveFolder(volume, folder, task);
-      message = `saved the volume to ${settings()["backup.repository"]}`;
-    }
+    if (folder === undefined) {
+      if (!hasHadData(volume)) await makeLocalPath(path);
+      await this.save(volume, path);
+    } else await this.saveFolder(volume, folder);
     const snapshots = await this.options.store.list(volume);
     await this.report(volume, snapshots);
-    return "snapshot" in task ? message : `${message}: snapshot ${snapshots[0]?.id}`;
+    return `saved the volume to ${settings()["backup.repository"]}: snapshot ${snapshots[0]?.id}`;
   }
 
   /** Saves the files that pods see. restic follows no link, so it would save only the link to a folder on another disk. */
-  private async saveFolder(volume: PersistentVolume, path: string, task: VolumeTask): Promise<void> {
+  private async saveFolder(volume: PersistentVolume, path: string): Promise<void> {
     const { informer, settings } = this.options;
     const folder = await resolveFolder(path, informer.list());
     const root = settings()["backup.repository"];
@@ -216,10 +199,10 @@ export class VolumeBackups {
     const handle = await openFolder(folder).catch((cause: unknown) => {
       throw hasCode(cause, "NotFound") ? new TriremeError("NotFound", `${path} does not exist`, { cause }) : cause;
     });
-    await this.save(volume, folder.path, task, handle.fd).finally(() => handle.close());
+    await this.save(volume, folder.path, handle.fd).finally(() => handle.close());
   }
 
-  private async save(volume: PersistentVolume, path: string, task: VolumeTask, descriptor?: number): Promise<void> {
+  private async save(volume: PersistentVolume, path: string, descriptor?: number): Promise<void> {
     const { events, pods } = this.options;
     const { namespace, name } = claimNameOf(volume);
     const save = async (): Promise<void> => {
@@ -230,11 +213,6 @@ export class VolumeBackups {
         { at, bytes: 0 },
       );
     };
-    if (task.type === "archive") {
-      await this.checkUnused(path);
-      await save();
-      return this.checkUnused(path);
-    }
     const users = pods.list().filter((pod) => {
       const isRunning = pod.status?.phase === "Running" && pod.metadata.deletionTimestamp === undefined;
       return isRunning && pod.metadata.namespace === namespace && claimNamesOf(pod).includes(name);
@@ -242,40 +220,6 @@ export class VolumeBackups {
     await this.options.hooks.around(users, save, ({ message }) => {
       events.warning(claimOf(volume), "BackupHookFailed", message);
     });
-  }
-
-  /** Replaces a path with a snapshot. If it is a volume, its pods cannot start meanwhile; see `volumeBlockedReason`. */
-  private async restore(
-    path: string,
-    { snapshot, type }: Extract<VolumeTask, { snapshot: string }>,
-    volume: PersistentVolume,
-  ): Promise<void> {
-    const [fresh, old] = [`${path}.restored`, `${path}.replaced`];
-    await this.checkUnused(path);
-    await removeTree(fresh);
-    const { store } = this.options;
-    const [latest] = snapshot === "latest" ? await store.list(volume) : [];
-    await store.restore(volume, latest?.id ?? snapshot, fresh);
-    const [content, ...others] = await readdir(fresh);
-    // Snapshots are untrusted, since other nodes can write them. A symlink could expose any host directory to pods.
-    const found = content === undefined || others.length > 0 ? undefined : await lstat(join(fresh, content));
-    if (content === undefined || !(found?.isDirectory() || (type === "extract" && found?.isFile()))) {
-      throw new TriremeError("Invalid", `snapshot "${snapshot}" is not a volume backup`);
-    }
-    await this.checkUnused(path);
-    await removeTree(old);
-    await rename(path, old).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== "ENOENT") throw error;
-    });
-    await rename(join(fresh, content), path);
-    await removeTree(old);
-    await removeTree(fresh);
-  }
-
-  private async checkUnused(path: string): Promise<void> {
-    if ((await this.options.volumes.pathsInUse()).has(path)) {
-      throw new TriremeError("Conflict", "waiting until the pods that use the volume are deleted");
-    }
   }
 
   /** Records the snapshots and marks the task as done. */
@@ -297,13 +241,6 @@ export class VolumeBackups {
 
 function claimNameOf({ spec: { claimRef } }: PersistentVolume): ClaimName {
   return { namespace: claimRef?.namespace ?? "", name: claimRef?.name ?? "" };
-}
-
-/** Returns the claim to restore from: the volume's own claim, unless the RESTORE_SOURCE annotation overrides it. */
-function sourceOf(volume: PersistentVolume): ClaimName {
-  const [namespace, name, ...rest] = (volume.metadata.annotations?.[RESTORE_SOURCE] ?? "").split("/");
-  const isName = (text: string | undefined): text is string => /^[a-z0-9][a-z0-9.-]*$/.test(text ?? "");
-  return isName(namespace) && isName(name) && rest.length === 0 ? { namespace, name } : claimNameOf(volume);
 }
 
 /** Returns a stub of the volume's claim, for use as the `involvedObject` of events. */

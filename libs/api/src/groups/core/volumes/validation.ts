@@ -3,6 +3,7 @@ import type { Problems } from "../../../values/field-error.ts";
 import { jsonEqual } from "../../../values/json.ts";
 import { dnsSubdomainProblems } from "../../../values/names.ts";
 import { isQuantity, parseQuantity } from "../../../values/quantity.ts";
+import { VOLUME_REPLACEMENT } from "../../storage/default-class.ts";
 import { validateNodeSelector } from "../node-selector-validation.ts";
 import { validateDriverSource } from "./driver-validation.ts";
 import { type PersistentVolume, type PersistentVolumeClaim, PersistentVolumeSource } from "./schema.ts";
@@ -47,17 +48,20 @@ export function validatePersistentVolume({ spec }: PersistentVolume, problems: P
 
 /** Rejects changes to the volume source, the volume mode and, once set, the node affinity. */
 export function validatePersistentVolumeUpdate(
-  { spec }: PersistentVolume,
-  { spec: old }: PersistentVolume,
+  { metadata, spec }: PersistentVolume,
+  { metadata: before, spec: old }: PersistentVolume,
   problems: Problems,
 ): void {
+  const replacement = before.annotations?.[VOLUME_REPLACEMENT];
+  // One write moves a volume. Deleting and creating it would lose it in a crash between the two.
+  const mayMove = replacement !== undefined && replacement !== metadata.annotations?.[VOLUME_REPLACEMENT];
   const sourceOf = (of: PersistentVolume["spec"]): object =>
     Object.fromEntries(Object.entries(of ?? {}).filter(([key]) => SOURCES.includes(key)));
-  if (!jsonEqual(sourceOf(spec), sourceOf(old))) {
+  if (!mayMove && !jsonEqual(sourceOf(spec), sourceOf(old))) {
     problems.forbidden("spec.persistentvolumesource", "spec.persistentvolumesource is immutable after creation");
   }
   immutable("spec.volumeMode", spec?.volumeMode, old?.volumeMode, problems);
-  if (old?.nodeAffinity !== undefined) {
+  if (!mayMove && old?.nodeAffinity !== undefined) {
     immutable("spec.nodeAffinity", spec?.nodeAffinity, old.nodeAffinity, problems);
   }
 }
