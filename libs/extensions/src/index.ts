@@ -14,6 +14,8 @@ export {
   matchesAuditQuery,
 } from "./audit-event.ts";
 export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
+export * from "./images/databases.ts";
+export * from "./volumes/writers.ts";
 export * from "./compose/converted.ts";
 export * from "./compose/depends-on.ts";
 export * from "./compose/labels.ts";

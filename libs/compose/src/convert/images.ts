@@ -1,5 +1,5 @@
 import { ownValue } from "@trireme/base";
-import { isImageName, repositoryOf } from "@trireme/extensions";
+import { DATABASES, isDatabaseImage, isImageName, repositoryOf } from "@trireme/extensions";
 import type { Build, ServiceImage } from "../conversion.ts";
 import { baseName, resolvePath } from "../files.ts";
 import { type Value, definitionOf } from "../value.ts";
@@ -7,26 +7,6 @@ import type { Context, Service } from "./context.ts";
 import { variablesOf } from "./environment.ts";
 
 /** The default TCP ports of common servers, by the last component of the image name. */
-const DATABASES: Readonly<Record<string, readonly number[]>> = {
-  postgres: [5432],
-  postgresql: [5432],
-  postgis: [5432],
-  pgvector: [5432],
-  timescaledb: [5432],
-  mysql: [3306],
-  mariadb: [3306],
-  mongo: [27_017],
-  mongodb: [27_017],
-  redis: [6379],
-  valkey: [6379],
-  "clickhouse-server": [8123, 9000],
-  couchdb: [5984],
-  elasticsearch: [9200, 9300],
-  opensearch: [9200, 9300],
-  meilisearch: [7700],
-  minio: [9000, 9001],
-  rabbitmq: [5672, 15_672],
-};
 const SERVERS: typeof DATABASES = {
   ...DATABASES,
   mailhog: [1025, 8025],
@@ -37,7 +17,7 @@ const SERVERS: typeof DATABASES = {
 
 const programOf = (source: Value): string => baseName(repositoryOf(source.get("image")?.text ?? ""));
 
-export const isDatabase = (source: Value): boolean => Object.hasOwn(DATABASES, programOf(source));
+export const isDatabase = (source: Value): boolean => isDatabaseImage(source.get("image")?.text);
 
 /** Returns the ports of a common server, unless the service may run another program or use another port. */
 export function wellKnownPorts(source: Value): readonly number[] {

@@ -1,4 +1,4 @@
-import { CONFIG_CHECKSUM, ON_SUCCESS, WARM_UP_SECONDS, JOB_DEFINITION } from "@trireme/extensions";
+import { CONFIG_CHECKSUM, ON_SUCCESS, WARM_UP_SECONDS, JOB_DEFINITION, WRITERS, writtenVolumes } from "@trireme/extensions";
 import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
@@ -61,7 +61,7 @@ export function writesAlone(context: Context, service: Service): boolean {
   const peers = context.owners.filter(
     (one) => declaredKind(context, one) !== "Job" && !prepares(context, one, service),
   );
-  return ownsData(context, service.pod, peers);
+  return service.source.given("x-trireme.writers")?.text === "one" || ownsData(context, service.pod, peers);
 }
 
 /** Whether a service looks like a task that precedes another one, such as a `chown` of its volume. */
@@ -113,6 +113,7 @@ const SUPPORTED: Readonly<Record<string, readonly WorkloadKind[]>> = {
   "deploy.update_config.delay": ["Deployment", "StatefulSet", "DaemonSet"],
   "deploy.update_config.monitor": ["Deployment", "StatefulSet", "DaemonSet"],
   "x-trireme.autoscale": ["Deployment", "StatefulSet"],
+  "x-trireme.writers": ["Deployment", "StatefulSet"],
   hostname: ["Deployment", "DaemonSet", "Job"],
 };
 
@@ -131,6 +132,8 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
   }
   const autoscale = kind === "Job" || kind === "DaemonSet" ? undefined : source.get("x-trireme.autoscale");
   const autoscaler = autoscale && autoscalerSpec(service, kind, autoscale);
+  const writers = writersOf(context, service, kind);
+  const sharing = writers && { [WRITERS]: writers };
   const spec = kind === "Job" ? jobSpec(service) : serverSpec(context, service, kind);
   pinToRelease(context, pod);
   if (pod.inputs.length > 0) pod.annotations[CONFIG_CHECKSUM] = checksum(pod.inputs);
@@ -138,10 +141,27 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
     pod.annotations["kubectl.kubernetes.io/default-container"] = name;
   const metadata = { labels: { ...context.selector(pod), ...pod.labels }, annotations: unlessEmpty(pod.annotations) };
   context.add(kind, name, service, {
-    annotations: { ...annotationsOf(service, "deploy.labels"), ...(kind === "Job" && jobDefinition(service)) },
+    annotations: { ...annotationsOf(service, "deploy.labels"), ...sharing, ...(kind === "Job" && jobDefinition(service)) },
     spec: { ...spec, template: { metadata, spec: pod.spec } },
   });
-  if (autoscaler) context.add("HorizontalPodAutoscaler", name, service, { spec: autoscaler });
+  if (autoscaler) context.add("HorizontalPodAutoscaler", name, service, { ...(sharing && { annotations: sharing }), spec: autoscaler });
+}
+
+/** Returns how many pods may write the service's volumes at once, or undefined if it has none to share. */
+function writersOf(context: Context, service: Service, kind: WorkloadKind): "one" | "many" | undefined {
+  const { pod, source } = service;
+  const given = source.given("x-trireme.writers")?.oneOf("one", "many");
+  const volumes = writtenVolumes(pod.spec, pod.spec.containers);
+  if (kind === "Job" || kind === "DaemonSet" || volumes.length === 0) return undefined;
+  const startsFirst = kind === "Deployment" && source.given("deploy.update_config.order")?.text === "start-first";
+  const isAlone = writesAlone(context, service);
+  if (!isReplicated(source) && !startsFirst) return given ?? (isAlone ? "one" : "many");
+  const isUnsafe = isDatabase(source) && isAlone && pod.claimTemplates.length === 0;
+  if (given === "one" || (given === undefined && isUnsafe)) {
+    const fix = 'run one replica that stops first; if this program can share its files, set "x-trireme: { writers: many }"';
+    source.fail(`several pods would write the volume ${volumes.join(", ")}, which corrupts a database`, fix, "data");
+  }
+  return "many";
 }
 
 function jobDefinition({ container, source }: Service): Record<string, string> {

@@ -23,6 +23,7 @@ import { rbacEscalation } from "./plugins/rbac-escalation.ts";
 import { resourceQuota } from "./plugins/resource-quota.ts";
 import { runtimeClass } from "./plugins/runtime-class.ts";
 import { serviceAccount } from "./plugins/service-account.ts";
+import { singleWriter } from "./plugins/single-writer.ts";
 import { settings } from "./settings.ts";
 import { defaultStorageClass, persistentVolumeClaimResize, storageObjectInUseProtection } from "./plugins/storage.ts";
 import { unenforced } from "./plugins/unenforced.ts";
@@ -52,6 +53,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     storageObjectInUseProtection,
     defaultStorageClass,
     persistentVolumeClaimResize,
+    singleWriter,
     defaultIngressClass,
     ingressHosts(authorizer),
     hostPorts,

@@ -324,3 +324,27 @@ it("never takes the folder of a new claim from the annotations of another", () =
   const apply = () => applied({ db: "volumes: [./one:/one, ./two:/two]" }, { claims, machine: HERE });
   expect(refusal(apply)).toContain("the claim forged is recorded for two different volumes");
 });
+
+describe("writers of a volume", () => {
+  const writersOf = (keys: string): string | undefined => {
+    const project = projectOf(`services: {s: {${keys}}}\nvolumes: {a: {}}`);
+    return workloadsIn(convert(project, { target: "trireme" }))[0]!.metadata.annotations?.["trireme.dev/writers"];
+  };
+
+  it.each([
+    ["image: app, volumes: ['a:/data']", "one"],
+    ["image: app, volumes: ['a:/data:ro']", undefined],
+    ["image: app, volumes: ['a:/data'], scale: 2", "many"],
+    ["image: app, volumes: ['a:/data'], x-trireme: {writers: many}", "many"],
+    ["image: redis, volumes: ['a:/data'], scale: 2, x-trireme: {writers: many}", "many"],
+  ])("%s: %s", (keys, writers) => expect(writersOf(keys)).toBe(writers));
+
+  it.each([
+    "image: redis, scale: 2",
+    "image: redis, x-trireme: {autoscale: {max: 2}}",
+    "image: redis, hostname: db, deploy: {update_config: {order: start-first}}",
+    "image: app, scale: 2, x-trireme: {writers: one}",
+  ])("refuses %s", (keys) => {
+    expect(refusal(() => writersOf(`${keys}, volumes: ['a:/data']`))).toMatch(/write the volume a,[^]*writers: many/);
+  });
+});

@@ -1,5 +1,4 @@
-import { type Deployment, HORIZONTALPODAUTOSCALERS, type HorizontalPodAutoscaler, type Scale } from "@trireme/api";
-import { ANONYMOUS_VOLUMES } from "@trireme/extensions";
+import { HORIZONTALPODAUTOSCALERS, type HorizontalPodAutoscaler, type Scale } from "@trireme/api";
 import { Command } from "commander";
 import { ignoreNotFound } from "../../access/access.ts";
 import { cliError } from "../../errors/problem.ts";
@@ -31,7 +30,6 @@ export function scaleCommand(): Command {
     inScope(options, async (scope) => {
       const changes = await changesOf(scope, words, options);
       if (changes.length === 0) throw cliError("not-found", "no objects to scale");
-      for (const change of changes) checkUnshared(change);
       const checks = await Promise.all(
         changes.map(({ target }) => checkScalable(scope, target, options.currentReplicas)),
       );
@@ -58,15 +56,6 @@ async function changesOf(
       return { target: await resolveOne(scope, [name]), replicas: Number(number) };
     }),
   );
-}
-
-/** Docker gives each replica its own anonymous volumes. Two databases on one would corrupt it. */
-function checkUnshared({ replicas, target }: Change): void {
-  const volumes = (target.object as Partial<Deployment>).spec?.template?.metadata?.annotations?.[ANONYMOUS_VOLUMES];
-  if (replicas < 2 || volumes === undefined) return;
-  throw cliError("conflict", `the replicas of ${nameOf(target)} would share the anonymous volume ${volumes}`, {
-    fix: `set \`scale: ${replicas}\` in the compose file and run \`tri apply\`, which gives each replica its own`,
-  });
 }
 
 /** Returns the JSON patch operations that test the expected number of replicas. */

@@ -191,3 +191,18 @@ it.each([
   const before = { replicas: 30, readyReplicas: 10, availableReplicas: 10, observedGeneration: 1 };
   expect(isMinorProgress(before, { ...before, ...change })).toBe(isMinor);
 });
+
+it.each([
+  ["one", []],
+  ["many", [{ type: "create", count: 1 }]],
+])("with %s writer of a volume, a terminating pod leads to %j", (writers, expected) => {
+  const set = replicaSet(1);
+  set.metadata.annotations = { "trireme.dev/writers": writers };
+  set.spec.template.spec = {
+    containers: [{ name: "c", volumeMounts: [{ name: "v", mountPath: "/data" }] }],
+    volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }],
+  };
+  const actionsWith = (...pods: Pod[]) => decideReplicaSet({ replicaSet: set, pods, related: [], isLost: () => false }, NOW).actions;
+  expect(actionsWith(pod("a", { deleting: true }))).toEqual(expected);
+  expect(actionsWith(pod("a", { deleting: true, phase: "Failed" }))).toHaveLength(1);
+});

@@ -6,6 +6,7 @@ import {
   findCondition,
 } from "@trireme/api";
 import { formatTime, isPodTerminal, labelSelectorMatches } from "@trireme/api";
+import { exclusiveVolumes } from "@trireme/extensions";
 import { canonical } from "../../shared/canonical.ts";
 import { claim, isActive, isReady, msUntilAvailable } from "../../shared/ownership.ts";
 import { rankForDeletion } from "./rank.ts";
@@ -42,20 +43,22 @@ export function decideReplicaSet(observed: ReplicaSetObserved, now: number): Rep
   const { replicaSet } = observed;
   const { owned, adopt, release } = claim(replicaSet, replicaSet.spec.selector, observed.pods);
   const active = [...owned, ...adopt].filter(isActive);
+  const terminatingReplicas = owned.filter((pod) => !isActive(pod) && !isPodTerminal(pod)).length;
   const actions: ReplicaSetAction[] = [
     ...adopt.filter(isActive).map((pod) => ({ type: "adopt" as const, pod })),
     ...release.map((pod) => ({ type: "release" as const, pod })),
   ];
   if (replicaSet.metadata.deletionTimestamp === undefined) {
     const surplus = active.length - (replicaSet.spec.replicas ?? 1);
-    if (surplus < 0) actions.push({ type: "create", count: Math.min(-surplus, MAX_CHANGES_PER_RECONCILE) });
+    // A pod writes its volumes until it has terminated.
+    const mustWait = terminatingReplicas > 0 && replicaSet.spec.replicas === 1 && exclusiveVolumes(replicaSet).length > 0;
+    if (surplus < 0 && !mustWait) actions.push({ type: "create", count: Math.min(-surplus, MAX_CHANGES_PER_RECONCILE) });
     if (surplus > 0) {
       const toDelete = rankForDeletion(active, observed.related).slice(0, Math.min(surplus, MAX_CHANGES_PER_RECONCILE));
       actions.push(...toDelete.map((pod) => ({ type: "delete" as const, pod })));
     }
   }
   const { status, requeueAfterMs } = statusOf(replicaSet, active, observed.isLost, now);
-  const terminatingReplicas = owned.filter((pod) => !isActive(pod) && !isPodTerminal(pod)).length;
   return {
     actions,
     status: { ...status, terminatingReplicas },

@@ -1,0 +1,25 @@
+import { repositoryOf } from "./image-name.ts";
+
+/** Common databases and their default TCP ports, by the last component of the image name. */
+export const DATABASES: Readonly<Record<string, readonly number[]>> = {
+  postgres: [5432],
+  postgresql: [5432],
+  postgis: [5432],
+  pgvector: [5432],
+  timescaledb: [5432],
+  mysql: [3306],
+  mariadb: [3306],
+  mongo: [27_017],
+  mongodb: [27_017],
+  redis: [6379],
+  valkey: [6379],
+  "clickhouse-server": [8123, 9000],
+  couchdb: [5984],
+  elasticsearch: [9200, 9300],
+  opensearch: [9200, 9300],
+  meilisearch: [7700],
+  minio: [9000, 9001],
+  rabbitmq: [5672, 15_672],
+};
+
+export const isDatabaseImage = (image = ""): boolean => Object.hasOwn(DATABASES, repositoryOf(image).split("/").at(-1)!);

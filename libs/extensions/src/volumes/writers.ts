@@ -1,0 +1,33 @@
+/** Two servers on one folder corrupt it, and lock files do not help, since each container has its own process ids. */
+import type { Container, Deployment, KubeObject, PodSpec, StatefulSet } from "@trireme/api";
+import { ANONYMOUS_VOLUMES } from "../compose/labels.ts";
+import { WARM_UP_SECONDS } from "../compose/releases.ts";
+import { isDatabaseImage } from "../images/databases.ts";
+
+/** Annotation of a workload: whether `one` of its pods may write its volumes at a time, or `many`. */
+export const WRITERS = "trireme.dev/writers";
+
+/** Returns the claims and host paths that these containers write, and that a second pod would share with them. */
+export function writtenVolumes({ volumes = [] }: PodSpec, containers: readonly Container[]): string[] {
+  const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts);
+  return volumes
+    .filter(({ name }) => mounts.some((mount) => mount.name === name && !mount.readOnly && !mount.subPathExpr))
+    .flatMap(({ hostPath, persistentVolumeClaim: claim }) => (claim?.readOnly ? [] : (claim?.claimName ?? hostPath?.path ?? [])));
+}
+
+/**
+ * Returns the volumes that only one pod of a workload may write at a time. Without the annotation, these are the claims
+ * of a common database, and of a compose service that an older release has converted to stop before it starts.
+ */
+export function exclusiveVolumes(workload: KubeObject): string[] {
+  const { template, volumeClaimTemplates = [] } = (workload as Partial<StatefulSet>).spec ?? {};
+  const [pod, writers] = [template?.spec, workload.metadata.annotations?.[WRITERS]];
+  if (pod === undefined || writers === "many") return [];
+  const annotations = template?.metadata?.annotations ?? {};
+  if (writers === "one" || ANONYMOUS_VOLUMES in annotations) return writtenVolumes(pod, pod.containers);
+  if (volumeClaimTemplates.length > 0) return [];
+  const stopsFirst = workload.kind === "StatefulSet" || (workload as Deployment).spec.strategy?.type === "Recreate";
+  const isConverted = WARM_UP_SECONDS in annotations;
+  const owners = pod.containers.filter(({ image }) => (isConverted && stopsFirst) || isDatabaseImage(image));
+  return writtenVolumes(pod, owners).filter((volume) => !volume.startsWith("/"));
+}

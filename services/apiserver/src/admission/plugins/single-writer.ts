@@ -1,0 +1,88 @@
+import {
+  DEPLOYMENTS,
+  type Deployment,
+  type HorizontalPodAutoscaler,
+  type KubeObject,
+  type Resource,
+  STATEFULSETS,
+  controllerOf,
+  groupResource,
+} from "@trireme/api";
+import { ANONYMOUS_VOLUMES, WARM_UP_SECONDS, WRITERS, exclusiveVolumes } from "@trireme/extensions";
+import type { AdmissionRequest } from "../../registry/admission.ts";
+import { forbidden } from "../../registry/errors.ts";
+import type { AdmissionPlugin } from "../plugin.ts";
+
+const CHECKS = new Map<string, (request: AdmissionRequest) => readonly string[]>([
+  ["deployments.apps", checkWorkload],
+  ["statefulsets.apps", checkWorkload],
+  ["replicasets.apps", checkReplicaSet],
+  ["horizontalpodautoscalers.autoscaling", checkAutoscaler],
+]);
+
+/** Rejects a change that would run a second pod on {@link exclusiveVolumes}. A write of `scale` is such a change too. */
+export const singleWriter: AdmissionPlugin = {
+  name: "SingleWriter",
+  appliesTo: ({ resource, subresource }) => subresource === undefined && CHECKS.has(groupResource(resource)),
+  validate: (request) => CHECKS.get(groupResource(request.resource))!(request),
+};
+
+const replicasOf = (workload: KubeObject | undefined): number => (workload as Deployment | undefined)?.spec.replicas ?? 1;
+
+/** Whether an update starts a new pod before it stops the old one. */
+function surges(workload: KubeObject | undefined): boolean {
+  const maxSurge = (workload as Deployment | undefined)?.spec.strategy?.rollingUpdate?.maxSurge ?? 0;
+  return Number.parseInt(String(maxSurge), 10) > 0;
+}
+
+/** A manifest that is new or already unsafe gets a warning, since Kubernetes accepts it. */
+function checkWorkload({ object, old, resource }: AdmissionRequest): readonly string[] {
+  const { annotations, name } = object.metadata;
+  const writers = annotations?.[WRITERS];
+  if (writers !== undefined && writers !== "one" && writers !== "many")
+    throw forbidden(resource, name, `the annotation ${WRITERS} must be "one" or "many"`);
+  const isScaled = replicasOf(object) > 1;
+  if (exclusiveVolumes(object).length === 0 || !(isScaled || surges(object))) return [];
+  const problem = isScaled
+    ? describeSharing(object)
+    : `a rolling update runs two pods on the volume ${exclusiveVolumes(object).join(", ")}, which can corrupt its data; ` +
+      "set spec.strategy.type to Recreate";
+  const isWorse = isScaled ? replicasOf(object) > replicasOf(old) : !surges(old);
+  if (isWorse && (old !== undefined || writers === "one")) throw forbidden(resource, name, problem);
+  return [problem];
+}
+
+/** A Deployment would scale its ReplicaSet down again, but only after the second pod has been created. */
+function checkReplicaSet(request: AdmissionRequest): readonly string[] {
+  const { cluster, object } = request;
+  if (replicasOf(object) < 2 || exclusiveVolumes(object).length === 0) return [];
+  const owner = controllerOf(object);
+  const deployment = owner && cluster.get(DEPLOYMENTS as Resource, object.metadata.namespace, owner.name);
+  return replicasOf(deployment) > 1 ? [] : checkWorkload(request);
+}
+
+/** The writes of an autoscaler are rejected like any others. This reports it when the autoscaler is created. */
+function checkAutoscaler({ cluster, object, old, resource }: AdmissionRequest): readonly string[] {
+  const { metadata, spec } = object as HorizontalPodAutoscaler;
+  const kind = ([DEPLOYMENTS, STATEFULSETS] as Resource[]).find((one) => one.kind === spec?.scaleTargetRef.kind);
+  if (spec === undefined || kind === undefined || spec.maxReplicas < 2) return [];
+  const target = cluster.peek(kind, metadata.namespace, spec.scaleTargetRef.name);
+  if (target === undefined || exclusiveVolumes(target).length === 0) return [];
+  // In a dry run, the autoscaler of a compose file still finds the workload of the previous release.
+  if (metadata.annotations?.[WRITERS] === "many") return [];
+  if (old === undefined) throw forbidden(resource, metadata.name, describeSharing(target));
+  return [describeSharing(target)];
+}
+
+function describeSharing(workload: KubeObject): string {
+  const annotations = (workload as Deployment).spec.template.metadata?.annotations ?? {};
+  const anonymous = annotations[ANONYMOUS_VOLUMES];
+  if (anonymous !== undefined)
+    return `the replicas would share the anonymous volume ${anonymous}; set "scale" in the compose file, which gives each its own`;
+  const fix =
+    WARM_UP_SECONDS in annotations
+      ? 'add "x-trireme: { writers: many }" to the service and apply the file'
+      : `annotate the workload with ${WRITERS}=many`;
+  const volumes = exclusiveVolumes(workload).join(", ");
+  return `a second pod would write the volume ${volumes} too, which corrupts a database; if this program can share its files, ${fix}`;
+}
