@@ -24,7 +24,11 @@ export function diagnoseNode(node: Node): Diagnosis {
   }
   const pressure = node.status?.conditions?.find(({ type, status }) => type !== "Ready" && status === "True");
   if (pressure !== undefined) {
-    const fixes = [{ description: "Find the pods that use the most", command: "tri top pods -A" }];
+    const fixes = [
+      pressure.type === "DiskPressure"
+        ? { description: "Find the volumes that use the most", command: "tri volume ls" }
+        : { description: "Find the pods that use the most", command: "tri top pods -A" },
+    ];
     return problem(node, `reports ${pressure.type}: ${pressure.message}`, { fixes });
   }
   return node.spec?.unschedulable

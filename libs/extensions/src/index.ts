@@ -15,6 +15,7 @@ export {
 } from "./audit-event.ts";
 export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
 export * from "./images/databases.ts";
+export * from "./nodes/disk-pressure.ts";
 export * from "./volumes/writers.ts";
 export * from "./compose/converted.ts";
 export * from "./compose/depends-on.ts";

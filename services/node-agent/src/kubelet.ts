@@ -205,8 +205,9 @@ export class Kubelet {
   }
 
   /** Node pressure and shutdown state. Excludes container runtime health. */
-  get health(): Pick<NodeHealth, "pressures" | "isShuttingDown"> {
-    return { pressures: this.evictions.pressures, isShuttingDown: this.shutdown.isActive };
+  get health(): Pick<NodeHealth, "pressures" | "isDiskFull" | "isShuttingDown"> {
+    const { isDiskFull, pressures } = this.evictions;
+    return { isDiskFull, pressures, isShuttingDown: this.shutdown.isActive };
   }
 
   /** Returns the callbacks shared by the components that terminate pods. */

@@ -1,4 +1,11 @@
-import { CONFIG_CHECKSUM, ON_SUCCESS, WARM_UP_SECONDS, JOB_DEFINITION, WRITERS, writtenVolumes } from "@trireme/extensions";
+import {
+  CONFIG_CHECKSUM,
+  ON_SUCCESS,
+  WARM_UP_SECONDS,
+  JOB_DEFINITION,
+  WRITERS,
+  writtenVolumes,
+} from "@trireme/extensions";
 import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
@@ -141,10 +148,18 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
     pod.annotations["kubectl.kubernetes.io/default-container"] = name;
   const metadata = { labels: { ...context.selector(pod), ...pod.labels }, annotations: unlessEmpty(pod.annotations) };
   context.add(kind, name, service, {
-    annotations: { ...annotationsOf(service, "deploy.labels"), ...sharing, ...(kind === "Job" && jobDefinition(service)) },
+    annotations: {
+      ...annotationsOf(service, "deploy.labels"),
+      ...sharing,
+      ...(kind === "Job" && jobDefinition(service)),
+    },
     spec: { ...spec, template: { metadata, spec: pod.spec } },
   });
-  if (autoscaler) context.add("HorizontalPodAutoscaler", name, service, { ...(sharing && { annotations: sharing }), spec: autoscaler });
+  if (autoscaler)
+    context.add("HorizontalPodAutoscaler", name, service, {
+      ...(sharing && { annotations: sharing }),
+      spec: autoscaler,
+    });
 }
 
 /** Returns how many pods may write the service's volumes at once, or undefined if it has none to share. */
@@ -158,7 +173,8 @@ function writersOf(context: Context, service: Service, kind: WorkloadKind): "one
   if (!isReplicated(source) && !startsFirst) return given ?? (isAlone ? "one" : "many");
   const isUnsafe = isDatabase(source) && isAlone && pod.claimTemplates.length === 0;
   if (given === "one" || (given === undefined && isUnsafe)) {
-    const fix = 'run one replica that stops first; if this program can share its files, set "x-trireme: { writers: many }"';
+    const fix =
+      'run one replica that stops first; if this program can share its files, set "x-trireme: { writers: many }"';
     source.fail(`several pods would write the volume ${volumes.join(", ")}, which corrupts a database`, fix, "data");
   }
   return "many";

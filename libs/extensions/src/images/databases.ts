@@ -22,4 +22,5 @@ export const DATABASES: Readonly<Record<string, readonly number[]>> = {
   rabbitmq: [5672, 15_672],
 };
 
-export const isDatabaseImage = (image = ""): boolean => Object.hasOwn(DATABASES, repositoryOf(image).split("/").at(-1)!);
+export const isDatabaseImage = (image = ""): boolean =>
+  Object.hasOwn(DATABASES, repositoryOf(image).split("/").at(-1)!);

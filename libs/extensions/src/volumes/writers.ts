@@ -12,7 +12,9 @@ export function writtenVolumes({ volumes = [] }: PodSpec, containers: readonly C
   const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts);
   return volumes
     .filter(({ name }) => mounts.some((mount) => mount.name === name && !mount.readOnly && !mount.subPathExpr))
-    .flatMap(({ hostPath, persistentVolumeClaim: claim }) => (claim?.readOnly ? [] : (claim?.claimName ?? hostPath?.path ?? [])));
+    .flatMap(({ hostPath, persistentVolumeClaim: claim }) =>
+      claim?.readOnly ? [] : (claim?.claimName ?? hostPath?.path ?? []),
+    );
 }
 
 /**

@@ -23,7 +23,12 @@ export async function removeSharedFolders(): Promise<void> {
   const created = JSON.parse(readFileSync(RECORD, "utf8")) as string[];
   for (const dir of created) await removeIfEmpty(dir);
   rmSync(RECORD);
-  if (readdirSync(STATE_ROOT).length === 0) rmdirSync(STATE_ROOT);
+  try {
+    rmdirSync(STATE_ROOT);
+  } catch (thrown) {
+    // It has other files, or the user has mounted or linked another disk there.
+    if (!["ENOTEMPTY", "EBUSY", "ENOTDIR"].includes((thrown as NodeJS.ErrnoException).code ?? "")) throw thrown;
+  }
 }
 
 /** Removes a directory that contains only directories. */

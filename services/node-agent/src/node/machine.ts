@@ -64,7 +64,7 @@ const RUNTIME_GRACE_MS = 15_000;
 const RUNTIME_CHECK_MS = 5000;
 
 /** The node health fields that the kubelet provides. */
-type KubeletHealth = Pick<NodeHealth, "pressures" | "isShuttingDown">;
+type KubeletHealth = Pick<NodeHealth, "pressures" | "isDiskFull" | "isShuttingDown">;
 
 /** Reads the node's health. Ignores short outages of the container runtime. */
 export class HealthReader {

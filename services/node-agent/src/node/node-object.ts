@@ -8,7 +8,7 @@ import {
   findCondition,
   formatTime,
 } from "@trireme/api";
-import { AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN } from "@trireme/extensions";
+import { DISK_IS_LOW, AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN } from "@trireme/extensions";
 import type { Compute } from "./allocatable.ts";
 import type { Pressure } from "./eviction/pressure.ts";
 
@@ -42,6 +42,8 @@ export interface NodeHealth {
   readonly isShuttingDown: boolean;
   /** Active pressure conditions, such as MemoryPressure. */
   readonly pressures: ReadonlySet<Pressure>;
+  /** Whether the disk has too little room to start a pod. */
+  readonly isDiskFull?: boolean;
   /** What the kernel lacks, and the command that provides it. */
   readonly kernelProblem?: string | undefined;
   /** Why the pods of other nodes are unreachable. */
@@ -165,7 +167,9 @@ function conditionsOf(health: NodeHealth, last: NodeStatus | undefined, now: num
       "DiskPressure",
       health.pressures.has("DiskPressure"),
       ["KubeletHasNoDiskPressure", "kubelet has no disk pressure"],
-      ["KubeletHasDiskPressure", "kubelet has disk pressure"],
+      health.isDiskFull
+        ? ["KubeletHasDiskPressure", "kubelet has disk pressure"]
+        : [DISK_IS_LOW, "the disk is or was recently below its threshold; pods still start"],
     ),
     make(
       "PIDPressure",

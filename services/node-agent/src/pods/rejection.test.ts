@@ -37,6 +37,12 @@ const ROWS: readonly (readonly [string, Pod, Node | undefined, string | undefine
   ["memory pressure without requests", pod({}), under("MemoryPressure"), "Evicted"],
   ["memory pressure with requests", pod({}, requests({ cpu: "1m" })), under("MemoryPressure"), undefined],
   ["disk pressure with requests", pod({}, requests({ cpu: "1m" })), under("MemoryPressure", "DiskPressure"), "Evicted"],
+  [
+    "a disk that is only low",
+    pod({}),
+    node({}, { conditions: [{ type: "DiskPressure", status: "True", reason: "DiskIsLow" }] }),
+    undefined,
+  ],
   ["disk pressure and a critical priority", pod({ priority: 2_000_000_000 }), under("DiskPressure"), undefined],
 ];
 

@@ -1,4 +1,5 @@
 import { type Node, type Pod, qosClassOf } from "@trireme/api";
+import { DISK_IS_LOW } from "@trireme/extensions";
 import {
   addTo,
   amountsOf,
@@ -50,7 +51,7 @@ export function rejectionOf(pod: Pod, admitting: AdmittingNode): Rejection | und
 /** Rejects non-critical pods under node pressure. MemoryPressure alone rejects only BestEffort pods. */
 function pressure(pod: Pod, node: Node | undefined): Rejection | undefined {
   const found = (node?.status?.conditions ?? []).filter(
-    ({ type, status }) => PRESSURES.includes(type) && status === "True",
+    ({ reason, status, type }) => PRESSURES.includes(type) && status === "True" && reason !== DISK_IS_LOW,
   );
   if (found.length === 0 || isCritical(pod)) return undefined;
   if (found.every(({ type }) => type === "MemoryPressure")) {

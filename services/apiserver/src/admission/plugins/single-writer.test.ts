@@ -37,7 +37,11 @@ async function create(resource: Resource, { annotations, image = "app", metadata
     name: target.name,
     patch: (body: object) => fixture.pipeline.patch(ADMIN, target, { type: "merge", body }),
     scale: (replicas: number) =>
-      fixture.pipeline.patch(ADMIN, { ...target, subresource: "scale" }, { type: "merge", body: { spec: { replicas } } }),
+      fixture.pipeline.patch(
+        ADMIN,
+        { ...target, subresource: "scale" },
+        { type: "merge", body: { spec: { replicas } } },
+      ),
   };
 }
 

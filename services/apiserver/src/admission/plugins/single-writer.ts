@@ -27,7 +27,8 @@ export const singleWriter: AdmissionPlugin = {
   validate: (request) => CHECKS.get(groupResource(request.resource))!(request),
 };
 
-const replicasOf = (workload: KubeObject | undefined): number => (workload as Deployment | undefined)?.spec.replicas ?? 1;
+const replicasOf = (workload: KubeObject | undefined): number =>
+  (workload as Deployment | undefined)?.spec.replicas ?? 1;
 
 /** Whether an update starts a new pod before it stops the old one. */
 function surges(workload: KubeObject | undefined): boolean {

@@ -16,10 +16,10 @@ function node(ready: string | undefined, taints: Taint[] = [], unschedulable = f
   };
 }
 
-function withCondition(type: string, status: string, taint?: string): Node {
+function withCondition(type: string, status: string, taint?: string, reason = ""): Node {
   const taints = taint === undefined ? [] : [{ key: `node.kubernetes.io/${taint}`, effect: "NoSchedule" }];
   const healthy = node("True", taints);
-  return { ...healthy, status: { conditions: [...healthy.status!.conditions!, { type, status }] } };
+  return { ...healthy, status: { conditions: [...healthy.status!.conditions!, { type, status, reason }] } };
 }
 
 function pod(name: string, tolerations: Toleration[] = []): Pod {
@@ -98,6 +98,12 @@ describe("decideNode", () => {
     ["cordoned", node("True", [], true), {}, ["unschedulable:NoSchedule"]],
     ["short of memory", withCondition("MemoryPressure", "True"), {}, ["memory-pressure:NoSchedule"]],
     ["short of process ids", withCondition("PIDPressure", "True"), {}, ["pid-pressure:NoSchedule"]],
+    [
+      "low on disk space",
+      withCondition("DiskPressure", "True", "disk-pressure", "DiskIsLow"),
+      {},
+      ["disk-pressure:PreferNoSchedule"],
+    ],
     ["no longer short of disk space", withCondition("DiskPressure", "False", "disk-pressure"), {}, []],
     [
       "reachable, with a taint of another owner",

@@ -10,7 +10,7 @@ import {
   isConditionTrue,
   isPodTerminal,
 } from "@trireme/api";
-import { fencedPodsOf, isShuttingDown } from "@trireme/extensions";
+import { DISK_IS_LOW, fencedPodsOf, isShuttingDown } from "@trireme/extensions";
 import { NOT_READY, UNREACHABLE, tolerationSeconds } from "./eviction.ts";
 
 const UNSCHEDULABLE = "node.kubernetes.io/unschedulable";
@@ -152,8 +152,8 @@ function desiredTaints(node: Node, ready: string | undefined, now: number): Tain
   // A node that has never posted status may still be starting, so block scheduling but do not evict.
   if (key !== undefined && ready !== undefined) desired.push({ key, effect: "NoExecute" });
   for (const [type, taint] of PRESSURE_TAINTS) {
-    const isTrue = isConditionTrue(node.status, type);
-    if (isTrue) desired.push({ key: taint, effect: "NoSchedule" });
+    const effect = findCondition(node.status, type)?.reason === DISK_IS_LOW ? "PreferNoSchedule" : "NoSchedule";
+    if (isConditionTrue(node.status, type)) desired.push({ key: taint, effect });
   }
   if (node.spec?.unschedulable === true) desired.push({ key: UNSCHEDULABLE, effect: "NoSchedule" });
 

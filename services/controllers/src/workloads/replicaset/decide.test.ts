@@ -202,7 +202,8 @@ it.each([
     containers: [{ name: "c", volumeMounts: [{ name: "v", mountPath: "/data" }] }],
     volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }],
   };
-  const actionsWith = (...pods: Pod[]) => decideReplicaSet({ replicaSet: set, pods, related: [], isLost: () => false }, NOW).actions;
+  const actionsWith = (...pods: Pod[]) =>
+    decideReplicaSet({ replicaSet: set, pods, related: [], isLost: () => false }, NOW).actions;
   expect(actionsWith(pod("a", { deleting: true }))).toEqual(expected);
   expect(actionsWith(pod("a", { deleting: true, phase: "Failed" }))).toHaveLength(1);
 });

@@ -51,8 +51,10 @@ export function decideReplicaSet(observed: ReplicaSetObserved, now: number): Rep
   if (replicaSet.metadata.deletionTimestamp === undefined) {
     const surplus = active.length - (replicaSet.spec.replicas ?? 1);
     // A pod writes its volumes until it has terminated.
-    const mustWait = terminatingReplicas > 0 && replicaSet.spec.replicas === 1 && exclusiveVolumes(replicaSet).length > 0;
-    if (surplus < 0 && !mustWait) actions.push({ type: "create", count: Math.min(-surplus, MAX_CHANGES_PER_RECONCILE) });
+    const mustWait =
+      terminatingReplicas > 0 && replicaSet.spec.replicas === 1 && exclusiveVolumes(replicaSet).length > 0;
+    if (surplus < 0 && !mustWait)
+      actions.push({ type: "create", count: Math.min(-surplus, MAX_CHANGES_PER_RECONCILE) });
     if (surplus > 0) {
       const toDelete = rankForDeletion(active, observed.related).slice(0, Math.min(surplus, MAX_CHANGES_PER_RECONCILE));
       actions.push(...toDelete.map((pod) => ({ type: "delete" as const, pod })));

@@ -69,6 +69,18 @@ describe("EvictionManager", () => {
     expect(evicted).toEqual([]);
   });
 
+  it("evicts nothing for a disk that others have filled, but still for another shortage", async () => {
+    const inodes = (available: number): Signals => ({ "nodefs.inodesFree": { available, capacity: 10_000 * MI } });
+    const signals = { current: inodes(400 * MI) };
+    const { clock, evicted, evictions } = nodeWith(signals, ["a", "b"]);
+    await evictions.check();
+    expect([evicted, evictions.isDiskFull]).toEqual([[], false]);
+    signals.current = { ...inodes(50 * MI), "pid.available": { available: 1, capacity: 1000 } };
+    clock.advance(10_000);
+    await evictions.check();
+    expect([evicted, evictions.isDiskFull]).toEqual([["a"], true]);
+  });
+
   it("removes images first if the disk is full", async () => {
     const signals: { current: Signals } = { current: { "nodefs.available": { available: MI, capacity: 1000 * MI } } };
     const { evicted, evictions } = nodeWith(signals, ["a"]);

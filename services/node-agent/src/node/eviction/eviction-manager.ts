@@ -12,6 +12,8 @@ import {
   type ShortageTimes,
   type Signals,
   afterShortages,
+  fillsDisk,
+  isOfDisk,
   pressureChanges,
   shortagesOf,
 } from "./pressure.ts";
@@ -48,6 +50,8 @@ export interface EvictionManagerOptions {
 
 /** Evicts pods one at a time while the node is under memory, disk or PID pressure. */
 export class EvictionManager {
+  /** Whether the disk has too little room to start a pod, as of the last check. */
+  isDiskFull = false;
   private readonly options: EvictionManagerOptions;
   private times: ShortageTimes = {};
   private active: ReadonlySet<Pressure> = new Set();
@@ -100,20 +104,29 @@ export class EvictionManager {
     this.measuredAt = clock.monotonic();
   }
 
+  /** A shortage of the disk can last, so it must not hide the others. */
   private async evictUnderPressure(): Promise<void> {
-    const { clock, collectImages, discardVolumes } = this.options;
-    const [first] = await this.readShortages();
-    if (first === undefined || clock.monotonic() - this.evictedAt < EVICTION_INTERVAL_MS) return;
-    if (first.signal.startsWith("nodefs.")) {
-      await this.options.freeLogs(first.signal === "nodefs.available" ? first.threshold - first.available : Infinity);
-      const isResolved = async (): Promise<boolean> =>
-        (await this.readShortages()).every(({ signal }) => signal !== first.signal);
-      if (first.signal === "nodefs.available") await collectImages();
-      await discardVolumes(isResolved);
-      if (await isResolved()) return;
+    const { clock } = this.options;
+    const shortages = await this.readShortages();
+    if (shortages.length === 0 || clock.monotonic() - this.evictedAt < EVICTION_INTERVAL_MS) return;
+    for (const shortage of shortages) {
+      const left = isOfDisk(shortage) ? await this.reclaimDisk(shortage) : shortage;
+      if (left === undefined) continue;
+      const isEvicted = await this.evict(left);
+      this.evictedAt = clock.monotonic();
+      if (isEvicted) return;
     }
-    await this.evict(first);
-    this.evictedAt = clock.monotonic();
+  }
+
+  /** Removes the node's own files, and returns the shortage that remains. */
+  private async reclaimDisk({ available, signal, threshold }: Shortage): Promise<Shortage | undefined> {
+    const { collectImages, discardVolumes, freeLogs } = this.options;
+    const left = async (): Promise<Shortage | undefined> =>
+      (await this.readShortages()).find((one) => one.signal === signal);
+    await freeLogs(signal === "nodefs.available" ? threshold - available : Infinity);
+    if (signal === "nodefs.available") await collectImages();
+    await discardVolumes(async () => (await left()) === undefined);
+    return left();
   }
 
   private async readShortages(): Promise<readonly Shortage[]> {
@@ -121,6 +134,7 @@ export class EvictionManager {
     const shortages = shortagesOf(evictionThresholds(settings.current["nodes.eviction-hard"]), await readSignals());
     const now = clock.monotonic();
     const before = this.active;
+    this.isDiskFull = shortages.some(fillsDisk);
     const transitionMs = settings.current["nodes.eviction-pressure-transition-seconds"] * 1000;
     this.times = afterShortages(this.times, shortages, transitionMs, now);
     this.active = new Set(Object.keys(this.times) as Pressure[]);
@@ -131,20 +145,21 @@ export class EvictionManager {
     return shortages;
   }
 
-  private async evict(shortage: Shortage): Promise<void> {
+  private async evict(shortage: Shortage): Promise<boolean> {
     const { events, log, node, pods, usage } = this.options;
     const [resource] = RESOURCES[shortage.signal];
     const object = node();
     if (object !== undefined) events.warning(object, "EvictionThresholdMet", `Attempting to reclaim ${resource}`);
     const victim = victimOf(shortage, await usage.measure(shortage.signal, pods().filter(isActive)));
     if (victim === undefined) {
-      log.warn("node is under resource pressure, but no pod can be evicted", {
+      log.warn("node is under resource pressure, but no eviction would help", {
         resource,
         available: shortage.available,
       });
-      return;
+      return false;
     }
     this.end(victim.pod, shortage.signal, evictionMessage(shortage, victim));
+    return true;
   }
 
   /** Evicts a pod. `signal` is used as a label value in the eviction metric. */

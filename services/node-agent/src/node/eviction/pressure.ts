@@ -46,6 +46,15 @@ export function shortagesOf(thresholds: readonly EvictionThreshold[], signals: S
   });
 }
 
+/** Room that suffices to start a pod, whatever the threshold is. */
+const START_BYTES = 512 * 1024 * 1024;
+
+export const isOfDisk = ({ signal }: Shortage): boolean => PRESSURES[signal] === "DiskPressure";
+
+/** Whether a shortage of the disk keeps new pods away. Before that, an update would stop a database for nothing. */
+export const fillsDisk = (shortage: Shortage): boolean =>
+  isOfDisk(shortage) && shortage.available < Math.min(shortage.threshold / 5, START_BYTES);
+
 /**
  * Returns the pressure conditions to report. To prevent flapping, a condition stays set for `transitionMs` after its
  * threshold was last met. Raising `transitionMs` does not restore a cleared condition.

@@ -26,6 +26,20 @@ describe("victimOf", () => {
   });
 });
 
+describe("victimOf, with a disk whose threshold is 5000Mi", () => {
+  it.each<[string, number, PodUse[], string | undefined]>([
+    ["no small pod, even if the disk is full", 0, [use("a", 1), use("b", 40)], undefined],
+    ["no pod that would change little", 3000, [use("a", 200)], undefined],
+    ["a pod that ends the shortage, not a small one of lower priority", 4900, [use("a", 200, 0, 9), use("b", 1)], "a"],
+    ["the largest of pods that end it together", 4700, [use("a", 200), use("b", 150)], "a"],
+    ["a pod that doubles the room", 100, [use("a", 200)], "a"],
+    ["a pod with too many files to measure", 3000, [use("a", 200), { ...use("b", 0), isIncomplete: true }], "b"],
+  ])("chooses %s", (_, available, uses, name) => {
+    const shortage = { signal: "nodefs.available", available: available * MI, threshold: 5000 * MI } as const;
+    expect(victimOf(shortage, uses)?.pod.metadata.name).toBe(name);
+  });
+});
+
 describe("evictionMessage", () => {
   it("names the resource and the containers that exceed their requests", () => {
     const low = "The node was low on resource: memory. Threshold quantity: 100Mi, available: 52Mi. ";

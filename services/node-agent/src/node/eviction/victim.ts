@@ -2,7 +2,7 @@ import { type Pod, Quantity, type QuantityFormat } from "@trireme/api";
 import type { EvictionSignal } from "@trireme/extensions";
 import { amountsOf, podRequests } from "@trireme/scheduling";
 import { isCritical } from "../../model/priority.ts";
-import type { Shortage } from "./pressure.ts";
+import { type Shortage, isOfDisk } from "./pressure.ts";
 
 /** Usage of one resource by a running pod. */
 export interface PodUse {
@@ -22,15 +22,18 @@ export const RESOURCES: Readonly<Record<EvictionSignal, readonly [name: string, 
   "pid.available": ["pids", "DecimalSI"],
 };
 
+/** A pod of this size is worth evicting, whatever the threshold is. */
+const LARGE_BYTES = 64 * 1024 * 1024;
+
 /**
  * Returns the pod to evict. Like kubelet, ranks by whether usage exceeds requests, then by priority, then by the
  * excess. A pod that could not be fully measured counts as having the largest excess. Critical pods are never evicted.
  * Pure.
  */
-export function victimOf({ signal }: Pick<Shortage, "signal">, uses: readonly PodUse[]): PodUse | undefined {
-  const [resource] = RESOURCES[signal];
-  const ranked = uses
-    .filter(({ pod }) => !isCritical(pod))
+export function victimOf(shortage: Shortage, uses: readonly PodUse[]): PodUse | undefined {
+  const [resource] = RESOURCES[shortage.signal];
+  const evictable = uses.filter(({ pod }) => !isCritical(pod));
+  const ranked = (isOfDisk(shortage) ? freeingRoom(shortage, evictable) : evictable)
     .map((use) => ({
       use,
       excess: use.isIncomplete ? Number.MAX_SAFE_INTEGER : use.used - (podRequests(use.pod)[resource] ?? 0),
@@ -42,6 +45,16 @@ export function victimOf({ signal }: Pick<Shortage, "signal">, uses: readonly Po
         b.excess - a.excess,
     );
   return ranked[0]?.use;
+}
+
+/**
+ * Returns the pods that hold at least a hundredth of the threshold, if together they would end the shortage or double
+ * the room. Unlike kubelet, it returns none if volumes or other programs have filled the disk.
+ */
+function freeingRoom({ available, threshold }: Shortage, uses: readonly PodUse[]): readonly PodUse[] {
+  const large = uses.filter(({ isIncomplete, used }) => isIncomplete ?? used >= Math.min(threshold / 100, LARGE_BYTES));
+  const total = large.reduce((sum, { used }) => sum + used, 0);
+  return total >= Math.min(threshold - available, available) ? large : large.filter(({ isIncomplete }) => isIncomplete);
 }
 
 /** Formats the eviction message as kubelet does. */

@@ -24,6 +24,7 @@ import type { ConfigSource } from "../../cluster/config-source.ts";
 import type { LifecycleHooks } from "./hooks.ts";
 import type { PodVolumes } from "./pod-volumes.ts";
 import type { ServiceLinks } from "./service-links.ts";
+import { hasPredecessor } from "../../model/predecessor.ts";
 
 /** Extra grace period after a preStop hook has used up the pod's grace period, as in kubelet. */
 const AFTER_HOOK_SECONDS = 2;
@@ -60,6 +61,8 @@ export class ContainerRunner {
 
   async start(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<ContainerFact> {
     const { cri, events, index, logs, policies, ports } = this.options;
+    if (hasPredecessor(pod, index.running()))
+      throw new TriremeError("Conflict", "waiting until the deleted pod of this name has stopped using the volumes");
     const { sandboxId } = step;
     const edit = securityEdit(pod, findContainer(pod, step.name)!, release());
     const id = step.createdId ?? (await this.create(pod, facts, step));
