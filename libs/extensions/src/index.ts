@@ -16,6 +16,7 @@ export {
 export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
 export * from "./images/databases.ts";
 export * from "./nodes/disk-pressure.ts";
+export * from "./volumes/used-bytes.ts";
 export * from "./volumes/writers.ts";
 export * from "./compose/converted.ts";
 export * from "./compose/depends-on.ts";

@@ -5,7 +5,8 @@ import { eventually } from "../process.ts";
 import { README, SHARED_MOUNTS, startMachine } from "./closed-machine.ts";
 
 it("applies through gRPC, is scraped by Prometheus, and replaces the pods of a killed node", async () => {
-  const sh = await startMachine(SHARED_MOUNTS);
+  // The data has a disk of its own, whose mount point a purge cannot remove.
+  const sh = await startMachine(`${SHARED_MOUNTS}; mount --mkdir --bind /var/lib/trireme /var/lib/trireme`);
   // The machine's /tmp is shared, and its /run is not.
   const [status, grpc, config, prometheus, kill, ps, ui, purge] = README[1]!.map((line) =>
     line.replaceAll("/tmp/", "/run/"),

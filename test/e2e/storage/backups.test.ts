@@ -168,7 +168,9 @@ it("a volume moves to another node, and is restored on a third one after the sec
   await sh("{ cat /data/rows; echo second; } >/dev/shm/rows");
   expect(await volume("backup")).toContain("VolumeBackedUp");
   await sh("test -e /dev/shm/resumed");
-  expect(await triOk("volume", "ls")).toMatch(new RegExp(`^${NS} +${CLAIM} +Bound +${second} +64Mi +\\d+s ago `, "m"));
+  expect(await triOk("volume", "ls")).toMatch(
+    new RegExp(`^${NS} +${CLAIM} +Bound +${second} .* 64Mi +\\d+s ago `, "m"),
+  );
 
   await triOk("host", "kill", second);
   rmSync(`/var/lib/trireme/${CLUSTER}/hosts/${second}/local-path`, { recursive: true });

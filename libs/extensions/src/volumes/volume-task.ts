@@ -2,6 +2,7 @@ import type { PersistentVolume } from "@trireme/api";
 import { VOLUME_DISCARDED } from "./deleted-volumes.ts";
 import { VOLUME_HAS_DATA, activeReplacementOf, phaseRule, replacementOf } from "./replacement.ts";
 import { SNAPSHOTS, snapshotsOf } from "./snapshots.ts";
+import { USED_BYTES } from "./used-bytes.ts";
 
 /** PVC annotation. Setting it to a new value triggers a backup. */
 export const BACKUP_REQUEST = "backup.trireme.dev/request";
@@ -28,6 +29,7 @@ export const CLUSTER_SAVED = "backup.trireme.dev/cluster-saved";
 
 /** Volume annotations that are written by the node agent. */
 export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [
+  USED_BYTES,
   VOLUME_TASK_DONE,
   SNAPSHOTS,
   VOLUME_DISCARDED,

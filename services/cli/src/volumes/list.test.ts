@@ -11,7 +11,10 @@ it("volumes are listed with their node and last backup", () => {
     metadata: {
       name: "pvc-1",
       labels: { "kubernetes.io/hostname": "node1" },
-      annotations: { "backup.trireme.dev/snapshots": "b2@2026-12-02T02:00:00Z,a1@2026-12-01T02:00:00Z" },
+      annotations: {
+        "trireme.dev/used-bytes": "2097152",
+        "backup.trireme.dev/snapshots": "b2@2026-12-02T02:00:00Z,a1@2026-12-01T02:00:00Z",
+      },
     },
     spec: { capacity: { storage: "1Gi" } },
   };
@@ -21,9 +24,9 @@ it("volumes are listed with their node and last backup", () => {
   ] as Parameters<typeof describeVolumes>[0];
   expect(describeVolumes(listed, Date.parse("2026-12-02T05:00:00Z"))).toBe(
     [
-      "NAMESPACE   CLAIM   STATUS    NODE    SIZE   LAST BACKUP   SNAPSHOT",
-      "ns          data    Bound     node1   1Gi    3h ago        b2",
-      "ns          new     Pending                  never",
+      "NAMESPACE   CLAIM   STATUS    NODE    USED     SIZE   LAST BACKUP   SNAPSHOT",
+      "ns          data    Bound     node1   2.1 MB   1Gi    3h ago        b2",
+      "ns          new     Pending           -               never",
       "",
     ].join("\n"),
   );

@@ -7,8 +7,9 @@ import {
   humanDuration,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { snapshotsOf } from "@trireme/extensions";
+import { snapshotsOf, usedBytesOf } from "@trireme/extensions";
 import { ignoreForbidden } from "../objects/scope.ts";
+import { formatBytes } from "../progress.ts";
 import { formatTable } from "../table.ts";
 
 export interface ListedVolume {
@@ -31,12 +32,14 @@ export function describeVolumes(volumes: readonly ListedVolume[], now: number): 
   if (volumes.length === 0) return "no claims found\n";
   const rows = volumes.map(({ claim, volume }) => {
     const [last] = volume === undefined ? [] : snapshotsOf(volume);
+    const used = usedBytesOf(volume ?? claim);
     return [
       claim.metadata.namespace ?? "",
       claim.metadata.name,
       claim.status?.phase ?? "Pending",
       volume?.metadata.labels?.[HOSTNAME_LABEL] ?? "",
-      volume?.spec.capacity?.["storage"] ?? claim.status?.capacity?.["storage"] ?? "",
+      used === undefined ? "-" : formatBytes(used),
+      volume?.spec.hostPath ? "-" : (volume?.spec.capacity?.["storage"] ?? claim.status?.capacity?.["storage"] ?? ""),
       last === undefined
         ? volume === undefined && claim.spec.volumeName
           ? "unknown"
@@ -45,5 +48,5 @@ export function describeVolumes(volumes: readonly ListedVolume[], now: number): 
       last?.id ?? "",
     ];
   });
-  return formatTable([["NAMESPACE", "CLAIM", "STATUS", "NODE", "SIZE", "LAST BACKUP", "SNAPSHOT"], ...rows]);
+  return formatTable([["NAMESPACE", "CLAIM", "STATUS", "NODE", "USED", "SIZE", "LAST BACKUP", "SNAPSHOT"], ...rows]);
 }

@@ -56,7 +56,6 @@ it.each<[string, Resource, Shape]>([
   await scale(0);
   await expect(patch({ spec: { replicas: 2 } })).rejects.toThrow(REFUSAL);
   await scale(1);
-  await expect(patch({ metadata: { annotations: { [WRITERS]: "2" } } })).rejects.toThrow('"one" or "many"');
   await patch({ metadata: { annotations: { [WRITERS]: "many" } } });
   await scale(2);
 });
@@ -78,9 +77,10 @@ it("warns of a manifest that is unsafe from the start, and lets its controller w
   expect((await patch({ spec: { replicas: 1 } })).warnings.join()).toContain("set spec.strategy.type to Recreate");
 });
 
-it("rejects a rolling update and an autoscaler", async () => {
+it("rejects a rolling update, a mistyped annotation and an autoscaler", async () => {
   const { name, patch } = await create(DEPLOYMENTS, { metadata: ONE, spec: RECREATE });
   await expect(patch({ spec: { strategy: { type: "RollingUpdate" } } })).rejects.toThrow("runs two pods");
+  await expect(patch({ metadata: { annotations: { [WRITERS]: "2" } } })).rejects.toThrow('"one" or "many"');
   const autoscaler = {
     apiVersion: "autoscaling/v2",
     kind: "HorizontalPodAutoscaler",

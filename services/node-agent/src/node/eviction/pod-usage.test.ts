@@ -18,7 +18,7 @@ it("a pod whose files cannot be measured is evicted first under pressure, but no
     log: { warn },
   } as unknown as PodUsageOptions);
   const uses = await usage.measure("nodefs.available", pods);
-  expect(victimOf({ signal: "nodefs.available" }, uses)?.pod.metadata.name).toBe("huge");
+  expect(victimOf({ signal: "nodefs.available", available: 0, threshold: 1 }, uses)?.pod.metadata.name).toBe("huge");
   expect(uses.map(exceededStorage)).toEqual([undefined, undefined]);
   expect(warn).toHaveBeenCalledOnce();
 });

@@ -1,16 +1,21 @@
 import { join } from "node:path";
 import {
+  HOSTNAME_LABEL,
   PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
   parseQuantity,
 } from "@trireme/api";
-import { type Clock, errorFrom } from "@trireme/base";
+import { type Clock, errorFrom, ignoring } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
+import { USED_BYTES, savedFolderOf, usedBytesOf } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "./claims.ts";
 import { diskUsage } from "./disk-usage.ts";
+import { resolveFolder } from "./folders.ts";
 import { limitSize } from "./quotas.ts";
 import type { Volumes } from "./volumes.ts";
 
@@ -18,8 +23,11 @@ import type { Volumes } from "./volumes.ts";
 const PAUSE_MS = 60_000;
 /** Wait at least this multiple of the last scan's duration, to limit the load that large volumes cause. */
 const PAUSE_PER_DURATION = 20;
+/** A smaller relative change of a volume's size is not worth a write. */
+const REPORTED_CHANGE = 0.02;
 
 export interface SizeLimitsOptions {
+  readonly client: ApiClient;
   /** The pods that are bound to this node. */
   readonly pods: Pick<Informer<Pod>, "list">;
   readonly informer: Pick<Informer<PersistentVolume>, "list" | "onChange">;
@@ -34,16 +42,8 @@ export interface SizeLimitsOptions {
   readonly log: Logger;
 }
 
-/** A directory with a size limit. */
-interface Limited {
-  readonly path: string;
-  readonly maxBytes: number;
-  /** Called when the directory exceeds its limit. */
-  readonly exceeded: () => void;
-}
-
 /**
- * Monitors volume disk usage. Evicts a pod whose emptyDir exceeds its `sizeLimit`, as kubelet does. A claim that
+ * Reports volume disk usage. Evicts a pod whose emptyDir exceeds its `sizeLimit`, as kubelet does. A claim that
  * exceeds its requested size only triggers a Warning event. Raises the quota of a mounted volume that is expanded.
  */
 export class SizeLimits {
@@ -97,44 +97,48 @@ export class SizeLimits {
   }
 
   private async check(): Promise<void> {
-    for (const { path, maxBytes, exceeded } of [...this.emptyDirs(), ...this.claims()]) {
-      try {
-        if ((await diskUsage([path], "bytes")) > maxBytes) exceeded();
-        else this.reported.delete(path);
-      } catch (error) {
-        this.options.log.warn("failed to measure volume", { path, err: errorFrom(error) });
-      }
-    }
+    const { informer, log, pods } = this.options;
+    const warn = (volume: string) => (error: unknown) =>
+      log.warn("failed to measure volume", { volume, err: errorFrom(error) });
+    for (const pod of pods.list())
+      for (const { name, limit } of limitedEmptyDirs(pod))
+        await this.checkEmptyDir(pod, name, limit).catch(warn(`${pod.metadata.uid}/${name}`));
+    for (const volume of informer.list()) await this.checkVolume(volume).catch(warn(volume.metadata.name));
   }
 
-  private emptyDirs(): Limited[] {
-    const { evict, podsRoot, pods } = this.options;
-    return pods.list().flatMap((pod) =>
-      limitedEmptyDirs(pod).map(({ name, limit }) => ({
-        path: join(podsRoot, pod.metadata.uid ?? "", "volumes", name),
-        maxBytes: parseQuantity(limit).value,
-        exceeded: () => evict(pod, `Usage of EmptyDir volume "${name}" exceeds the limit "${limit}". `),
-      })),
-    );
+  private async checkEmptyDir(pod: Pod, name: string, limit: string): Promise<void> {
+    const { evict, podsRoot } = this.options;
+    const bytes = await diskUsage([join(podsRoot, pod.metadata.uid ?? "", "volumes", name)], "bytes");
+    if (bytes > parseQuantity(limit).value)
+      evict(pod, `Usage of EmptyDir volume "${name}" exceeds the limit "${limit}". `);
   }
 
-  private claims(): Limited[] {
-    const { events, informer, localPathRoot, node } = this.options;
-    return informer.list().flatMap((volume) => {
-      const path = localPathOf(volume, localPathRoot, node);
-      const size = volume.spec.capacity?.["storage"];
-      const { name = "", namespace = "", uid } = volume.spec.claimRef ?? {};
-      if (path === undefined || size === undefined || uid === undefined) return [];
+  private async checkVolume(volume: PersistentVolume): Promise<void> {
+    const { client, events, informer, localPathRoot, node } = this.options;
+    const { metadata, spec } = volume;
+    const { name = "", namespace = "", uid } = spec.claimRef ?? {};
+    if (metadata.labels?.[HOSTNAME_LABEL] !== node || uid === undefined) return;
+    const folder = savedFolderOf(volume);
+    const path = folder
+      ? (await resolveFolder(folder, informer.list())).path
+      : localPathOf(volume, localPathRoot, node);
+    if (path === undefined) return;
+    const bytes = await diskUsage([path], "bytes");
+    const size = spec.capacity?.["storage"];
+    if (folder || size === undefined || bytes <= parseQuantity(size).value) this.reported.delete(path);
+    else if (!this.reported.has(path)) {
+      this.reported.add(path);
       const { version: apiVersion, kind } = PERSISTENTVOLUMECLAIMS;
       const claim = { apiVersion, kind, metadata: { name, namespace, uid } } as PersistentVolumeClaim;
-      const exceeded = (): void => {
-        if (this.reported.has(path)) return;
-        this.reported.add(path);
-        const message = `the volume uses more than the requested ${size}; the local-path storage class does not enforce the size`;
-        events.warning(claim, "VolumeSizeExceeded", message);
-      };
-      return [{ path, maxBytes: parseQuantity(size).value, exceeded }];
-    });
+      const message = `the volume uses more than the requested ${size}; the local-path storage class does not enforce the size`;
+      events.warning(claim, "VolumeSizeExceeded", message);
+    }
+    if (Math.abs(bytes - (usedBytesOf(volume) ?? Infinity)) <= bytes * REPORTED_CHANGE) return;
+    const body = { metadata: { uid: metadata.uid, annotations: { [USED_BYTES]: String(bytes) } } };
+    await ignoring(
+      "NotFound",
+      client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(metadata.name, { type: "merge", body }),
+    );
   }
 }
 

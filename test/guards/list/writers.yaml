@@ -1,0 +1,21 @@
+- file: services/apiserver/src/admission/plugins/single-writer.ts
+  destroys: a database, by a second server on its volume
+  test: services/apiserver/src/admission/plugins/single-writer.test.ts
+  guards:
+    - it: gets a second pod only with the annotation
+      code: "if (isWorse && "
+      without: "if (false && "
+- file: services/controllers/src/workloads/replicaset/decide.ts
+  destroys: a database, by a second server beside one that terminates
+  test: services/controllers/src/workloads/replicaset/decide.test.ts
+  guards:
+    - it: writer of a volume, a terminating pod
+      code: " && !mustWait"
+      without: ""
+- file: services/node-agent/src/node/eviction/victim.ts
+  destroys: the files of an evicted pod outside of its claims
+  test: services/node-agent/src/node/eviction/eviction-manager.test.ts
+  guards:
+    - it: evicts nothing for a disk that others have filled
+      code: "isOfDisk(shortage) ?"
+      without: "false ?"
