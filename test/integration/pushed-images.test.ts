@@ -61,7 +61,16 @@ describe("pushed images", () => {
         return { hasSynced: true, data: list, stop: () => undefined };
       },
     };
-    const images = new PushedImages({ cri, store, peers, watcher, file: `${host.dir}/pushed.json`, clock, log });
+    const images = new PushedImages({
+      cri,
+      store,
+      peers,
+      watcher,
+      file: `${host.dir}/pushed.json`,
+      clock,
+      log,
+      hasDiskPressure: () => false,
+    });
     images.start();
     return { host, cri, store, images };
   };

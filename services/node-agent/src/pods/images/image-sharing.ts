@@ -1,4 +1,4 @@
-import type { Node } from "@trireme/api";
+import { type Node, isConditionTrue } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import { ContentStore, type Cri } from "@trireme/cri";
 import { IMAGES_PATH, PROJECT_IMAGES_PATH } from "@trireme/extensions";
@@ -39,7 +39,8 @@ export class ImageSharing {
     const store = new ContentStore(criSocket);
     this.store = store;
     this.uploads = new BlobUploads(store, clock);
-    this.images = new PushedImages({ ...options, store, peers: new Peers(options) });
+    const hasDiskPressure = (): boolean => isConditionTrue(nodes.get("", options.node)?.status, "DiskPressure");
+    this.images = new PushedImages({ ...options, store, hasDiskPressure, peers: new Peers(options) });
     const { images, uploads } = this;
     this.projects = new ProjectUploads({ store, images, clock });
     const inspector = new ImageInspector({ ...options, store, images });

@@ -14,7 +14,7 @@ const config = Buffer.from("{}");
 const manifest = Buffer.from(JSON.stringify({ config: { digest: digestOf(config), size: config.length }, layers: [] }));
 const blobOf = (digest: string): Buffer => (digest === digestOf(config) ? config : manifest);
 
-it("limits the bytes that a peer can send for a blob, and continues with the next peer", async () => {
+function setUp() {
   const dir = mkdtempSync(join(tmpdir(), "trireme-pushed-"));
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const file = join(dir, "pushed.json");
@@ -41,7 +41,21 @@ it("limits the bytes that a peer can send for a blob, and continues with the nex
       metadata.name === "correct" ? [blobOf(digest)] : Array.from({ length: 16 }, () => Buffer.alloc(MIB)),
   };
   const cri = { imageStatus: () => ({ id: digestOf(config) }) };
-  const options = { cri, store, peers, file, clock: new ManualClock(), log } as unknown as PushedImagesOptions;
-  await new PushedImages(options).provide("shop:1");
+  const clock = new ManualClock();
+  const watcher = { watch: vi.fn() };
+  const options = { cri, store, peers, file, clock, log, watcher, hasDiskPressure: () => false };
+  return { images: new PushedImages(options as unknown as PushedImagesOptions), clock, store, written };
+}
+
+it("limits the bytes that a peer can send for a blob, and continues with the next peer", async () => {
+  const { images, written } = setUp();
+  await images.provide("shop:1");
   expect(written).toEqual([8 * MIB, manifest.length, config.length, config.length]);
+});
+
+it("copies a listed image although no pod needs it", async () => {
+  const { images, clock, store } = setUp();
+  images.start();
+  clock.advance(10_000);
+  await vi.waitFor(() => expect(store.tag).toHaveBeenCalledOnce(), 10_000);
 });

@@ -22,6 +22,10 @@ export function ownedBy(namespace: string): Record<string, string> {
 /** Interval between sweeps for images that are no longer listed. */
 const CLEANUP_MS = 60_000;
 
+/** Interval between checks for listed images that this node lacks, and after a failed copy. */
+const REPLICATE_MS = 10_000;
+const REPLICATE_RETRY_MS = 60_000;
+
 /** Whether a blob with these labels belongs to a pushed image. */
 export function isShared(labels: Readonly<Record<string, string>>): boolean {
   return PUSHED in labels;
@@ -35,6 +39,7 @@ export interface PushedImagesOptions {
   readonly cri: Pick<Cri, "imageStatus" | "listContainers">;
   readonly store: ContentStore;
   readonly peers: Pick<Peers, "list" | "read">;
+  readonly hasDiskPressure: () => boolean;
   readonly watcher: ConfigWatcher;
   /** Path of the file that caches the list of pushed images. */
   readonly file: string;
@@ -58,6 +63,9 @@ export class PushedImages {
   /** Serializes copies, because images share layers and containerd allows only one writer per blob. */
   private readonly semaphore = new Semaphore(1);
   private cancel: (() => void) | undefined;
+  private cancelReplication: (() => void) | undefined;
+  /** The last list of which this node had all images. */
+  private replicated: ReadonlyMap<string, string> | undefined;
   private stopped = false;
 
   constructor(options: PushedImagesOptions) {
@@ -69,11 +77,13 @@ export class PushedImages {
     // Clean up only after the first watch event: until then the list may be incomplete.
     this.record.onChange(() => void this.removeUnlisted());
     this.record.start();
+    this.replicateAfter(REPLICATE_MS);
   }
 
   stop(): void {
     this.stopped = true;
     this.cancel?.();
+    this.cancelReplication?.();
     this.record.stop();
   }
 
@@ -116,6 +126,34 @@ export class PushedImages {
       this.copies.get(key) ?? this.semaphore.run(() => this.copy(name, digest)).finally(() => this.copies.delete(key));
     this.copies.set(key, running);
     return { id: await running, copied: true };
+  }
+
+  /**
+   * Copies the listed images that this node missed, because it was down or joined later. Otherwise an image could
+   * remain on one node only. Returns whether the node has them all.
+   */
+  private async replicate(): Promise<boolean> {
+    const listed = this.record.current;
+    if (listed === this.replicated) return true;
+    let isComplete = true;
+    for (const image of listed.keys()) {
+      if (this.stopped || this.options.hasDiskPressure()) return false;
+      try {
+        await this.provide(image);
+      } catch (thrown) {
+        isComplete = false;
+        this.options.log.warn("failed to copy pushed image", { image, err: errorFrom(thrown) });
+      }
+    }
+    if (isComplete) this.replicated = listed;
+    return isComplete;
+  }
+
+  private replicateAfter(delayMs: number): void {
+    if (this.stopped) return;
+    this.cancelReplication = this.options.clock.after(delayMs, () => {
+      void this.replicate().then((isComplete) => this.replicateAfter(isComplete ? REPLICATE_MS : REPLICATE_RETRY_MS));
+    });
   }
 
   /** Removes images that are no longer in the list, once no container uses them. */
