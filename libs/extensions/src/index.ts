@@ -96,8 +96,10 @@ export {
 } from "./settings/settings.ts";
 export type { StubDomain } from "./settings/stub-domains.ts";
 export { UNDO_MANAGER } from "./undo-manager.ts";
+export * from "./volumes/backup-verdict.ts";
 export * from "./volumes/deleted-volumes.ts";
 export * from "./volumes/local-path.ts";
+export * from "./volumes/recovery.ts";
 export * from "./volumes/replacement.ts";
 export * from "./volumes/snapshots.ts";
 export * from "./volumes/volume-task.ts";

@@ -32,6 +32,7 @@ import { manifestsOf } from "./source.ts";
 import { createFolderVolumes } from "./storage.ts";
 import { withRepeatedTasks } from "./tasks.ts";
 import { readStates, waitForServices } from "./progress/wait.ts";
+import { backupWarnings } from "../volumes/backup-notice.ts";
 
 /** The desired state: manifests, a compose application, or both. */
 export interface Stack {
@@ -230,4 +231,7 @@ async function awaitStack(
     live.map(({ object }) => object),
   );
   if (note !== undefined) progress.note(note);
+  const withData = live.filter(({ resource }) => ["PersistentVolumeClaim", "StatefulSet"].includes(resource.kind));
+  const namespaces = withData.map(({ object }) => object.metadata.namespace);
+  for (const line of await backupWarnings(client, namespaces)) progress.note(line);
 }

@@ -1,18 +1,20 @@
 import { Link } from "@tanstack/react-router";
-import { type Node, isNodeReady } from "@trireme/api";
+import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
+import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings } from "@trireme/extensions";
 import { useApplications, useList } from "../api/lists.ts";
 import { useCluster, useHistory, useUsage } from "../api/records.ts";
+import { useNow } from "../api/store.ts";
 import { ApplicationTable, NoApplications } from "../components/application-table.tsx";
 import { Capacity } from "../components/capacity.tsx";
 import { ChangeLine } from "../components/change.tsx";
-import { Card, Empty, Loading, Page, Problems } from "../components/page.tsx";
+import { Card, Command, Empty, Loading, Notice, Page, Problems } from "../components/page.tsx";
 import { Problem, WorkloadProblem } from "../components/problem.tsx";
 import { Shape } from "../components/status.tsx";
 import { allocatableOf, amountsOfPod, sum } from "../model/amounts.ts";
 import type { Application } from "../model/applications.ts";
 import { counted } from "../model/format.ts";
 import { healthOf, quorumOf } from "../model/health.ts";
-import { NODES } from "../model/kinds.ts";
+import { CONFIGMAPS, NODES, VOLUMES } from "../model/kinds.ts";
 import { objectLink } from "../model/links.ts";
 import { isProblem, nodeStatus } from "../model/status.ts";
 
@@ -65,6 +67,7 @@ export function OverviewPage() {
         <p className="muted">{facts.filter(Boolean).join(" ")}</p>
       </div>
       <Problems error={error} />
+      {nodes.length > 0 && <MissingBackups />}
       <div className="columns">
         <div className="stack">
           {problems.length > 0 && (
@@ -94,6 +97,18 @@ export function OverviewPage() {
         </div>
       </div>
     </Page>
+  );
+}
+
+function MissingBackups() {
+  const [settings] = useList(CONFIGMAPS, SETTINGS_CONFIGMAP).items as ConfigMap[];
+  const notice = backupNotice(useList(VOLUMES).items, clusterSettings(settings?.data), useNow(60_000));
+  if (settings === undefined || notice === undefined) return null;
+  return (
+    <Notice>
+      <p>The {notice.message}.</p>
+      <Command text={notice.command} />
+    </Notice>
   );
 }
 

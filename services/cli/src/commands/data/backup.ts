@@ -22,6 +22,7 @@ import { describeVolumes, listVolumes } from "../../volumes/list.ts";
 import { type AccessOptions, asAdministrator, withAccess } from "../options/access-options.ts";
 import { dataDirOption } from "../options/cluster-option.ts";
 import { installPrograms } from "../../setup/install.ts";
+import { backupWarnings } from "../../volumes/backup-notice.ts";
 
 const BACKUP_HELP = `
 The file contains a snapshot of the store and all keys of the servers, encrypted to the recovery
@@ -175,6 +176,7 @@ function statusCommand(): Command {
     asAdministrator(command.optsWithGlobals<AccessOptions>(), async ({ client }) => {
       process.stdout.write(describeSettings(await readBackupSettings(client), Date.now()));
       process.stdout.write(`\n${describeVolumes(await listVolumes(client), Date.now())}`);
+      for (const line of await backupWarnings(client)) process.stdout.write(`${line}\n`);
     }),
   );
 }

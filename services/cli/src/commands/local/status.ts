@@ -16,6 +16,7 @@ import { printLine } from "../../objects/output.ts";
 import { createScope, ignoreForbidden } from "../../objects/scope.ts";
 import { type HealthFacts, describeHealth } from "../../stack/health.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
+import { backupWarnings } from "../../volumes/backup-notice.ts";
 
 export function statusCommand(): Command {
   const command = new Command("status")
@@ -56,9 +57,10 @@ async function projectHealth(access: Access): Promise<string> {
 
 async function healthOf(access: Access, machines: Omit<HealthFacts, "workloads">): Promise<string> {
   const found = await listApplications(createScope(access, { allNamespaces: machines.nodes !== undefined }));
-  return plainLine(
+  const health = plainLine(
     describeHealth({ ...machines, workloads: found.map(({ object, resource: { kind } }) => ({ ...object, kind })) }),
   );
+  return [health, ...(await backupWarnings(access.client))].join("\n");
 }
 
 /** How long the API of a local cluster may take to respond. */

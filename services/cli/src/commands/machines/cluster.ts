@@ -3,6 +3,7 @@ import { type Ipv4Cidr, ipv4RangeOf } from "@trireme/api";
 import { DEFAULT_RANGES } from "@trireme/machine";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { newRanges } from "../../addresses/ranges.ts";
+import { enableBackups } from "../../cluster/backups.ts";
 import { type GrowOptions, type Grown, grow } from "../../cluster/grow.ts";
 import { type Target, destinationOf, parseTarget } from "../../cluster/machines.ts";
 import { type ClusterSelection, openCluster } from "../../cluster/open.ts";
@@ -18,6 +19,7 @@ import { createProgress } from "../../progress.ts";
 import { formatTable } from "../../table.ts";
 import { kubeconfigFiles } from "../options/access-options.ts";
 import { collect } from "../options/cluster-option.ts";
+import { prompt } from "../options/confirm.ts";
 
 type Options = GrowOptions & AcmeOptions & ClusterSelection & RemoveOptions & { node?: string[]; kubeconfig?: string };
 
@@ -46,13 +48,25 @@ function createCommand(): Command {
     )
     .option("--acme-directory <url>", "the ACME issuer (default: Let's Encrypt)")
     .option("--acme-ca <file>", "CA certificates of a private issuer's URL")
+    .option("--backups", "copy each volume to another machine hourly (default: prompt on a terminal)")
+    .option("--no-backups", "do not enable backups")
     .option("--pod-cidr <cidr>", `addresses of pods (default: ${DEFAULT_RANGES.podCidr})`)
     .option("--service-cidr <cidr>", `addresses of Services (default: ${DEFAULT_RANGES.serviceCidr})`);
-  return withMachineOptions(command).action((servers: string[], options: Options) => {
+  return withMachineOptions(command).action(async (servers: string[], options: Options & { backups?: boolean }) => {
     acmeSettings(options);
     const acmeCaPem = options.acmeCa === undefined ? undefined : readFileSync(options.acmeCa, "utf8");
     const targets = targetsOf(servers, options);
-    return inSession(options, async (session) => describe(await grow(session, targets, { ...options, acmeCaPem })));
+    if (options.backups && targets.length === 1) {
+      throw cliError("usage", "--backups needs a second machine", {
+        fix: "omit it, and afterwards run `tri backup enable REPOSITORY` on the server",
+      });
+    }
+    const wantsBackups =
+      options.backups ?? (targets.length > 1 && (await prompt("Copy each volume to another machine hourly?", true)));
+    await inSession(options, async (session) => {
+      const created = describe(await grow(session, targets, { ...options, acmeCaPem }));
+      return wantsBackups ? `${created}\n${await enableBackups(session, targets)}` : created;
+    });
   });
 }
 

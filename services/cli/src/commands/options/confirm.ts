@@ -1,12 +1,16 @@
 import { createInterface } from "node:readline/promises";
 import { cliError } from "../../errors/problem.ts";
 
-/** Prompts on a terminal. Throws unless the user confirms. */
+/** Prompts on a terminal. Returns false without one. */
+export async function prompt(question: string, byDefault = false): Promise<boolean> {
+  if (!process.stdin.isTTY) return false;
+  const reader = createInterface({ input: process.stdin, output: process.stderr, terminal: false });
+  const answer = await reader.question(`${question} ${byDefault ? "[Y/n]" : "[y/N]"} `).finally(() => reader.close());
+  return answer.trim() === "" ? byDefault : /^y(?:es)?$/i.test(answer.trim());
+}
+
+/** Throws unless the user confirms. */
 export async function confirm(consequence: string): Promise<void> {
-  if (process.stdin.isTTY) {
-    const reader = createInterface({ input: process.stdin, output: process.stderr, terminal: false });
-    const answer = await reader.question(`${consequence} Continue? [y/N] `).finally(() => reader.close());
-    if (/^y(?:es)?$/i.test(answer.trim())) return;
-  }
+  if (await prompt(`${consequence} Continue?`)) return;
   throw cliError("usage", `not confirmed, so nothing was changed. ${consequence}`, { fix: "confirm with --yes" });
 }

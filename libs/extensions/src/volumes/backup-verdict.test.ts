@@ -1,0 +1,40 @@
+import type { PersistentVolume } from "@trireme/api";
+import { expect, it } from "vitest";
+import { LOCAL_PATH_PROVISIONER, SNAPSHOTS, backupNotice, clusterSettings } from "../index.ts";
+
+const SAVED = { [SNAPSHOTS]: "0a1b2c3d@1970-01-01T02:00:00Z" };
+
+function volume(name: string, annotations = {}, phase = "Bound"): PersistentVolume {
+  return {
+    metadata: { name, annotations: { "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER, ...annotations } },
+    spec: { claimRef: { namespace: "shop", name } },
+    status: { phase },
+  } as PersistentVolume;
+}
+
+function noticeAfter(minutes: number, schedule: string) {
+  const settings = clusterSettings({ "backup.repository": "/mnt", "backup.schedule": schedule });
+  return backupNotice([volume("db", SAVED)], settings, (120 + minutes) * 60_000);
+}
+
+it.each([
+  ["* * * * *", 6],
+  ["0 * * * *", 120],
+  ["0 2 * * *", 26 * 60],
+])("calls a backup on the schedule %s late after %d minutes", (schedule, minutes) => {
+  expect(noticeAfter(minutes, schedule)).toBeUndefined();
+  expect(noticeAfter(minutes + 1, schedule)?.command).toBe("tri volume backup db -n shop");
+});
+
+it("never calls a backup late that is made only on request", () => {
+  expect(noticeAfter(1_000_000, "none")).toBeUndefined();
+});
+
+it("names all data while backups are disabled, but no released or foreign volume", () => {
+  const others = [volume("old", {}, "Released"), volume("nfs", { "pv.kubernetes.io/provisioned-by": "nfs" })];
+  const volumes = [volume("db", SAVED), ...["a", "b", "c", "d"].map((name) => volume(name)), ...others];
+  expect(backupNotice(volumes, clusterSettings({}), 7 * 3600_000)).toEqual({
+    message: "volume shop/db (5h old) has a late backup; volumes shop/a, shop/b, shop/c and 1 more have no backup",
+    command: "tri backup enable",
+  });
+});

@@ -1,0 +1,65 @@
+import { type PersistentVolume, humanDuration, nextStart, parseCronSchedule } from "@trireme/api";
+import type { ClusterSettings } from "../settings/settings.ts";
+import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
+import { snapshotsOf } from "./snapshots.ts";
+import { savedFolderOf } from "./volume-task.ts";
+
+/** A scheduled backup may take one period of its schedule, within these limits, before it is late. */
+const MIN_GRACE_MS = 5 * 60_000;
+const MAX_GRACE_MS = 2 * 3600_000;
+const MAX_NAMES = 3;
+
+export interface BackupNotice {
+  readonly message: string;
+  /** The command that fixes it, or else shows why the backup fails. */
+  readonly command: string;
+}
+
+/** Whether backups cover a volume. They omit read-only and excluded folders, and the volumes of other provisioners. */
+export function isBackedUpKind(volume: PersistentVolume): boolean {
+  const isLocalPath = volume.metadata.annotations?.["pv.kubernetes.io/provisioned-by"] === LOCAL_PATH_PROVISIONER;
+  return isLocalPath || savedFolderOf(volume) !== undefined;
+}
+
+/** Judges the newest backup of a volume. `now` is in milliseconds since the epoch. */
+function backupVerdict(volume: PersistentVolume, settings: ClusterSettings, now: number): "none" | "late" | "fine" {
+  const [last] = snapshotsOf(volume);
+  if (last === undefined) return "none";
+  if (settings["backup.repository"] === "") return "late";
+  const schedule = parseCronSchedule(settings["backup.schedule"]);
+  if (typeof schedule === "string") return "fine";
+  const due = nextStart(schedule, () => 0, last.at);
+  if (due === undefined) return "fine";
+  const period = (nextStart(schedule, () => 0, due) ?? Infinity) - due;
+  return now > due + Math.min(MAX_GRACE_MS, Math.max(MIN_GRACE_MS, period)) ? "late" : "fine";
+}
+
+/** Names the volumes that have no backup or a late one. Returns undefined if there are none. */
+export function backupNotice(
+  volumes: readonly PersistentVolume[],
+  settings: ClusterSettings,
+  now: number,
+): BackupNotice | undefined {
+  const inUse = volumes.filter((volume) => volume.status?.phase === "Bound" && isBackedUpKind(volume));
+  const { none = [], late = [] } = Object.groupBy(inUse, (volume) => backupVerdict(volume, settings, now));
+  const first = (late[0] ?? none[0])?.spec.claimRef;
+  if (first === undefined) return undefined;
+  const withAge = (volume: PersistentVolume): string =>
+    `${claimKeyOf(volume)} (${humanDuration(now - snapshotsOf(volume)[0]!.at)} old)`;
+  const isEnabled = settings["backup.repository"] !== "";
+  return {
+    message: [...clause(late.map(withAge), "a late backup"), ...clause(none.map(claimKeyOf), "no backup")].join("; "),
+    command: isEnabled ? `tri volume backup ${first.name} -n ${first.namespace}` : "tri backup enable",
+  };
+}
+
+/** Returns `NAMESPACE/NAME` of a volume's claim. */
+export function claimKeyOf({ spec: { claimRef } }: PersistentVolume): string {
+  return `${claimRef?.namespace}/${claimRef?.name}`;
+}
+
+function clause(names: readonly string[], state: string): string[] {
+  if (names.length <= 1) return names.map((name) => `volume ${name} has ${state}`);
+  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : "";
+  return [`volumes ${names.toSorted().slice(0, MAX_NAMES).join(", ")}${more} have ${state}`];
+}
