@@ -29,9 +29,8 @@ function parseUnit(text: string): Map<string, string> {
 describe("systemd units", () => {
   const files = readdirSync(UNITS).filter((file) => !file.endsWith(".conf"));
 
-  it("exist for servers, nodes and nightly backups", () => {
-    const backup = ["trireme-backup.service", "trireme-backup.timer"];
-    expect(files.toSorted()).toEqual(["trireme-agent.service", ...backup, "trireme-server.service"]);
+  it("exist for servers and nodes", () => {
+    expect(files.toSorted()).toEqual(["trireme-agent.service", "trireme-server.service"]);
   });
 
   it.each(["trireme-agent.service", "trireme-server.service"])(
@@ -48,14 +47,6 @@ describe("systemd units", () => {
       expect(unit.get("Install.WantedBy")).toBe("multi-user.target");
     },
   );
-
-  it("save the cluster's state every night", () => {
-    const unit = parseUnit(readFileSync(join(UNITS, "trireme-backup.service"), "utf8"));
-    expect(unit.get("Service.ExecStart")).toBe("/opt/trireme/tri backup");
-    expect(unit.get("Service.Type")).toBe("oneshot");
-    const timer = parseUnit(readFileSync(join(UNITS, "trireme-backup.timer"), "utf8"));
-    expect(timer.get("Install.WantedBy")).toBe("timers.target");
-  });
 
   it.each(files)("%s passes systemd-analyze verify", async (file) => {
     const text = readFileSync(join(UNITS, file), "utf8").replaceAll("/opt/trireme", ROOT);

@@ -24,6 +24,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "libs/machine/src/log-mounts.test.ts": ["containers", "mount"],
   "libs/pki/src/request.test.ts": ["openssl"],
   "services/cli/src/backup/backup.test.ts": ["age"],
+  "services/cli/src/backup/to-repository.test.ts": ["restic"],
   "services/controllers/src/network/acme/client.test.ts": ["pebble"],
   "services/node-agent/src/storage/backups/volume-backups.test.ts": ["containers", "mount", "restic"],
   "services/node-agent/src/storage/volumes/files.test.ts": ["root"],

@@ -34,7 +34,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   // `tri server` and `tri agent` (machine) work without the local cluster (local).
   "services/cli": [
     ["commands"],
-    ["watch"],
+    ["recovery", "watch"],
     ["history", "stack", "uninstall"],
     ["backup", "cluster", "forecast", "images", "manifests", "trace", "users", "volumes"],
     ["pods"],

@@ -99,7 +99,6 @@ export { UNDO_MANAGER } from "./undo-manager.ts";
 export * from "./volumes/backup-verdict.ts";
 export * from "./volumes/deleted-volumes.ts";
 export * from "./volumes/local-path.ts";
-export * from "./volumes/recovery.ts";
 export * from "./volumes/replacement.ts";
 export * from "./volumes/snapshots.ts";
 export * from "./volumes/volume-task.ts";

@@ -174,7 +174,7 @@ export class Repository {
     await this.run(["restore", "--quiet", snapshot, "--verify", "--target", target], { mount, signal });
   }
 
-  private async run(args: readonly string[], access?: Access): Promise<string> {
+  async run(args: readonly string[], access?: Access): Promise<string> {
     const { code, output, errors } = await this.start(args, access);
     if (code === 0) return output;
     throw new TriremeError("InternalError", `restic ${args[0]} failed: ${errors.trim() || `exit code ${code}`}`);

@@ -4,9 +4,11 @@ import {
   CUSTOMRESOURCEDEFINITIONS,
   EVENTS,
   type EndpointSlice,
+  type KubeObject,
   LEASES,
   type Lease,
   RESOURCES,
+  type Resource,
 } from "@trireme/api";
 import { type Clock, sleep, systemClock } from "@trireme/base";
 import { type Bus, UsageCache } from "@trireme/bus";
@@ -116,6 +118,8 @@ export interface Apiserver {
   readonly readiness: Readiness;
   /** Returns the holder of an election's Lease according to the cache, or "" if there is none. */
   holderOf(election: string): string;
+  /** Returns the cached objects whose `NAMESPACE/NAME` begins with `prefix`. Reading `object` may decode it. */
+  cached(resource: Resource, prefix: string): { readonly revision: number; readonly object: KubeObject }[];
   /** Calls `listener` with the addresses of all servers and nodes whenever a host record changes. */
   onMachines(listener: (addresses: readonly string[]) => void): void;
   /** Starts listening. Resolves when the cache has synced and the default objects exist. */
@@ -195,6 +199,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
       const lease = cache.of(LEASES).get(`${ELECTION_NAMESPACE}/${electionLeaseName(election)}`);
       return (lease?.object as Lease | undefined)?.spec.holderIdentity ?? "";
     },
+    cached: (resource, prefix) => [...cache.of(resource).range(prefix)],
     onMachines: (listener) => subscribeHosts(cache, () => listener(cachedHosts(cache).map(({ address }) => address))),
     async start() {
       const ports = await servers.start();

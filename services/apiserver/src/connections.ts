@@ -9,7 +9,7 @@ import { type Logger, type Registry, createRegistry } from "@trireme/telemetry";
 import { type Apiserver, type MetricsEndpoint, createApiserver } from "./app.ts";
 import type { ApiserverConfig } from "./config.ts";
 
-export interface ConnectedApiserver extends Pick<Apiserver, "holderOf" | "onMachines"> {
+export interface ConnectedApiserver extends Pick<Apiserver, "cached" | "holderOf" | "onMachines"> {
   start(): Promise<void>;
   /** Stops the apiserver and closes its connections. */
   stop(): Promise<void>;
@@ -46,6 +46,7 @@ export async function connectApiserver(
   const apiserver = await createApiserver(config, deps);
   return {
     holderOf: (election) => apiserver.holderOf(election),
+    cached: (resource, prefix) => apiserver.cached(resource, prefix),
     onMachines: (listener) => apiserver.onMachines(listener),
     start: async () => void (await apiserver.start()),
     async stop() {

@@ -6,6 +6,7 @@ import type { Logger } from "@trireme/telemetry";
 import type { ControlConfig } from "./config.ts";
 import { openFirewalls } from "./firewalls.ts";
 import { natsPage } from "./nats-page.ts";
+import { startStateBackups } from "./state-backups.ts";
 import { storePage } from "./store-page.ts";
 import { SupervisedWorker, type WorkerSpec } from "./worker.ts";
 
@@ -40,6 +41,7 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
   ];
   const apiserver = await connectApiserver(config, log.child({ part: "apiserver" }), metricsEndpoints);
   const stopFirewalls = config.hostDir === undefined ? undefined : openFirewalls(config.hostDir, apiserver, log);
+  const stopBackups = startStateBackups(config, apiserver, log);
   return {
     async start() {
       // Start the apiserver first: the workers need it, and threads that start concurrently slow each other down. If it
@@ -53,6 +55,7 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
       await started;
     },
     async stop() {
+      stopBackups();
       // Stop the workers first: they release their Leases through an apiserver, preferably the local one.
       await Promise.all(workers.map((worker) => worker.stop()));
       await apiserver.stop();

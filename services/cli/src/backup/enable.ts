@@ -1,16 +1,13 @@
 /** The steps of `backup enable` and `backup disable`. */
-import { existsSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { BACKUP_REQUEST, LOCAL_PATH_PROVISIONER, SETTINGS_CONFIGMAP, savedFolderOf } from "@trireme/extensions";
 import { withPlace } from "../errors/classify.ts";
 import { CliError, type Problem } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
-import { SYSTEMD_RUNNING, UNITS_DIR } from "../machine/install.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
-import { readServiceEnvironment } from "../service-settings.ts";
-import { runOk } from "../shell.ts";
 import { listVolumes } from "../volumes/list.ts";
 import { requestVolumeTask } from "../volumes/request.ts";
 import {
@@ -21,8 +18,6 @@ import {
   writeCredentials,
 } from "../volumes/backup-settings.ts";
 import { withRepository } from "./to-repository.ts";
-
-const TIMER = "trireme-backup.timer";
 
 export interface Schedule {
   readonly schedule?: string | undefined;
@@ -36,7 +31,7 @@ export async function configureRepository(client: ApiClient, root: string, optio
   const dryRun = { body: { data }, headers: { "content-type": "application/merge-patch+json" } };
   parseResponse(await client.raw("PATCH", `/api/v1/namespaces/${namespace}/configmaps/${name}?dryRun=All`, dryRun));
   const { credentials, isGenerated } = chooseCredentials(root, await readCredentials(client), process.env);
-  await withRepository(root, credentials, async (repository) => {
+  await withRepository({ root, credentials }, async (repository) => {
     if (await repository.exists()) return;
     if (isGenerated) {
       // Show and store the password first: a repository without its password is of no use.
@@ -48,14 +43,6 @@ export async function configureRepository(client: ApiClient, root: string, optio
   });
   await writeCredentials(client, credentials);
   await patchSettings(client, { data });
-}
-
-/** Starts or stops the nightly backup of the cluster's state. Returns false if this server is not a systemd service. */
-export async function setTimer(dataDir: string | undefined, action: "enable" | "disable"): Promise<boolean> {
-  if (dataDir === undefined || !existsSync(SYSTEMD_RUNNING) || !existsSync(`${UNITS_DIR}/${TIMER}`)) return false;
-  if (readServiceEnvironment("server")?.["TRIREME_DATA_DIR"] !== dataDir) return false;
-  await runOk(["systemctl", action, "--now", TIMER]);
-  return true;
 }
 
 /** Backs up each volume once. This also shows whether its node has restic and reaches the repository. */

@@ -1,14 +1,24 @@
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { SECRETS, type Secret } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
 import { sharedFolderOf, writePrivateFile } from "@trireme/pki";
+import { ignoreNotFound } from "../access/access.ts";
 import {
   RECOVERY_FILE,
   type RecoveryPrivate,
   type RecoveryPublic,
   createRecoveryKey,
+  formatPublic,
   parsePublic,
   parseSecret,
 } from "./recovery-key.ts";
+
+/**
+ * The public half of the recovery key, so that each server can save the cluster's state. Its writers can obtain the
+ * servers' keys, so it is a Secret like the join tokens, which give the same access.
+ */
+const RECOVERY_SECRET = { namespace: "kube-system", name: "trireme-recovery" } as const;
 
 export function recoveryFileOf(pkiDir: string): string {
   return `${sharedFolderOf(pkiDir)}/${RECOVERY_FILE}`;
@@ -43,4 +53,29 @@ export async function replaceRecoveryKey(
   } finally {
     for (const dir of folders) rmSync(staged(dir), { force: true });
   }
+}
+
+/** Returns the key for backups to the repository, and copies it between the cluster and these servers. */
+export async function syncRecoveryKey(
+  client: ApiClient,
+  pkiDirs: readonly string[],
+): Promise<RecoveryPublic | undefined> {
+  const { namespace, name } = RECOVERY_SECRET;
+  const stored = (await ignoreNotFound(client.resource<Secret>(SECRETS, namespace).get(name)))?.data?.[RECOVERY_FILE];
+  if (stored === undefined) {
+    const own = readRecoveryPublic(pkiDirs);
+    if (own !== undefined) await publishRecoveryKey(client, own);
+    return own;
+  }
+  const key = parsePublic(Buffer.from(stored, "base64").toString(), `Secret ${namespace}/${name}`);
+  for (const dir of pkiDirs.filter((one) => existsSync(sharedFolderOf(one))))
+    writePrivateFile(recoveryFileOf(dir), formatPublic(key));
+  return key;
+}
+
+export async function publishRecoveryKey(client: ApiClient, key: RecoveryPublic): Promise<void> {
+  const data = { [RECOVERY_FILE]: Buffer.from(formatPublic(key)).toString("base64") };
+  const body = { apiVersion: "v1", kind: "Secret", metadata: RECOVERY_SECRET, data };
+  const secrets = client.resource<Secret>(SECRETS, RECOVERY_SECRET.namespace);
+  await secrets.patch(RECOVERY_SECRET.name, { type: "apply", body, fieldManager: "tri", force: true });
 }

@@ -66,8 +66,11 @@ const ENCODINGS = [
 /** Creates a key pair. Returns it with the contents of the public key file, which release 0.2.0 also reads. */
 export function createRecoveryKey(): RecoveryPrivate & { readonly file: string } {
   const secret = privateKeyFrom(randomBytes(KEY_BYTES));
-  const { id, raw } = secret.public;
-  return { ...secret, file: `trireme-recovery-x25519 ${id} ${raw.toString("base64")}\n` };
+  return { ...secret, file: formatPublic(secret.public) };
+}
+
+export function formatPublic({ id, raw }: RecoveryPublic): string {
+  return `trireme-recovery-x25519 ${id} ${raw.toString("base64")}\n`;
 }
 
 /** Parses a typed private key: ignores case, spaces, dashes and comment lines, and accepts similar letters. */

@@ -1,7 +1,14 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
-import { DEFAULT_RANGES, type Machine, type Programs, firstServerFile, initServer } from "@trireme/machine";
+import {
+  DEFAULT_RANGES,
+  type Machine,
+  type Programs,
+  firstServerFile,
+  initServer,
+  readLivePid,
+} from "@trireme/machine";
 import { hostRecordName, mkdirPrivate, writeSharedFolder } from "@trireme/pki";
 import { runStore } from "./store-files.ts";
 import type { Unpacked } from "./unpack.ts";
@@ -17,6 +24,18 @@ const EXCLUDED_KEYS = [
   `/registry/core/configmaps/kube-system/${hostRecordName("{member}")}`,
   "/registry/discovery.k8s.io/endpointslices/default/kubernetes",
 ];
+
+/** Throws unless the directory is unused or, with `force`, belongs to a stopped server. */
+export function checkReplaceable(dir: string, existing: Pick<Machine, "role"> | undefined, force: boolean): void {
+  if (existing !== undefined && !(force && existing.role === "server")) {
+    const remedy = "restore to an empty directory, or replace a server's data with --force";
+    throw new TriremeError("AlreadyExists", `${dir} already belongs to a machine: ${remedy}`);
+  }
+  if (readLivePid(`${dir}/run/supervisor.pid`) !== undefined) {
+    const remedy = "run systemctl stop trireme-server, or ./tri server stop";
+    throw new TriremeError("Conflict", `the server in ${dir} is still running: ${remedy}`);
+  }
+}
 
 /** Deletes a server's data and identity. Logs are kept, and so are the volumes and images of its node. */
 export function deleteServerData(dir: string): void {

@@ -1,35 +1,39 @@
-import { CLUSTER_SAVED } from "@trireme/extensions";
-import { mkdtemp, rm } from "node:fs/promises";
+import { createHash } from "node:crypto";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
-import type { ApiClient } from "@trireme/client";
 import { Repository } from "@trireme/machine";
 import { CliError, cliError } from "../errors/problem.ts";
-import {
-  type Credentials,
-  PASSWORD,
-  backupsDisabled,
-  patchSettings,
-  readBackupSettings,
-  readCredentials,
-} from "../volumes/backup-settings.ts";
+import { type Credentials, PASSWORD, s3Credentials } from "../volumes/backup-settings.ts";
+import type { RecoveryPublic } from "./recovery-key.ts";
 
 /** File name of the cluster backup within each repository snapshot. */
 const FILE = "cluster.backup";
+/** Encrypted files share no data, so only these and the last one of each day are kept. */
+const RECENT_STATES = 24;
+/** The beginning of the user name of a restic key that is derived from a recovery key. */
+const DERIVED = "trireme-recovery-";
 
 /** Writes a backup to `file`. `place` describes the final destination for use in messages. */
 export type WriteBackup = (file: string, place: string) => Promise<void>;
 
-/** Runs `work` with the part of a repository that holds the cluster's state, and with a temporary folder. */
+export interface RepositoryPlace {
+  readonly root: string;
+  readonly credentials: Credentials;
+  readonly path?: "cluster" | "images";
+  /** The parent of the temporary folder. */
+  readonly dir?: string;
+}
+
+/** Runs `work` with a part of a repository, by default that of the cluster's state, and with a temporary folder. */
 export async function withRepository<T>(
-  root: string,
-  credentials: Credentials,
+  { root, credentials, path = "cluster", dir = tmpdir() }: RepositoryPlace,
   work: (repository: Repository, folder: string) => Promise<T>,
 ): Promise<T> {
-  const folder = await mkdtemp(join(tmpdir(), "trireme-backup-"));
+  const folder = await mkdtemp(join(dir, "trireme-backup-"));
   try {
-    return await work(new Repository({ root, path: "cluster", credentials, cacheDir: join(folder, "cache") }), folder);
+    return await work(new Repository({ root, path, credentials, cacheDir: join(folder, "cache") }), folder);
   } catch (cause) {
     if (cause instanceof CliError || !(cause instanceof TriremeError) || !/restic|repository/i.test(cause.message))
       throw cause;
@@ -42,14 +46,48 @@ export async function withRepository<T>(
   }
 }
 
-/** Saves a cluster backup in the repository, and prunes expired ones. */
-export async function backUpToRepository(client: ApiClient, write: WriteBackup): Promise<void> {
-  const { repository: root, keepDays } = await readBackupSettings(client);
-  if (root === "") throw backupsDisabled();
-  await withRepository(root, await readCredentials(client), async (repository, folder) => {
-    await write(join(folder, FILE), `${root}/cluster`);
+/** The second password of the part with the cluster's state. That part has only files encrypted to the recovery key. */
+function passwordOf({ raw }: RecoveryPublic): string {
+  return createHash("sha256").update("trireme cluster repository\0").update(raw).digest("hex");
+}
+
+/** Saves a cluster backup so that the recovery key alone opens it, and prunes expired ones. */
+export function saveStateFile(
+  place: RepositoryPlace,
+  key: RecoveryPublic,
+  keepDays: number,
+  write: WriteBackup,
+): Promise<void> {
+  return withRepository(place, async (repository, folder) => {
+    await write(join(folder, FILE), `${place.root}/cluster`);
+    const keys = JSON.parse(await repository.run(["key", "list", "--json"])) as { id: string; userName: string }[];
+    const user = DERIVED + key.id;
+    if (!keys.some(({ userName }) => userName === user)) {
+      await writeFile(join(folder, "password"), passwordOf(key));
+      await repository.run(["key", "add", `--user=${user}`, `--new-password-file=${join(folder, "password")}`]);
+    }
     await repository.save(folder, FILE);
-    await patchSettings(client, { metadata: { annotations: { [CLUSTER_SAVED]: new Date().toISOString() } } });
-    await repository.prune(keepDays);
+    // Restic tries at most 20 keys.
+    for (const { id } of keys.filter(({ userName }) => userName.startsWith(DERIVED) && userName !== user))
+      await repository.run(["key", "remove", id]);
+    const keep = [`--keep-last=${RECENT_STATES}`, `--keep-within-daily=${keepDays === -1 ? "100y" : `${keepDays}d`}`];
+    await repository.run(["forget", "--quiet", "--prune", "--group-by=host", ...keep]);
+  });
+}
+
+/** Runs `work` with the newest cluster backup of a repository. */
+export function withStateFile<T>(root: string, key: RecoveryPublic, work: (file: string) => Promise<T>): Promise<T> {
+  const password = Buffer.from(process.env[PASSWORD] || passwordOf(key));
+  const credentials = new Map([...s3Credentials(root, process.env), [PASSWORD, password]]);
+  return withRepository({ root, credentials }, async (repository, folder) => {
+    // A lost server may have left a lock.
+    await repository.run(["restore", "--no-lock", "latest", "--target", folder]).catch((cause: Error) => {
+      if (!cause.message.includes("wrong password")) throw cause;
+      throw cliError("wrong-recovery-key", `recovery key ${key.id} does not open the repository`, {
+        place: root,
+        fix: `use the cluster's newest key; set ${PASSWORD} only for a repository of release 0.2.0`,
+      });
+    });
+    return work(join(folder, FILE));
   });
 }

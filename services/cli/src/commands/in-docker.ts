@@ -28,7 +28,11 @@ const RULES: Readonly<Record<string, Rule>> = {
   "tri backup recovery-key": (_, { toAge }) => (toAge === undefined ? {} : undefined),
   "tri restore": (file, { name, recoveryKeyFile }) =>
     name === undefined
-      ? { paths: [...file, recoveryKeyFile!].filter((one) => one !== "-"), isInteractive: true, changesCluster: true }
+      ? {
+          paths: [...file, recoveryKeyFile!].filter((one) => one !== "-" && !one.startsWith("s3:")),
+          isInteractive: true,
+          changesCluster: true,
+        }
       : undefined,
   "tri certs rotate authorities": () => ({ changesCluster: true }),
   "tri server recover": (_, { cluster }) => (cluster === undefined ? undefined : {}),

@@ -84,10 +84,8 @@ export async function pushImage(image: ArchivedImage, name: string, options: Pus
   const sentBytes = await sendBlobs(unknown, target, manifest.digest, options, name);
   const full = referenceOf(name);
   await addPushedImage(options.client, full, manifest.digest);
-  const install = (node: string): Promise<unknown> => {
-    const path = `images?name=${encodeURIComponent(full)}&digest=${manifest.digest}`;
-    return options.progress.step(`${name}: ${node}`, () => post(options.client, node, path, "", COPY_MS));
-  };
+  const install = (node: string): Promise<unknown> =>
+    options.progress.step(`${name}: ${node}`, () => installImage(options.client, node, full, manifest.digest));
   await install(target.node);
   const nodes = [target.node];
   const queue = others.map(({ node }) => node);
@@ -104,6 +102,11 @@ export async function pushImage(image: ArchivedImage, name: string, options: Pus
   await Promise.all(Array.from({ length: PARALLEL_COPIES }, worker));
   const sentLayers = layers.filter((layer) => unknown.includes(layer)).length;
   return { layers: layers.length, sentLayers, sentBytes, nodes: nodes.length, failures };
+}
+
+/** Copies a listed image to a node from the others. Throws NotFound if none has it. */
+export function installImage(client: ApiClient, node: string, name: string, digest: string): Promise<unknown> {
+  return post(client, node, `images?name=${encodeURIComponent(name)}&digest=${digest}`, "", COPY_MS);
 }
 
 /** Returns the blobs that each Ready node lacks. */

@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { type Machine, readLivePid, stopProcesses } from "@trireme/machine";
 import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
@@ -24,8 +24,6 @@ export function unitsOf(host: Machine, root: string): Map<string, string> {
   const unit = `trireme-${commandOf(host)}.service`;
   const sources = new Map([[unit, unit]]);
   if (host.withNode) sources.set(`${unit}.d/with-node.conf`, "with-node.conf");
-  if (host.role === "server")
-    for (const name of ["trireme-backup.service", "trireme-backup.timer"]) sources.set(name, name);
   const read = (name: string): string =>
     readFileSync(`${root}/deploy/systemd/${name}`, "utf8").replaceAll("/opt/trireme", root);
   return new Map([...sources].map(([path, name]) => [`${UNITS_DIR}/${path}`, read(name)]));
@@ -59,7 +57,7 @@ export async function installService(host: Machine, progress: Progress): Promise
     await startDetached(host, env);
     return;
   }
-  writeUnits(host);
+  await writeUnits(host);
   const path = environmentPath(command);
   writePrivateFile(path, environmentFile(existsSync(path) ? readFileSync(path, "utf8") : "", env));
   const unit = `trireme-${command}`;
@@ -102,11 +100,15 @@ export function installedUnit(host: Machine): string | undefined {
 /** Replaces the units of a machine that runs as a service with those of this release. Restarts nothing. */
 export async function updateUnits(host: Machine): Promise<void> {
   if (installedUnit(host) === undefined) return;
-  writeUnits(host);
+  await writeUnits(host);
   await runOk(["systemctl", "daemon-reload"]);
 }
 
-function writeUnits(host: Machine): void {
+async function writeUnits(host: Machine): Promise<void> {
+  // In release 0.2.0, a timer saved the cluster's state.
+  const old = `${UNITS_DIR}/trireme-backup`;
+  if (existsSync(`${old}.timer`)) await runOk(["systemctl", "disable", "--now", "trireme-backup.timer"]);
+  for (const path of [`${old}.timer`, `${old}.service`]) rmSync(path, { force: true });
   for (const [path, text] of unitsOf(host, repoRoot())) {
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, text);

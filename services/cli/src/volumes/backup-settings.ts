@@ -58,6 +58,12 @@ export async function writeCredentials(client: ApiClient, credentials: Credentia
   await secrets.patch(BACKUP_SECRET.name, { type: "apply", body, fieldManager: "tri", force: true });
 }
 
+/** Returns the S3 keys of the environment, if the repository uses any. */
+export function s3Credentials(repository: string, env: Readonly<Record<string, string | undefined>>): Credentials {
+  const keys = repository.startsWith("s3:") ? [...S3_KEYS, ...S3_OPTIONS] : [];
+  return new Map(keys.flatMap((key) => (env[key] ? [[key, Buffer.from(env[key])]] : [])));
+}
+
 /** Returns the credentials for a repository: those of the environment, else the stored ones, else a new password. */
 export function chooseCredentials(
   repository: string,
@@ -65,10 +71,8 @@ export function chooseCredentials(
   env: Readonly<Record<string, string | undefined>>,
 ): { readonly credentials: Credentials; readonly isGenerated: boolean } {
   const isS3 = repository.startsWith("s3:");
-  const credentials = new Map(stored);
-  for (const key of [PASSWORD, ...(isS3 ? [...S3_KEYS, ...S3_OPTIONS] : [])]) {
-    if (env[key]) credentials.set(key, Buffer.from(env[key]));
-  }
+  const credentials = new Map([...stored, ...s3Credentials(repository, env)]);
+  if (env[PASSWORD]) credentials.set(PASSWORD, Buffer.from(env[PASSWORD]));
   if (isS3 && !S3_KEYS.every((key) => credentials.has(key)))
     throw cliError("usage", "an S3 repository needs a key", { fix: `set ${S3_KEYS.join(" and ")} for this command` });
   const isGenerated = !credentials.has(PASSWORD);

@@ -1,23 +1,30 @@
 import { createReadStream, existsSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { TriremeError, hasCode } from "@trireme/base";
-import type { ApiClient } from "@trireme/client";
 import { DEFAULT_RANGES, type Machine, PORTS, knownServers, readHostFile } from "@trireme/machine";
 import { sharedFolderOf } from "@trireme/pki";
 import { Command, Option } from "commander";
+import type { Access } from "../../access/access.ts";
 import { type BackupSource, createBackup } from "../../backup/create.ts";
-import { type Schedule, backUpVolumes, configureRepository, setTimer } from "../../backup/enable.ts";
-import { readRecoveryPublic, readSecret, replaceRecoveryKey } from "../../backup/recovery-files.ts";
+import { type Schedule, backUpVolumes, configureRepository } from "../../backup/enable.ts";
+import {
+  publishRecoveryKey,
+  readRecoveryPublic,
+  readSecret,
+  replaceRecoveryKey,
+  syncRecoveryKey,
+} from "../../backup/recovery-files.ts";
 import { RECOVERY_FILE, type RecoveryPrivate, type RecoveryPublic } from "../../backup/recovery-key.ts";
 import { describeSettings, patchSettings, readBackupSettings } from "../../volumes/backup-settings.ts";
 import { type StoreHost, newestServer, withStoreFiles } from "../../backup/store-files.ts";
 import { withSnapshot } from "../../backup/store-snapshot.ts";
-import { type WriteBackup, backUpToRepository } from "../../backup/to-repository.ts";
+import type { WriteBackup } from "../../backup/to-repository.ts";
 import { withPlace } from "../../errors/classify.ts";
 import { cliError } from "../../errors/problem.ts";
-import { findCluster, readCluster } from "../../local/state.ts";
+import { STATE_ROOT, findCluster, readCluster } from "../../local/state.ts";
 import { findPrograms } from "../../machine/programs.ts";
 import { createProgress } from "../../progress.ts";
+import { saveState } from "../../recovery/save-state.ts";
 import { describeVolumes, listVolumes } from "../../volumes/list.ts";
 import { type AccessOptions, asAdministrator, withAccess } from "../options/access-options.ts";
 import { dataDirOption } from "../options/cluster-option.ts";
@@ -70,20 +77,12 @@ export function backupCommand(): Command {
   ).action(async (to: string | undefined, options: ServersOptions) => {
     const servers = serversOf(options);
     const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
-    if (to === undefined) await installPrograms(["restic"], createProgress());
-    const known = readRecoveryPublic(pkiDirs);
-    if (known !== undefined) {
-      const write = writer(servers, known);
-      return to === undefined
-        ? inCluster(servers, options, (client) => backUpToRepository(client, write))
-        : write(to, to);
-    }
     if (to === undefined) {
-      // Do not generate a key here: a scheduled backup would leak the private key into its log.
-      throw cliError("not-found", "there is no recovery key yet", {
-        fix: "run `tri backup enable REPOSITORY`, which creates one",
-      });
+      await installPrograms(["restic"], createProgress());
+      return inCluster(servers, options, (client) => backUpToRepository(client, servers));
     }
+    const known = readRecoveryPublic(pkiDirs);
+    if (known !== undefined) return writer(servers, known)(to, to);
     await replaceRecoveryKey(pkiDirs, async (key) => {
       const pending = { [RECOVERY_FILE]: Buffer.from(key.file).toString("base64") };
       const report = await writeBackup(servers, key.public, { file: to, place: to }, pending);
@@ -111,10 +110,14 @@ export function backupCommand(): Command {
         process.stdout.write(`${readSecret(options.toAge, "--to-age").identity}\n`);
         return;
       }
-      const { hosts } = serversOf(options);
-      const pkiDirs = hosts.map((host) => `${host.dir}/pki`);
+      const servers = serversOf(options);
+      const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
       if (options.new) {
-        await replaceRecoveryKey(pkiDirs, showKey);
+        await inCluster(servers, options, async (client) => {
+          const { repository } = await readBackupSettings(client);
+          await replaceRecoveryKey(pkiDirs, (key) => showKey(key).then(() => publishRecoveryKey(client, key.public)));
+          if (repository !== "") await backUpToRepository(client, servers);
+        });
         return;
       }
       const known = readRecoveryPublic(pkiDirs);
@@ -144,12 +147,8 @@ function enableCommand(): Command {
     await installPrograms(["restic"], progress);
     await inCluster(servers, options, async (client) => {
       await configureRepository(client, repository, options);
-      if (readRecoveryPublic(pkiDirs) === undefined) await replaceRecoveryKey(pkiDirs, showKey);
-      await backUpToRepository(client, writer(servers, readRecoveryPublic(pkiDirs)!));
-      if (!(await setTimer(servers.dataDir, "enable"))) {
-        const selection = servers.dataDir ? `--data-dir ${servers.dataDir}` : `--cluster ${servers.cluster}`;
-        progress.note(`warning: no systemd timer saves this cluster's state; run \`tri backup ${selection}\` daily`);
-      }
+      if ((await syncRecoveryKey(client, pkiDirs)) === undefined) await replaceRecoveryKey(pkiDirs, showKey);
+      await backUpToRepository(client, servers);
       await backUpVolumes(client, progress);
       process.stdout.write(describeSettings(await readBackupSettings(client), Date.now()));
     });
@@ -160,12 +159,8 @@ function disableCommand(): Command {
   const command = new Command("disable").description("stop the nightly backups; the repository is kept");
   return withServers(command).action(async () => {
     const options = command.optsWithGlobals<ServersOptions>();
-    const servers = serversOf(
-      options,
-      "run it on the server that has enabled them: ssh root@SERVER tri backup disable",
-    );
+    const servers = serversOf(options, "run it on a server: ssh root@SERVER tri backup disable");
     await inCluster(servers, options, (client) => patchSettings(client, { data: { "backup.repository": null } }));
-    await setTimer(servers.dataDir, "disable");
     process.stdout.write("Backups are disabled. The repository and its stored password are kept.\n");
   });
 }
@@ -185,10 +180,22 @@ function statusCommand(): Command {
 function inCluster(
   servers: Servers,
   options: ServersOptions,
-  work: (client: ApiClient) => Promise<void>,
+  work: (client: Access["client"]) => Promise<void>,
 ): Promise<void> {
   const cluster = servers.dataDir === undefined ? servers.cluster : undefined;
   return asAdministrator({ ...options, cluster }, ({ client }) => work(client));
+}
+
+async function backUpToRepository(client: Access["client"], servers: Servers): Promise<void> {
+  const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
+  const key = await syncRecoveryKey(client, pkiDirs);
+  if (key === undefined) {
+    // Do not generate a key here: a scheduled backup would leak the private key into its log.
+    throw cliError("not-found", "there is no recovery key yet", {
+      fix: "run `tri backup enable REPOSITORY`, which creates one",
+    });
+  }
+  await saveState(client, servers.hosts[0]!.dir, key, writer(servers, key));
 }
 
 function writer(servers: Servers, key: RecoveryPublic): WriteBackup {
@@ -255,11 +262,12 @@ function serverAt(dir: string): Servers {
   const file = readHostFile(dir);
   if (file === undefined) throw new TriremeError("NotFound", `${dir}/host.json is missing: no server has joined here`);
   const { cluster, name, address, serviceCidr, podCidr, nodePortRange, withNode } = file;
+  const local = resolve(dir) === `${STATE_ROOT}/${cluster}/hosts/${name}` ? findCluster(cluster) : undefined;
   return {
     cluster,
     dataDir: dir,
     hosts: [{ dir, name, address }],
-    facts: { servers: knownServers(dir, file), serviceCidr, podCidr, nodePortRange, withNode },
+    facts: { servers: knownServers(dir, file), serviceCidr, podCidr, nodePortRange, withNode, shape: local?.shape },
   };
 }
 
