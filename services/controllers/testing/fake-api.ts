@@ -201,6 +201,7 @@ export class FakeCluster {
           const { uid } = find(name).metadata;
           const expected = options?.preconditions?.uid;
           if (expected !== undefined && expected !== uid) throw new TriremeError("Conflict", `${name} has another uid`);
+          checked({ metadata: { name, ...options?.preconditions } });
           this.remove(resource, namespace, name);
           return {};
         }),

@@ -90,6 +90,9 @@ export class DefinitionCleanup {
       namespaced: scope === "Namespaced",
     };
     const { items } = await this.pipeline.list(caller, { resource }, {});
+    // Another server may have removed the definition, and the objects may be those of a new one.
+    const live = await this.pipeline.get(caller, { resource: CRDS, name: metadata.name });
+    if (live.object.metadata.uid !== metadata.uid) return false;
     const queue = shuffled(items.filter(({ object }) => object.metadata.deletionTimestamp === undefined));
     const work = async (): Promise<void> => {
       for (let next = queue.pop(); next !== undefined && !this.isStopped; next = queue.pop()) {

@@ -303,6 +303,28 @@ describe("an encrypted store", () => {
     expect(again).toMatchObject({ resumed: false, dropped: [report.key], rewritten: 41 });
   });
 
+  it("keeps a value that changes between the read and the write of a rotation", async () => {
+    const { keys, rotator, sealed } = world.add(ring);
+    await keys.begin(signal);
+    await sealed.put({ key: PATH, value: open("old") });
+    const { range } = sealed;
+    sealed.range = (request) => range(request).finally(() => sealed.put({ key: PATH, value: open("new") }));
+    await rotator.rotate();
+    expect((await range({ key: PATH })).kvs[0]!.value).toEqual(open("new"));
+  });
+
+  it("removes no key that is in use", async () => {
+    const { keys, rotator, sealed, file } = world.add(ring);
+    await keys.begin(signal);
+    await sealed.put({ key: PATH, value: open("1") });
+    const value = await world.bytesOf(PATH);
+    const { range } = sealed;
+    sealed.range = (request) => world.store.put({ key: PATH, value }).then(() => range(request));
+    await expect(rotator.rotate()).rejects.toThrow("no key was removed");
+    await expect(keys.drop([(await keys.writeKey()).keyId])).rejects.toThrow("cannot be removed");
+    expect(readRingFile(file).keys).toHaveLength(2);
+  });
+
   it("compacts the history of the old key", async () => {
     const [one, two] = [world.add(ring), world.add(ring)];
     await one.keys.begin(signal);

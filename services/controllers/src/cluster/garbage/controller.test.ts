@@ -167,3 +167,16 @@ it("an object with many owners keeps one that is not cached yet", async () => {
   await collector.reconcile("configmaps|ns/many");
   expect(cluster.list("configmaps")[0]!.metadata.ownerReferences).toEqual([ownerReferences[7]]);
 });
+
+it("keeps an object whose owner is not cached yet, or that was orphaned since it was cached", async () => {
+  const { cluster, collector, put } = world();
+  const metadata = { name: "data", namespace: "shop" };
+  put(CONFIGMAPS as Resource, { ...metadata, ownerReferences: [refer(DEPLOYMENTS as Resource, "web", "u1")] });
+  cluster.deliver();
+  put(DEPLOYMENTS as Resource, { name: "web", namespace: "shop", uid: "u1" });
+  await collector.reconcile("configmaps|shop/data");
+  expect(cluster.requests).toEqual([]);
+  put(CONFIGMAPS as Resource, metadata);
+  cluster.remove(DEPLOYMENTS as Resource, "shop", "web");
+  await expect(collector.reconcile("configmaps|shop/data")).rejects.toThrow("has changed");
+});

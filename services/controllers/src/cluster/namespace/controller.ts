@@ -9,7 +9,7 @@ import {
   groupResource,
   splitKey,
 } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { hasCode, ignoring } from "@trireme/base";
 import {
   type ControllerContext,
   type Outcome,
@@ -57,6 +57,9 @@ export class NamespaceController implements ReconcilerSpec {
     const namespace = this.context.caches.namespaces.get("", name);
     if (namespace?.metadata.deletionTimestamp === undefined) return;
     if (!(namespace.spec?.finalizers ?? []).includes(FINALIZER)) return;
+    // The cache may still have a namespace that was removed, and whose name a new one has taken.
+    const current = await ignoring("NotFound", this.context.client.resource<Namespace>(NAMESPACES).get(name));
+    if (current?.metadata.uid !== namespace.metadata.uid) return;
     const remaining = await this.deleteContent(name);
     const failure = remaining.find((one) => one.failure !== undefined)?.failure;
     if (failure === undefined && remaining.every(({ objects }) => objects.length === 0)) {

@@ -1,0 +1,24 @@
+import { NAMESPACES, type Namespace, PODS, type Pod, type Resource } from "@trireme/api";
+import { expect, it } from "vitest";
+import { FakeCluster } from "../../../testing/fake-api.ts";
+import { NamespaceController } from "./controller.ts";
+
+const ENDING = { deletionTimestamp: "2026-11-22T10:00:00Z" };
+
+it.each([
+  ["terminating", ENDING, false, 0],
+  ["active", {}, false, 1],
+  ["created again since it was cached", ENDING, true, 1],
+])("empties only a terminating namespace: %s", async (_, cached, isCreatedAgain, left) => {
+  const cluster = new FakeCluster();
+  const namespace: Namespace = { metadata: { name: "shop", ...cached }, spec: { finalizers: ["kubernetes"] } };
+  cluster.put(NAMESPACES as Resource, namespace);
+  cluster.deliver();
+  if (isCreatedAgain) {
+    cluster.remove(NAMESPACES as Resource, "", "shop");
+    cluster.put(NAMESPACES as Resource, { ...namespace, metadata: { name: "shop" } });
+  }
+  cluster.put(PODS as Resource, { metadata: { name: "db", namespace: "shop" }, spec: { nodeName: "n1" } } as Pod);
+  await new NamespaceController(cluster.context).reconcile("/shop");
+  expect(cluster.list("pods")).toHaveLength(left);
+});
