@@ -89,9 +89,10 @@ describe("a restored cluster", () => {
     expect((await get(harness.clients(config), "after")).kvs[0]!.value.toString()).toBe("lost");
   });
 
-  it("never replaces an existing WAL", async () => {
+  it("never replaces a directory that has files", async () => {
     const config = await harness.config("one", "127.0.0.1");
-    await expect(restore(config)).rejects.toThrow("already contains a WAL");
+    for (const dataDir of [config.dataDir, harness.dir])
+      await expect(restore({ ...config, dataDir })).rejects.toThrow("is not empty");
   });
 
   it("is not created from a damaged backup", async () => {

@@ -1,6 +1,5 @@
 import { createHash } from "node:crypto";
-import { rename, rm, stat, writeFile } from "node:fs/promises";
-import path from "node:path";
+import { readdir, rename, rm, stat, writeFile } from "node:fs/promises";
 import { TriremeError, assert } from "@trireme/base";
 import { type MvccStore, SnapshotReader } from "@trireme/mvcc";
 import { bootstrapState } from "@trireme/raft";
@@ -28,14 +27,13 @@ export async function restoreStore(options: {
 }): Promise<void> {
   const { config, file, omitKeys, log } = options;
   const { dataDir } = config;
-  if (await exists(path.join(dataDir, "wal"))) {
-    throw new TriremeError("AlreadyExists", `${dataDir} already contains a WAL; restore needs an empty directory`);
+  if ((await exists(dataDir)) && (await readdir(dataDir)).length > 0) {
+    throw new TriremeError("AlreadyExists", `${dataDir} is not empty; restore needs an empty directory`);
   }
   const old = await readBackup(file);
   const temporary = `${dataDir}.restoring`;
   await rm(temporary, { recursive: true, force: true });
   const store = await writeNewCluster({ ...config, dataDir: temporary }, old, omitKeys);
-  await rm(dataDir, { recursive: true, force: true });
   await rename(temporary, dataDir);
   log.info("restored backup", {
     revision: old.revision,
