@@ -7,7 +7,6 @@
 export type * from "./conversion.ts";
 export { localBindsOf } from "./convert/storage/bind-sources.ts";
 export { convert } from "./convert/convert.ts";
-export { secretNamesOf } from "./convert/stored-secrets.ts";
 export { edgesOf } from "./convert/dependencies.ts";
 export { type MountPoint, isSameMount, liveMounts } from "./convert/existing.ts";
 export * from "./deployed/images.ts";

@@ -1,4 +1,5 @@
 import type { PersistentVolumeClaim } from "@trireme/api";
+import { RESTORED_FROM, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, named } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";
@@ -12,16 +13,25 @@ export function diagnoseClaim(facts: Facts, claim: PersistentVolumeClaim): Diagn
   const { storageClassName: className, volumeName, accessModes = [] } = claim.spec;
   if (claim.status?.phase === "Bound")
     return diagnoseLostVolume(facts, claim) ?? healthy(claim, `is bound to volume ${volumeName}`);
+  const { [VOLUME_ANNOTATIONS.folder]: folder, [RESTORED_FROM]: deleted } = claim.metadata.annotations ?? {};
+  if (folder !== undefined) {
+    const description = "Apply the project again, in its folder on that machine";
+    return problem(claim, `has no volume for the path ${folder} of its machine`, {
+      fixes: [{ description, command: "tri apply" }],
+    });
+  }
   if (claim.status?.phase === "Lost") {
     const fixes = [fixIn(claim, "Restore it from a backup", sh`tri volume restore ${claim.metadata.name}`)];
     return problem(claim, `has lost its volume ${volumeName}`, { fixes });
   }
   const warning = lastWarning(facts, claim);
+  if (deleted !== undefined && warning !== undefined)
+    return problem(claim, "is pending: it has not got the volume of the deleted claim", { details: [warning] });
   const pending = (cause: string, fix: Fix, details = warning === undefined ? [] : [warning]): Diagnosis =>
     problem(claim, `is pending: ${cause}`, { details, fixes: [fix] });
   const useLocal = recreate(claim, `the class ${LOCAL_CLASS}`, { storageClassName: LOCAL_CLASS });
   if (volumeName) {
-    const fix = recreate(claim, "a new volume", { volumeName: null, storageClassName: LOCAL_CLASS });
+    const fix = recreate(claim, "an empty volume", { volumeName: null, storageClassName: LOCAL_CLASS });
     return pending(`volume ${volumeName} does not exist, is in use or does not match`, fix);
   }
   if (!className) return pending("it has no StorageClass, and no existing volume matches it", useLocal);
@@ -46,7 +56,7 @@ export function diagnoseClaim(facts: Facts, claim: PersistentVolumeClaim): Diagn
 function recreate({ metadata }: PersistentVolumeClaim, description: string, spec: object): Fix {
   const patch = sh`kubectl patch pvc/${metadata.name} -n ${metadata.namespace} -p ${{ spec }}`;
   return {
-    description: `Recreate the claim with ${description} (it has no data yet)`,
+    description: `Recreate the claim with ${description} (no data is deleted)`,
     command: `${patch} --dry-run=client -o json | kubectl replace --force -f -`,
   };
 }

@@ -1,5 +1,5 @@
 /** What the cluster holds from earlier applies. */
-import type { KubeObject, StatefulSet, Volume } from "@trireme/api";
+import type { KubeObject, PersistentVolumeClaim, StatefulSet, Volume } from "@trireme/api";
 import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import type { ConvertOptions, NodeFolder, Storage } from "../conversion.ts";
 import { isWithin } from "../files.ts";
@@ -50,14 +50,25 @@ export function liveMounts(workloads: readonly KubeObject[]): LiveMount[] {
   });
 }
 
+/**
+ * Whether a claim for a folder of this machine has no volume, as after an undo. It is then converted like a new one, so
+ * that the path of its volume comes from the file.
+ */
+function lacksFolderVolume({ metadata, status }: PersistentVolumeClaim, machine: Storage["machine"]): boolean {
+  const { [VOLUME_ANNOTATIONS.folder]: path, [VOLUME_ANNOTATIONS.node]: node } = metadata.annotations ?? {};
+  const isUnbound = status?.phase === "Pending" || status?.phase === "Lost";
+  return isUnbound && path !== undefined && machine?.canShare === true && machine.node === node;
+}
+
 /** Returns the claims that are mounted, followed by the others from the newest to the oldest. */
-export function existingClaims({ claims, workloads }: Storage): ExistingClaim[] {
+export function existingClaims({ claims, machine, workloads }: Storage): ExistingClaim[] {
   const live = liveMounts(workloads);
   const mountsOf = (name: string): LiveMount[] =>
     live.filter(({ volume }) => volume.persistentVolumeClaim?.claimName === name);
   const rank = ({ metadata }: KubeObject): string =>
     `${Math.sign(mountsOf(metadata.name).length)} ${metadata.creationTimestamp}`;
   return claims
+    .filter((claim) => !lacksFolderVolume(claim, machine))
     .toSorted((a, b) => (rank(a) > rank(b) ? -1 : Number(rank(a) < rank(b))))
     .map(({ metadata: { annotations = {}, name }, spec }) => {
       const linesOf = (key: string): string[] => annotations[key]?.split("\n") ?? [];

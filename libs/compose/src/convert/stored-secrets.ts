@@ -98,11 +98,6 @@ function secretVariable(name: string, key: string): EnvVar {
   return { name, valueFrom: { secretKeyRef: { name: dnsLabel(key), key } } };
 }
 
-/** Returns the names of the Secrets whose keys a pod uses. */
-export function secretNamesOf(spec: PodSpec): string[] {
-  return referencesOf(spec).map(({ name }) => name);
-}
-
 function referencesOf(spec: PodSpec): Reference[] {
   const variables = containersOf(spec)
     .flatMap(({ env = [] }) => env.flatMap(({ valueFrom }) => valueFrom?.secretKeyRef ?? []))

@@ -54,15 +54,14 @@ function ignoreRemoved(thrown: unknown): void {
   if (!hasCode(thrown, "NotFound")) throw thrown;
 }
 
-function uninstall({ connect }: Session, machine: Leaving, { purge }: RemoveOptions): Promise<void> {
-  const isInstalled = machine.facts?.version !== undefined;
-  const script = isInstalled
-    ? `tri uninstall --yes${purge ? " --purge" : ""}`
-    : purge
-      ? // The directory may be a link to another disk.
-        `rm -rf --one-file-system ${DATA_DIR}/* ${DATA_DIR}`
-      : ":";
-  return change(connect(destinationOf(machine)), script);
+function uninstall({ connect }: Session, machine: Leaving, options: RemoveOptions): Promise<void> {
+  return change(connect(destinationOf(machine)), uninstallScript(machine.facts?.version !== undefined, options));
+}
+
+export function uninstallScript(isInstalled: boolean, { purge }: RemoveOptions): string {
+  if (!purge) return isInstalled ? "tri uninstall --yes" : ":";
+  // The directory may be a link to another disk.
+  return isInstalled ? "tri uninstall --yes --purge" : `rm -rf --one-file-system ${DATA_DIR}/* ${DATA_DIR}`;
 }
 
 function describeRest({ facts, role }: Leaving, { purge }: RemoveOptions): string {

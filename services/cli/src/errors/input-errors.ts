@@ -107,7 +107,7 @@ export const INPUT_ERRORS = {
   "immutable-field": {
     code: "Invalid",
     title: "a field of an existing object cannot be changed",
-    fix: "restore the previous value, or delete the object and apply it again",
+    fix: "restore the previous value; an object without data can also be deleted and applied again",
     details:
       "Some fields are fixed at creation, such as the selector of a Deployment, the cluster IP of a Service and " +
       "the template of a Job. `tri get KIND NAME -o yaml` prints the current value. Deleting a workload stops " +

@@ -95,10 +95,14 @@ export async function clearVolatileState(host: HostPlan): Promise<void> {
   for (const suffix of ["", ".ttrpc"]) rmSync(`${criSocketOf(host)}${suffix}`, { force: true });
 }
 
-/** Unmounts everything below a directory. */
+/** Unmounts everything below a directory, or throws: `rm --one-file-system` enters a bind mount of the same disk. */
 export async function unmountBelow(dir: string): Promise<void> {
   const mounts = mountsBelow(dir);
-  if (mounts.length > 0) await run(["umount", "-l", ...mounts]);
+  if (mounts.length === 0) return;
+  // The exit code is no proof: it is also set for a mount that has ended together with another.
+  const { stderr } = await run(["umount", "-l", ...mounts]);
+  const [left] = mountsBelow(dir);
+  if (left !== undefined) throw new TriremeError("Conflict", `failed to unmount ${left}: ${stderr.trim()}`);
 }
 
 /** Returns the mount points below a directory, deepest first. */

@@ -1,4 +1,4 @@
-import { BUILT_IN, type KubeObject, NAMESPACES, RESOURCES } from "@trireme/api";
+import { BUILT_IN, type KubeObject, NAMESPACES, PERSISTENTVOLUMECLAIMS, RESOURCES } from "@trireme/api";
 import { type ApiClient, discoverResources } from "@trireme/client";
 import { isAmong, isConverted, isExternalVolume, isVolume } from "@trireme/compose";
 import { ignoreNotFound } from "../access/access.ts";
@@ -53,6 +53,20 @@ export async function removeApplication(
   const [object, other] = await Promise.all([ignoreNotFound(request), findOtherContent(client, name)]);
   if (other !== undefined) progress.note(`namespace ${name} is kept: ${other}`);
   else if (object !== undefined) await deleteTargets(client, [{ resource: NAMESPACES, object }], deletion);
+}
+
+/** Leaves out claims, volumes and the namespaces that have claims, and prints a line for each. */
+export async function withoutVolumes(client: ApiClient, targets: readonly Target[]): Promise<Target[]> {
+  const others: Target[] = [];
+  for (const target of targets) {
+    const { kind } = target.resource;
+    const claims = client.resource<KubeObject>(PERSISTENTVOLUMECLAIMS, target.object.metadata.name);
+    const hasClaims = kind === "Namespace" && (await claims.list()).items.length > 0;
+    if (hasClaims || isVolume(target) || kind === "PersistentVolume")
+      createProgress().note(`${nameOf(target)} is kept with its data; --volumes deletes it`);
+    else others.push(target);
+  }
+  return others;
 }
 
 /** Kinds and objects that the cluster creates by itself. */

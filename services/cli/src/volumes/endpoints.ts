@@ -103,6 +103,7 @@ export async function openDestination(name: string): Promise<Destination> {
       try {
         const file = createWriteStream(partial, { flags: "wx", mode: 0o600, flush: true });
         await (COMPRESSED.test(name) ? pipeline(encode(entries), createGzip(), file) : pipeline(encode(entries), file));
+        if (statSync(name, { throwIfNoEntry: false }) !== undefined) throw exists();
         renameSync(partial, name);
       } finally {
         rmSync(partial, { force: true });

@@ -16,7 +16,7 @@ import {
   resolveReference,
 } from "../../objects/resolve.ts";
 import { type Scope, narrowed } from "../../objects/scope.ts";
-import { removeApplication } from "../../stack/remove.ts";
+import { removeApplication, withoutVolumes } from "../../stack/remove.ts";
 import { readSource } from "../../stack/source.ts";
 import { collect, count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
@@ -25,6 +25,8 @@ const CASCADES = { background: "Background", foreground: "Foreground", orphan: "
 
 interface DeleteOptions extends ScopeOptions, ComposeOptions {
   readonly volumes?: boolean;
+  /** Unlike `delete`, `down` also keeps the volumes of manifests without `volumes`. */
+  readonly isDown?: boolean;
   readonly file?: string[];
   readonly all?: boolean;
   readonly ignoreNotFound?: boolean;
@@ -113,7 +115,8 @@ export async function deleteFiles(scope: Scope, files: readonly string[], option
     if (found === undefined) missing.push(`${place}: ${object.kind} "${name}" not found`);
     else targets.push(...found);
   }
-  await deleteFound(scope, targets, missing, options);
+  const due = options.isDown && !options.volumes ? await withoutVolumes(scope.client, targets) : targets;
+  await deleteFound(scope, due, missing, options);
   if (application)
     await removeApplication(scope.client, application, { ...deletionOf(options), volumes: options.volumes });
 }

@@ -51,7 +51,7 @@ export function downCommand(): Command {
   });
 }
 
-const DELETION = { cascade: "background", ignoreNotFound: true } as const;
+const DELETION = { cascade: "background", ignoreNotFound: true, isDown: true } as const;
 
 /** Removes the project of the working directory. */
 async function removeProject(files: readonly string[], options: DownOptions): Promise<void> {

@@ -1,7 +1,7 @@
 import { createInterface } from "node:readline/promises";
 import { Writable } from "node:stream";
-import { PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
-import { SECRET_LABEL, dnsLabel, secretNamesOf } from "@trireme/compose";
+import { PODS, type Pod, SECRETS, type Secret, referenceKey, referencesOf } from "@trireme/api";
+import { SECRET_LABEL, dnsLabel } from "@trireme/compose";
 import { PART_OF_LABEL } from "@trireme/extensions";
 import { Command, InvalidArgumentError } from "commander";
 import { type Access, ignoreNotFound } from "../../access/access.ts";
@@ -147,7 +147,8 @@ async function removeSecret(
     throw cliError("not-found", `there is no secret ${name}`, { place, fix: "see `tri secret list`" });
   const object = found.metadata.name;
   const { items } = await client.resource<Pod>(PODS, project).list();
-  const user = items.find(({ metadata, spec }) => !metadata.deletionTimestamp && secretNamesOf(spec).includes(object));
+  const key = referenceKey("secrets", project, object);
+  const user = items.find((pod) => !pod.metadata.deletionTimestamp && referencesOf(pod).has(key));
   if (user !== undefined && !force) {
     throw cliError("conflict", `pod ${user.metadata.name} uses ${name} and could not start again without it`, {
       place,

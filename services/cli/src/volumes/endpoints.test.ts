@@ -1,0 +1,24 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, it, vi } from "vitest";
+import { openDestination } from "./endpoints.ts";
+
+const dir = mkdtempSync(join(tmpdir(), "endpoints-"));
+afterAll(() => rmSync(dir, { recursive: true }));
+
+it("exports over no file, also if it appears during the export", async () => {
+  const file = join(dir, "data.tar");
+  const destination = await openDestination(file);
+  writeFileSync(file, "mine");
+  for (const name of [file, dir]) await expect(openDestination(name)).rejects.toThrow("already exists");
+  await expect(destination.write((async function* () {})(), () => {})).rejects.toThrow("already exists");
+  expect(readFileSync(file, "utf8")).toBe("mine");
+});
+
+it("exports into no existing volume of Docker", async () => {
+  writeFileSync(join(dir, "docker"), '#!/bin/sh\n[ "$1" != volume ] || echo taken', { mode: 0o755 });
+  vi.stubEnv("PATH", dir);
+  await openDestination("docker:free");
+  await expect(openDestination("docker:taken")).rejects.toThrow("already exists");
+});
