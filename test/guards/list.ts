@@ -26,3 +26,9 @@ const read = (name: string): unknown => parse(readFileSync(join(import.meta.dirn
 export const PLACES = globSync("list/*.yaml", { cwd: import.meta.dirname })
   .toSorted()
   .flatMap((name) => read(name) as Place[]);
+
+/** The other files with a destructive call, as glob patterns, by the reason why they have no entry. */
+export const UNLISTED = read("unlisted.yaml") as Record<string, string[]>;
+
+/** For each file that advises commands for data: the test that runs each command. */
+export const ADVICE = read("advice.yaml") as Record<string, Record<string, string | null>>;

@@ -30,6 +30,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/node-agent/src/storage/volumes/files.test.ts": ["root"],
   "services/node-agent/src/storage/volumes/volumes.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/ingress/haproxy.test.ts": ["haproxy"],
+  "test/guards/machine.test.ts": ["containers", "mount"],
   "test/tidy/shell.test.ts": ["shellcheck"],
   "test/tidy/tidy.test.ts": ["git"],
 
@@ -70,6 +71,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   conformance: E2E,
   faults: [...STORES, "faketime", "git", "mkfs.ext4", "mount", "nsenter", "ps"],
   fresh: ["containers", "debootstrap", "git"],
+  guards: ["containers", "age", "mount", "restic"],
   soak: E2E,
 };
 

@@ -1,0 +1,86 @@
+/** The command line, an apiserver and the controllers in one process. No pod is scheduled. */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { NODES, type Node } from "@trireme/api";
+import { createPrng, systemClock } from "@trireme/base";
+import { createApiClient } from "@trireme/client";
+import { leasesOf } from "@trireme/controller";
+import { createControllersApp } from "@trireme/controllers";
+import { LOCAL_PATH_ROOT } from "@trireme/extensions";
+import { kubeconfigOf } from "@trireme/machine";
+import { createRegistry, silentLogger } from "@trireme/telemetry";
+import { vi } from "vitest";
+import { startServer } from "../../services/apiserver/testing/server-fixture.ts";
+import { createProgram } from "../../services/cli/src/commands/program.ts";
+import { reportFailure } from "../../services/cli/src/errors/report.ts";
+import { ImageApi } from "../../services/cli/src/images/image-api.ts";
+
+const readId = (file: string): string => (existsSync(file) ? readFileSync(file, "utf8").trim() : "");
+
+/** Starts a cluster whose only node is this machine, and selects it. `stop` reverts the changes to the process. */
+export async function startCluster() {
+  const server = await startServer();
+  const { dir } = server;
+  const address = `127.0.0.1:${server.ports.rest}`;
+  const read = (name: string): Buffer => readFileSync(join(dir, name));
+  const tls = { ca: read("ca.crt"), cert: read("admin.crt"), key: read("admin.key") };
+  // Server and clients share one thread, so a stall must not mark the server as dead.
+  const timing = { connectMs: 30_000, silenceMs: 30_000, probeMs: 30_000, requestMs: 30_000 };
+  const connect = () => createApiClient({ servers: [address], tls, timing, userAgent: "test" });
+  const client = connect();
+  const nodeInfo = { bootID: readId("/proc/sys/kernel/random/boot_id"), machineID: readId("/etc/machine-id") };
+  const metadata = { name: "node1", annotations: { [LOCAL_PATH_ROOT]: join(dir, "volumes") } };
+  await client.resource<Node>(NODES).create({ metadata, status: { nodeInfo } } as Node);
+  const controllers = createControllersApp({
+    identity: "s1",
+    connect,
+    leases: leasesOf(client),
+    bus: undefined,
+    serviceCidr: "10.96.0.0/16",
+    rootCa: { ca: "PEM" },
+    defaultTolerationSeconds: 300,
+    clock: systemClock,
+    prng: createPrng(1),
+    log: silentLogger,
+    registry: createRegistry({ processMetrics: false }),
+  });
+  controllers.start();
+
+  writeFileSync(join(dir, "kubeconfig"), kubeconfigOf("test", `https://${address}`, tls));
+  // Without a PATH, the commands do not find the machine's Docker.
+  vi.stubEnv("PATH", dir).stubEnv("KUBECONFIG", join(dir, "kubeconfig")).stubEnv("TRIREME_CLUSTER", undefined);
+  // An agent would inspect the images.
+  vi.spyOn(ImageApi.prototype, "inspect").mockImplementation(({ image }) =>
+    Promise.resolve({ status: "found", image: { reference: image, architectures: [], config: {} } }),
+  );
+  const cwd = process.cwd();
+  /** Makes a new folder the working directory. */
+  const enter = (name: string): void => process.chdir(mkdirSync(join(dir, name), { recursive: true })!);
+  const stop = async (): Promise<void> => {
+    process.chdir(cwd);
+    vi.unstubAllEnvs().restoreAllMocks();
+    await controllers.stop();
+    client.close();
+    await server.stop();
+  };
+  return { client, enter, stop };
+}
+
+/** Runs a command line without quotes, such as `tri get pods`. Returns its output, or throws it after a failure. */
+export async function run(line: string): Promise<string> {
+  const args = [...line.split(" ").slice(1), "--context=trireme-test"];
+  let output = "";
+  const spies = [process.stdout, process.stderr].map((stream) =>
+    vi.spyOn(stream, "write").mockImplementation((text) => Boolean((output += String(text)))),
+  );
+  try {
+    await (await createProgram(args[0])).parseAsync(args, { from: "user" });
+    return output;
+  } catch (cause) {
+    reportFailure(cause, line);
+    throw new Error(output, { cause });
+  } finally {
+    for (const spy of spies) spy.mockRestore();
+    process.exitCode = undefined;
+  }
+}

@@ -1,0 +1,238 @@
+/** Goal: commands delete only the data that the user names, and their advice works as printed. */
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import {
+  CONFIGMAPS,
+  type KubeObject,
+  NAMESPACES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODS,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Resource,
+  SECRETS,
+  SELECTED_NODE,
+  STATEFULSETS,
+  type StatefulSet,
+  claimsOf,
+} from "@trireme/api";
+import { IMPORT_READ_ONLY, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_NAMESPACE } from "@trireme/extensions";
+import { afterAll, beforeEach, describe, expect, it } from "vitest";
+import { deleteTargets } from "../../services/cli/src/objects/delete.ts";
+import { run, startCluster } from "./cluster.ts";
+
+const { client, enter, stop } = await startCluster();
+afterAll(stop);
+
+let count = 0;
+let project: string;
+beforeEach(() => {
+  project = `shop${++count}`;
+  enter(project);
+});
+
+const SPEC = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+const claims = () => client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, project);
+const volumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+const phase = async (name: string) => (await claims().get(name)).status?.phase;
+
+/** Returns the names of the objects that are not being deleted. */
+async function names(resource: Pick<Resource, "kind"> = PERSISTENTVOLUMECLAIMS): Promise<string[]> {
+  const { items } = await client
+    .resource<KubeObject>(resource as Resource, resource === NAMESPACES ? undefined : project)
+    .list();
+  return items.flatMap(({ metadata }) => (metadata.deletionTimestamp ? [] : metadata.name));
+}
+
+async function mounted(): Promise<readonly string[]> {
+  return claimsOf((await client.resource<StatefulSet>(STATEFULSETS, project).get("db")).spec.template.spec);
+}
+
+function apply(mounts: string, declared = "", flags = "", others = ""): Promise<string> {
+  writeFileSync("compose.yaml", `services: {db: {image: db, volumes: [${mounts}]}, ${others}}\nvolumes: {${declared}}`);
+  return run(`tri apply --detach ${flags}`.trim());
+}
+
+const applyData = () => apply("data:/data", "data: {}");
+const down = (flags = "") => run(`tri down -f . ${flags}`.trim());
+
+/** Returns the part of a command's error that matches. */
+async function advice(command: Promise<string>, pattern: RegExp): Promise<string> {
+  await expect(command).rejects.toThrow(pattern);
+  return pattern.exec(await command.catch(String))![0];
+}
+
+describe("down", () => {
+  it("deletes volumes and their namespace only with --volumes", async () => {
+    await applyData();
+    const [flag] = /\S+(?= deletes it)/.exec(await down()) ?? [];
+    expect([await names(), await names(STATEFULSETS)]).toEqual([["data"], []]);
+    await down(flag);
+    expect(await names(NAMESPACES)).not.toContain(project);
+  });
+
+  it("keeps an external volume, a foreign one with the project's label, and their namespace", async () => {
+    await applyData();
+    await claims().create({ metadata: { name: "foreign", labels: { [PART_OF_LABEL]: project } }, spec: SPEC });
+    await apply("data:/data", "data: {external: true}", "--volumes");
+    await down("--volumes");
+    expect(await names()).toEqual(["data", "foreign"]);
+  });
+
+  it("deletes the volumes of manifests only with --volumes", async () => {
+    const spec = { accessModes: SPEC.accessModes, capacity: { storage: "1Gi" }, hostPath: { path: "/data" } };
+    const objects = [
+      { kind: "Namespace", metadata: { name: project } },
+      { kind: "ConfigMap", metadata: { name: "settings", namespace: project } },
+      { kind: "PersistentVolumeClaim", metadata: { name: "data", namespace: project }, spec: SPEC },
+      { kind: "PersistentVolume", metadata: { name: project }, spec },
+    ];
+    writeFileSync("app.yaml", objects.map((one) => JSON.stringify({ apiVersion: "v1", ...one })).join("\n---\n"));
+    await run("tri apply -f .");
+    const [flag] = /\S+(?= deletes it)/.exec(await down()) ?? [];
+    expect(await names()).toEqual(["data"]);
+    expect(await names(CONFIGMAPS)).not.toContain("settings");
+    await volumes.get(project);
+    await down(flag);
+    expect(await names(NAMESPACES)).not.toContain(project);
+  });
+
+  it("advises how to mount an anonymous volume again", async () => {
+    await apply("/data");
+    const before = await mounted();
+    await apply("/data", "", /--reuse-volume [\w-]+/.exec(await down())![0]);
+    expect(await mounted()).toEqual(before);
+  });
+});
+
+describe("apply", () => {
+  it("deletes an unused volume only with --volumes", async () => {
+    await applyData();
+    const [flag] = /\S+(?= deletes it)/.exec(await apply("")) ?? [];
+    expect(await names()).toEqual(["data"]);
+    await apply("", "", flag);
+    expect(await names()).toEqual([]);
+  });
+
+  it("keeps the volume of a service that is not applied", async () => {
+    await applyData();
+    await apply("", "", "--volumes web", "web: {image: web}");
+    expect(await names()).toEqual(["data"]);
+  });
+
+  it("keeps the volume of an inactive profile", async () => {
+    const tool = "tool: {image: tool, profiles: [tools], volumes: [data:/data]}";
+    await apply("", "data: {}", "--profile tools", tool);
+    await apply("", "data: {}", "--volumes", tool);
+    expect(await names()).toEqual(["data"]);
+  });
+
+  it("does not replace a volume whose class has changed", async () => {
+    await applyData();
+    const { uid } = (await claims().get("data")).metadata;
+    await expect(apply("data:/data", "data: {x-trireme: {storage_class: fast}}")).rejects.toThrow("immutable");
+    expect((await claims().get("data")).metadata.uid).toBe(uid);
+  });
+
+  it("refuses a renamed volume, and advises how to keep the data", async () => {
+    await applyData();
+    await apply("new:/data", "new: {}", await advice(apply("new:/data", "new: {}"), /--reuse-volume \w+/));
+    expect(await mounted()).toEqual(["data"]);
+  });
+
+  it("switches volumes and rolls back only as advised, and deletes neither", async () => {
+    await applyData();
+    await apply("new:/data", "new: {}", await advice(apply("new:/data", "new: {}"), /--switch-volumes \w+/));
+    expect(await mounted()).toEqual(["new"]);
+    await run(`${await advice(run("tri rollback --to-revision 1 --detach"), /tri rollback .*--force/)} --detach`);
+    expect([await mounted(), await names()]).toEqual([["data"], ["data", "new"]]);
+  });
+
+  it("does not replace the copy of a folder by an empty one", async () => {
+    await apply("");
+    const annotations = { [VOLUME_ANNOTATIONS.source]: "folder:./site", [IMPORT_READ_ONLY]: "true" };
+    await claims().create({ metadata: { name: "site", annotations }, spec: { ...SPEC, volumeName: "pv" } });
+    writeFileSync("compose.yaml", "services: {db: {image: db, volumes: [./site:/site:ro]}}");
+    mkdirSync("site");
+    expect(await run("tri plan")).not.toContain("copy from");
+    writeFileSync("site/index.html", "");
+    expect(await run("tri plan")).toContain("copy from");
+  });
+
+  it("shares no path that only a claim names", async () => {
+    writeFileSync("app.conf", "a=1");
+    await apply("");
+    const path = join(process.cwd(), "app.conf");
+    const annotations = { [VOLUME_ANNOTATIONS.folder]: path, [VOLUME_ANNOTATIONS.node]: "node1" };
+    await claims().create({ metadata: { name: "forged", annotations }, spec: SPEC });
+    await apply("./app.conf:/app.conf:ro");
+    expect(JSON.stringify(await volumes.list())).not.toContain(path);
+  });
+});
+
+describe("delete", () => {
+  it("changes nothing in a dry run", async () => {
+    await apply("/data");
+    const before = [(await claims().list()).items, await names(SECRETS)];
+    for (const flag of ["", " --volumes"]) await run(`tri delete -f . --dry-run=client${flag}`);
+    expect([(await claims().list()).items, await names(SECRETS)]).toEqual(before);
+  });
+
+  it("guesses neither names nor a namespace", async () => {
+    await apply("unique:/data", "unique: {}");
+    await expect(run("tri delete -f . -l a=b --volumes")).rejects.toThrow("cannot be combined");
+    enter("elsewhere");
+    await expect(run(`tri delete pvc -n ${project}`)).rejects.toThrow("-l or --all");
+    await expect(run("tri delete pvc unique")).rejects.toThrow("the namespace is not specified");
+    expect(await names()).toEqual(["unique"]);
+  });
+
+  it("spares an object that was created again", async () => {
+    await applyData();
+    const object = { metadata: { name: "data", namespace: project, uid: "earlier" } };
+    await expect(deleteTargets(client, [{ resource: PERSISTENTVOLUMECLAIMS, object }])).rejects.toThrow("Precondition");
+  });
+});
+
+it("secret remove deletes a secret in use only with --force", async () => {
+  writeFileSync("value", "secret");
+  await run(`tri secret set db-key --from-file value -n ${project}`);
+  const spec = { containers: [{ name: "c", image: "db", envFrom: [{ secretRef: { name: "db-key" } }] }] };
+  await client.resource(PODS, project).create({ metadata: { name: "db" }, spec });
+  const remove = `tri secret rm db-key -n ${project}`;
+  await run(`${remove} ${await advice(run(remove), /--force/)}`);
+  expect(await names(SECRETS)).toEqual([]);
+});
+
+it("undo deletes a claim only by the id that it advises, and after a confirmation", async () => {
+  await apply("");
+  await claims().create({ metadata: { name: "data" }, spec: SPEC });
+  await expect.poll(() => run("tri history pvc/data")).toContain("create");
+  const undo = await advice(run("tri undo pvc/data --yes"), /tri undo [^`]+(?=` to delete)/);
+  await expect(run(undo)).rejects.toThrow("not confirmed");
+  await run(`${undo} --dry-run --yes`);
+  expect(await names()).toEqual(["data"]);
+  await run(`${undo} --yes`);
+  expect(await names()).toEqual([]);
+});
+
+it("a volume and a mounted file return after down --volumes, by undo and the advice of why", async () => {
+  writeFileSync("uploads.ini", "a=1");
+  await apply("data:/data, ./uploads.ini:/x.ini", "data: {}");
+  await claims().patch("data", { type: "merge", body: { metadata: { annotations: { [SELECTED_NODE]: "node1" } } } });
+  const volume = async (claim: string) => volumes.get((await claims().get(claim)).spec.volumeName ?? "none");
+  await expect.poll(async () => (await volume("data")).metadata.annotations?.[VOLUME_NAMESPACE]).toBeDefined();
+  const [before, { uid }] = [await mounted(), (await volume("data")).metadata];
+  const file = before.find((name) => name !== "data")!;
+  await down("--volumes");
+
+  await expect.poll(() => run(`tri history namespace/${project}`)).toContain("delete");
+  for (const name of [`namespace/${project}`, "pvc/data", `pvc/${file}`]) await run(`tri undo ${name} --yes`);
+  const why = await run(`tri why pvc/${file}`).catch(String);
+  expect(why).not.toContain("kubectl");
+  await run(`${/tri apply.*/.exec(why)![0]} --detach`);
+  expect((await volume(file)).spec.hostPath?.path).toBe(join(process.cwd(), "uploads.ini"));
+  await expect.poll(() => Promise.all(before.map(phase))).toEqual(["Bound", "Bound"]);
+  expect([await mounted(), (await volume("data")).metadata.uid]).toEqual([before, uid]);
+});

@@ -1,0 +1,155 @@
+- file: services/cli/src/commands/deploy/down.ts
+  destroys: a local cluster
+  test: test/guards/machine.test.ts
+  guards:
+    - it: down deletes a cluster only
+      code: "!isPurged"
+      without: "false"
+    - it: for a project
+      code: options.projectName !== undefined
+      without: "false"
+    - it: for another cluster
+      code: if (selectsOther) throw
+      without: if (false) throw
+
+- file: services/cli/src/local/down.ts
+  destroys: folders that are mounted in a local cluster
+  test: test/guards/machine.test.ts
+  guards:
+    - it: down deletes a cluster only
+      code: await unmountBelow(plan.dir);
+      without: ""
+
+- file: services/cli/src/local/hosts.ts
+  destroys: folders that are mounted in a local cluster
+  test: test/guards/machine.test.ts
+  guards:
+    - it: stays mounted
+      code: left !== undefined
+      without: "false"
+
+- file: services/cli/src/commands/machines/uninstall.ts
+  destroys: all data of a machine
+  test: test/guards/machine.test.ts
+  guards:
+    - it: without a confirmation
+      code: "!options.yes"
+      without: "false"
+    - it: in a foreign folder
+      code: own !== DATA_DIR
+      without: "false"
+    - it: uninstall deletes data only
+      code: "deletesData ? remove : stop"
+      without: remove
+    - it: uninstall deletes data only
+      code: if (deletesData) await progress
+      without: await progress
+
+- file: services/cli/src/uninstall/files.ts
+  destroys: a disk that is mounted in the data directory
+  test: test/guards/machine.test.ts
+  guards:
+    - it: uninstall deletes data only
+      code: mount !== undefined
+      without: "false"
+
+- file: services/cli/src/volumes/endpoints.ts
+  destroys: the destination of an export
+  test: services/cli/src/volumes/endpoints.test.ts
+  guards:
+    - it: exports over no file
+      code: stats !== undefined &&
+      without: false &&
+    - it: exports over no file
+      code: "statSync(name, { throwIfNoEntry: false }) !== undefined"
+      without: "false"
+    - it: no existing volume of Docker
+      code: if (state.volumes.includes(dockerVolume))
+      without: if (false)
+
+- file: services/cli/src/volumes/folder.ts
+  destroys: files outside of the destination of an export
+  test: services/cli/src/volumes/entries.test.ts
+  guards:
+    - it: leaves nothing behind
+      code: "!existing.isDirectory()"
+      without: "false"
+    - it: leaves nothing behind
+      code: 'flags: "wx"'
+      without: 'flags: "w"'
+
+- file: services/cli/src/pods/archive.ts
+  destroys: local files, by tri cp
+  test: services/cli/src/pods/archive.test.ts
+  guards:
+    - it: rejects the entry
+      code: '!parts.includes("..")'
+      without: "true"
+    - it: follows no existing symbolic link
+      code: "!existing.isDirectory()"
+      without: "false"
+    - it: if the archive is truncated
+      code: "await rm(temporary, { force: true });"
+      without: await rename(temporary, path);
+
+- file: services/cli/src/access/merge-kubeconfig.ts
+  destroys: the user's kubeconfig
+  test: services/cli/src/access/merge-kubeconfig.test.ts
+  guards:
+    - it: does not overwrite
+      code: document.errors.length > 0 || !isMap(document.contents)
+      without: "false"
+    - it: keeps JSON, other entries
+      code: "!isSeq(list) || list.items.length === 0"
+      without: "true"
+
+- file: services/node-agent/src/pods/leftovers.ts
+  destroys: the emptyDir volumes and logs of a pod
+  test: services/node-agent/src/pods/leftovers.test.ts
+  guards:
+    - it: of unknown pods
+      code: if (isKnown(uid)) return;
+      without: ""
+
+- file: services/node-agent/src/storage/volumes/mounts.ts
+  destroys: volumes that are mounted in a pod's folder
+  test: services/node-agent/src/storage/volumes/volumes.test.ts
+  guards:
+    - it: and outlives the pod
+      code: "await unmountAll(dir);\n  const left = await mountsBelow(dir);"
+      without: const left = [];
+
+- file: services/node-agent/src/pods/images/collectable-images.ts
+  destroys: images that no registry has
+  test: services/node-agent/src/pods/images/collectable-images.test.ts
+  guards:
+    - it: an image
+      code: for (const name of state.pushed) needed.add(name);
+      without: ""
+    - it: an image
+      code: record.access.has(repositoryOf(one))
+      without: "true"
+
+- file: services/cli/src/cluster/remove.ts
+  destroys: all data of a machine
+  test: services/cli/src/cluster/remove.test.ts
+  guards:
+    - it: only with --purge
+      code: "!purge"
+      without: "false"
+
+- file: services/cli/src/watch/sync.ts
+  destroys: files in a container
+  test: services/cli/src/watch/sync.test.ts
+  guards:
+    - it: that has vanished
+      code: path === rule.path && (
+      without: false && (
+
+- file: libs/pki/src/apply-rotation.ts
+  destroys: the keys of the CAs
+  test: libs/machine/src/identities/rotation.test.ts
+  guards:
+    - it: lets adjacent phases accept
+      code: rotation.phase !== "trust"
+      without: "true"

@@ -1,0 +1,119 @@
+- file: services/controllers/src/storage/persistentvolume/controller.ts
+  destroys: a volume without a claim
+  test: services/controllers/src/storage/persistentvolume/stale-cache.test.ts
+  guards:
+    - it: depends on the live claim
+      code: claimRef?.uid === undefined
+      without: "true"
+    - it: just become Retain
+      code: "preconditions: { uid, resourceVersion }"
+      without: "preconditions: { uid }"
+    - it: whose pod is not cached
+      code: items.some((pod) => isUser(pod, claim))
+      without: "false"
+
+- file: services/controllers/src/storage/persistentvolume/decide-volume.ts
+  destroys: a volume without a claim
+  test: services/controllers/src/storage/persistentvolume/deleted-volumes.test.ts
+  guards:
+    - it: is kept for the period
+      code: "keepForUndo(observed) ?? "
+      without: ""
+
+- file: services/controllers/src/storage/persistentvolume/decide-volume.ts
+  destroys: a retained volume
+  test: services/controllers/src/storage/persistentvolume/stale-cache.test.ts
+  guards:
+    - it: just become Retain
+      code: switch (volume.spec.persistentVolumeReclaimPolicy)
+      without: switch ("Delete")
+
+- file: services/controllers/src/workloads/statefulset/claims.ts
+  destroys: the claims of a StatefulSet
+  test: services/controllers/src/workloads/statefulset/decide.test.ts
+  guards:
+    - it: scaled away
+      code: whenScaled === "Delete"
+      without: "true"
+    - it: scaled away
+      code: (whenDeleted === "Delete")
+      without: (true)
+
+- file: services/controllers/src/cluster/namespace/controller.ts
+  destroys: the content of a namespace
+  test: services/controllers/src/cluster/namespace/controller.test.ts
+  guards:
+    - it: only a terminating namespace
+      code: namespace?.metadata.deletionTimestamp === undefined
+      without: "false"
+    - it: only a terminating namespace
+      code: current?.metadata.uid !== namespace.metadata.uid
+      without: "false"
+
+- file: services/controllers/src/cluster/garbage/controller.ts
+  destroys: objects without an owner
+  test: services/controllers/src/cluster/garbage/controller.test.ts
+  guards:
+    - it: whose owner is not cached yet
+      code: fresh === undefined
+      without: "false"
+    - it: whose owner is not cached yet
+      code: ", resourceVersion: resourceVersion!"
+      without: ""
+
+- file: services/apiserver/src/relay/definition-cleanup.ts
+  destroys: the objects of a custom resource
+  test: services/apiserver/src/relay/definition-cleanup.test.ts
+  guards:
+    - it: its successor
+      code: live.object.metadata.uid !== metadata.uid
+      without: "false"
+    - it: its successor
+      code: deletionTimestamp !== undefined && finalizers.includes(CLEANUP_FINALIZER)
+      without: "true"
+
+- file: services/apiserver/src/registry/deletion.ts
+  destroys: any object
+  test: services/apiserver/src/registry/registry.test.ts
+  guards:
+    - it: through its agent
+      code: checkPreconditions(resource, current, options);
+      without: ""
+    - it: waits for the last finalizer
+      code: (finalizers ?? []).length > 0
+      without: "false"
+
+- file: services/apiserver/src/registry/object-store.ts
+  destroys: a concurrent change of an object
+  test: services/apiserver/src/registry/registry.test.ts
+  guards:
+    - it: all concurrent patches
+      code: '{ key, target: "mod", result: "=", value: current?.revision ?? 0 },'
+      without: ""
+
+- file: services/apiserver/src/pipeline/operations.ts
+  destroys: the objects of a collection
+  test: services/apiserver/src/registry/registry.test.ts
+  guards:
+    - it: all objects of a selector
+      code: this.list(caller, target, list)
+      without: this.list(caller, target, {})
+
+- file: services/apiserver/src/trust/sealing/rotator.ts
+  destroys: Secrets, and their old keys
+  test: services/apiserver/src/trust/sealing/sealing.test.ts
+  guards:
+    - it: between the read and the write
+      code: '{ key: kv.key, target: "mod", result: "=", value: kv.modRevision }'
+      without: ""
+    - it: no key that is in use
+      code: found === 0
+      without: "true"
+
+- file: services/apiserver/src/trust/sealing/sealing-keys.ts
+  destroys: the key of Secrets
+  test: services/apiserver/src/trust/sealing/sealing.test.ts
+  guards:
+    - it: no key that is in use
+      code: ids.includes(keyId)
+      without: "false"

@@ -1,0 +1,194 @@
+- file: services/cli/src/stack/remove.ts
+  destroys: a project's claims, releases and namespace
+  test: test/guards/commands.test.ts
+  guards:
+    - it: deletes volumes and their namespace only
+      code: "volumes ? [] :"
+      without: "true ? [] :"
+    - it: keeps an external volume
+      code: "!isExternalVolume(one, objects)"
+      without: "true"
+    - it: keeps an external volume
+      code: isConverted(one)
+      without: "true"
+    - it: keeps an external volume
+      code: other !== undefined
+      without: "false"
+    - it: changes nothing in a dry run
+      code: if (deletion.dryRun) return;
+      without: ""
+    - it: deletes the volumes of manifests
+      code: "hasClaims || "
+      without: ""
+
+- file: services/cli/src/stack/deploy.ts
+  destroys: claims that have left the compose file, or have changed
+  test: test/guards/commands.test.ts
+  guards:
+    - it: deletes an unused volume only
+      code: "!options.volumes"
+      without: "false"
+    - it: a service that is not applied
+      code: isPartial && ownerOf
+      without: false && ownerOf
+    - it: whose class has changed
+      code: "!isVolume(one)"
+      without: "true"
+
+- file: services/cli/src/manifests/apply.ts
+  destroys: objects with a changed immutable field
+  test: test/guards/commands.test.ts
+  guards:
+    - it: whose class has changed
+      code: "!manifest.isReplaceable"
+      without: "false"
+
+- file: libs/compose/src/deployed/members.ts
+  destroys: claims that have left the compose file
+  test: test/guards/commands.test.ts
+  guards:
+    - it: keeps an external volume
+      code: " || isExternalVolume(one, desired)"
+      without: ""
+    - it: an inactive profile
+      code: "!isReferenced(one)"
+      without: "true"
+
+- file: libs/compose/src/convert/storage/data-checks.ts
+  destroys: the link between a service and its data
+  test: test/guards/commands.test.ts
+  guards:
+    - it: refuses a renamed volume
+      code: checkClaimsStay(context, service);
+      without: ""
+
+- file: libs/compose/src/convert/existing.ts
+  destroys: the link between a claim and its folder
+  test: test/guards/commands.test.ts
+  guards:
+    - it: a mounted file return
+      code: "!lacksFolderVolume(claim, machine)"
+      without: "true"
+
+- file: services/cli/src/stack/releases/rollback-data.ts
+  destroys: the link between a service and its data
+  test: test/guards/commands.test.ts
+  guards:
+    - it: rolls back only as advised
+      code: risks.length === 0
+      without: "true"
+
+- file: services/cli/src/commands/change/delete.ts
+  destroys: any object
+  test: test/guards/commands.test.ts
+  guards:
+    - it: deletes the volumes of manifests
+      code: options.isDown && !options.volumes
+      without: "false"
+    - it: guesses neither
+      code: isBulk !== (name === undefined)
+      without: "false"
+    - it: guesses neither
+      code: found[0]?.object.metadata.namespace === scope.namespace
+      without: "true"
+
+- file: services/cli/src/objects/delete.ts
+  destroys: any object
+  test: test/guards/commands.test.ts
+  guards:
+    - it: changes nothing in a dry run
+      code: if (!dryRun)
+      without: ""
+    - it: created again
+      code: ", preconditions: { uid }"
+      without: ""
+
+- file: services/cli/src/commands/team/secret.ts
+  destroys: a secret
+  test: test/guards/commands.test.ts
+  guards:
+    - it: a secret in use
+      code: user !== undefined && !force
+      without: "false"
+
+- file: services/cli/src/history/select.ts
+  destroys: a claim or namespace, by the undo of its creation
+  test: test/guards/commands.test.ts
+  guards:
+    - it: undo deletes a claim only
+      code: "!CONTAINERS.has(change.object.resource)"
+      without: "true"
+
+- file: services/cli/src/commands/inspect/history.ts
+  destroys: any object, by an undo
+  test: test/guards/commands.test.ts
+  guards:
+    - it: undo deletes a claim only
+      code: "!options.yes"
+      without: "false"
+    - it: undo deletes a claim only
+      code: if (options.dryRun) return;
+      without: ""
+
+- file: libs/history/src/undo/plan.ts
+  destroys: a namespace, by the undo of its creation
+  test: services/apiserver/src/history/undo.test.ts
+  guards:
+    - it: no Namespace with a claim
+      code: if (claim !== undefined) return claim;
+      without: ""
+    - it: no Namespace with content
+      code: content === undefined
+      without: "true"
+
+- file: libs/history/src/undo/run.ts
+  destroys: a later change of an object
+  test: services/apiserver/src/history/undo.test.ts
+  guards:
+    - it: also one after the plan
+      code: driftOf(step.current!, live).length > 0
+      without: "false"
+
+- file: services/cli/src/stack/fill.ts
+  destroys: the files of a volume, by a copy of a local folder
+  test: services/cli/src/stack/fill.test.ts
+  guards:
+    - it: treats
+      code: " && !hasPods"
+      without: ""
+    - it: treats
+      code: isReadOnly === "true" && !hasWriters
+      without: isReadOnly === "true"
+    - it: treats
+      code: isReadOnly === "true"
+      without: "true"
+
+- file: libs/compose/src/convert/storage/populate.ts
+  destroys: the files of a volume, by those of an image
+  test: libs/compose/src/convert/storage/populate.test.ts
+  guards:
+    - it: leaves the volume unchanged
+      code: then continue; fi
+      without: then :; fi
+    - it: the files that the service has added
+      code: busybox cp -afu "$old." "$new"
+      without: ""
+
+- file: services/ui/src/model/deploy-plan.ts
+  destroys: claims that have left the compose file, or have changed
+  test: services/ui/src/model/deploy-plan.test.ts
+  guards:
+    - it: never deletes or replaces a volume
+      code: "!isVolume(one)"
+      without: "true"
+    - it: never deletes or replaces a volume
+      code: "!isVolume(asMember(object))"
+      without: "true"
+
+- file: services/cli/src/stack/fill.ts
+  destroys: the copy of a read-only folder
+  test: test/guards/commands.test.ts
+  guards:
+    - it: by an empty one
+      code: " || found.isEmpty) return"
+      without: ") return"

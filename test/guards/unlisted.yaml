@@ -1,0 +1,48 @@
+Temporary files, locks and markers of its own:
+  - libs/machine/src/processes/{containerd-drop-ins,process-id}.ts
+  - libs/telemetry/src/profiling.ts
+  - libs/testkit/src/*.ts
+  - services/cli/src/cluster/{actions,release,ssh}.ts
+  - services/cli/src/{doctor/facts,images/sources,watch/gate}.ts
+  - services/cli/src/local/{keeper,network/uplink}.ts
+  - services/node-agent/src/node/fencing/watchdog.ts
+  - services/state-store/src/wal/reserve.ts
+
+Configuration, caches and credentials that are generated again:
+  - libs/machine/src/{firewall/firewalld,join/change-address}.ts
+  - services/balancer/src/node-ports.ts
+  - services/cli/src/local/{docker-credentials,identities,image-store}.ts
+  - services/cli/src/uninstall/{machine,network}.ts
+  - services/node-agent/src/pods/{images/registry-config,manifest-store}.ts
+  - services/node-agent/src/storage/volumes/atomic-files.ts
+  - services/node-agent/src/traffic/**/*.ts
+
+Logs, events and histories, which expire by design:
+  - services/apiserver/src/{audit/log-files,history/archive,history/segments,relay/event-expiry}.ts
+  - services/cli/src/stack/{prune,releases/history,releases/pins}.ts
+  - services/node-agent/src/pods/records/{pod-archive,usage-recorder}.ts
+  - services/node-agent/src/runtime/logs/{log-files,rotation}.ts
+  - services/supervisor/src/supervisor.ts
+  - services/ui/src/pages/deploy/revisions.ts
+
+Pods with their temporary volumes, and other objects without data:
+  - libs/controller/src/drain.ts
+  - services/apiserver/src/bootstrap/*.ts
+  - services/apiserver/src/trust/{certificates/request-signer,join/server-list}.ts
+  - services/cli/src/{access/tokens,commands/deploy/run,stack/storage,users/accounts,volumes/copy-pod}.ts
+  - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
+  - services/controllers/src/network/**/*.ts
+  - services/controllers/src/workloads/{cronjob/controller,deployment/controller,pod-controller,revisions}.ts
+  - services/node-agent/src/{pods/runner/pod-volumes,pods/status/status-writer,storage/volumes/volumes}.ts
+
+Carries out the decision of a listed file, or of a client:
+  - libs/client/src/client.ts
+  - libs/pki/src/files.ts
+  - services/apiserver/src/{grpc/manifest-service,http/resource-handler,memory-api}.ts
+  - services/cli/src/{docker/driver,volumes/docker}.ts
+  - services/ui/src/pages/deploy/run.ts
+
+Deletes nothing real:
+  - services/apiserver/src/web/web-interface.ts
+  - services/cli/src/{addresses/move,cluster/checks,local/joining}.ts
+  - services/simulator/src/*.ts
