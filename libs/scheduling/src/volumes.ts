@@ -12,7 +12,7 @@ import {
   labelSelectorMatches,
   parseQuantity,
 } from "@trireme/api";
-import { LOCAL_PATH_PROVISIONER, LOCAL_PATH_ROOT } from "@trireme/extensions";
+import { LOCAL_PATH_PROVISIONER, LOCAL_PATH_ROOT, UPLOAD_FOR, volumeBlockedReason } from "@trireme/extensions";
 import { matchesTerm } from "./node-affinity.ts";
 import type { ClusterView } from "./cluster-view.ts";
 
@@ -85,9 +85,14 @@ export function volumeNeeds(pod: Pod, storage: ClusterView): VolumeNeeds {
         `persistentvolumeclaim "${name}" bound to non-existent persistentvolume "${claim.spec.volumeName}"`,
       );
     }
-    if (claim.spec.accessModes?.includes("ReadWriteOncePod")) exclusive.push(name);
+    const isUpload = pod.metadata.annotations?.[UPLOAD_FOR] === name;
+    if (claim.spec.accessModes?.includes("ReadWriteOncePod") && !isUpload) exclusive.push(name);
     if (isBound(claim)) {
-      bound.set(name, storage.volume(claim.spec.volumeName ?? ""));
+      const volume = storage.volume(claim.spec.volumeName ?? "");
+      // The volume may be on another node afterwards.
+      const blocked = volume && !isUpload && volumeBlockedReason(volume);
+      if (blocked) return failed(`persistentvolumeclaim "${name}" is not ready: ${blocked}`);
+      bound.set(name, volume);
       continue;
     }
     const storageClass = storage.storageClass(claim.spec.storageClassName ?? "");

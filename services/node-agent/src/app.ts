@@ -1,4 +1,4 @@
-import { mkdir } from "node:fs/promises";
+import { mkdir, statfs } from "node:fs/promises";
 import { availableParallelism, totalmem, uptime } from "node:os";
 import { join } from "node:path";
 import { ActorSystem } from "@trireme/actor";
@@ -11,6 +11,7 @@ import { type Logger, MetricsServer, type Registry, createRegistry } from "@trir
 import { ClusterConnection } from "./cluster/cluster-connection.ts";
 import type { AgentConfig } from "./config.ts";
 import { BackupHooks } from "./storage/backups/hooks.ts";
+import { diskThresholds } from "./node/eviction/signals.ts";
 import { VolumeBackups } from "./storage/backups/volume-backups.ts";
 import { SnapshotStore } from "./storage/repositories/snapshot-store.ts";
 import { Drainer } from "./traffic/drain/drainer.ts";
@@ -46,6 +47,7 @@ import { runtimeHandlers } from "./pods/runner/runtime-handlers.ts";
 import { ApiClaimSource } from "./storage/volumes/claims.ts";
 import { ApiConfigSource } from "./cluster/config-source.ts";
 import { ApiConfigWatcher } from "./cluster/config-watch.ts";
+import { Replacer } from "./storage/replacement/replacer.ts";
 import { Reclaimer } from "./storage/volumes/reclaimer.ts";
 import { SizeLimits } from "./storage/volumes/size-limits.ts";
 import { ApiTokenSource } from "./storage/volumes/tokens.ts";
@@ -76,6 +78,7 @@ export class Agent {
   private readonly metricsServer: MetricsServer;
   private readonly running: Component[] = [];
   private reclaimer: Reclaimer | undefined;
+  private replacer: Replacer | undefined;
   private isReady = false;
 
   constructor(config: AgentConfig, log: Logger, registry: Registry) {
@@ -112,7 +115,10 @@ export class Agent {
       ...shared,
       varLog: this.varLog,
       permit,
-      discardVolumes: async (isEnough) => this.reclaimer?.discardKept(isEnough),
+      discardVolumes: async (isEnough) => {
+        await this.reclaimer?.discardKept(isEnough);
+        await this.replacer?.discardKept(isEnough);
+      },
       config,
       api,
       cri,
@@ -185,6 +191,8 @@ export class Agent {
       events,
     });
     this.run(backups);
+    this.replacer = this.createReplacer(store, backups);
+    this.run(this.replacer);
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
     // Running pods may be of an older release, or their rules may have been removed while no agent ran.
@@ -237,6 +245,33 @@ export class Agent {
   private run<T>(component: Component<T>): T {
     this.running.push(component);
     return component.start();
+  }
+
+  private createReplacer(store: SnapshotStore, backups: VolumeBackups): Replacer {
+    const { cluster, config, kubelet, log } = this;
+    const fits = async (path: string, bytes: number): Promise<boolean> => {
+      const { bavail, bsize } = await statfs(path);
+      return bavail * bsize - bytes >= (await diskThresholds(path, kubelet.settings.current)).bytes;
+    };
+    return new Replacer({
+      client: cluster.client,
+      informer: cluster.informers.volumes,
+      pods: cluster.informers.pods,
+      volumes: kubelet.volumes,
+      node: config.name,
+      localPathRoot: join(config.dir, "local-path"),
+      store,
+      isSaving: (volume) => backups.isSaving(volume),
+      hasBackups: () => kubelet.settings.current["backup.repository"] !== "",
+      hasRoom: fits,
+      onSetAside: ({ metadata, spec: { claimRef } }, path) => {
+        log.warn("volume data set aside", { volume: metadata.name, path });
+        const subject = `volume ${claimRef?.namespace}/${claimRef?.name} is on another node now`;
+        this.warn("VolumeSetAside", `${subject}; its earlier data stays in ${path} until you delete it`);
+      },
+      clock,
+      log,
+    });
   }
 
   private createFencer(): Fencer {

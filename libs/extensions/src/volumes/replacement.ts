@@ -2,7 +2,13 @@
  * A replacement gives a set of volumes new content: a restore, an import, a move, or the undo of one. A user requests
  * it on a claim, the controller records its phase on the volumes, and the agents report on the first volume.
  */
-import { HOSTNAME_LABEL, type KubeObject, type PersistentVolume, VOLUME_REPLACEMENT } from "@trireme/api";
+import {
+  HOSTNAME_LABEL,
+  type KubeObject,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  VOLUME_REPLACEMENT,
+} from "@trireme/api";
 
 /** Claim annotation: a {@link ReplaceRequest}. The controller removes it at the end. Removing it earlier cancels it. */
 export const REPLACE_REQUEST = "trireme.dev/replace";
@@ -16,6 +22,8 @@ export const VOLUME_HAS_DATA = "trireme.dev/has-data";
 export const UPLOAD_FOR = "trireme.dev/upload-for";
 /** Label of the pods that copy a volume. The value is `import` or `export`. */
 export const COPY_LABEL = "trireme.dev/volume-copy";
+/** The folder in a volume that holds a copy of `tri apply` until it is complete. */
+export const IMPORT_STAGING = ".tri-import";
 
 const SOURCES = ["snapshot", "upload", "kept", "move"] as const;
 const MAX_CLAIMS = 64;
@@ -104,6 +112,12 @@ export function replaceRequestOf(claim: KubeObject): ReplaceRequest | undefined 
   const { id, ref = id, node = id, others = [] } = request;
   const isValid = Array.isArray(others) && others.length < MAX_CLAIMS && [id, ref, node, ...others].every(isName);
   return isValid ? request : undefined;
+}
+
+/** Returns the phase of a request, if it is the last one that the controller has handled for the claim. */
+export function progressOf({ status }: PersistentVolumeClaim, id: string): { phase: string; text: string } | undefined {
+  const { reason = "", message = "" } = status?.conditions?.find(({ type }) => type === REPLACED_CONDITION) ?? {};
+  return message.startsWith(`${id}: `) ? { phase: reason, text: message.slice(id.length + 2) } : undefined;
 }
 
 export function replacementOf(volume: PersistentVolume): Replacement | undefined {

@@ -1,7 +1,9 @@
-import { type PersistentVolume, formatTime, parseTime } from "@trireme/api";
+import { type PersistentVolume, type PersistentVolumeClaim, formatTime, parseTime } from "@trireme/api";
 
 /** PV annotation that lists the most recent snapshots, each as `ID@TIME@BYTES`. Older releases write no size. */
 export const SNAPSHOTS = "backup.trireme.dev/snapshots";
+/** Claim condition whose message is a copy of {@link SNAPSHOTS}, for users who cannot read volumes. */
+export const BACKED_UP_CONDITION = "BackedUp";
 
 /** A backup of a volume. */
 export interface VolumeSnapshot {
@@ -13,7 +15,15 @@ export interface VolumeSnapshot {
 
 /** Returns the snapshots that a volume's annotation lists, newest first. */
 export function snapshotsOf({ metadata }: PersistentVolume): readonly VolumeSnapshot[] {
-  return (metadata.annotations?.[SNAPSHOTS] ?? "").split(",").flatMap((entry) => {
+  return parseSnapshots(metadata.annotations?.[SNAPSHOTS]);
+}
+
+export function snapshotsOfClaim({ status }: PersistentVolumeClaim): readonly VolumeSnapshot[] {
+  return parseSnapshots(status?.conditions?.find(({ type }) => type === BACKED_UP_CONDITION)?.message);
+}
+
+function parseSnapshots(text = ""): readonly VolumeSnapshot[] {
+  return text.split(",").flatMap((entry) => {
     const [id = "", time = "", bytes = ""] = entry.split("@");
     const at = parseTime(time);
     return at === undefined ? [] : [{ id, at, ...(/^\d+$/.test(bytes) && { bytes: Number(bytes) }) }];
@@ -25,4 +35,22 @@ export function formatSnapshots(snapshots: readonly VolumeSnapshot[]): string {
   return snapshots
     .map(({ id, at, bytes }) => `${id}@${formatTime(at)}${bytes === undefined ? "" : `@${bytes}`}`)
     .join(",");
+}
+
+/**
+ * Returns one snapshot from each list, all of the same instant: that of the snapshot `id`, or else the newest.
+ * Returns undefined if there is no such set.
+ */
+export function snapshotSet(lists: readonly (readonly VolumeSnapshot[])[], id?: string): VolumeSnapshot[] | undefined {
+  const isNamed = (snapshot: VolumeSnapshot): boolean => id === undefined || id.startsWith(snapshot.id);
+  for (const chosen of lists
+    .flat()
+    .filter(isNamed)
+    .toSorted((a, b) => b.at - a.at)) {
+    const set = lists.flatMap((list) =>
+      list.includes(chosen) ? chosen : (list.find(({ at }) => at === chosen.at) ?? []),
+    );
+    if (set.length === lists.length) return set;
+  }
+  return undefined;
 }

@@ -6,14 +6,9 @@ import { USED_BYTES } from "./used-bytes.ts";
 
 /** PVC annotation. Setting it to a new value triggers a backup. */
 export const BACKUP_REQUEST = "backup.trireme.dev/request";
-/** Annotation on a claim that requests a restore from the given snapshot, or `latest`. Removed on completion. */
+/** The claim annotations for a restore and a move in release 0.2.0. The controller converts them to a replacement. */
 export const RESTORE_REQUEST = "backup.trireme.dev/restore";
-/** Annotation on a claim that requests moving its volume to the given node. Removed on completion. */
 export const MOVE_REQUEST = "trireme.dev/move-to";
-/**
- * Annotation that names the source node of a move. Set on the claim during the move, and on the new volume. The source
- * node deletes its directory once the new volume is restored.
- */
 export const MOVED_FROM = "trireme.dev/moved-from";
 
 /** PV annotation that the volume controller sets to assign a task to the agent on the volume's node. */
@@ -39,20 +34,13 @@ export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [
 /** An operation that the node agent performs on a volume. */
 export type VolumeTask =
   | { readonly type: "backup"; readonly request: string }
-  /** Takes a final backup before the volume is moved. Pods cannot use the volume once this task is assigned. */
+  /** The other tasks were assigned by release 0.2.0. */
   | { readonly type: "archive"; readonly request: string }
-  | { readonly type: "restore"; readonly snapshot: string }
-  /** Writes a snapshot to {@link extractedPath}. Leaves the volume and its pods untouched. */
-  | { readonly type: "extract"; readonly snapshot: string };
+  | { readonly type: "restore" | "extract"; readonly snapshot: string };
 
 /** Returns the path of a hostPath volume that is backed up, or undefined for all other volumes. */
 export function savedFolderOf({ metadata, spec }: PersistentVolume): string | undefined {
   return metadata.annotations?.[BACKUP_FOLDER] === "true" ? spec.hostPath?.path : undefined;
-}
-
-/** Returns the place of a volume's extracted snapshot. No pod can reach it, so none can redirect the writes by a link. */
-export function extractedPath({ metadata }: PersistentVolume, localPathRoot: string): string {
-  return `${localPathRoot}/${metadata.name}.snapshot`;
 }
 
 /** Returns the task in the volume's annotation, even if it has already been completed. */
@@ -71,7 +59,7 @@ export function isVolumeTaskDone({ metadata: { annotations = {} } }: PersistentV
 export function volumeBlockedReason(volume: PersistentVolume): string | undefined {
   const replacement = replacementOf(volume);
   if (replacement && phaseRule(replacement.phase).blocks) return "the volume's data is being replaced or moved";
-  if (replacement?.isTorn) return "the volume's node failed during a switch: run `tri volume restore`";
+  if (replacement?.isTorn) return "a switch of the volume's data did not finish: run `tri volume restore`";
   const task = volumeTaskOf(volume);
   if (task?.type === "archive") return "the volume is moving to another node";
   if (task?.type !== "restore" || isVolumeTaskDone(volume)) return undefined;

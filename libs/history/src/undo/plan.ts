@@ -18,6 +18,7 @@ import {
 import { type Decision, decideRevert, refusal } from "./revert.ts";
 import { builtInKind, describeObject } from "./state.ts";
 import type { Send, UndoPlan } from "./types.ts";
+import { decideVolumeUndo } from "./volumes.ts";
 
 /** Later changes whose objects are read. A difference that none of them explains refuses the undo. */
 const MAX_LATER_CHANGES = 20;
@@ -45,6 +46,8 @@ async function planRevert(send: Send, objects: ChangeObjects): Promise<Decision>
   const isReplaced = live !== undefined && live.metadata.uid !== object.uid;
   const conflict = isReplaced ? await namespaceConflict(send, change) : undefined;
   if (conflict !== undefined) return refusal(conflict);
+  const ofVolume = decideVolumeUndo(objects, live);
+  if (ofVolume !== undefined) return ofVolume;
   const query = { namespace: object.namespace, resource: qualifiedResource(object), name: object.name };
   const { changes } = await changesSince(send, change, query);
   const updates = changes.filter((one) => one.verb === "update" && isSameName(one.object, object));

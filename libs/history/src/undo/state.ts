@@ -7,7 +7,15 @@ import {
   type Secret,
   type Service,
 } from "@trireme/api";
-import { MOVED_FROM, MOVE_REQUEST, RESTORED_FROM, RESTORE_REQUEST, namespaceIdentity } from "@trireme/extensions";
+import {
+  MOVED_FROM,
+  MOVE_REQUEST,
+  REPLACE_REQUEST,
+  RESTORED_FROM,
+  RESTORE_REQUEST,
+  USED_BYTES,
+  namespaceIdentity,
+} from "@trireme/extensions";
 import type { ChangeObjects, ObjectRef } from "../changes.ts";
 import { type Path, differences, fieldAt, withField, without } from "./fields.ts";
 import type { UndoStep } from "./types.ts";
@@ -34,6 +42,7 @@ const SET_BY_SERVER: readonly Path[] = [
     "volume.kubernetes.io/storage-provisioner",
     "trireme.dev/stable-replica-set",
     SELECTED_NODE,
+    USED_BYTES,
   ].map(annotation),
 ];
 
@@ -108,7 +117,7 @@ export function replacementOf({ before, managedFields = [] }: ChangeObjects): Ku
     case "Namespace":
       return withField(object, annotation(RESTORED_FROM), namespaceIdentity(deleted));
     case "PersistentVolumeClaim": {
-      const claim = without(object, [MOVE_REQUEST, MOVED_FROM, RESTORE_REQUEST].map(annotation));
+      const claim = without(object, [MOVE_REQUEST, MOVED_FROM, REPLACE_REQUEST, RESTORE_REQUEST].map(annotation));
       if (!hasProvisionedVolume(deleted)) return withoutEmpty(claim);
       // With `volumeName` the claim would stay pending for ever if the volume is gone.
       return withField(without(claim, [["spec", "volumeName"]]), annotation(RESTORED_FROM), deleted.metadata.uid);

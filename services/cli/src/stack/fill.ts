@@ -21,7 +21,7 @@ import {
 import { type Source, checkFolderUnused, checkStopped, dockerSource, folderSource } from "../volumes/endpoints.ts";
 import { isMissing, surveyFolder } from "../volumes/folder.ts";
 import { claimsOf, mountsOf, podSpecOf, serviceOf } from "../volumes/mounts.ts";
-import { annotate, checkUnused, importVolume, usersOf } from "../volumes/transfer.ts";
+import { annotate, checkUnused, fillVolume, usersOf } from "../volumes/transfer.ts";
 
 export interface FillOptions {
   /** False starts new volumes empty. */
@@ -196,8 +196,7 @@ export async function fillVolumes(
   const workloads = desiredObjects(changes);
   for (const { claim, source, isRefresh, annotations = {} } of fills) {
     if (source === undefined) continue;
-    const replace = isRefresh ? "data-in-use" : "interrupted";
-    const bytes = await importVolume(claim, source, { replace, workloads, annotations, progress });
+    const bytes = await fillVolume(claim, source, { isRefresh: isRefresh === true, workloads, annotations, progress });
     printLine(`volume ${claim.name}: copied ${formatBytes(bytes)} from ${source.name}`);
     // A mount of a single file keeps the inode that it started with.
     const stale = workloads.filter(
@@ -275,7 +274,7 @@ function noteChange(
     : `tar -c -C ${shown(dirname(folder))} ${basename(folder)} | tri volume import ${name} -`;
   progress.note(
     `${shown(folder)} has changed since it was copied; volume ${name} keeps its own data. ` +
-      `To overwrite that, stop its services and run: ${command} -n ${namespace} --replace`,
+      `To overwrite that, run: ${command} -n ${namespace} --replace`,
   );
 }
 

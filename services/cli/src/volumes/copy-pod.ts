@@ -2,7 +2,7 @@
 import { PODS, type Pod, isPodTerminal } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { BUSYBOX_IMAGE, COPY_LABEL } from "@trireme/extensions";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
@@ -19,11 +19,6 @@ export interface ClaimRef {
 
 /** Runs a shell script in the volume's root folder, and returns its output unless `streams` takes it. */
 export type RunScript = (script: string, streams?: Partial<Streams>) => Promise<string>;
-
-/** Pod label. The value is `import` or `export`. */
-export const COPY_LABEL = "trireme.dev/volume-copy";
-/** The folder in the volume that holds an import until it is complete. */
-export const STAGING = ".tri-import";
 
 const CONTAINER = "copy";
 const START_TIMEOUT_MS = 180_000;
@@ -67,8 +62,16 @@ export function copyPod(claim: string, purpose: "import" | "export", { claims, s
   };
 }
 
-/** Starts a pod, runs `work`, and deletes the pod. A pod of the same name is deleted first, which ends its copy. */
-export async function withCopyPod<T>(claim: ClaimRef, wanted: Pod, work: (run: RunScript) => Promise<T>): Promise<T> {
+/**
+ * Starts a pod, runs `work`, and deletes the pod. A pod of the same name is deleted first, which ends its copy.
+ * `onScheduled` runs before the pod has started.
+ */
+export async function withCopyPod<T>(
+  claim: ClaimRef,
+  wanted: Pod,
+  work: (run: RunScript, pod: Pod) => Promise<T>,
+  onScheduled?: (pod: Pod) => Promise<void>,
+): Promise<T> {
   const { client, namespace, name } = claim;
   const pods = client.resource<Pod>(PODS, namespace);
   const place = `persistentvolumeclaim/${name}`;
@@ -103,26 +106,38 @@ export async function withCopyPod<T>(claim: ClaimRef, wanted: Pod, work: (run: R
     });
   };
   try {
-    const deadline = AbortSignal.timeout(START_TIMEOUT_MS);
-    const isRunning = (now: Pod | undefined): true | undefined => {
-      pod = now ?? pod;
-      if (now === undefined || isPodTerminal(now)) throw cliError("not-ready", "it has stopped");
-      return now.status?.containerStatuses?.[0]?.state?.running === undefined ? undefined : true;
-    };
-    await waitFor(client, { resource: PODS, object: pod }, isRunning, deadline).catch((cause: unknown) => {
-      if (!hasCode(cause, "Timeout")) throw cause;
-      const reason = pod.status?.conditions?.find(({ status, message }) => status === "False" && message)?.message;
-      throw cliError("not-ready", printable(`no pod could mount volume ${name}${reason ? `: ${reason}` : ""}`), {
-        place,
-        fix: `see \`tri why pvc/${name} -n ${namespace}\` and \`tri events -n ${namespace}\``,
-      });
-    });
-    return await work(run);
+    pod = await waitForPod(claim, pod, ({ spec }) => Boolean(spec.nodeName));
+    await onScheduled?.(pod);
+    pod = await waitForPod(claim, pod, ({ status }) => status?.containerStatuses?.[0]?.state?.running !== undefined);
+    return await work(run, pod);
   } finally {
     // The pod exits by itself if this fails, and the failure must not replace the result of the copy.
     await Promise.allSettled([remove(pod)]);
     process.off("SIGINT", interrupt).off("SIGTERM", interrupt);
   }
+}
+
+function waitForPod(
+  { client, name, namespace }: ClaimRef,
+  object: Pod,
+  isReached: (pod: Pod) => boolean,
+): Promise<Pod> {
+  let last = object;
+  const check = (now: Pod | undefined): Pod | undefined => {
+    if (now === undefined || isPodTerminal(now)) throw cliError("not-ready", "it has stopped");
+    last = now;
+    return isReached(now) ? now : undefined;
+  };
+  return waitFor(client, { resource: PODS, object }, check, AbortSignal.timeout(START_TIMEOUT_MS)).catch(
+    (cause: unknown) => {
+      if (!hasCode(cause, "Timeout")) throw cause;
+      const reason = last.status?.conditions?.find(({ status, message }) => status === "False" && message)?.message;
+      throw cliError("not-ready", printable(`no pod could mount volume ${name}${reason ? `: ${reason}` : ""}`), {
+        place: `persistentvolumeclaim/${name}`,
+        fix: `see \`tri why pvc/${name} -n ${namespace}\` and \`tri events -n ${namespace}\``,
+      });
+    },
+  );
 }
 
 /** Deletes the pods that killed commands have left on a claim. They would block its deletion. */

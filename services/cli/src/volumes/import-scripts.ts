@@ -1,10 +1,16 @@
 /**
- * The steps of an import inside the volume, as scripts for busybox. The archive is extracted into a staging folder, and
- * the existing data is touched only after all of it is on disk.
+ * Scripts for the busybox of a copy pod. An import only needs {@link UPLOAD}. The others make the copies of `apply` in
+ * place, through a staging folder, so that the pods that read them keep running.
  */
 import { Readable } from "node:stream";
-import { STAGING } from "./copy-pod.ts";
+import { IMPORT_STAGING as STAGING } from "@trireme/extensions";
 import { type Entries, type Entry, MAX_HEADER_ID, encode } from "./entries.ts";
+
+/** Extracts the result of {@link stagedArchive} from stdin into the new folder that the agent has mounted. */
+export const UPLOAD = `tar -xf - --numeric-owner
+[ -e complete ]
+cd data
+for script in ../attributes-*; do . "$script"; done`;
 
 /** Prints `empty`, `data`, or `switching` if an import was interrupted while it replaced the data. */
 export const INSPECT = `if [ -e ${STAGING}/switching ]; then echo switching

@@ -7,7 +7,7 @@ import {
   humanDuration,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { snapshotsOf, usedBytesOf } from "@trireme/extensions";
+import { snapshotsOf, snapshotsOfClaim, usedBytesOf } from "@trireme/extensions";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { formatBytes } from "../progress.ts";
 import { formatTable } from "../table.ts";
@@ -31,7 +31,7 @@ export async function listVolumes(client: ApiClient, namespace?: string): Promis
 export function describeVolumes(volumes: readonly ListedVolume[], now: number): string {
   if (volumes.length === 0) return "no claims found\n";
   const rows = volumes.map(({ claim, volume }) => {
-    const [last] = volume === undefined ? [] : snapshotsOf(volume);
+    const [last] = volume === undefined ? snapshotsOfClaim(claim) : snapshotsOf(volume);
     const used = usedBytesOf(volume ?? claim);
     return [
       claim.metadata.namespace ?? "",

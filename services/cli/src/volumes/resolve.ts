@@ -19,6 +19,8 @@ import { claimsOf, mountsOf, podSpecOf, serviceOf } from "./mounts.ts";
 export interface FoundVolume extends ClaimRef {
   /** The objects of the namespace that may use or define the claim. */
   readonly objects: readonly KubeObject[];
+  /** The claim, or with `mayBeSeveral` all claims of the service. */
+  readonly claims: readonly PersistentVolumeClaim[];
   /** The claims that exist. */
   readonly existing: readonly string[];
 }
@@ -34,17 +36,32 @@ export function claimNamed(
   claims: readonly string[],
   objects: readonly KubeObject[],
 ): string | undefined {
+  const found = claimsNamed(word, claims, objects);
+  if (found.length > 1) throw ambiguous(word, found);
+  return found[0];
+}
+
+function ambiguous(service: string, claims: readonly string[]): Error {
+  return cliError("ambiguous-name", `service ${service} has several volumes`, {
+    fix: `name one of them: ${claims.join(", ")}`,
+  });
+}
+
+function claimsNamed(word: string, claims: readonly string[], objects: readonly KubeObject[]): string[] {
   const known = new Set([...claims, ...objects.flatMap((one) => claimsOf(podSpecOf(one)))]);
-  if (known.has(word)) return word;
+  if (known.has(word)) return [word];
   const [service = "", path] = word.split(":");
-  if (path === undefined && known.has(dnsLabel(word))) return dnsLabel(word);
+  if (path === undefined && known.has(dnsLabel(word))) return [dnsLabel(word)];
   const owners = objects.filter((one) => podSpecOf(one) && [service, serviceName(service)].includes(serviceOf(one)));
-  if (owners.length === 0) return undefined;
+  if (owners.length === 0) return [];
   const mounted = owners.flatMap((owner) => {
     const spec = podSpecOf(owner);
     const templates = ((owner as StatefulSet).spec.volumeClaimTemplates ?? []).map(({ metadata }) => metadata.name);
     const isOwn = (claim: string): boolean =>
       templates.some((one) => claim.replace(/-\d+$/, "") === `${one}-${owner.metadata.name}`);
+    // The claims of different replicas are not one set.
+    if (path === undefined && claims.filter(isOwn).length > templates.length)
+      throw ambiguous(service, [...claimsOf(spec), ...claims.filter(isOwn)]);
     if (path === undefined) return [...claimsOf(spec), ...claims.filter(isOwn)];
     return claimsOf(spec).filter((claim) => mountsOf(spec, claim).some((mount) => mount.path === path));
   });
@@ -54,10 +71,7 @@ export function claimNamed(
       fix: "see `tri volume ls`",
     });
   }
-  if (others.length === 0) return claim;
-  throw cliError("ambiguous-name", `service ${service} has several volumes`, {
-    fix: `name one of them: ${[claim, ...others].join(", ")}`,
-  });
+  return [claim, ...others];
 }
 
 /** Returns the namespace that the context selects, or else the project of the working directory. */
@@ -72,7 +86,7 @@ export function defaultNamespace({ namespace }: Access): string {
 export async function findVolume(
   access: Access,
   word: string,
-  options: { readonly namespace?: string | undefined; readonly mayBeNew?: boolean },
+  options: { readonly namespace?: string | undefined; readonly mayBeNew?: boolean; readonly mayBeSeveral?: boolean },
 ): Promise<FoundVolume> {
   const { client } = access;
   const namespace = options.namespace ?? defaultNamespace(access);
@@ -80,14 +94,16 @@ export async function findVolume(
   const existing = items.map(({ metadata }) => metadata.name);
   const live = await listApplications(createScope(access, { namespace }));
   const objects: KubeObject[] = live.map(({ object }) => object);
-  let name = claimNamed(word, existing, objects);
+  const several = options.mayBeSeveral ? claimsNamed(word, existing, objects) : [];
+  let name = several[0] ?? claimNamed(word, existing, objects);
   if (options.mayBeNew && !existing.includes(name ?? "") && namespace === currentProject()) {
     objects.push(...convertProject(readProject([], { secrets: "unknown" }), { target: "trireme" }).objects);
     name = claimNamed(word, existing, objects);
   }
   if (options.mayBeNew && !word.includes(":")) name ??= /^[a-z0-9.-]+$/.test(word) ? word : dnsLabel(word);
+  const claims = items.filter(({ metadata }) => [name, ...several].includes(metadata.name));
   if (name !== undefined && (options.mayBeNew || existing.includes(name)))
-    return { client, namespace, name, objects, existing };
+    return { client, namespace, name, objects, claims, existing };
   throw cliError("not-found", `namespace ${namespace} has no volume or service "${word}"`, {
     fix: existing.length > 0 ? `name one of: ${existing.join(", ")}` : "select a project with -n; see `tri volume ls`",
   });

@@ -1,71 +1,56 @@
-/** Restores a volume from a backup. */
-import { lstatSync, rmSync } from "node:fs";
-import {
-  HOSTNAME_LABEL,
-  NODES,
-  type Node,
-  PERSISTENTVOLUMECLAIMS,
-  PERSISTENTVOLUMES,
-  type PersistentVolume,
-  type PersistentVolumeClaim,
-} from "@trireme/api";
-import { LOCAL_PATH_ROOT, MOVE_REQUEST, RESTORE_REQUEST, VOLUME_ANNOTATIONS, extractedPath } from "@trireme/extensions";
-import { quote } from "../cluster/ssh.ts";
-import { cliError } from "../errors/problem.ts";
-import { printLine, printable } from "../objects/output.ts";
-import { ignoreForbidden } from "../objects/scope.ts";
-import { createProgress, formatBytes } from "../progress.ts";
-import type { ClaimRef } from "./copy-pod.ts";
-import { folderSource } from "./endpoints.ts";
-import { surveyFolder } from "./folder.ts";
-import { requestVolumeTask } from "./request.ts";
-import { checkUnused, importVolume } from "./transfer.ts";
+/** Which volumes a restore or a move covers, and what it costs. Pure. */
+import { type PersistentVolumeClaim, formatTime, humanDuration } from "@trireme/api";
+import { VOLUME_ANNOTATIONS, snapshotSet, snapshotsOfClaim } from "@trireme/extensions";
+import { printable } from "../objects/output.ts";
+import { formatBytes } from "../progress.ts";
+import { formatTable } from "../table.ts";
+import { placementOf } from "./mounts.ts";
+import type { FoundVolume } from "./resolve.ts";
 
-export interface RestoreOptions {
-  readonly snapshot: string;
-  readonly node?: string;
-  readonly replace?: boolean;
+const folderOf = ({ metadata }: PersistentVolumeClaim): string | undefined =>
+  metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
+
+/** Leaves out the folders of a service that have no backups, such as read-only ones. */
+export function savedClaims({ claims }: FoundVolume): readonly PersistentVolumeClaim[] {
+  const saved = claims.filter((claim) => folderOf(claim) === undefined || snapshotsOfClaim(claim).length > 0);
+  return saved.length > 0 ? saved : claims;
 }
 
-/**
- * A node restores its own volumes. For a folder of the machine it only extracts the snapshot, which `replace` then
- * imports through a pod, so that no link in the folder or in the snapshot leads out of it.
- */
-export async function restoreVolume(claim: ClaimRef, { node, replace, snapshot }: RestoreOptions): Promise<void> {
-  const { client, name, namespace } = claim;
-  const live = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).get(name);
-  const folder = live.metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
-  if (folder !== undefined && replace) await checkUnused(claim);
-  const request = { [RESTORE_REQUEST]: snapshot, ...(node !== undefined && { [MOVE_REQUEST]: node }) };
-  await requestVolumeTask(client, namespace, name, request, printLine);
-  if (folder === undefined) return;
-
-  const extracted = await ignoreForbidden(findExtracted(claim, live));
-  const path = printable(extracted?.original ?? folder);
-  const command = `tri volume restore ${name} -n ${namespace} --snapshot ${snapshot} --replace`;
-  const unchanged = (fix: string): Error =>
-    cliError("conflict", `volume ${name} is ${path} of the machine, which was not overwritten`, {
-      place: `persistentvolumeclaim/${name}`,
-      fix,
-    });
-  const copy = extracted?.copy;
-  const found = copy !== undefined && process.getuid?.() === 0 ? lstatSync(copy, { throwIfNoEntry: false }) : undefined;
-  if (copy === undefined || found === undefined) throw unchanged(`as root on that machine, run \`${command}\``);
-  if (found.isFile()) throw unchanged(`it is a single file; stop its service, and run \`cp ${quote(copy, path)}\``);
-  if (!replace) throw unchanged(`take what you need from the extracted snapshot, or overwrite it all: \`${command}\``);
-  const source = folderSource(copy, surveyFolder(copy).bytes);
-  const bytes = await importVolume(claim, source, { replace: "data", workloads: [], progress: createProgress() });
-  rmSync(copy, { recursive: true });
-  printLine(`volume ${name}: restored ${formatBytes(bytes)} to ${path}`);
+/** Adds the claims that pods mount together with the named ones. Such a pod could start on neither node otherwise. */
+export function movedClaims({ claims, objects }: FoundVolume): string[] {
+  const ownFirst = claims.toSorted((a, b) => Number(Boolean(folderOf(a))) - Number(Boolean(folderOf(b))));
+  return [...new Set(ownFirst.flatMap(({ metadata }) => placementOf(metadata.name, objects).claims))];
 }
 
-/** The paths come from the volume and its node, because the users of the namespace can write claims and events. */
-async function findExtracted(
-  { client }: ClaimRef,
-  { spec }: PersistentVolumeClaim,
-): Promise<{ readonly copy: string; readonly original: string } | undefined> {
-  const volume = await client.resource<PersistentVolume>(PERSISTENTVOLUMES).get(spec.volumeName ?? "");
-  const { metadata } = await client.resource<Node>(NODES).get(volume.metadata.labels?.[HOSTNAME_LABEL] ?? "");
-  const [root, original] = [metadata.annotations?.[LOCAL_PATH_ROOT], volume.spec.hostPath?.path];
-  return root === undefined || original === undefined ? undefined : { copy: extractedPath(volume, root), original };
+/** Returns the question before a restore, and the snapshot that it describes. */
+export function planRestore(
+  claims: readonly PersistentVolumeClaim[],
+  wanted: string | undefined,
+  now: number,
+): { readonly consequence: string; readonly shown: string | undefined } {
+  const [snapshot] = snapshotSet(claims.map(snapshotsOfClaim), wanted) ?? [];
+  const names = claims.map((claim) => claim.metadata.name + (folderOf(claim) ? ` (all of ${folderOf(claim)})` : ""));
+  const source = snapshot
+    ? `snapshot ${snapshot.id}, which is ${humanDuration(now - snapshot.at)} old`
+    : `${wanted ? `snapshot ${wanted}` : "the newest snapshot"}, whose age is unknown`;
+  const loss = `Everything written since ${snapshot ? formatTime(snapshot.at) : "then"} is lost`;
+  const text = `This replaces ${names.join(", ")} with ${source}. ${loss}, unless you run \`tri undo\` within a day.`;
+  return { consequence: printable(text), shown: snapshot?.id ?? wanted };
+}
+
+/** Formats the snapshots of claims as a table, newest first. */
+export function describeSnapshots(claims: readonly PersistentVolumeClaim[], now: number): string {
+  const rows = claims
+    .flatMap((claim) => snapshotsOfClaim(claim).map((snapshot) => ({ ...snapshot, name: claim.metadata.name })))
+    .toSorted((a, b) => b.at - a.at)
+    .map(({ id, name, at, bytes }) => [
+      printable(id),
+      name,
+      formatTime(at),
+      humanDuration(now - at),
+      bytes === undefined ? "unknown" : formatBytes(bytes),
+    ]);
+  return rows.length === 0
+    ? "no snapshots found\n"
+    : formatTable([["SNAPSHOT", "CLAIM", "TIME", "AGE", "SIZE"], ...rows]);
 }

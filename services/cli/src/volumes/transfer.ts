@@ -8,73 +8,115 @@ import {
   type Pod,
   isPodTerminal,
 } from "@trireme/api";
-import { IMPORT_FINGERPRINT, IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/extensions";
+import { COPY_LABEL, IMPORT_STAGING, IMPORT_STATE, type ReplaceRequest, UPLOAD_FOR } from "@trireme/extensions";
 import { cliError } from "../errors/problem.ts";
 import { printable } from "../objects/output.ts";
 import { write } from "../pods/channels.ts";
 import type { Progress } from "../progress.ts";
-import { COPY_LABEL, type ClaimRef, STAGING, copyPod, waitUntilGone, withCopyPod } from "./copy-pod.ts";
+import { type ClaimRef, type RunScript, copyPod, waitUntilGone, withCopyPod } from "./copy-pod.ts";
 import type { Destination, Source } from "./endpoints.ts";
 import { decode, metered } from "./entries.ts";
-import { DISCARD, FINISH, INSPECT, RECEIVE, SWITCH, stagedArchive } from "./import-scripts.ts";
+import { DISCARD, FINISH, INSPECT, RECEIVE, SWITCH, UPLOAD, stagedArchive } from "./import-scripts.ts";
 import { claimsOf, placementOf, serviceOf } from "./mounts.ts";
 import { withProgressBar } from "./progress-bar.ts";
+import { awaitRequest, submitRequest } from "./replace.ts";
 
-export interface ImportOptions {
-  /**
-   * What may be overwritten: nothing; the remains of an interrupted import; any data; or any data while pods that only
-   * read it keep running.
-   */
-  readonly replace: "nothing" | "interrupted" | "data" | "data-in-use";
+interface CopyOptions {
   /** The workloads that use the claim or will use it. They determine the node of a new volume. */
   readonly workloads: readonly KubeObject[];
-  /** Set on the claim when the import is complete. */
-  readonly annotations?: Readonly<Record<string, string | null>>;
   readonly progress: Progress;
 }
 
-/** Replaces the content of an existing claim, and returns the bytes copied. Keeps the old content if the source fails. */
-export async function importVolume(claim: ClaimRef, source: Source, options: ImportOptions): Promise<number> {
-  const { client, namespace, name } = claim;
-  const { replace, progress } = options;
-  const checkUsers = (): Promise<void> | undefined => (replace === "data-in-use" ? undefined : checkUnused(claim));
+/** Uploads into a new folder, to which the node then switches the volume. Returns the bytes copied. */
+export async function importVolume(
+  claim: ClaimRef,
+  source: Source,
+  options: CopyOptions & { readonly replace: boolean },
+): Promise<number> {
+  const { progress, replace, workloads } = options;
+  const { metadata, spec } = await importPod(claim, workloads);
+  const requestOf = (pod: Pod): ReplaceRequest => ({ id: pod.metadata.uid!, source: "upload", ifEmpty: !replace });
+  const start = async (pod: Pod): Promise<void> => {
+    await submitRequest(claim, requestOf(pod));
+    await awaitRequest(claim, requestOf(pod), () => {}, "Receiving").catch((thrown: Error) => {
+      throw thrown.message.includes("is not empty") ? notEmpty(claim, source) : thrown;
+    });
+  };
+  const upload = async (run: RunScript, pod: Pod): Promise<number> => {
+    const bytes = await send(claim, source, progress, (stdin) => run(UPLOAD, { stdin }));
+    await submitRequest(claim, { ...requestOf(pod), isUploaded: true });
+    await awaitRequest(claim, requestOf(pod), (line) => progress.note(line));
+    return bytes;
+  };
+  return withCopyPod(
+    claim,
+    { metadata: { ...metadata, annotations: { [UPLOAD_FOR]: claim.name } }, spec },
+    upload,
+    start,
+  );
+}
+
+interface FillOptions extends CopyOptions {
+  /** Whether the volume is a copy that pods only read. They keep running. Otherwise it must have no data. */
+  readonly isRefresh: boolean;
+  /** Set on the claim when the copy is complete. */
+  readonly annotations: Readonly<Record<string, string | null>>;
+}
+
+/** Makes a copy of `apply` in place, and returns the bytes copied. It overwrites nothing that a pod has written. */
+export async function fillVolume(claim: ClaimRef, source: Source, options: FillOptions): Promise<number> {
+  const { annotations, isRefresh, progress, workloads } = options;
+  const checkUsers = (): Promise<void> | undefined => (isRefresh ? undefined : checkUnused(claim));
   await checkUsers();
-  const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
-  const live = items.find(({ metadata }) => metadata.name === name);
-  const isBound = Boolean(live?.spec.volumeName);
-  const isNew = !isBound || live?.metadata.annotations?.[IMPORT_STATE] === "pending";
-  if (!isBound) await annotate(claim, { [IMPORT_STATE]: "pending" });
-  const { claims, spec } = placementOf(name, options.workloads);
-  const existing = claims.filter((one) => items.some(({ metadata }) => metadata.name === one));
-  const placement = isBound ? placementOfBound(name) : { claims: existing, spec };
-  return withCopyPod(claim, copyPod(name, "import", placement), async (run) => {
-    const content = await run(INSPECT);
-    if (content !== "empty" && (replace === "nothing" || (replace === "interrupted" && content === "data"))) {
-      throw cliError("conflict", `volume ${name} is not empty`, {
-        place: `persistentvolumeclaim/${name}`,
-        fix:
-          `save its data with \`tri volume export ${name} ${name}.tar -n ${namespace}\`, then overwrite it with ` +
-          `\`tri volume import ${name} ${source.name} -n ${namespace} --replace\``,
-      });
-    }
-    const warn = (text: string): void => progress.note(printable(text));
+  return withCopyPod(claim, await importPod(claim, workloads), async (run) => {
+    if (!isRefresh && (await run(INSPECT)) === "data") throw notEmpty(claim, source);
     let bytes: number;
     try {
-      bytes = await withProgressBar(progress, { name, total: source.bytes }, async (onBytes) => {
-        await run(RECEIVE, { stdin: stagedArchive(metered(source.read(warn), onBytes)) });
-      });
+      bytes = await send(claim, source, progress, (stdin) => run(RECEIVE, { stdin }));
       await checkUsers();
     } catch (thrown) {
-      // The next import also removes the staging folder, so a failure to do it here must not hide the cause.
+      // The next copy also removes the staging folder, so a failure to do it here must not hide the cause.
       await Promise.allSettled([run(DISCARD)]);
       throw thrown;
     }
-    const cleared = { [IMPORT_FINGERPRINT]: null, [IMPORT_READ_ONLY]: null };
-    if (!isNew) await annotate(claim, { [IMPORT_STATE]: "switching", ...(replace !== "data-in-use" && cleared) });
+    if (isRefresh) await annotate(claim, { [IMPORT_STATE]: "switching" });
     await run(SWITCH);
-    await annotate(claim, { [IMPORT_STATE]: "complete", ...cleared, ...options.annotations });
+    await annotate(claim, { [IMPORT_STATE]: "complete", ...annotations });
     await run(FINISH);
     return bytes;
+  });
+}
+
+/** Returns the pod that writes to a claim. Marks a claim that the pod will bind, so that no apply starts it empty. */
+async function importPod(claim: ClaimRef, workloads: readonly KubeObject[]): Promise<Pod> {
+  const { client, namespace, name } = claim;
+  const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
+  if (items.some(({ metadata, spec }) => metadata.name === name && spec.volumeName))
+    return copyPod(name, "import", placementOfBound(name));
+  await annotate(claim, { [IMPORT_STATE]: "pending" });
+  const { claims, spec } = placementOf(name, workloads);
+  const existing = claims.filter((one) => items.some(({ metadata }) => metadata.name === one));
+  return copyPod(name, "import", { claims: existing, spec });
+}
+
+function send(
+  { name }: ClaimRef,
+  source: Source,
+  progress: Progress,
+  receive: (archive: AsyncGenerator<Buffer>) => Promise<unknown>,
+): Promise<number> {
+  const warn = (text: string): void => progress.note(printable(text));
+  return withProgressBar(progress, { name, total: source.bytes }, async (onBytes) => {
+    await receive(stagedArchive(metered(source.read(warn), onBytes)));
+  });
+}
+
+function notEmpty({ name, namespace }: ClaimRef, source: Source): Error {
+  return cliError("conflict", `volume ${name} is not empty`, {
+    place: `persistentvolumeclaim/${name}`,
+    fix:
+      `save its data with \`tri volume export ${name} ${name}.tar -n ${namespace}\`, then overwrite it with ` +
+      `\`tri volume import ${name} ${source.name} -n ${namespace} --replace\``,
   });
 }
 
@@ -100,7 +142,8 @@ export async function exportVolume(claim: ClaimRef, destination: Destination, pr
         (error: Error) => archive.destroy(error),
       );
       async function* entries() {
-        for await (const entry of decode(archive, place, warn)) if (entry.path.split("/")[0] !== STAGING) yield entry;
+        for await (const entry of decode(archive, place, warn))
+          if (entry.path.split("/")[0] !== IMPORT_STAGING) yield entry;
       }
       try {
         await destination.write(metered(entries(), onBytes), warn);

@@ -79,7 +79,7 @@ export function labelsOf(machine: MachineFacts): Record<string, string> {
 }
 
 export function annotationsOf({ localPathRoot, wireguardKey }: MachineFacts): Record<string, string> {
-  return { [LOCAL_PATH_ROOT]: localPathRoot, [WIREGUARD_KEY]: wireguardKey, [AGENT_LEVEL]: "2" };
+  return { [LOCAL_PATH_ROOT]: localPathRoot, [WIREGUARD_KEY]: wireguardKey, [AGENT_LEVEL]: "3" };
 }
 
 /** Builds the node status, preserving transition times and fields set by other writers in `last`. Pure. */

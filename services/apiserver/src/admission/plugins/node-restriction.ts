@@ -8,7 +8,7 @@ import {
   WIREGUARD_KEY,
   groupResource,
 } from "@trireme/api";
-import { AGENT_VOLUME_ANNOTATIONS, LOCAL_PATH_FINALIZER } from "@trireme/extensions";
+import { AGENT_VOLUME_ANNOTATIONS, LOCAL_PATH_FINALIZER, REPLACEMENT_REPORT, actingNode } from "@trireme/extensions";
 import { deepEqual } from "../../registry/equality.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { type User, nodeOf } from "../../request/user.ts";
@@ -150,20 +150,27 @@ function isUnreachable(address: string): boolean {
   return /^(127\.|169\.254\.|0\.0\.0\.0$)/.test(address) || ["::", "::1"].includes(address) || /^fe80:/i.test(address);
 }
 
-/** On its own volumes, a node may only remove the local-path finalizer and set the backup annotations. */
+/**
+ * On its own volumes, a node may only remove the local-path finalizer and set the agent's annotations. On any volume,
+ * it may report on the phase of a replacement that is assigned to it.
+ */
 function mayUpdateVolume(
   node: string,
   next: PersistentVolume | undefined,
   current: PersistentVolume | undefined,
 ): boolean {
-  if (next === undefined || current?.metadata.labels?.[HOSTNAME_LABEL] !== node) return false;
+  if (next === undefined || current === undefined) return false;
+  const isOwn = current.metadata.labels?.[HOSTNAME_LABEL] === node;
+  const writable = [
+    ...(isOwn ? AGENT_VOLUME_ANNOTATIONS : []),
+    ...(actingNode(current) === node ? [REPLACEMENT_REPORT] : []),
+  ];
+  if (writable.length === 0) return false;
   const finalizers = (current.metadata.finalizers ?? []).filter(
-    (one) => one !== LOCAL_PATH_FINALIZER || next.metadata.finalizers?.includes(one),
+    (one) => !isOwn || one !== LOCAL_PATH_FINALIZER || next.metadata.finalizers?.includes(one),
   );
   const of = ({ metadata, spec, status }: PersistentVolume, kept: readonly string[]): object => {
-    const annotations = Object.entries(metadata.annotations ?? {}).filter(
-      ([key]) => !AGENT_VOLUME_ANNOTATIONS.includes(key),
-    );
+    const annotations = Object.entries(metadata.annotations ?? {}).filter(([key]) => !writable.includes(key));
     const { labels, ownerReferences } = metadata;
     return { labels, ownerReferences, annotations: Object.fromEntries(annotations), kept, spec, status };
   };

@@ -1,34 +1,42 @@
-import { BACKUP_REQUEST, MOVE_REQUEST } from "@trireme/extensions";
+import { BACKUP_REQUEST } from "@trireme/extensions";
 import { Command } from "commander";
 import { printLine, printNote } from "../../objects/output.ts";
 import { ignoreForbidden } from "../../objects/scope.ts";
 import { createProgress, formatBytes } from "../../progress.ts";
 import { openDestination, openSource } from "../../volumes/endpoints.ts";
 import { describeVolumes, listVolumes } from "../../volumes/list.ts";
+import { moveClaims, restoreClaims } from "../../volumes/replace.ts";
 import { requestVolumeTask } from "../../volumes/request.ts";
 import { createClaim, defaultNamespace, findVolume } from "../../volumes/resolve.ts";
-import { type RestoreOptions, restoreVolume } from "../../volumes/restore.ts";
+import { describeSnapshots, movedClaims, planRestore, savedClaims } from "../../volumes/restore.ts";
 import { exportVolume, importVolume } from "../../volumes/transfer.ts";
 import { withClient } from "../options/access-options.ts";
+import { confirm } from "../options/confirm.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 
 const HELP = `
-VOLUME is a claim, a service with one volume, or SERVICE:/PATH. It is looked up in the project of
-the current folder. Backups need \`tri backup enable\`. Pods with the claim are restarted after a
-restore or a move. An interrupted command can be repeated.`;
+VOLUME is a claim, a service, or SERVICE:/PATH. It is looked up in the project of the current
+folder. Backups and moves need \`tri backup enable\`. A restore, import or move fills a new folder
+first, and then restarts the pods. \`tri undo\` reverts a restore or an import for a day.`;
 
 const IMPORT_HELP = `
-The volume keeps its data until all of the source has arrived. No pod may use it meanwhile. A
+The volume keeps its data and its pods until all of the source has arrived. A
 missing claim is created. Owners, modes, times and links are kept.`;
 
 const VOLUME = ["<volume>", "a claim, a service, or SERVICE:/PATH"] as const;
+
+interface RestoreOptions extends ScopeOptions {
+  readonly snapshot?: string;
+  readonly node?: string;
+  readonly yes?: boolean;
+}
 
 interface ImportOptions extends ScopeOptions {
   readonly replace?: boolean;
   readonly size?: string;
 }
 
-/** `volume ls`, `import`, `export`, `backup`, `restore` and `move`. */
+/** `volume ls`, `import`, `export`, `backup`, `snapshots`, `restore` and `move`. */
 export function volumeCommand(): Command {
   const command = new Command("volume")
     .description("import, export, back up, restore and move volumes")
@@ -45,39 +53,71 @@ export function volumeCommand(): Command {
       }),
     ),
   );
-  command.addCommand(importCommand()).addCommand(exportCommand());
-  const add = (verb: Command, annotationsOf: (options: Record<string, string | undefined>) => object): void => {
-    command.addCommand(
-      withScope(verb.argument(...VOLUME)).action((word: string, options: ScopeOptions & Record<string, string>) =>
-        withClient(options, async (access) => {
-          const { client, namespace, name } = await findVolume(access, word, options);
-          await requestVolumeTask(client, namespace, name, annotationsOf(options), printLine);
-        }),
-      ),
-    );
-  };
-  add(new Command("backup").description("back up a volume now"), () => ({
-    [BACKUP_REQUEST]: new Date().toISOString(),
-  }));
-  command.addCommand(restoreCommand());
-  add(
-    new Command("move")
-      .description("back up a volume and restore it on another node")
-      .requiredOption("--to <node>", "the destination node"),
-    ({ to }) => ({ [MOVE_REQUEST]: to }),
-  );
+  for (const create of [importCommand, exportCommand, backupCommand, snapshotsCommand, restoreCommand, moveCommand])
+    command.addCommand(create());
   return command;
+}
+
+function backupCommand(): Command {
+  const command = new Command("backup").description("back up a volume now").argument(...VOLUME);
+  return withScope(command).action((word: string, options: ScopeOptions) =>
+    withClient(options, async (access) => {
+      const volume = await findVolume(access, word, { ...options, mayBeSeveral: true });
+      // The backup includes the other volumes of the pod.
+      const { name } = savedClaims(volume)[0]!.metadata;
+      await requestVolumeTask(
+        access.client,
+        volume.namespace,
+        name,
+        { [BACKUP_REQUEST]: new Date().toISOString() },
+        printLine,
+      );
+    }),
+  );
+}
+
+function snapshotsCommand(): Command {
+  const command = new Command("snapshots").description("list the backups of a volume").argument(...VOLUME);
+  return withScope(command).action((word: string, options: ScopeOptions) =>
+    withClient(options, async (access) => {
+      const { claims } = await findVolume(access, word, { ...options, mayBeSeveral: true });
+      process.stdout.write(describeSnapshots(claims, Date.now()));
+    }),
+  );
 }
 
 function restoreCommand(): Command {
   const command = new Command("restore")
-    .description("restore the contents of a volume from a backup")
+    .description("restore a volume, or all volumes of a service, from a backup")
     .argument(...VOLUME)
-    .option("--snapshot <id>", "id of the snapshot", "latest")
+    .option("--snapshot <id>", "id of the snapshot (default: the newest)")
     .option("--node <name>", "the node to restore to (default: the volume's current node)")
-    .option("--replace", "overwrite a volume that is a folder of the machine");
-  return withScope(command).action((word: string, options: ScopeOptions & RestoreOptions) =>
-    withClient(options, async (access) => restoreVolume(await findVolume(access, word, options), options)),
+    .option("-y, --yes", "do not prompt for confirmation");
+  return withScope(command).action((word: string, options: RestoreOptions) =>
+    withClient(options, async (access) => {
+      const volume = await findVolume(access, word, { ...options, mayBeSeveral: true });
+      const claims = savedClaims(volume);
+      const wanted = options.snapshot === "latest" ? undefined : options.snapshot;
+      const { consequence, shown } = planRestore(claims, wanted, Date.now());
+      if (!options.yes) await confirm(consequence);
+      // A backup may finish while the question is open.
+      const snapshot = options.yes ? wanted : shown;
+      const names = claims.map(({ metadata }) => metadata.name);
+      await restoreClaims(access.client, volume.namespace, names, { snapshot, node: options.node }, printLine);
+    }),
+  );
+}
+
+function moveCommand(): Command {
+  const command = new Command("move")
+    .description("move a volume, or all volumes of a service, to another node")
+    .argument(...VOLUME)
+    .requiredOption("--to <node>", "the destination node");
+  return withScope(command).action((word: string, options: ScopeOptions & { readonly to: string }) =>
+    withClient(options, async (access) => {
+      const volume = await findVolume(access, word, { ...options, mayBeSeveral: true });
+      await moveClaims(access.client, volume.namespace, movedClaims(volume), options.to, printLine);
+    }),
   );
 }
 
@@ -97,7 +137,7 @@ function importCommand(): Command {
         await createClaim(volume, options.size);
         printLine(`persistentvolumeclaim/${volume.name} created (${volume.namespace})`);
       }
-      const replace = options.replace ? "data" : "nothing";
+      const replace = options.replace === true;
       const progress = createProgress();
       const bytes = await importVolume(volume, source, { replace, workloads: volume.objects, progress });
       printLine(`volume ${volume.name}: copied ${formatBytes(bytes)} from ${from === "-" ? "stdin" : from}`);

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { errorFrom } from "@trireme/base";
+import { replaceRequestOf } from "@trireme/extensions";
 import { type Change, type Send, type UndoPlan, describeObject, planUndo, readChange, runUndo } from "@trireme/history";
 import { Command, Option } from "commander";
 import { parseMoment } from "../../access/duration.ts";
@@ -18,6 +19,7 @@ import { byObject, changesOf, isChangeId, searchedNamespace, sender } from "../.
 import { selectChange } from "../../history/select.ts";
 import { formatRows, printLine, printNote } from "../../objects/output.ts";
 import type { Scope } from "../../objects/scope.ts";
+import { awaitRequest } from "../../volumes/replace.ts";
 import { count } from "../options/cluster-option.ts";
 import { confirm } from "../options/confirm.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
@@ -44,7 +46,7 @@ An undo reverts one write, or one deletion with its dependents. It is refused if
 since. For a whole release of a compose project, use tri rollback.
 
 Examples:
-  tri undo                    your last change
+  tri undo                    your last change, also a restore or an import of a volume
   tri undo deployment/web     the last change of an object, by any user
   tri undo namespace/shop     a deleted namespace, with its content and its volumes
   tri undo 4711 --dry-run     a change that tri history lists`;
@@ -158,6 +160,11 @@ async function undo(scope: Scope, words: readonly string[], options: HistoryOpti
     if (done === 0) throw cause;
     const outcome = `${done} of ${plan.steps.length} steps are done; \`tri undo ${id}\` runs the others`;
     throw new CliError(problemsOf(errorFrom(cause)), { outcome, cause });
+  }
+  for (const { object, desired } of plan.steps) {
+    const request = desired && object.kind === "PersistentVolumeClaim" && replaceRequestOf(desired);
+    const claim = { client: scope.client, namespace: object.namespace ?? "", name: object.name };
+    if (request) await awaitRequest(claim, request, printLine);
   }
 }
 

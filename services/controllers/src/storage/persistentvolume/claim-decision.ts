@@ -1,12 +1,15 @@
-import type {
-  Namespace,
-  Node,
-  PersistentVolume,
-  PersistentVolumeClaim,
-  PersistentVolumeClaimStatus,
-  Pod,
-  StorageClass,
+import {
+  HOSTNAME_LABEL,
+  type KubeObject,
+  type Namespace,
+  type Node,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type PersistentVolumeClaimStatus,
+  type Pod,
+  type StorageClass,
 } from "@trireme/api";
+import { hostnameOf } from "@trireme/scheduling";
 import type { EventSpec } from "../../shared/context.ts";
 
 /** Annotation that names the provisioner that created a volume. */
@@ -21,6 +24,9 @@ export interface ClaimObserved {
   readonly node: (name: string) => Node | undefined;
   /** The pods that are bound to a node and use the claim. */
   readonly pods: readonly Pod[];
+  /** Returns another claim of the namespace. */
+  readonly sibling?: (name: string) => Pick<ClaimObserved, "claim" | "pods"> | undefined;
+  readonly now?: number;
 }
 
 /** An action for a claim. Updates carry the observed resourceVersion as a precondition. */
@@ -28,8 +34,6 @@ export type ClaimAction =
   | { readonly type: "writeVolume"; readonly volume: PersistentVolume }
   | { readonly type: "writeClaim"; readonly claim: PersistentVolumeClaim }
   | { readonly type: "provision"; readonly volume: PersistentVolume }
-  /** Deletes the PersistentVolume object but keeps its directory on the node. */
-  | { readonly type: "dropVolume"; readonly volume: PersistentVolume }
   /** Deletes a pod, which its controller replaces. */
   | { readonly type: "stopPod"; readonly pod: Pod }
   /** Removes the pvc-protection finalizer once a live list confirms that no pod uses the claim. */
@@ -42,4 +46,19 @@ export interface ClaimDecision {
   readonly event?: EventSpec;
   /** Whether a backup, restore or move is in progress, in which case the claim is requeued shortly. */
   readonly isWaiting?: boolean;
+}
+
+/** Sets annotations, and removes those whose value is undefined. */
+export function withAnnotations<T extends KubeObject>(
+  object: T,
+  changes: Readonly<Record<string, string | undefined>>,
+): T {
+  const merged = Object.entries({ ...object.metadata.annotations, ...changes });
+  const annotations = Object.fromEntries(merged.filter((entry): entry is [string, string] => entry[1] !== undefined));
+  return { ...object, metadata: { ...object.metadata, annotations } };
+}
+
+export function affinityTo(node: Node): NonNullable<PersistentVolume["spec"]["nodeAffinity"]> {
+  const hostname = { key: HOSTNAME_LABEL, operator: "In", values: [hostnameOf(node)] };
+  return { required: { nodeSelectorTerms: [{ matchExpressions: [hostname] }] } };
 }

@@ -13,7 +13,13 @@ import {
   splitKey,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { SETTINGS_CONFIGMAP, clusterSettings, isKeptForUndo, isSettingsConfigMap } from "@trireme/extensions";
+import {
+  SETTINGS_CONFIGMAP,
+  clusterSettings,
+  isKeptForUndo,
+  isSettingsConfigMap,
+  replacementOf,
+} from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { canonical } from "../../shared/canonical.ts";
 import {
@@ -67,6 +73,10 @@ class ClaimController implements ReconcilerSpec {
       this.context.caches.claims.onChange(({ key }) => enqueue(key)),
       this.context.caches.volumes.onChange(({ type, object }) => {
         const { claimRef } = object.spec;
+        for (const name of replacementOf(object)?.volumes ?? []) {
+          const member = this.context.caches.volumes.get("", name)?.spec.claimRef;
+          if (member !== undefined) enqueue(`${member.namespace ?? ""}/${member.name ?? ""}`);
+        }
         if (claimRef !== undefined) enqueue(`${claimRef.namespace ?? ""}/${claimRef.name ?? ""}`);
         else if (type !== "deleted" && object.status?.phase === "Available") pending();
       }),
@@ -91,7 +101,12 @@ class ClaimController implements ReconcilerSpec {
       volumes: this.context.caches.volumes.list(),
       classes: this.context.caches.classes.list(),
       node: (one) => this.context.caches.nodes.get("", one),
-      pods: this.context.caches.pods.byIndex(BY_CLAIM, key).filter((pod) => isUser(pod, claim)),
+      pods: this.usersOf(claim),
+      sibling: (one) => {
+        const other = this.context.caches.claims.get(namespace, one);
+        return other && { claim: other, pods: this.usersOf(other) };
+      },
+      now: this.context.clock.now(),
     });
     let written = claim;
     for (const action of decision.actions) written = (await this.act(key, claim, action)) ?? written;
@@ -103,6 +118,10 @@ class ClaimController implements ReconcilerSpec {
     const after = await api.updateStatus({ ...withKind(PERSISTENTVOLUMECLAIMS, written), status });
     this.expectations.wrote(key, this.context.caches.claims, after);
     return outcome;
+  }
+
+  private usersOf(claim: PersistentVolumeClaim): Pod[] {
+    return this.context.caches.pods.byIndex(BY_CLAIM, keyOf(claim)).filter((pod) => isUser(pod, claim));
   }
 
   /** Executes an action. Returns the updated claim, if any, since the status update needs its resourceVersion. */
@@ -138,14 +157,6 @@ class ClaimController implements ReconcilerSpec {
         this.context.log.info("provisioned volume", { key, volume: name, path: created.spec.local?.path });
         const message = `Successfully provisioned volume ${name}`;
         this.context.events.normal(withKind(PERSISTENTVOLUMECLAIMS, claim), "ProvisioningSucceeded", message);
-        return undefined;
-      }
-      case "dropVolume": {
-        const { name, uid = "" } = action.volume.metadata;
-        // Remove the finalizers first. Otherwise the agent would delete the directory.
-        const finalizers = action.volume.metadata.finalizers ?? [];
-        await removeFinalizers(this.context, PERSISTENTVOLUMES, action.volume, finalizers);
-        await ignoring("NotFound", volumesApi.delete(name, { preconditions: { uid } }));
         return undefined;
       }
       case "stopPod": {

@@ -12,27 +12,34 @@ import {
   LOCAL_PATH_FINALIZER,
   LOCAL_PATH_PROVISIONER,
   LOCAL_PATH_ROOT,
-  MOVED_FROM,
   MOVE_REQUEST,
   RESTORED_FROM,
   RESTORE_REQUEST,
+  VOLUME_HAS_DATA,
   VOLUME_NAMESPACE,
   VOLUME_RELEASED_AT,
   VOLUME_TASK,
   isDiscarded,
   namespaceIdentity,
+  replaceRequestOf,
 } from "@trireme/extensions";
 import {
   BIND_COMPLETED,
   canProvisionOn,
-  hostnameOf,
   storageOf,
   nodeCanAccessVolume,
   volumeSatisfies,
   volumeSuits,
 } from "@trireme/scheduling";
 import type { EventSpec } from "../../shared/context.ts";
-import { type ClaimAction, type ClaimDecision, type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
+import { advanceReplacement } from "./advance-replacement.ts";
+import {
+  type ClaimAction,
+  type ClaimDecision,
+  type ClaimObserved,
+  PROVISIONED_BY,
+  affinityTo,
+} from "./claim-decision.ts";
 import { decideRequests } from "./decide-requests.ts";
 
 /** Finalizer that blocks deletion of a claim while a pod uses it. */
@@ -47,6 +54,9 @@ const NOTHING: ClaimDecision = { actions: [] };
 export function decideClaim(observed: ClaimObserved): ClaimDecision {
   const { claim, classes, pods } = observed;
   if (claim.metadata.deletionTimestamp !== undefined) {
+    const volume = named(observed.volumes, claim.spec.volumeName);
+    const actions = volume && isClaimOf(volume, claim) && advanceReplacement(observed, volume, undefined);
+    if (actions) return { actions, isWaiting: true };
     const isProtected = (claim.metadata.finalizers ?? []).includes(CLAIM_PROTECTION);
     return isProtected && pods.length === 0 ? { actions: [{ type: "unprotect" }] } : NOTHING;
   }
@@ -99,7 +109,7 @@ function checkBinding(observed: ClaimObserved): ClaimDecision {
   }
   const binding = bindTo(claim, volume);
   if (binding.actions.length > 0) return binding;
-  return { ...binding, ...(expansion(claim, volume) ?? decideRequests(observed, volume)) };
+  return expansion(claim, volume) ?? decideRequests(observed, volume, binding);
 }
 
 /** Raises the capacity of a local-path volume to its claim's request. Admission has checked the StorageClass. */
@@ -116,15 +126,22 @@ function expansion({ spec }: PersistentVolumeClaim, volume: PersistentVolume): C
   };
 }
 
-/** Returns the replacement volume for a claim that is being restored to another node. Reuses the old volume's name. */
+/** Returns a volume for a claim that has lost its own and is being restored. Reuses the old volume's name. */
 function restoredVolume({ claim, classes, node }: ClaimObserved): PersistentVolume | undefined {
-  const { [MOVE_REQUEST]: target, [RESTORE_REQUEST]: snapshot } = claim.metadata.annotations ?? {};
+  const target = restoreTargetOf(claim);
   const storageClass = classes.find(({ metadata }) => metadata.name === claim.spec.storageClassName);
   const home = target === undefined ? undefined : node(target);
-  if (snapshot === undefined || home === undefined || storageClass === undefined) return undefined;
+  if (home === undefined || storageClass === undefined) return undefined;
   const { volumeName } = claim.spec;
   const isOwn = volumeName === `pvc-${claim.metadata.uid}` || wasBoundAfterUndo(claim);
   return isOwn ? localPathVolume(claim, storageClass, home, volumeName) : undefined;
+}
+
+/** Returns the node on which a claim without a volume is to be restored. */
+function restoreTargetOf(claim: PersistentVolumeClaim): string | undefined {
+  const request = replaceRequestOf(claim);
+  const { [MOVE_REQUEST]: target, [RESTORE_REQUEST]: snapshot } = claim.metadata.annotations ?? {};
+  return request?.source === "snapshot" ? request.node : snapshot && target;
 }
 
 /** Whether the claim's volume is named after a deleted claim. The status proves the binding, since tenants cannot write it. */
@@ -166,7 +183,7 @@ function bindOrProvision({ claim, volumes, classes, node }: ClaimObserved): Clai
     ...pending,
     event: { type, reason, message },
   });
-  const { [SELECTED_NODE]: selected, [MOVE_REQUEST]: chosen = selected } = claim.metadata.annotations ?? {};
+  const chosen = restoreTargetOf(claim) ?? claim.metadata.annotations?.[SELECTED_NODE];
   const isLate = storageClass?.volumeBindingMode === "WaitForFirstConsumer";
   if (isLate && chosen === undefined) {
     return pendingWith("Normal", "WaitForFirstConsumer", "waiting for first consumer to be created before binding");
@@ -235,8 +252,7 @@ function localPathVolume(
   volumeName = `pvc-${claim.metadata.uid}`,
 ): PersistentVolume {
   const { uid = "", name, namespace = "" } = claim.metadata;
-  const { [MOVED_FROM]: previous, [RESTORE_REQUEST]: snapshot } = claim.metadata.annotations ?? {};
-  const hostname = { key: HOSTNAME_LABEL, operator: "In", values: [hostnameOf(node)] };
+  const snapshot = claim.metadata.annotations?.[RESTORE_REQUEST];
   return {
     apiVersion: "v1",
     kind: "PersistentVolume",
@@ -247,7 +263,7 @@ function localPathVolume(
         [PROVISIONED_BY]: LOCAL_PATH_PROVISIONER,
         // No pod may use the volume before it is restored.
         ...(snapshot === undefined ? {} : { [VOLUME_TASK]: `restore ${snapshot}` }),
-        ...(previous === undefined ? {} : { [MOVED_FROM]: previous }),
+        ...(replaceRequestOf(claim)?.source === "snapshot" && { [VOLUME_HAS_DATA]: "true" }),
       },
       finalizers: [LOCAL_PATH_FINALIZER],
     },
@@ -259,7 +275,7 @@ function localPathVolume(
       storageClassName: storageClass.metadata.name,
       volumeMode: "Filesystem",
       local: { path: `${node.metadata.annotations?.[LOCAL_PATH_ROOT]}/${volumeName}` },
-      nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [hostname] }] } },
+      nodeAffinity: affinityTo(node),
     },
   };
 }

@@ -1,180 +1,233 @@
-import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass } from "@trireme/api";
+import { HOSTNAME_LABEL, type Node, type PersistentVolume, type PersistentVolumeClaim, type Pod } from "@trireme/api";
+import * as x from "@trireme/extensions";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { ClaimDecision } from "./claim-decision.ts";
+import { affinityTo, withAnnotations } from "./claim-decision.ts";
 import { decideClaim } from "./decide-claim.ts";
 
-const UID = "00000000-0000-0000-0000-000000000001";
-const NAME = `pvc-${UID}`;
-const CLASS: StorageClass = {
-  metadata: { name: "local-path" },
-  provisioner: "trireme.dev/local-path",
-  reclaimPolicy: "Delete",
-  volumeBindingMode: "WaitForFirstConsumer",
-};
-const node = (name: string): Node | undefined =>
-  ["n1", "n2"].includes(name)
-    ? {
-        metadata: {
-          name,
-          labels: { "kubernetes.io/hostname": name },
-          annotations: { "trireme.dev/local-path-root": `/${name}` },
-        },
-      }
-    : undefined;
+type Changes = Record<string, string | undefined>;
 
-/** Short names of the annotations. */
-const KEYS: Readonly<Record<string, string>> = {
-  backup: "backup.trireme.dev/request",
-  restore: "backup.trireme.dev/restore",
-  move: "trireme.dev/move-to",
-  task: "trireme.dev/volume-task",
-  done: "trireme.dev/volume-task-done",
-  snapshots: "backup.trireme.dev/snapshots",
-  from: "trireme.dev/moved-from",
-};
-type Short = Readonly<Record<string, string>>;
-const long = (short: Short): Record<string, string> =>
-  Object.fromEntries(Object.entries(short).map(([key, value]) => [KEYS[key]!, value]));
-
-function claim(requests: Short): PersistentVolumeClaim {
-  const annotations = { "pv.kubernetes.io/bind-completed": "yes", ...long(requests) };
-  return {
-    metadata: { name: "data", namespace: "ns", uid: UID, annotations },
-    spec: { accessModes: ["ReadWriteOnce"], storageClassName: "local-path", volumeName: NAME },
-    status: { phase: "Bound" },
-  };
+function nodeNamed(name: string, level = "3"): Node {
+  const annotations = { [x.LOCAL_PATH_ROOT]: `/${name}`, [x.AGENT_LEVEL]: level };
+  return { metadata: { name, annotations }, status: { conditions: [{ type: "Ready", status: "True" }] } };
 }
 
-function volume(on: string, annotations: Short = {}): PersistentVolume {
-  return {
-    metadata: {
-      name: NAME,
-      labels: { "kubernetes.io/hostname": on },
-      annotations: { "pv.kubernetes.io/provisioned-by": "trireme.dev/local-path", ...long(annotations) },
-    },
-    spec: { claimRef: { namespace: "ns", name: "data", uid: UID }, local: { path: `/${on}/${NAME}` } },
-  };
-}
+/** A pod on n1 with the claims `a` and `b`. The controller's decisions are applied at once. */
+class World {
+  readonly nodes = new Map(["n1", "n2"].map((name) => [name, nodeNamed(name)]));
+  readonly claims: Record<string, PersistentVolumeClaim> = {};
+  readonly volumes: Record<string, PersistentVolume> = {};
+  pods: Pod[];
+  ignoresDeletions = false;
 
-function pod(name: string, on: string, state: object, owned = true): Pod {
-  const owner = { apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "s", controller: true };
-  return {
-    metadata: { name, namespace: "ns", ...(owned ? { ownerReferences: [owner] } : {}) },
-    spec: { nodeName: on, containers: [{ name: "c" }] },
-    status: { containerStatuses: [{ name: "c", ready: false, restartCount: 0, image: "", imageID: "", state }] },
-  };
-}
-
-/** Summarizes the actions. */
-function describeActions({ actions }: ClaimDecision): string[] {
-  const shorten = (annotations: Record<string, string> = {}): string =>
-    Object.entries(KEYS)
-      .flatMap(([key, name]) => (annotations[name] === undefined ? [] : [`${key}=${annotations[name]}`]))
-      .join(" ");
-  return actions.map((action) => {
-    if (action.type === "stopPod") return `stop ${action.pod.metadata.name}`;
-    if (action.type === "unprotect") return action.type;
-    const object = action.type === "writeClaim" ? action.claim : action.volume;
-    const on = object.metadata.labels?.["kubernetes.io/hostname"];
-    return [action.type, on, shorten(object.metadata.annotations)].filter(Boolean).join(" ");
-  });
-}
-
-function decide(requests: Short, of: PersistentVolume | undefined, pods: readonly Pod[] = []): string[] {
-  const volumes = of === undefined ? [] : [of];
-  return describeActions(decideClaim({ claim: claim(requests), volumes, classes: [CLASS], node, pods }));
-}
-
-describe("a request to", () => {
-  it("back up a volume is passed to its agent once, and removed when it is completed", () => {
-    expect(decide({}, volume("n1"))).toEqual([]);
-    expect(decide({ backup: "x" }, volume("n1"))).toEqual(["writeVolume n1 task=backup x"]);
-    expect(decide({ backup: "x" }, volume("n1", { task: "backup x" }), [pod("a", "n1", { running: {} })])).toEqual([]);
-    expect(decide({ backup: "x" }, volume("n1", { task: "backup x", done: "backup x" }))).toEqual(["writeClaim"]);
-    expect(decide({}, volume("n1", { task: "backup x", done: "backup x" }))).toEqual(["writeVolume n1"]);
-  });
-
-  it("restore a volume replaces the pods that use it, but not those that wait for it", () => {
-    const restoring = volume("n1", { task: "restore s" });
-    const pods = [
-      pod("uses", "n1", { running: {} }),
-      pod("waits", "n1", { waiting: {} }),
-      pod("elsewhere", "n2", { waiting: {} }),
-      pod("alone", "n1", { running: {} }, false),
-    ];
-    expect(decide({ restore: "s" }, volume("n1"))).toEqual(["writeVolume n1 task=restore s"]);
-    expect(decide({ restore: "s" }, restoring, pods)).toEqual(["stop uses", "stop elsewhere"]);
-    expect(decide({}, restoring)).toEqual([]);
-    expect(decide({ restore: "s" }, volume("n1", { task: "restore s", done: "restore s" }))).toEqual(["writeClaim"]);
-  });
-
-  it("restore a folder of a node only extracts the snapshot, and a request to move it does nothing", () => {
-    const folder = (annotations: Short, mark = "true"): PersistentVolume => {
-      const { metadata, spec } = volume("n1");
-      return {
-        metadata: { ...metadata, annotations: { "backup.trireme.dev/folder": mark, ...long(annotations) } },
-        spec: { claimRef: spec.claimRef!, hostPath: { path: "/home/ada/data" } },
+  constructor() {
+    const ownerReferences = [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "s", controller: true }];
+    this.pods = [{ metadata: { name: "db", uid: "pod", ownerReferences }, spec: { nodeName: "n1", containers: [] } }];
+    for (const name of ["a", "b"]) {
+      const claimRef = { name, namespace: "ns", uid: name };
+      const bound = { "pv.kubernetes.io/bind-completed": "yes" };
+      const annotations = { "pv.kubernetes.io/provisioned-by": x.LOCAL_PATH_PROVISIONER };
+      this.claims[name] = { metadata: { ...claimRef, annotations: bound }, spec: { volumeName: name } };
+      this.volumes[name] = {
+        metadata: { name, annotations, labels: { [HOSTNAME_LABEL]: "n1" } },
+        spec: { claimRef, local: { path: `/n1/${name}` }, nodeAffinity: affinityTo(nodeNamed("n1")) },
       };
+    }
+  }
+
+  annotate(claim: Changes, volume: Changes = {}, name = "a"): this {
+    this.claims[name] = withAnnotations(this.claims[name]!, claim);
+    this.volumes[name] = withAnnotations(this.volumes[name]!, volume);
+    return this;
+  }
+
+  request(request: Partial<x.ReplaceRequest>, name = "a"): this {
+    const text = JSON.stringify({ id: "r", source: "snapshot", others: ["a", "b"], ...request });
+    return this.annotate({ [x.REPLACE_REQUEST]: text }, {}, name);
+  }
+
+  asFolder(name: string): this {
+    const {
+      metadata,
+      spec: { local: _, ...spec },
+    } = this.volumes[name]!;
+    const annotations = { [x.BACKUP_FOLDER]: "true" };
+    this.volumes[name] = {
+      metadata: { ...metadata, annotations },
+      spec: { ...spec, hostPath: { path: "/home/data" } },
     };
-    expect(decide({ backup: "x" }, folder({}))).toEqual(["writeVolume n1 task=backup x"]);
-    expect(decide({ backup: "x" }, folder({}, "false"))).toEqual([]);
-    expect(decide({ restore: "s" }, folder({}))).toEqual(["writeVolume n1 task=extract s"]);
-    expect(decide({ restore: "s" }, folder({ task: "extract s" }), [pod("uses", "n1", { running: {} })])).toEqual([]);
-    expect(decide({}, folder({ task: "extract s" }))).toEqual(["writeVolume n1"]);
-    expect(decide({ restore: "s", move: "n2" }, folder({}))).toEqual([]);
+    return this;
+  }
+
+  reconcile(name: string): void {
+    const sibling = (one: string) => ({ claim: this.claims[one]!, pods: this.pods });
+    const node = (one: string): Node | undefined => this.nodes.get(one);
+    const { actions, status } = decideClaim({
+      ...sibling(name),
+      sibling,
+      node,
+      volumes: Object.values(this.volumes),
+      classes: [],
+    });
+    for (const action of actions) {
+      if (action.type === "writeClaim") this.claims[name] = action.claim;
+      if (action.type === "writeVolume") this.volumes[action.volume.metadata.name] = action.volume;
+      if (action.type === "stopPod" && !this.ignoresDeletions) this.pods = [];
+    }
+    if (status) this.claims[name] = { ...this.claims[name]!, status };
+  }
+
+  report(result: Partial<x.PhaseReport> = {}, name = "a"): this {
+    const volume = this.volumes[name]!;
+    if (!this.nodes.has(x.actingNode(volume) ?? "") || x.phaseReportOf(volume)) return this;
+    const { id, phase } = x.replacementOf(volume)!;
+    return this.annotate({}, { [x.REPLACEMENT_REPORT]: JSON.stringify({ id, phase, ...result }) }, name);
+  }
+
+  /** Runs the controller and the agents until both volumes are in a phase, or nothing is left to do. */
+  run(until = "never"): this {
+    for (let round = 0; round < 60 && !this.phases.every((phase) => phase === until); round++) {
+      for (const name of ["b", "a"]) (this.phases[0] === until ? this : this.report({}, name)).reconcile(name);
+    }
+    return this;
+  }
+
+  get phases(): (string | undefined)[] {
+    return Object.values(this.volumes).map((volume) => x.replacementOf(volume)?.phase);
+  }
+
+  /** The path of each volume, or "blocked". */
+  get paths(): string[] {
+    return Object.values(this.volumes).map((one) =>
+      x.volumeBlockedReason(one) ? "blocked" : (one.spec.local ?? one.spec.hostPath)!.path,
+    );
+  }
+
+  outcome(id = "r", name = "a"): string {
+    expect(x.replaceRequestOf(this.claims[name]!)).toBeUndefined();
+    return Object.values(x.progressOf(this.claims[name]!, id) ?? {}).join(" ");
+  }
+}
+
+const [AT_HOME, MOVED] = [
+  ["/n1/a", "/n1/b"],
+  ["/n2/a", "/n2/b"],
+];
+const MOVE = { source: "move", node: "n2" } as const;
+
+it("passes a backup to the agent, and shows the snapshots on the claim", () => {
+  const world = new World().annotate({ [x.BACKUP_REQUEST]: "x" }).run();
+  expect(x.volumeTaskOf(world.volumes["a"]!)).toEqual({ type: "backup", request: "x" });
+  world.annotate({}, { [x.VOLUME_TASK_DONE]: "backup x", [x.SNAPSHOTS]: "s@1970-01-01T00:00:01Z@5" }).run();
+  expect(x.volumeTaskOf(world.volumes["a"]!)).toBeUndefined();
+  expect(x.snapshotsOfClaim(world.claims["a"]!)).toEqual([{ id: "s", at: 1000, bytes: 5 }]);
+});
+
+describe("a replacement", () => {
+  it.each(["Checking", "Preparing"])("that fails while %s stops no pod", (phase) => {
+    const world = new World().request({}).run(phase).report({ hasFailed: true, message: "no room" }).run();
+    expect([world.outcome(), world.paths, world.pods.length]).toEqual(["Failed no room", AT_HOME, 1]);
   });
 
-  it("move a volume archives it first, then restores it on the other node", () => {
-    const archive = { task: "archive n2", snapshots: "b@2026-12-02T00:00:00Z,a@2026-12-01T00:00:00Z" };
-    const steps = [
-      decide({ move: "n2" }, volume("n1")),
-      decide({ move: "n2" }, volume("n1", archive), [pod("uses", "n1", { running: {} })]),
-      decide({ move: "n2" }, volume("n1", { ...archive, done: "archive n2" })),
-      decide({ move: "n2", restore: "b" }, volume("n1", archive)),
-      decide({ move: "n2", restore: "b", from: "n1" }, undefined),
-      decide({ move: "n2", restore: "b" }, volume("n2", { task: "restore b" }), [pod("old", "n1", { waiting: {} })]),
-      decide({ move: "n2", restore: "b" }, volume("n2", { task: "restore b", done: "restore b" })),
-      decide({}, volume("n2", { task: "restore b", done: "restore b" })),
-    ];
-    expect(steps.flat()).toEqual([
-      "writeVolume n1 task=archive n2",
-      "stop uses",
-      "writeClaim restore=b move=n2 from=n1",
-      `dropVolume n1 task=archive n2 snapshots=${archive.snapshots}`,
-      "provision n2 task=restore b from=n1",
-      "stop old",
-      "writeClaim",
-      "writeVolume n2",
-    ]);
+  it("does not switch before its pods are gone", () => {
+    const world = Object.assign(new World(), { ignoresDeletions: true }).request({}).run();
+    expect([...world.phases, ...world.paths]).toEqual(["Stopping", "Stopping", "blocked", "blocked"]);
+    expect(world.annotate({ [x.REPLACE_REQUEST]: undefined }).run().paths).toEqual(AT_HOME);
+    expect(world.outcome()).toBe("Failed the request was withdrawn");
   });
 
-  it("move a volume to an unknown node is rejected with an event", () => {
-    const unknown = { claim: claim({ move: "n9" }), volumes: [volume("n1")], classes: [CLASS], node, pods: [] };
-    expect(decideClaim(unknown)).toMatchObject({ actions: [], event: { reason: "VolumeRequestFailed" } });
+  it.each(["Checking", "Sending", "Preparing", "Stopping", "SendingChanges", "Confirming", "Switching"])(
+    "returns to the source if the target dies while %s",
+    (phase) => {
+      const world = new World().request(MOVE).run(phase);
+      world.nodes.delete("n2");
+      expect([world.run().outcome(), world.paths]).toEqual(['Failed node "n2" is not available', AT_HOME]);
+    },
+  );
+
+  it("keeps half-switched volumes blocked until a restore completes", () => {
+    const world = new World().request({}).run("Switching");
+    world.nodes.delete("n1");
+    world.run().request({ id: "typo", node: "n2" }).run("Checking").report({ hasFailed: true });
+    expect(world.run().paths).toEqual(["blocked", "blocked"]);
+    expect(world.request({ id: "again", node: "n2" }).run().paths).toEqual(MOVED);
+  });
+
+  it("takes a folder of a machine to another node only after a loss, and not to its old path", () => {
+    const world = new World().asFolder("b");
+    expect(world.request({ node: "n2" }).run().outcome()).toContain("stays there");
+    world.nodes.delete("n1");
+    expect(world.request({ id: "lost", node: "n2" }).run().paths).toEqual(MOVED);
+  });
+
+  it("is undone on the node that keeps the folders", () => {
+    const world = new World().request({ node: "n2" }).run();
+    expect(world.paths).toEqual(MOVED);
+    expect(world.request({ id: "undo", source: "kept", ref: "r" }).run().paths).toEqual(AT_HOME);
+  });
+
+  it("waits for the end of an upload, and fails without its pod", () => {
+    const world = new World().request({ id: "pod", source: "upload", others: [] }).run();
+    expect(world.phases[0]).toBe("Receiving");
+    world.pods = [];
+    expect(world.run().outcome("pod")).toBe("Failed the upload was interrupted");
+  });
+
+  it.each<[string, (world: World) => unknown]>([
+    ["older release", ({ nodes }) => nodes.set("n1", nodeNamed("n1", "2"))],
+    ["no controller would restart", ({ pods }) => Object.assign(pods[0]!.metadata, { ownerReferences: [] })],
+    ["claim b has no volume", ({ volumes }) => Object.assign(volumes["b"]!.spec.claimRef!, { uid: "foreign" })],
+  ])("is refused: %s", (reason, change) => {
+    const world = new World().request({});
+    change(world);
+    expect(world.run().outcome()).toContain(reason);
+    expect(world.pods).toHaveLength(1);
+  });
+
+  it.each([{ id: "../b" }, { ref: "../b/r" }])("is dropped if its names are paths: %j", (request) => {
+    expect(new World().request(request).run().phases).toEqual([undefined, undefined]);
+  });
+
+  it("does not mix with another one, in any order of the steps", () => {
+    const step = fc.tuple(fc.constantFrom("a", "b"), fc.boolean());
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
+        const world = new World().request(MOVE).request({ id: "other" }, "b");
+        for (const [name, isAgent] of steps) {
+          if (isAgent) world.report({}, name);
+          else world.reconcile(name);
+          const ids = Object.values(world.volumes).flatMap((one) => x.activeReplacementOf(one)?.id ?? []);
+          expect(new Set(ids).size).toBeLessThan(2);
+        }
+        expect(world.run().paths).toEqual(world.outcome().startsWith("Done") ? MOVED : AT_HOME);
+        expect(world.outcome() + world.outcome("other", "b")).toContain("Done");
+      }),
+    );
   });
 });
 
-it("drops a volume only after its archive, and completes a move at any pace of the agents", () => {
-  fc.assert(
-    fc.property(fc.array(fc.boolean(), { maxLength: 20 }), fc.boolean(), (agentTurns, hasBackup) => {
-      let current = claim({ move: "n2", ...(hasBackup && { backup: "x" }) });
-      let volumes = [volume("n1", { snapshots: "old@2026-12-01T00:00:00Z" })];
-      const done = new Set<string>();
-      for (const agentRuns of [...agentTurns, ...Array<boolean>(20).fill(true)]) {
-        for (const action of decideClaim({ claim: current, volumes, classes: [CLASS], node, pods: [] }).actions) {
-          if (action.type === "writeClaim") current = action.claim;
-          if (action.type === "dropVolume") expect(done).toContain("archive n2");
-          if ("volume" in action) volumes = action.type === "dropVolume" ? [] : [action.volume];
-        }
-        const annotations = volumes[0]?.metadata.annotations ?? {};
-        const task = annotations[KEYS["task"]!];
-        if (!agentRuns || task === undefined) continue;
-        done.add(task);
-        Object.assign(annotations, long({ done: task, snapshots: "new@2026-12-02T00:00:00Z" }));
-      }
-      expect([...done]).toEqual(["archive n2", "restore new", ...(hasBackup ? ["backup x"] : [])]);
-      expect(current.metadata.annotations).toEqual(claim({}).metadata.annotations);
-    }),
-  );
+describe("a request of release 0.2.0", () => {
+  it("for an unfinished move sends the data again", () => {
+    const old = { [x.MOVE_REQUEST]: "n2", [x.RESTORE_REQUEST]: "0123abcd", [x.MOVED_FROM]: "n1" };
+    const { claims, volumes } = new World().annotate(old, { [x.VOLUME_TASK]: "archive n2" }).run();
+    expect(x.replacementOf(volumes["a"]!)).toMatchObject({ ...MOVE, phase: "Done" });
+    expect(claims["a"]!.metadata).toEqual(new World().claims["a"]!.metadata);
+  });
+
+  it("for an unfinished restore stays with an old agent, and is taken over for a new one", () => {
+    const world = new World().annotate({ [x.RESTORE_REQUEST]: "latest" }, { [x.VOLUME_TASK]: "restore latest" });
+    world.nodes.set("n1", nodeNamed("n1", "2"));
+    expect(world.run().paths[0]).toBe("blocked");
+    world.nodes.set("n1", nodeNamed("n1"));
+    expect([world.run().phases[0], world.paths]).toEqual(["Done", AT_HOME]);
+  });
+
+  it("to extract the snapshot of a folder does not overwrite it", () => {
+    expect(
+      new World()
+        .asFolder("a")
+        .annotate({ [x.RESTORE_REQUEST]: "latest" })
+        .run().phases[0],
+    ).toBeUndefined();
+  });
 });

@@ -1,106 +1,165 @@
-import { HOSTNAME_LABEL, type PersistentVolume, type PersistentVolumeClaim, type Pod } from "@trireme/api";
+import type { PersistentVolume, PersistentVolumeClaim } from "@trireme/api";
 import {
+  BACKED_UP_CONDITION,
   BACKUP_REQUEST,
+  IMPORT_FINGERPRINT,
+  IMPORT_READ_ONLY,
+  IMPORT_STATE,
   LOCAL_PATH_PROVISIONER,
   MOVED_FROM,
   MOVE_REQUEST,
+  REPLACED_CONDITION,
+  REPLACE_REQUEST,
   RESTORE_REQUEST,
+  type ReplaceRequest,
+  type Replacement,
+  SNAPSHOTS,
+  USED_BYTES,
+  VOLUME_HAS_DATA,
   VOLUME_TASK,
   VOLUME_TASK_DONE,
   isVolumeTaskDone,
+  phaseRule,
+  progressOf,
+  replaceRequestOf,
+  replacementOf,
   savedFolderOf,
-  snapshotsOf,
   volumeTaskOf,
 } from "@trireme/extensions";
-import { hostnameOf } from "@trireme/scheduling";
-import { controllerOf } from "../../shared/ownership.ts";
-import { type ClaimAction, type ClaimDecision, type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
+import { advanceReplacement, record } from "./advance-replacement.ts";
+import { type ClaimDecision, type ClaimObserved, PROVISIONED_BY, withAnnotations } from "./claim-decision.ts";
+import { hasOldAgent, isAvailable, nodeOf, startReplacement } from "./start-replacement.ts";
+
+type Changes = Readonly<Record<string, string | undefined>>;
+
+interface Step extends Partial<ClaimDecision> {
+  /** The new content of the claim's condition. */
+  readonly progress?: Pick<Replacement, "id" | "phase" | "message"> | undefined;
+}
+
+const NO_OLD_REQUEST = { [RESTORE_REQUEST]: undefined, [MOVE_REQUEST]: undefined, [MOVED_FROM]: undefined };
+const NO_TASK = { [VOLUME_TASK]: undefined, [VOLUME_TASK_DONE]: undefined };
 
 /**
- * Handles the backup, restore and move request annotations on a bound claim. Each request becomes a task annotation on
- * the volume, which the node's agent executes. The request is removed on completion.
- *
- * A move is an archive (a final backup with the pods stopped) followed by a restore on the target node. A volume's node
- * is immutable, so the volume is recreated under the same name. The old directory is deleted after the restore.
- *
- * A folder of a node belongs to its user and is never replaced. Its snapshot is extracted to another place.
+ * Handles the requests in the annotations of a bound claim, and removes each when it has ended. The conditions show
+ * the progress and the snapshots to users who cannot read the volume.
  */
-export function decideRequests({ claim, node, pods }: ClaimObserved, volume: PersistentVolume): Partial<ClaimDecision> {
-  const annotations = claim.metadata.annotations ?? {};
-  const { [BACKUP_REQUEST]: backup, [RESTORE_REQUEST]: snapshot, [MOVE_REQUEST]: target } = annotations;
-  const here = volume.metadata.labels?.[HOSTNAME_LABEL] ?? "";
-  const isRequested = [backup, snapshot, target].some((request) => request !== undefined);
-  if (!isRequested) {
-    // An unfinished restore cannot be cancelled: the volume may be empty.
-    const task = volumeTaskOf(volume);
-    const isKept = task === undefined || (task.type === "restore" && !isVolumeTaskDone(volume));
-    return isKept ? {} : setTask(volume, undefined);
+export function decideRequests(observed: ClaimObserved, volume: PersistentVolume, bound: ClaimDecision): ClaimDecision {
+  const { claim } = observed;
+  const { progress, ...step } =
+    convertOldRequest(observed, volume) ??
+    replace(observed, volume) ??
+    copyUsage(claim, volume) ??
+    backUp(claim, volume);
+  const snapshots = volume.metadata.annotations?.[SNAPSHOTS];
+  const conditions = [
+    ...(snapshots ? [{ type: BACKED_UP_CONDITION, status: "True", message: snapshots }] : []),
+    ...(progress
+      ? [conditionOf(progress)]
+      : (claim.status?.conditions?.filter(({ type }) => type === REPLACED_CONDITION) ?? [])),
+  ];
+  return { ...bound, ...step, status: { ...bound.status, ...(conditions.length > 0 && { conditions }) } };
+}
+
+function conditionOf({ id, phase, message }: NonNullable<Step["progress"]>) {
+  const text = phase === "Done" || phase === "Failed" ? message : phaseRule(phase).text;
+  const status = phase === "Done" ? "True" : "False";
+  return { type: REPLACED_CONDITION, status, reason: phase, message: `${id}: ${text}` };
+}
+
+function replace(observed: ClaimObserved, volume: PersistentVolume): Step | undefined {
+  const { claim, pods } = observed;
+  const [request, current] = [replaceRequestOf(claim), replacementOf(volume)];
+  const actions = advanceReplacement(observed, volume, request);
+  const hasEnded = current?.phase === "Done" || current?.phase === "Failed";
+  if (actions !== undefined) return { actions, isWaiting: true, progress: hasEnded ? undefined : current };
+  if (hasEnded && (progressOf(claim, current.id)?.phase ?? current.phase) !== current.phase)
+    return { progress: current };
+  if (request === undefined) {
+    if (claim.metadata.annotations?.[REPLACE_REQUEST] === undefined) return undefined;
+    return end(observed, undefined, false, `the annotation ${REPLACE_REQUEST} is malformed`);
   }
-  const isFolder = savedFolderOf(volume) !== undefined;
-  if (isFolder && target !== undefined) return failed("a folder of a node cannot be moved");
-  if (!isFolder && volume.metadata.annotations?.[PROVISIONED_BY] !== LOCAL_PATH_PROVISIONER) {
-    return failed("only local-path volumes can be backed up, restored and moved");
-  }
-  const stops = pods.filter((pod) => mustStop(pod, here)).map((pod) => ({ type: "stopPod", pod }) as const);
-  const run = (
-    task: string,
-    whenDone: () => Partial<ClaimDecision>,
-    needsPodsStopped = true,
-  ): Partial<ClaimDecision> => {
-    if (volume.metadata.annotations?.[VOLUME_TASK] !== task) return setTask(volume, task);
-    if (isVolumeTaskDone(volume)) return whenDone();
-    return needsPodsStopped ? { actions: stops, isWaiting: true } : {};
+  const { id, source } = request;
+  const shown = progressOf(claim, id);
+  if (shown?.phase === "Done" || shown?.phase === "Failed")
+    return end(observed, request, shown.phase === "Done", shown.text);
+  if (current?.id === id) return { progress: current };
+  if (source === "upload" && !pods.some(({ metadata }) => metadata.uid === id))
+    return { ...backUp(claim, volume), isWaiting: true };
+  const started = startReplacement(observed, volume, request);
+  if (typeof started === "string") return { progress: { id, phase: "Failed", message: started } };
+  return started.phase === "Done" ? { progress: started } : { actions: [record(observed, volume, started)] };
+}
+
+/** Removes a request whose outcome the claim's condition already has. */
+function end(
+  { claim, pods }: ClaimObserved,
+  request: ReplaceRequest | undefined,
+  isDone: boolean,
+  message: string,
+): Step {
+  const isImported = request?.source === "upload";
+  const isFilled = isImported || (request?.source === "snapshot" && claim.metadata.annotations?.[IMPORT_STATE]);
+  const { actions = [] } = annotateClaim(claim, {
+    ...NO_OLD_REQUEST,
+    [REPLACE_REQUEST]: undefined,
+    ...(isDone && isFilled && { [IMPORT_STATE]: "complete" }),
+    ...(isDone && isImported && { [IMPORT_FINGERPRINT]: undefined, [IMPORT_READ_ONLY]: undefined }),
+  });
+  const receivers = pods.filter(({ metadata }) => isImported && metadata.uid === request.id);
+  return {
+    actions: [...receivers.map((pod) => ({ type: "stopPod", pod }) as const), ...actions],
+    ...(isDone ? { event: { type: "Normal", reason: "VolumeRestored", message } } : warning(message)),
   };
-  if (target !== undefined && target !== here) {
-    const home = node(target);
-    if (home === undefined || hostnameOf(home) !== target) return failed(`node "${target}" does not exist`);
-    if (snapshot !== undefined) return { actions: [{ type: "dropVolume", volume }], isWaiting: true };
-    return run(`archive ${target}`, () => {
-      const [last] = snapshotsOf(volume);
-      return last === undefined
-        ? failed("the volume has no snapshot")
-        : annotate(claim, { [RESTORE_REQUEST]: last.id, [MOVED_FROM]: here });
-    });
+}
+
+/** Takes over the restores and moves of release 0.2.0. Its client waits until their annotations are removed. */
+function convertOldRequest(observed: ClaimObserved, volume: PersistentVolume): Step | undefined {
+  const { claim } = observed;
+  const { annotations = {}, resourceVersion } = claim.metadata;
+  const { [RESTORE_REQUEST]: snapshot, [MOVE_REQUEST]: node } = annotations;
+  const [task, here] = [volumeTaskOf(volume), nodeOf(volume)];
+  if (task !== undefined && task.type !== "backup") {
+    if (task.type !== "restore") return annotateVolume(volume, NO_TASK);
+    const isDone = isVolumeTaskDone(volume);
+    if (isDone && snapshot !== undefined) return annotateClaim(claim, NO_OLD_REQUEST);
+    if (!isDone && isAvailable(observed, here) && hasOldAgent(observed, here)) return { isWaiting: true };
+    return annotateVolume(volume, { ...NO_TASK, [MOVED_FROM]: undefined, [VOLUME_HAS_DATA]: "true" });
   }
-  const completed = { [RESTORE_REQUEST]: undefined, [MOVE_REQUEST]: undefined, [MOVED_FROM]: undefined };
-  if (snapshot !== undefined)
-    return run(`${isFolder ? "extract" : "restore"} ${snapshot}`, () => annotate(claim, completed), !isFolder);
-  if (target !== undefined) return annotate(claim, completed);
-  return run(`backup ${backup}`, () => annotate(claim, { [BACKUP_REQUEST]: undefined }), false);
+  if ((snapshot ?? node) === undefined || annotations[REPLACE_REQUEST] !== undefined) return undefined;
+  // For a folder of a machine, that request did not mean to overwrite it.
+  if (volume.spec.hostPath !== undefined) return end(observed, undefined, false, "this request needs a newer `tri`");
+  // The pods may have run since the snapshot of an unfinished move.
+  const isMove = snapshot === undefined || annotations[MOVED_FROM] === here;
+  const ref = isMove || snapshot === "latest" ? undefined : snapshot;
+  const request: ReplaceRequest = { id: `v${resourceVersion}`, source: isMove ? "move" : "snapshot", ref, node };
+  return annotateClaim(claim, { [REPLACE_REQUEST]: JSON.stringify(request) });
 }
 
-/**
- * Whether a pod must be deleted before its volume can be archived or restored: either it is using the volume, or it is
- * stuck on another node. Its replacement waits on the volume's node. Pods without a controller would not be recreated,
- * so the user must delete them.
- */
-function mustStop(pod: Pod, volumeNode: string): boolean {
-  if (pod.metadata.deletionTimestamp !== undefined || controllerOf(pod) === undefined) return false;
-  const { containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};
-  const hasStarted = [...initContainerStatuses, ...containerStatuses].some(({ state }) => state?.waiting === undefined);
-  return hasStarted || pod.spec.nodeName !== volumeNode;
+function copyUsage(claim: PersistentVolumeClaim, { metadata }: PersistentVolume): Step | undefined {
+  const used = metadata.annotations?.[USED_BYTES];
+  return used === claim.metadata.annotations?.[USED_BYTES] ? undefined : annotateClaim(claim, { [USED_BYTES]: used });
 }
 
-function failed(message: string): Partial<ClaimDecision> {
+/** Passes a request for a backup to the volume's agent. */
+function backUp(claim: PersistentVolumeClaim, volume: PersistentVolume): Step {
+  const request = claim.metadata.annotations?.[BACKUP_REQUEST];
+  const { [PROVISIONED_BY]: provisioner, [VOLUME_TASK]: task } = volume.metadata.annotations ?? {};
+  if (request === undefined) return task === undefined ? {} : annotateVolume(volume, NO_TASK);
+  if (savedFolderOf(volume) === undefined && provisioner !== LOCAL_PATH_PROVISIONER)
+    return warning("only local-path volumes can be backed up");
+  if (task !== `backup ${request}`) return annotateVolume(volume, { ...NO_TASK, [VOLUME_TASK]: `backup ${request}` });
+  return isVolumeTaskDone(volume) ? annotateClaim(claim, { [BACKUP_REQUEST]: undefined }) : {};
+}
+
+function warning(message: string): Step {
   return { event: { type: "Warning", reason: "VolumeRequestFailed", message } };
 }
 
-function setTask(volume: PersistentVolume, task: string | undefined): Partial<ClaimDecision> {
-  const changed = withAnnotations(volume, { [VOLUME_TASK]: task, [VOLUME_TASK_DONE]: undefined });
-  return { actions: [{ type: "writeVolume", volume: changed }], isWaiting: true };
+function annotateVolume(volume: PersistentVolume, changes: Changes): Step {
+  return { actions: [{ type: "writeVolume", volume: withAnnotations(volume, changes) }], isWaiting: true };
 }
 
-function annotate(claim: PersistentVolumeClaim, changes: Readonly<Record<string, string | undefined>>) {
-  const actions: ClaimAction[] = [{ type: "writeClaim", claim: withAnnotations(claim, changes) }];
-  return { actions, isWaiting: true };
-}
-
-/** Sets annotations, and removes those whose value is undefined. */
-function withAnnotations<T extends { metadata: { annotations?: Record<string, string> } }>(
-  object: T,
-  changes: Readonly<Record<string, string | undefined>>,
-): T {
-  const merged = Object.entries({ ...object.metadata.annotations, ...changes });
-  const annotations = Object.fromEntries(merged.filter((entry): entry is [string, string] => entry[1] !== undefined));
-  return { ...object, metadata: { ...object.metadata, annotations } };
+function annotateClaim(claim: PersistentVolumeClaim, changes: Changes): Step {
+  return { actions: [{ type: "writeClaim", claim: withAnnotations(claim, changes) }], isWaiting: true };
 }

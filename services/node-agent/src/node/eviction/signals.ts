@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { statfs } from "node:fs/promises";
-import type { Signals } from "./pressure.ts";
+import { type ClusterSettings, type EvictionSignal, evictionThresholds } from "@trireme/extensions";
+import { type Signals, shortagesOf } from "./pressure.ts";
 
 /** Reads the node's eviction signals, omitting any that are unavailable. `dir` is a path on nodefs. */
 export async function readSignals(dir: string): Promise<Signals> {
@@ -25,6 +26,18 @@ export async function readSignals(dir: string): Promise<Signals> {
   return Object.fromEntries(
     Object.entries(all).filter(([, { available, capacity }]) => Number.isFinite(available) && capacity > 0),
   );
+}
+
+/** Returns the free space of the disk of `dir` below which the node evicts pods. */
+export async function diskThresholds(
+  dir: string,
+  settings: ClusterSettings,
+): Promise<{ bytes: number; inodes: number }> {
+  const { blocks, bsize, files } = await statfs(dir);
+  const thresholds = evictionThresholds(settings["nodes.eviction-hard"]);
+  const of = (signal: EvictionSignal, capacity: number): number =>
+    shortagesOf(thresholds, { [signal]: { available: 0, capacity } })[0]?.threshold ?? 0;
+  return { bytes: of("nodefs.available", blocks * bsize), inodes: of("nodefs.inodesFree", files) };
 }
 
 /** Synchronous, because procfs does not block and each asynchronous read takes five trips to the thread pool. */

@@ -1,4 +1,4 @@
-import { lstat, mkdir, chmod, stat } from "node:fs/promises";
+import { lstat, mkdir, chmod, realpath, stat } from "node:fs/promises";
 import { join } from "node:path";
 import {
   HOSTNAME_LABEL,
@@ -12,8 +12,16 @@ import {
 import { TriremeError, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
-import { LOCAL_PATH_PROVISIONER, volumeBlockedReason } from "@trireme/extensions";
+import {
+  LOCAL_PATH_PROVISIONER,
+  UPLOAD_FOR,
+  hasHadData,
+  isPinnedElsewhere,
+  replacementOf,
+  volumeBlockedReason,
+} from "@trireme/extensions";
 import { foreignClaimProblem, isBound, nodeCanAccessVolume } from "@trireme/scheduling";
+import { isInside } from "./folders.ts";
 
 /** Resolves PersistentVolumeClaims to their bound PersistentVolumes. */
 export interface ClaimSource {
@@ -61,7 +69,7 @@ export class ApiClaimSource implements ClaimSource {
       throw failed(`PV "${volume.metadata.name}" is bound to another claim: ${claimRef?.namespace}/${claimRef?.name}`);
     }
     const blocked = volumeBlockedReason(volume);
-    if (blocked !== undefined) throw failed(blocked);
+    if (blocked !== undefined && pod.metadata.annotations?.[UPLOAD_FOR] !== name) throw failed(blocked);
     const node = this.node();
     if (node !== undefined && !nodeCanAccessVolume(volume, node)) {
       throw failed(`MountVolume.NodeAffinity check failed for volume "${volume.metadata.name}"`);
@@ -102,4 +110,36 @@ export async function existingLocalPath(path: string): Promise<string> {
   const found = await stat(path).catch(() => undefined);
   if (found === undefined) throw new TriremeError("NotFound", `path "${path}" does not exist on this node`);
   return path;
+}
+
+/** Throws if the folder of a volume with data is missing. A database would initialize an empty one. */
+export async function checkNotMissing(volume: PersistentVolume, path: string): Promise<void> {
+  if (!hasHadData(volume) || (await lstat(path).catch(() => undefined)) !== undefined) return;
+  const { name, namespace } = volume.spec.claimRef ?? {};
+  const fix = `run \`tri volume restore ${name} -n ${namespace}\`, or start empty with \`mkdir -p -m 777 ${path}\``;
+  throw new TriremeError("NotFound", `the volume has had data, but ${path} is missing on its node: ${fix}`);
+}
+
+/** Throws if a path is part of a volume that this node may be switching or sending. */
+export function checkNotBlocked(path: string, volumes: readonly PersistentVolume[], node: string): void {
+  for (const volume of volumes) {
+    const folder = (volume.spec.hostPath ?? volume.spec.local)?.path;
+    const reason = folder && isInside(path, folder) && !isPinnedElsewhere(volume, node) && volumeBlockedReason(volume);
+    if (reason) throw new TriremeError("Conflict", reason);
+  }
+}
+
+/** The entry of a workspace that the pod of an import mounts. */
+export const UPLOAD = "upload";
+
+/** Returns the folder in which a replacement prepares and keeps data. No volume's name begins with `_`. */
+export function workspacePath(root: string, volume: string, id: string): string {
+  return join(root, "_replaced", volume, id);
+}
+
+/** Returns the folder that the pod of an import mounts in place of the volume. */
+export async function uploadPath(root: string, volume: PersistentVolume, { metadata }: Pod): Promise<string> {
+  const { id = "", phase } = replacementOf(volume) ?? {};
+  if (id !== metadata.uid || phase !== "Receiving") throw new TriremeError("NotFound", "the import has not started");
+  return realpath(join(workspacePath(root, volume.metadata.name, id), UPLOAD));
 }

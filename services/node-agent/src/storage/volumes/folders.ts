@@ -12,7 +12,7 @@ export interface Folder {
   readonly outer: string | undefined;
 }
 
-const isInside = (path: string, folder: string): boolean => join(path, "/").startsWith(join(folder, "/"));
+export const isInside = (path: string, folder: string): boolean => join(path, "/").startsWith(join(folder, "/"));
 
 /**
  * Resolves the symlinks in a volume's path, which need not exist. A symlink inside of one of `volumes` may have been

@@ -1,16 +1,9 @@
 import { lstat } from "node:fs/promises";
-import { join } from "node:path";
 import { HOSTNAME_LABEL, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
 import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
-import {
-  LOCAL_PATH_FINALIZER,
-  MOVED_FROM,
-  VOLUME_DISCARDED,
-  isKeptForUndo,
-  volumeBlockedReason,
-} from "@trireme/extensions";
+import { LOCAL_PATH_FINALIZER, VOLUME_DISCARDED, isKeptForUndo } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "./claims.ts";
 import { diskUsage } from "./disk-usage.ts";
@@ -35,16 +28,11 @@ export interface ReclaimerOptions {
 
 /**
  * Decides how to reclaim a volume. `remove` deletes the directory and the local-path finalizer; `release` removes only
- * the finalizer. Both wait until the pv-protection finalizer is gone, which follows deletion of the claim. `discard`
- * deletes the leftover directory of a volume that has been restored on another node. Pure.
+ * the finalizer. Both wait until the pv-protection finalizer is gone, which follows deletion of the claim. Pure.
  */
-export function reclaimStep(volume: PersistentVolume, node: string): "nothing" | "release" | "remove" | "discard" {
-  const { annotations, labels, deletionTimestamp, finalizers = [], name } = volume.metadata;
-  if (labels?.[HOSTNAME_LABEL] !== node) {
-    const hasMoved = annotations?.[MOVED_FROM] === node && /^pvc-[0-9a-f-]{36}$/.test(name);
-    return hasMoved && volumeBlockedReason(volume) === undefined ? "discard" : "nothing";
-  }
-  if (deletionTimestamp === undefined) return "nothing";
+export function reclaimStep(volume: PersistentVolume, node: string): "nothing" | "release" | "remove" {
+  const { labels, deletionTimestamp, finalizers = [] } = volume.metadata;
+  if (labels?.[HOSTNAME_LABEL] !== node || deletionTimestamp === undefined) return "nothing";
   if (!finalizers.includes(LOCAL_PATH_FINALIZER) || finalizers.includes(VOLUME_PROTECTION)) return "nothing";
   return volume.spec.persistentVolumeReclaimPolicy === "Delete" ? "remove" : "release";
 }
@@ -130,7 +118,6 @@ export class Reclaimer {
   private async reclaim(volume: PersistentVolume): Promise<void> {
     const { client, localPathRoot, log, node } = this.options;
     const { name, uid, resourceVersion, finalizers = [] } = volume.metadata;
-    if (reclaimStep(volume, node) === "discard") return this.removeDirectory(join(localPathRoot, name));
     const path = localPathOf(volume, localPathRoot, node);
     if (path !== undefined && reclaimStep(volume, node) === "remove") await this.removeDirectory(path);
     const remaining = finalizers.filter((finalizer) => finalizer !== LOCAL_PATH_FINALIZER);

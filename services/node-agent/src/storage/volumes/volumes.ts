@@ -5,10 +5,8 @@ import {
   mkdir,
   open,
   readdir,
-  readlink,
   rm,
   stat,
-  symlink,
   unlink,
   writeFile as write,
 } from "node:fs/promises";
@@ -16,15 +14,24 @@ import { dirname, join } from "node:path";
 import type { Container, PersistentVolume, Pod, Volume } from "@trireme/api";
 import { parseQuantity } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { UPLOAD_FOR } from "@trireme/extensions";
 import { mapLogPath } from "@trireme/machine";
 import { claimNameOf } from "@trireme/scheduling";
 import type { EnvironmentSources, KeyValues } from "../../model/spec/environment.ts";
 import { subPathOf } from "../../model/spec/cri-config.ts";
 import { isWritten, writeAtomically } from "./atomic-files.ts";
+import { CLAIMS, FOLDERS, ifAbsent, linksOf, readClaimLink, writeLink } from "./claim-links.ts";
 import type { ClaimSource } from "./claims.ts";
-import { existingLocalPath, localPathOf, makeLocalPath } from "./claims.ts";
+import {
+  checkNotBlocked,
+  checkNotMissing,
+  existingLocalPath,
+  localPathOf,
+  makeLocalPath,
+  uploadPath,
+} from "./claims.ts";
 import type { ConfigSource } from "../../cluster/config-source.ts";
-import { createFile, openFolder, resolveFolder } from "./folders.ts";
+import { createFile, isInside, openFolder, resolveFolder } from "./folders.ts";
 import { hostPath } from "./host-path.ts";
 import { MemoryBudget } from "./memory-budget.ts";
 import { bindDescriptor, mountTmpfs, removeTree, unmountAll } from "./mounts.ts";
@@ -153,11 +160,19 @@ export class Volumes {
   /** Returns the paths of the persistent volumes used by pods that have not been cleaned up yet. */
   async pathsInUse(): Promise<ReadonlySet<string>> {
     const paths = new Set<string>();
-    for (const uid of await this.uids()) {
-      const links = join(this.options.root, uid, CLAIMS);
-      for (const name of await readdir(links).catch(ifAbsent([]))) paths.add(await readlink(join(links, name)));
-    }
+    for (const uid of await this.uids()) for (const path of await linksOf(this.dirOf(uid), CLAIMS)) paths.add(path);
     return paths;
+  }
+
+  /** Returns the uids of the pods that use a path or a part of it through a claim, until they are cleaned up. */
+  async usersOf(path: string): Promise<string[]> {
+    const real = (await resolveFolder(path, [])).path;
+    const users = [];
+    for (const uid of await this.uids()) {
+      const links = [...(await linksOf(this.dirOf(uid), FOLDERS)), ...(await linksOf(this.dirOf(uid), CLAIMS))];
+      if (links.some((one) => isInside(one, real))) users.push(uid);
+    }
+    return users;
   }
 
   /** Returns the host path of a pod's PVC-backed volume, or undefined if it has not been prepared. */
@@ -268,11 +283,26 @@ export class Volumes {
       // With no apiserver available, reuse the recorded path. A volume that is in use cannot have been deleted.
       const known = isUnavailable(error) ? await readClaimLink(dir, name) : undefined;
       if (known === undefined) throw error;
-      return known;
+      // The runtime would create a missing folder.
+      return existingLocalPath(known);
     }
+    if (pod.metadata.annotations?.[UPLOAD_FOR] === claim) return uploadPath(this.options.localPathRoot, volume, pod);
+    await this.register(volume, dir, name);
     const path = await this.persistentPath(volume, dir, name);
     if (volume.spec.hostPath === undefined && !readOnly) await setGroup(pod, path);
     return path;
+  }
+
+  /** Makes the pod one of the {@link usersOf} a volume. A switch either finds the link, or the last check fails. */
+  private async register(volume: PersistentVolume, dir: string, name: string): Promise<void> {
+    const { claims, node } = this.options;
+    const path = (volume.spec.hostPath ?? volume.spec.local)?.path;
+    if (path === undefined) return;
+    const all = await claims.volumes();
+    checkNotBlocked(path, all, node);
+    await checkNotMissing(volume, path);
+    await writeLink(dir, FOLDERS, name, (await resolveFolder(path, all)).path);
+    checkNotBlocked(path, await claims.volumes(), node);
   }
 
   /** Returns a persistent volume's host path. Links it first, so that {@link pathsInUse} sees the volume. */
@@ -286,7 +316,7 @@ export class Volumes {
     }
     const own = localPathOf(volume, this.options.localPathRoot, this.options.node);
     const path = own ?? (await bindIfNested(local.path, "Directory", await claims.volumes(), target));
-    await writeClaimLink(dir, name, path);
+    await writeLink(dir, CLAIMS, name, path);
     if (own === undefined) return existingLocalPath(path);
     await makeLocalPath(own);
     await limitSize(own, parseQuantity(volume.spec.capacity?.["storage"] ?? "0").value);
@@ -316,20 +346,6 @@ export class Volumes {
       if (gid !== undefined) await giveToGroup(fresh, gid, { readOnly: true });
     });
   }
-}
-
-/** Pod subdirectory that holds a symlink to each of the pod's persistent volumes. */
-const CLAIMS = "claims";
-
-async function writeClaimLink(dir: string, volume: string, path: string): Promise<void> {
-  const link = join(dir, CLAIMS, volume);
-  await mkdir(dirname(link), { recursive: true });
-  await rm(link, { force: true });
-  await symlink(path, link);
-}
-
-function readClaimLink(dir: string, volume: string): Promise<string | undefined> {
-  return readlink(join(dir, CLAIMS, volume)).catch(ifAbsent(undefined));
 }
 
 /** Whether the error means that no apiserver was reachable, as opposed to the object not existing. */
@@ -410,15 +426,4 @@ async function emptyDir(dir: string, inMemory: boolean, sizeLimit: string | unde
 async function directoriesIn(dir: string): Promise<string[]> {
   const entries = await readdir(dir, { withFileTypes: true }).catch(ifAbsent([]));
   return entries.filter((entry) => entry.isDirectory()).map((entry) => entry.name);
-}
-
-/**
- * Returns an error handler that maps ENOENT to `value`. Other errors are rethrown, because treating an unreadable
- * directory as empty could delete data in use.
- */
-function ifAbsent<T>(value: T): (error: NodeJS.ErrnoException) => T {
-  return (error) => {
-    if (error.code !== "ENOENT") throw error;
-    return value;
-  };
 }

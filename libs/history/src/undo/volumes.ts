@@ -1,0 +1,31 @@
+/** Decides the undo of a restore or an import, which changed the data of volumes and not their objects. */
+import type { KubeObject } from "@trireme/api";
+import { REPLACE_REQUEST, type ReplaceRequest, replaceRequestOf } from "@trireme/extensions";
+import type { ChangeObjects } from "../changes.ts";
+import { withField } from "./fields.ts";
+import { type Decision, refusal } from "./revert.ts";
+import { builtInKind, describeObject, desiredState } from "./state.ts";
+
+/** Returns a request for the folders that the change has replaced, or undefined if it is another kind of change. */
+export function decideVolumeUndo({ change, before, after }: ChangeObjects, live?: KubeObject): Decision | undefined {
+  if (!before || !after || !live || builtInKind(live) !== "PersistentVolumeClaim") return undefined;
+  if (before.metadata.annotations?.[REPLACE_REQUEST] === after.metadata.annotations?.[REPLACE_REQUEST])
+    return undefined;
+  // Reverting the removal of a request would run it again.
+  const done = replaceRequestOf(after) ?? replaceRequestOf(before);
+  if (done === undefined) return undefined;
+  const name = describeObject(change.object);
+  if (replaceRequestOf(live) !== undefined) return refusal(`${name} is busy with a restore, import or move.`);
+  if (done.source === "move") return refusal(`A move changes no data. To move ${name} back, use tri volume move.`);
+  const { uid = "", resourceVersion } = live.metadata;
+  const request: ReplaceRequest = { id: `undo-${resourceVersion}`, source: "kept", ref: done.id, others: done.others };
+  const current = desiredState(live);
+  const desired = withField(current, ["metadata", "annotations", REPLACE_REQUEST], JSON.stringify(request));
+  const volumes = [live.metadata.name, ...(done.others ?? [])].join(", ");
+  const loss = `The data of ${volumes} returns to its state before this change, and the pods restart. The present data is kept for a day.`;
+  return {
+    steps: [{ verb: "update", object: { ...change.object, uid }, current, desired }],
+    losses: [loss],
+    conflicts: [],
+  };
+}

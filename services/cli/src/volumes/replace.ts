@@ -1,0 +1,161 @@
+/** Requests the replacement of volumes, and follows it. The cluster completes a request without its client. */
+import { randomUUID } from "node:crypto";
+import { PERSISTENTVOLUMECLAIMS, PODS, type PersistentVolumeClaim, type Pod, isPodTerminal } from "@trireme/api";
+import { hasCode } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { COPY_LABEL, REPLACE_REQUEST, type ReplaceRequest, progressOf, replaceRequestOf } from "@trireme/extensions";
+import { cliError } from "../errors/problem.ts";
+import { waitFor } from "../objects/follow.ts";
+import { printable } from "../objects/output.ts";
+
+interface Claim {
+  readonly client: ApiClient;
+  readonly namespace: string;
+  readonly name: string;
+}
+
+type Print = (line: string) => void;
+
+/** How long the controller may take to accept a request. That of an older release ignores it. */
+const ACCEPT_TIMEOUT_MS = 60_000;
+/** Attempts of a write that races with updates of the claim's status. */
+const MAX_ATTEMPTS = 20;
+
+const apiOf = ({ client, namespace }: Claim) =>
+  client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
+const placeOf = ({ name }: Claim): string => `persistentvolumeclaim/${name}`;
+
+/** Restores claims from one instant: that of `snapshot`, or the newest one that the repository has of all of them. */
+export function restoreClaims(
+  client: ApiClient,
+  namespace: string,
+  [name = "", ...others]: readonly string[],
+  { node, snapshot }: { readonly node?: string | undefined; readonly snapshot?: string | undefined },
+  print: Print,
+): Promise<void> {
+  return replace(
+    { client, namespace, name },
+    { id: randomUUID(), source: "snapshot", ref: snapshot, node, others },
+    print,
+  );
+}
+
+export function moveClaims(
+  client: ApiClient,
+  namespace: string,
+  [name = "", ...others]: readonly string[],
+  node: string,
+  print: Print,
+): Promise<void> {
+  return replace({ client, namespace, name }, { id: randomUUID(), source: "move", node, others }, print);
+}
+
+async function replace(claim: Claim, request: ReplaceRequest, print: Print): Promise<void> {
+  const { name, namespace } = claim;
+  const live = await apiOf(claim).get(name);
+  // The repetition of an interrupted command follows its request.
+  const running = replaceRequestOf(live);
+  if (running && JSON.stringify(running) === JSON.stringify({ ...request, id: running.id }))
+    return awaitRequest(claim, running, print);
+  if (live.status?.phase !== "Bound" && (request.source === "move" || request.node === undefined)) {
+    throw cliError("conflict", `volume ${name} has no data, because it is on no node`, {
+      fix: `to restore an earlier claim of this name: tri volume restore ${name} -n ${namespace} --node NAME`,
+    });
+  }
+  await submitRequest(claim, request);
+  await awaitRequest(claim, request, print);
+}
+
+/** Writes a request. Throws if the claim has another one, except for an upload whose pod has ended. */
+export async function submitRequest(claim: Claim, request: ReplaceRequest): Promise<void> {
+  const text = JSON.stringify(request);
+  if (replaceRequestOf({ metadata: { name: claim.name, annotations: { [REPLACE_REQUEST]: text } } }) === undefined)
+    throw cliError("usage", "the snapshot or the node is not a valid name", { fix: "see `tri volume snapshots`" });
+  await writeRequest(claim, async (other) => {
+    if (other === undefined || other.id === request.id || (await isAbandoned(claim, other))) return text;
+    throw cliError("conflict", `volume ${claim.name} is busy with another restore, import or move`, {
+      place: placeOf(claim),
+      fix: `wait, or cancel it: \`kubectl annotate pvc ${claim.name} -n ${claim.namespace} ${REPLACE_REQUEST}-\``,
+    });
+  });
+}
+
+async function isAbandoned({ client, namespace }: Claim, { id, source, isUploaded }: ReplaceRequest): Promise<boolean> {
+  if (source !== "upload" || isUploaded) return false;
+  const { items } = await client.resource<Pod>(PODS, namespace).list({ labelSelector: COPY_LABEL });
+  return !items.some((pod) => pod.metadata.uid === id && !pod.metadata.deletionTimestamp && !isPodTerminal(pod));
+}
+
+/** Sets the annotation to the result of `next`, with a precondition. Null removes it, and undefined leaves it. */
+async function writeRequest(
+  claim: Claim,
+  next: (present?: ReplaceRequest) => Promise<string | null | undefined>,
+): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    const live = await apiOf(claim).get(claim.name);
+    const annotations = { [REPLACE_REQUEST]: await next(replaceRequestOf(live)) };
+    const body = { metadata: { resourceVersion: live.metadata.resourceVersion, annotations } };
+    try {
+      return void (await apiOf(claim).patch(claim.name, { type: "merge", body }));
+    } catch (thrown) {
+      if (!hasCode(thrown, "Conflict") || attempt === MAX_ATTEMPTS) throw thrown;
+    }
+  }
+}
+
+/** Prints the phases of a request until it has reached `until`. Throws the reason of a failure. */
+export async function awaitRequest(
+  claim: Claim,
+  request: ReplaceRequest,
+  print: Print,
+  until: "Receiving" | "Done" = "Done",
+): Promise<void> {
+  const { client, name } = claim;
+  const { id, others = [] } = request;
+  const target = { resource: PERSISTENTVOLUMECLAIMS, object: await apiOf(claim).get(name) };
+  const isPending = (live?: PersistentVolumeClaim): boolean => live !== undefined && replaceRequestOf(live)?.id === id;
+  const unaccepted = new AbortController();
+  const timer = setTimeout(() => unaccepted.abort(), ACCEPT_TIMEOUT_MS);
+  let last = "Receiving";
+  const check = (live?: PersistentVolumeClaim): { phase: string; text: string } | undefined => {
+    const progress = live && progressOf(live, id);
+    if (progress === undefined)
+      return isPending(live)
+        ? undefined
+        : { phase: "Failed", text: "the request was removed, and its outcome is unknown" };
+    clearTimeout(timer);
+    const { phase, text } = progress;
+    if (phase !== last && phase !== "Failed") print(printable(`volume ${[name, ...others].join(", ")}: ${text}`));
+    last = phase;
+    return (phase === "Done" || phase === "Failed" ? !isPending(live) : phase === until) ? progress : undefined;
+  };
+  try {
+    const { phase, text } = await waitFor(client, target, check, unaccepted.signal);
+    if (phase === "Failed") throw failure(claim, request, text);
+  } catch (thrown) {
+    if (!unaccepted.signal.aborted) throw thrown;
+    // Otherwise it would overwrite the volume after a later upgrade.
+    await writeRequest(claim, async (present) => (present?.id === id ? null : undefined));
+    throw cliError("not-ready", "the cluster has not accepted the request, so it was withdrawn", {
+      place: placeOf(claim),
+      fix: "see `tri status`; a cluster of an older release needs `tri upgrade`",
+    });
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+function failure(claim: Claim, { source }: ReplaceRequest, reason: string): Error {
+  const volume = `${claim.name} -n ${claim.namespace}`;
+  const fixes: [RegExp, string][] = [
+    [/is not available/, `if the volume's node is lost: \`tri volume restore ${volume} --node NAME\``],
+    [/of one instant/, `see \`tri volume snapshots ${volume}\`, and restore one claim at a time`],
+    [/no snapshot|keeps no data/, `see \`tri volume snapshots ${volume}\``],
+    [/is not set|not enabled/, "run `tri backup enable`"],
+  ];
+  const fix = fixes.find(([pattern]) => pattern.test(reason))?.[1] ?? "remove the cause, and run this command again";
+  const code = (
+    { snapshot: "backup-failed", move: "copy-failed", upload: "copy-failed", kept: "undo-refused" } as const
+  )[source];
+  return cliError(code, printable(reason), { place: placeOf(claim), fix });
+}

@@ -1,0 +1,133 @@
+/** The transitions between the phases of a replacement. Pure. */
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod, VOLUME_REPLACEMENT, parseTime } from "@trireme/api";
+import {
+  LOCAL_PATH_ROOT,
+  MOVED_FROM,
+  REPLACEMENT_PHASES,
+  REPLACEMENT_REPORT,
+  type ReplaceRequest,
+  type Replacement,
+  type ReplacementPhase,
+  VOLUME_HAS_DATA,
+  activeReplacementOf,
+  isPinnedElsewhere,
+  phaseReportOf,
+  phaseRule,
+  replacementOf,
+} from "@trireme/extensions";
+import { type ClaimAction, type ClaimObserved, affinityTo, withAnnotations } from "./claim-decision.ts";
+import { isAvailable, nodeOf, nodeProblem, podProblem, usersOf } from "./start-replacement.ts";
+
+/** Limit for a phase, as for one run of restic. */
+const PHASE_TIMEOUT_MS = 12 * 3600_000;
+/** Limit for the pods to stop. Those that have stopped stay down meanwhile. */
+const STOP_TIMEOUT_MS = 15 * 60_000;
+/** Covers the rounding of a pod's creation time, and the difference between the clocks of the servers. */
+const CLOCK_MARGIN_MS = 2000;
+
+const isSame = (a: Replacement | undefined, b: Replacement): boolean => a?.id === b.id && a.volumes[0] === b.volumes[0];
+const failed = (current: Replacement, message: string): Replacement => ({ ...current, phase: "Failed", message });
+
+/** Returns the next actions for a volume's replacement, or undefined if it has ended on all of its volumes. */
+export function advanceReplacement(
+  observed: ClaimObserved,
+  volume: PersistentVolume,
+  request: ReplaceRequest | undefined,
+): readonly ClaimAction[] | undefined {
+  const current = replacementOf(volume);
+  if (current === undefined) return undefined;
+  const isActive = activeReplacementOf(volume) !== undefined;
+  const members = current.volumes.flatMap((name) => observed.volumes.find((one) => one.metadata.name === name) ?? []);
+  if (current.volumes[0] !== volume.metadata.name) {
+    const first = members.find(({ metadata }) => metadata.name === current.volumes[0]);
+    const isOrphan =
+      isActive && (!first || first.status?.phase === "Released" || !isSame(replacementOf(first), current));
+    return isOrphan ? [record(observed, volume, failed(current, "the request's claim was deleted"))] : undefined;
+  }
+  const joined = members.filter((one) => isSame(replacementOf(one), current));
+  const free = current.phase === "Checking" ? members.filter((one) => !activeReplacementOf(one)) : [];
+  const behind = new Set([...free, ...joined.filter((one) => replacementOf(one)?.phase !== current.phase)]);
+  if (behind.size > 0) return [...behind].map((one) => record(observed, one, current));
+  if (!isActive) return undefined;
+  const next =
+    joined.length < current.volumes.length
+      ? failed(current, "one of the volumes was deleted, or is busy with another restore, import or move")
+      : nextPhase(observed, members, current, request?.id === current.id ? request : undefined);
+  if (next !== undefined) return [record(observed, volume, { ...next, since: observed.now ?? 0 })];
+  if (!phaseRule(current.phase).blocks) return [];
+  return podsToStop(observed, members, current)
+    .filter(({ metadata }) => metadata.deletionTimestamp === undefined)
+    .map((pod) => ({ type: "stopPod", pod }));
+}
+
+/** Returns undefined to stay in the phase. `request` is undefined if it was withdrawn. */
+function nextPhase(
+  observed: ClaimObserved,
+  members: readonly PersistentVolume[],
+  current: Replacement,
+  request: ReplaceRequest | undefined,
+): Replacement | undefined {
+  const { id, node, phase, since, source } = current;
+  const report = phaseReportOf(members[0]!);
+  if (report?.hasFailed) return failed(current, String(report.message));
+  const order = Object.keys(REPLACEMENT_PHASES) as ReplacementPhase[];
+  // A controller of the later release continues it.
+  if (!order.includes(phase)) return undefined;
+  const following = order.slice(order.indexOf(phase) + 1).find((one) => (phaseRule(one).only ?? source) === source)!;
+  const { snapshots = current.snapshots, message = current.message } = report ?? {};
+  const next = { ...current, phase: following, snapshots, message };
+  if (phase === "Switching") {
+    if (report !== undefined && observed.node(node) !== undefined) return next;
+    // A switch in place has to finish, since only its node has the data.
+    const isAwaited = request && observed.node(node) && !members.every((one) => isPinnedElsewhere(one, node));
+    return isAwaited || isAvailable(observed, node) ? undefined : failed(current, `node "${node}" is not available`);
+  }
+  if (request === undefined) return failed(current, "the request was withdrawn");
+  const problem = nodeProblem(observed, current) ?? podProblem(observed, members);
+  if (problem !== undefined) return failed(current, problem);
+  if ((observed.now ?? 0) - since > (phase === "Stopping" ? STOP_TIMEOUT_MS : PHASE_TIMEOUT_MS))
+    return failed(current, `timed out while ${phaseRule(phase).text}`);
+  if (phase === "Receiving") {
+    if (request.isUploaded) return next;
+    const hasPod = usersOf(observed, members).some(({ metadata }) => metadata.uid === id);
+    return hasPod ? undefined : failed(current, "the upload was interrupted");
+  }
+  if (phase !== "Stopping") return report && next;
+  // A lost node never confirms that its pods have ended, and they have no access to the new folder.
+  const isRunning = ({ spec }: Pod): boolean => isAvailable(observed, spec.nodeName ?? "");
+  return podsToStop(observed, members, current).some(isRunning) ? undefined : next;
+}
+
+/** A pod that was created after the block cannot mount the volumes. Deleting it would only create the next one. */
+function podsToStop(observed: ClaimObserved, members: readonly PersistentVolume[], { since }: Replacement): Pod[] {
+  return usersOf(observed, members).filter(
+    ({ metadata, status }) =>
+      status?.phase === "Running" || (parseTime(metadata.creationTimestamp ?? "") ?? 0) <= since + CLOCK_MARGIN_MS,
+  );
+}
+
+/** Returns the write that puts a volume into a phase. The volume changes its node in the write that unblocks it. */
+export function record(observed: ClaimObserved, volume: PersistentVolume, next: Replacement): ClaimAction {
+  const last = replacementOf(volume);
+  const leaves = isPinnedElsewhere(volume, next.node);
+  const hasSwitched = last?.phase === "Switching" && (next.phase === "Done" || !leaves);
+  const kept = hasSwitched ? { id: next.id, node: next.from ?? next.node } : last?.kept;
+  const isTorn = hasSwitched ? next.phase === "Failed" || undefined : last?.isTorn;
+  const written = withAnnotations(volume, {
+    [VOLUME_REPLACEMENT]: JSON.stringify({ ...next, kept, isTorn }),
+    [REPLACEMENT_REPORT]: undefined,
+    // An agent of an older release would delete the folder on the node that this annotation names.
+    [MOVED_FROM]: undefined,
+    ...(hasSwitched && volume.spec.local && { [VOLUME_HAS_DATA]: "true" }),
+  });
+  const hasLostSaver = nodeOf(volume) !== "" && !isAvailable(observed, nodeOf(volume));
+  const target = hasSwitched && (leaves || hasLostSaver) ? observed.node(next.node) : undefined;
+  if (target === undefined) return { type: "writeVolume", volume: written };
+  const { metadata, spec } = written;
+  // The path of a machine's folder may have other data on the new machine.
+  const path = `${target.metadata.annotations?.[LOCAL_PATH_ROOT]}/${metadata.name}`;
+  const place = { nodeAffinity: affinityTo(target), ...(spec.hostPath ? { hostPath: { path } } : { local: { path } }) };
+  const labels = { ...metadata.labels, [HOSTNAME_LABEL]: next.node };
+  const moved = { ...written, metadata: { ...metadata, labels }, spec: { ...spec, ...(leaves && place) } };
+  return { type: "writeVolume", volume: moved };
+}

@@ -1,0 +1,118 @@
+import { HOSTNAME_LABEL, type PersistentVolume, controllerOf, isNodeReady, isPodTerminal } from "@trireme/api";
+import {
+  AGENT_LEVEL,
+  COPY_LABEL,
+  LOCAL_PATH_PROVISIONER,
+  type ReplaceRequest,
+  type Replacement,
+  activeReplacementOf,
+  isPinnedElsewhere,
+  replacementOf,
+  savedFolderOf,
+} from "@trireme/extensions";
+import { type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
+
+/** The first {@link AGENT_LEVEL} that runs replacements. Older agents would mount a volume during its switch. */
+const REQUIRED_LEVEL = 3;
+
+export const nodeOf = ({ metadata }: PersistentVolume): string => metadata.labels?.[HOSTNAME_LABEL] ?? "";
+export const claimOf = ({ spec }: PersistentVolume): string => spec.claimRef?.name ?? "";
+
+export function isAvailable({ node }: ClaimObserved, name: string): boolean {
+  const found = node(name);
+  return found !== undefined && isNodeReady(found);
+}
+
+export function hasOldAgent({ node }: ClaimObserved, name: string): boolean {
+  return Number(node(name)?.metadata.annotations?.[AGENT_LEVEL] ?? 0) < REQUIRED_LEVEL;
+}
+
+/** Returns the first phase of a request, or the reason for refusing it. `first` is the volume of the request's claim. */
+export function startReplacement(
+  observed: ClaimObserved,
+  first: PersistentVolume,
+  request: ReplaceRequest,
+): Replacement | string {
+  const { id, source, ref, others = [] } = request;
+  let members = [first];
+  for (const name of new Set(others.filter((one) => one !== claimOf(first)))) {
+    const claim = observed.sibling?.(name)?.claim;
+    const volume = observed.volumes.find(({ metadata }) => metadata.name === claim?.spec.volumeName);
+    // A tenant can name any volume in a claim, so only the volume proves the binding.
+    if (volume === undefined || volume.spec.claimRef?.uid !== claim?.metadata.uid) return `claim ${name} has no volume`;
+    members.push(volume);
+  }
+  if (source === "upload" && members.length > 1) return "an import has one volume";
+  const node = targetOf(observed, members, request);
+  const left = new Set(members.filter((one) => isPinnedElsewhere(one, node)).map(nodeOf));
+  const [from, second] = [...left].filter((name) => source === "move" || isAvailable(observed, name));
+  if (second !== undefined) return `the volumes are on different nodes, ${from} and ${second}: name one at a time`;
+  // A move leaves out the volumes that the target already reaches.
+  if (source === "move") members = members.filter((one) => isPinnedElsewhere(one, node));
+  const replacement: Replacement = {
+    ...{ id, source, ref, node, from, ifEmpty: request.ifEmpty === true || undefined },
+    volumes: members.map(({ metadata }) => metadata.name),
+    phase: "Checking",
+    since: observed.now ?? 0,
+  };
+  const problem =
+    nodeProblem(observed, replacement) ??
+    members.map((one) => volumeProblem(observed, one, replacement)).find(Boolean) ??
+    podProblem(observed, members);
+  if (problem !== undefined) return problem;
+  if (members[0] === first) return replacement;
+  if (members.length === 0 && nodeOf(first) === node)
+    return { ...replacement, phase: "Done", message: `already on node ${node}` };
+  return `node ${node} already reaches volume ${claimOf(first)}: name a volume that is on another node`;
+}
+
+function targetOf({ pods }: ClaimObserved, members: readonly PersistentVolume[], request: ReplaceRequest): string {
+  const present = nodeOf(members.find(({ spec }) => spec.nodeAffinity !== undefined) ?? members[0]!);
+  if (request.source === "upload") return pods.find(({ metadata }) => metadata.uid === request.id)?.spec.nodeName ?? "";
+  if (request.source !== "kept") return request.node ?? present;
+  const kept = replacementOf(members[0]!)?.kept;
+  return kept !== undefined && kept.id === request.ref ? kept.node : present;
+}
+
+/** Returns why a node of the replacement cannot do its part. */
+export function nodeProblem(observed: ClaimObserved, { node, from = node }: Replacement): string | undefined {
+  for (const name of [node, from]) {
+    if (!isAvailable(observed, name)) return `node "${name}" is not available`;
+    if (hasOldAgent(observed, name)) return `node "${name}" runs an older release: run \`tri upgrade\``;
+  }
+  return undefined;
+}
+
+function volumeProblem(observed: ClaimObserved, volume: PersistentVolume, next: Replacement): string | undefined {
+  const { metadata, spec } = volume;
+  const subject = `volume ${claimOf(volume)}`;
+  if (observed.volumes.some((one) => activeReplacementOf(one)?.volumes.includes(metadata.name)))
+    return `${subject} is busy with another restore, import or move`;
+  if (next.source === "move" && replacementOf(volume)?.isTorn) return `${subject} is incomplete: restore it`;
+  const leaves = isPinnedElsewhere(volume, next.node);
+  if (leaves && next.source === "upload") return `${subject} is not on the node of the pod that receives the data`;
+  if (metadata.annotations?.[PROVISIONED_BY] === LOCAL_PATH_PROVISIONER) return undefined;
+  if ((spec.hostPath ?? spec.local) === undefined) return `${subject} is not a folder of a node`;
+  if (next.source === "move" || (leaves && next.from !== undefined))
+    return `${subject} is a folder of a machine, and stays there unless the machine is lost`;
+  const isSaved = next.source !== "snapshot" || savedFolderOf(volume) !== undefined;
+  return isSaved ? undefined : `${subject} is read-only or excluded from backups`;
+}
+
+/** Returns the pods that may have one of the volumes mounted. */
+export function usersOf({ claim, pods, sibling }: ClaimObserved, members: readonly PersistentVolume[]) {
+  const all = members
+    .map(claimOf)
+    .flatMap((name) => (name === claim.metadata.name ? pods : (sibling?.(name)?.pods ?? [])));
+  return [...new Set(all)].filter((pod) => !isPodTerminal(pod));
+}
+
+/** Returns an error if stopping the pods would end one for good. */
+export function podProblem(observed: ClaimObserved, members: readonly PersistentVolume[]): string | undefined {
+  const alone = usersOf(observed, members).filter(
+    (pod) => !controllerOf(pod) && !pod.metadata.deletionTimestamp && !pod.metadata.labels?.[COPY_LABEL],
+  );
+  if (alone.length === 0) return undefined;
+  const command = `kubectl delete pod -n ${observed.claim.metadata.namespace} ${alone.map(({ metadata }) => metadata.name).join(" ")}`;
+  return `no controller would restart these pods; delete them first: ${command}`;
+}

@@ -1,0 +1,68 @@
+/** The data that a node no longer serves: from before a switch, or of a volume that is on another node now. */
+import { mkdir, rename, rmdir } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { type PersistentVolume, formatTime } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
+import { isPinnedElsewhere, replacementOf } from "@trireme/extensions";
+import { workspacePath } from "../volumes/claims.ts";
+import type { Volumes } from "../volumes/volumes.ts";
+import { OLD, clean, entriesOf, find, workspaceOf } from "./workspace.ts";
+
+const KEEP_MS = 24 * 3600_000;
+/** Bounds the disk space that a tenant can take by repeated restores. */
+const MAX_KEPT = 3;
+
+export interface NodeFolders {
+  readonly node: string;
+  readonly localPathRoot: string;
+  readonly volumes: Pick<Volumes, "usersOf">;
+  /** Reports the new place of data that only an administrator deletes. */
+  readonly onSetAside: (volume: PersistentVolume, path: string) => void;
+}
+
+interface Kept {
+  readonly id: string;
+  readonly at: number;
+}
+
+/** Returns the folders that stay. The oldest does: after several wrong restores, only it has data without a backup. */
+function retained(kept: readonly Kept[], now: number): Kept[] {
+  const young = kept.filter(({ at }) => now - at < KEEP_MS).toSorted((a, b) => a.at - b.at);
+  return young.filter((_, index) => index === 0 || index > young.length - MAX_KEPT);
+}
+
+/** Returns the names of the volumes that have workspaces. */
+export const volumesWithWorkspaces = (root: string): Promise<string[]> => entriesOf(workspacePath(root, "", ""));
+
+/** Removes a volume's temporary files, and the folders that have expired at `now`. */
+export async function expire(root: string, volume: string, now: number): Promise<void> {
+  const parent = workspacePath(root, volume, "");
+  const ids = await entriesOf(parent);
+  const kept: Kept[] = [];
+  for (const id of ids) {
+    // The rename has set the ctime.
+    const at = (await find(join(await workspaceOf(root, volume, id), OLD)))?.ctimeMs;
+    if (at !== undefined) kept.push({ id, at });
+  }
+  const staying = retained(kept, now).map(({ id }) => id);
+  for (const id of ids) await clean(root, volume, id, staying.includes(id));
+  if (staying.length === 0 && (await find(parent))) await rmdir(parent);
+}
+
+/**
+ * Moves away this node's folder of a volume that is on another node. If this node took part in that change, the folder
+ * is kept as after a switch. Otherwise it may have writes that no backup has, and is never deleted.
+ */
+export async function setAside(folders: NodeFolders, volume: PersistentVolume, now: number): Promise<void> {
+  const { localPathRoot: root, node, volumes } = folders;
+  const { name } = volume.metadata;
+  const path = join(root, name);
+  if (!isPinnedElsewhere(volume, node) || (await find(path)) === undefined) return;
+  if ((await volumes.usersOf(path)).length > 0) throw new TriremeError("Conflict", `a pod still uses ${path}`);
+  const kept = replacementOf(volume)?.kept;
+  const old = kept?.node === node ? join(workspacePath(root, name, kept.id), OLD) : undefined;
+  const target = old && !(await find(old)) ? old : join(root, "_set-aside", `${name}-${formatTime(now)}`);
+  await mkdir(dirname(target), { recursive: true, mode: 0o700 });
+  await rename(path, target);
+  if (target !== old) folders.onSetAside(volume, target);
+}

@@ -1,0 +1,232 @@
+/** The work of a node in each phase of a replacement. A phase starts again after a crash. */
+import { mkdir, readdir, realpath } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import { type PersistentVolume, type Pod, formatTime, isPodTerminal, parseQuantity } from "@trireme/api";
+import { type Clock, TriremeError } from "@trireme/base";
+import type { Informer } from "@trireme/controller";
+import {
+  IMPORT_STAGING,
+  type PhaseResult,
+  type Replacement,
+  hasHadData,
+  isPinnedElsewhere,
+  snapshotSet,
+} from "@trireme/extensions";
+import { claimNamesOf } from "@trireme/scheduling";
+import type { SnapshotStore } from "../repositories/snapshot-store.ts";
+import { UPLOAD, makeLocalPath } from "../volumes/claims.ts";
+import { isInside, resolveFolder } from "../volumes/folders.ts";
+import { mountsBelow } from "../volumes/mounts.ts";
+import { limitSize } from "../volumes/quotas.ts";
+import { type NodeFolders, setAside } from "./kept-folders.ts";
+import { type Switch, checkSwitch, createWorkspace, prepareSwitch, stepSwitch } from "./switch.ts";
+import { NEW, OLD, accept, entriesOf, find, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
+
+export interface PhaseOptions extends NodeFolders {
+  readonly informer: Pick<Informer<PersistentVolume>, "list">;
+  /** The pods that are bound to this node. */
+  readonly pods: Pick<Informer<Pod>, "list">;
+  readonly store: Pick<SnapshotStore, "list" | "restore" | "save">;
+  /** Whether the file system of a path can take that many bytes without causing evictions. */
+  readonly hasRoom: (path: string, bytes: number) => Promise<boolean>;
+  readonly clock: Clock;
+}
+
+interface Member extends Switch {
+  readonly volume: PersistentVolume;
+  /** The position in the lists of the replacement. */
+  readonly index: number;
+}
+
+/** How often free space is checked while a folder is filled. Snapshots of older releases have no size. */
+const ROOM_CHECK_MS = 1000;
+
+/** One attempt at the current phase. */
+export class Phase {
+  private readonly options: PhaseOptions;
+  private readonly replacement: Replacement;
+  private readonly volumes: readonly PersistentVolume[];
+  private readonly signal: AbortSignal;
+
+  constructor(
+    options: PhaseOptions,
+    replacement: Replacement,
+    volumes: readonly PersistentVolume[],
+    signal: AbortSignal,
+  ) {
+    this.options = options;
+    this.replacement = replacement;
+    this.volumes = volumes;
+    this.signal = signal;
+  }
+
+  /** Throws Conflict while a pod that has to stop still uses a volume. */
+  async run(): Promise<PhaseResult> {
+    const { phase } = this.replacement;
+    const members = await this.members();
+    if (phase === "Checking") return this.check(members);
+    if (phase === "Sending" || phase === "SendingChanges") return this.send(members, phase === "SendingChanges");
+    for (const member of members) {
+      if (phase === "Preparing") await this.prepare(member);
+      else if (phase === "Confirming") await this.confirm(member);
+      else if (phase === "Switching") {
+        await this.checkUnused(member);
+        while (!(await stepSwitch(member)));
+      }
+    }
+    return {};
+  }
+
+  /** Leaves out a volume inside of another one, whose data includes it. */
+  private async members(): Promise<Member[]> {
+    const { informer, localPathRoot: root, node } = this.options;
+    const { id, ref = "", source } = this.replacement;
+    const all: Member[] = [];
+    for (const [index, volume] of this.volumes.entries()) {
+      const { metadata, spec } = volume;
+      const path = isPinnedElsewhere(volume, node) ? join(root, metadata.name) : (spec.hostPath ?? spec.local)!.path;
+      const workspace = await workspaceOf(root, metadata.name, id);
+      const fresh = source === "kept" ? join(await workspaceOf(root, metadata.name, ref), OLD) : join(workspace, NEW);
+      all.push({ volume, index, workspace, fresh, live: await resolveFolder(path, informer.list()) });
+    }
+    const sorted = all.toSorted((a, b) => a.live.path.length - b.live.path.length);
+    return all.filter((one) => sorted.find(({ live }) => isInside(one.live.path, live.path)) === one);
+  }
+
+  private async check(members: readonly Member[]): Promise<PhaseResult> {
+    const { clock, localPathRoot: root, node, store } = this.options;
+    const { id, ref, source } = this.replacement;
+    for (const member of members) {
+      const { live, volume } = member;
+      await setAside(this.options, volume, clock.now());
+      const workspace = await createWorkspace(root, volume.metadata.name, id, live);
+      if (await find(join(workspace, OLD))) throw invalid(`request ${id} has already been carried out`);
+      if (source === "kept" && !(await find(member.fresh)))
+        throw invalid(`node ${node} keeps no data of volume ${nameOf(volume)} from before that change`);
+      await this.checkFolder(member);
+      if (source !== "upload") continue;
+      await mkdir(join(workspace, UPLOAD), { recursive: true });
+      if (volume.spec.hostPath === undefined)
+        await limitSize(join(workspace, UPLOAD), parseQuantity(volume.spec.capacity?.["storage"] ?? "0").value);
+    }
+    if (source === "kept") return { message: `returned to the earlier data on node ${node}` };
+    if (source !== "snapshot") return { message: `${source === "move" ? "moved" : "imported"} to node ${node}` };
+    const lists = [];
+    for (const volume of this.volumes) lists.push(await store.list(volume));
+    const snapshots = snapshotSet(lists, ref);
+    if (snapshots === undefined) {
+      const which = ref === undefined ? "" : ` "${ref}"`;
+      const subject = this.volumes.map(nameOf).join(", ");
+      throw invalid(
+        lists.length > 1 ? `${subject} have no snapshot${which} of one instant` : `${subject} has no snapshot${which}`,
+      );
+    }
+    const ids = snapshots.map((one) => one.id).join(", ");
+    return { snapshots, message: `restored snapshot ${ids} of ${formatTime(snapshots[0]!.at)} on node ${node}` };
+  }
+
+  /** Throws if a switch would replace more than the request covers. */
+  private async checkFolder({ live: { path }, volume }: Member): Promise<void> {
+    if (isInside(await realpath(this.options.localPathRoot), path))
+      throw invalid(`${path} contains the node's own data`);
+    const found = await find(path);
+    const [mount] = await mountsBelow(path);
+    if (mount !== undefined) throw invalid(`${path} contains the mount point ${mount}: unmount it first`);
+    const isData = (name: string): boolean => name !== "lost+found" && name !== IMPORT_STAGING;
+    if (this.replacement.ifEmpty && found && (!found.isDirectory() || (await readdir(path)).some(isData)))
+      throw invalid(`volume ${nameOf(volume)} is not empty`);
+    const users = await this.options.volumes.usersOf(path);
+    const willStop = (pod: Pod): boolean =>
+      pod.metadata.namespace === volume.spec.claimRef?.namespace &&
+      this.volumes.some((one) => claimNamesOf(pod).includes(nameOf(one)));
+    const other = this.options.pods
+      .list()
+      .find(
+        (pod) =>
+          users.includes(pod.metadata.uid ?? "") &&
+          !isPodTerminal(pod) &&
+          !pod.metadata.deletionTimestamp &&
+          !willStop(pod),
+      );
+    if (other) throw invalid(`pod ${other.metadata.name} uses ${path} through another volume: stop it first`);
+  }
+
+  private async checkUnused({ live, volume }: Member): Promise<void> {
+    const ended = this.options.pods
+      .list()
+      .filter(isPodTerminal)
+      .map(({ metadata }) => metadata.uid);
+    if ((await this.options.volumes.usersOf(live.path)).every((uid) => ended.includes(uid))) return;
+    throw new TriremeError("Conflict", `a pod still uses volume ${nameOf(volume)}`);
+  }
+
+  /** Uploads the volumes of a move: a draft while the pods run, and a snapshot once they have stopped. */
+  private async send(members: readonly Member[], isFinal: boolean): Promise<PhaseResult> {
+    const { clock, store } = this.options;
+    const at = Math.floor(clock.now() / 1000) * 1000;
+    if (isFinal) for (const member of members) await this.checkUnused(member);
+    const snapshots = [];
+    for (const { index, live, volume } of members) {
+      if (!hasHadData(volume)) await makeLocalPath(live.path);
+      if (!(await find(live.path))) throw invalid(`the folder of volume ${nameOf(volume)} is missing`);
+      const bytes = this.replacement.snapshots?.[index]?.bytes ?? (await sizeOf(live.path));
+      // A write through a mapping need not change the times of its file.
+      const mode = isFinal ? { rereadsAll: true } : { isDraft: true, mayBeIncomplete: true };
+      const source = { parent: dirname(live.path), name: basename(live.path) };
+      const { id } = await store.save(volume, source, { at, bytes, signal: this.signal, ...mode });
+      snapshots.push({ id, bytes });
+    }
+    return { snapshots };
+  }
+
+  private async prepare(member: Member): Promise<void> {
+    const { source } = this.replacement;
+    const { fresh, volume, workspace } = member;
+    if (source === "move") return;
+    if (source === "snapshot") await this.download(member);
+    if (source === "upload" && !(await find(fresh))) {
+      const upload = join(workspace, UPLOAD);
+      const entries = await entriesOf(upload);
+      if (!entries.includes("complete") || !entries.includes("data")) throw invalid("the upload is incomplete");
+      await accept(workspace, join(upload, "data"));
+    }
+    const bytes = await checkSwitch(member, volume.spec.hostPath !== undefined);
+    if (bytes > 0) await this.checkRoom(member, bytes);
+  }
+
+  private async confirm(member: Member): Promise<void> {
+    await this.checkUnused(member);
+    if (this.replacement.source === "move") await this.download(member);
+    await this.checkFolder(member);
+    await checkSwitch(member, member.volume.spec.hostPath !== undefined);
+    await prepareSwitch(member);
+  }
+
+  private async download(member: Member): Promise<void> {
+    const { fresh, index, volume, workspace } = member;
+    if (await find(fresh)) return;
+    const { id, bytes = 0 } = this.replacement.snapshots![index]!;
+    await this.checkRoom(member, bytes);
+    const target = await scratchIn(workspace);
+    const full = new AbortController();
+    const check = (): void => void this.checkRoom(member, 0).catch((error: unknown) => full.abort(error));
+    const timer = setInterval(check, ROOM_CHECK_MS);
+    await this.options.store.restore(volume, id, target, AbortSignal.any([this.signal, full.signal])).finally(() => {
+      clearInterval(timer);
+      full.signal.throwIfAborted();
+    });
+    const [entry, ...others] = await readdir(target);
+    if (entry === undefined || others.length > 0) throw invalid(`snapshot "${id}" is not a volume backup`);
+    await accept(workspace, join(target, entry));
+  }
+
+  private async checkRoom({ volume, workspace }: Member, bytes: number): Promise<void> {
+    if (await this.options.hasRoom(workspace, bytes)) return;
+    throw invalid(
+      `node ${this.options.node} has no room for another copy of volume ${nameOf(volume)}: free space there`,
+    );
+  }
+}
+
+const nameOf = ({ spec }: PersistentVolume): string => spec.claimRef?.name ?? "";
+const invalid = (message: string): TriremeError => new TriremeError("Invalid", message);

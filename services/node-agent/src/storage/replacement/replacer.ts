@@ -1,0 +1,201 @@
+import { HOSTNAME_LABEL, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
+import { Semaphore, errorFrom, sleep } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import type { Informer } from "@trireme/controller";
+import {
+  type PhaseReport,
+  REPLACEMENT_REPORT,
+  type Replacement,
+  VOLUME_HAS_DATA,
+  actingNode,
+  activeReplacementOf,
+  hasHadData,
+  phaseReportOf,
+  replacementOf,
+} from "@trireme/extensions";
+import type { Logger } from "@trireme/telemetry";
+import { localPathOf } from "../volumes/claims.ts";
+import { expire, setAside, volumesWithWorkspaces } from "./kept-folders.ts";
+import { Phase, type PhaseOptions } from "./phases.ts";
+import { entriesOf, find } from "./workspace.ts";
+
+const SWEEP_MS = 5000;
+const RETRY_MS = 250;
+/** How long a phase is retried while pods end, or while the servers have not yet authorized this node for the volume. */
+const RETRY_FOR_MS = 30_000;
+/** How long a switch is retried. Giving up leaves the volume blocked. */
+const SWITCH_RETRY_FOR_MS = 600_000;
+/** Concurrent transfers whose pods are still running. Each takes the memory of one restic. */
+const MAX_TRANSFERS = 3;
+const MAX_MESSAGE = 1000;
+
+export interface ReplacerOptions extends PhaseOptions {
+  readonly client: ApiClient;
+  readonly informer: Pick<Informer<PersistentVolume>, "get" | "hasSynced" | "list" | "onChange">;
+  /** Whether a backup of the volume is running. */
+  readonly isSaving: (volume: string) => boolean;
+  readonly hasBackups: () => boolean;
+  readonly log: Logger;
+}
+
+interface Job {
+  /** The request and the phase, or "" for a cleanup. */
+  readonly key: string;
+  readonly abort: AbortController;
+}
+
+const keyOf = (of: Replacement | undefined): string => `${of?.volumes[0]} ${of?.id} ${of?.phase}`;
+
+/** Runs the phases that the controller assigns to this node, and cleans up after them. A volume has one job at a time. */
+export class Replacer {
+  private readonly options: ReplacerOptions;
+  private readonly jobs = new Map<string, Job>();
+  private readonly transfers = new Semaphore(MAX_TRANSFERS);
+  private unsubscribe: (() => void) | undefined;
+  private cancel: (() => void) | undefined;
+  private stopped = false;
+
+  constructor(options: ReplacerOptions) {
+    this.options = options;
+  }
+
+  start(): void {
+    this.unsubscribe = this.options.informer.onChange(({ object }) => this.check(object.metadata.name));
+    this.schedule();
+  }
+
+  stop(): void {
+    this.stopped = true;
+    this.unsubscribe?.();
+    this.cancel?.();
+    for (const { abort } of this.jobs.values()) abort.abort();
+  }
+
+  /** Removes the folders that are kept for an undo until `isEnough` returns true. */
+  async discardKept(isEnough: () => Promise<boolean>): Promise<void> {
+    for (const name of await volumesWithWorkspaces(this.options.localPathRoot)) {
+      if (await isEnough()) return;
+      if (await this.tidy(name, Infinity))
+        this.options.log.warn("discarded replaced data to free the disk", { volume: name });
+    }
+  }
+
+  /** Ends the job of a phase that is over, or starts the phase once all of its volumes are in it. */
+  private check(name: string): void {
+    const { informer, node } = this.options;
+    const volume = informer.get("", name);
+    const replacement = volume && activeReplacementOf(volume);
+    const key = keyOf(replacement);
+    const job = this.jobs.get(name);
+    if (job !== undefined && job.key !== key) job.abort.abort();
+    if (this.stopped || replacement === undefined || actingNode(volume!) !== node) return;
+    const members = replacement.volumes
+      .flatMap((one) => (this.jobs.has(one) ? [] : (informer.get("", one) ?? [])))
+      .filter((one) => keyOf(replacementOf(one)) === key);
+    if (members.length < replacement.volumes.length || phaseReportOf(members[0]!) !== undefined) return;
+    void this.own(replacement.volumes, key, async (signal) => {
+      await this.report(replacement.volumes[0]!, await this.attempt(replacement, members, signal), signal);
+    }).then(() => Promise.all(replacement.volumes.map((one) => this.tidy(one))));
+  }
+
+  private async own(
+    names: readonly string[],
+    key: string,
+    work: (signal: AbortSignal) => Promise<void>,
+  ): Promise<void> {
+    const abort = new AbortController();
+    for (const name of names) this.jobs.set(name, { key, abort });
+    await work(abort.signal).catch((error: unknown) => {
+      this.options.log.warn("failed to maintain volume folders", { volume: names[0], err: errorFrom(error) });
+    });
+    for (const name of names) this.jobs.delete(name);
+    for (const name of names) this.check(name);
+  }
+
+  private async attempt(
+    replacement: Replacement,
+    members: readonly PersistentVolume[],
+    signal: AbortSignal,
+  ): Promise<PhaseReport> {
+    const { clock, isSaving, log } = this.options;
+    const { id, phase, volumes } = replacement;
+    while (volumes.some(isSaving) && !signal.aborted) await sleep(RETRY_MS);
+    const deadline = clock.monotonic() + (phase === "Switching" ? SWITCH_RETRY_FOR_MS : RETRY_FOR_MS);
+    const run = (): ReturnType<Phase["run"]> => {
+      signal.throwIfAborted();
+      return new Phase(this.options, replacement, members, signal).run();
+    };
+    for (;;) {
+      try {
+        const result = await (phase === "Sending" || phase === "Preparing" ? this.transfers.run(run) : run());
+        log.info("replacement phase completed", { volume: volumes[0], id, phase });
+        return { ...result, id, phase };
+      } catch (thrown) {
+        const err = errorFrom(thrown);
+        const isTransient =
+          phase === "Switching" ? err.code !== "NotFound" : ["Conflict", "Forbidden"].includes(err.code);
+        if (!isTransient || signal.aborted || clock.monotonic() > deadline) {
+          log.warn("replacement phase failed", { volume: volumes[0], id, phase, err });
+          return { id, phase, hasFailed: true, message: err.message.slice(0, MAX_MESSAGE) };
+        }
+      }
+      await sleep(RETRY_MS);
+    }
+  }
+
+  /** Returns when the phase is over, so that a stale cache does not start it again. */
+  private async report(name: string, report: PhaseReport, signal: AbortSignal): Promise<void> {
+    const over = new Promise((resolve) => signal.addEventListener("abort", resolve));
+    while (!signal.aborted) {
+      try {
+        await this.annotate(name, REPLACEMENT_REPORT, JSON.stringify(report));
+        await over;
+      } catch (error) {
+        this.options.log.warn("failed to report replacement phase", { volume: name, err: errorFrom(error) });
+        await sleep(4 * RETRY_MS);
+      }
+    }
+  }
+
+  private async annotate(name: string, key: string, value: string): Promise<void> {
+    const { client, informer } = this.options;
+    const { uid, resourceVersion } = informer.get("", name)?.metadata ?? {};
+    const body = { metadata: { uid, resourceVersion, annotations: { [key]: value } } };
+    await client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, { type: "merge", body });
+  }
+
+  private schedule(): void {
+    const { clock, informer, localPathRoot: root, log, node } = this.options;
+    const sweep = async (): Promise<void> => {
+      const own = informer
+        .list()
+        .flatMap(({ metadata }) => (metadata.labels?.[HOSTNAME_LABEL] === node ? metadata.name : []));
+      for (const name of new Set([...own, ...(await entriesOf(root)), ...(await volumesWithWorkspaces(root))]))
+        await this.tidy(name);
+    };
+    if (this.stopped) return;
+    this.cancel = clock.after(SWEEP_MS, () => {
+      void sweep()
+        .catch((error: unknown) => log.warn("failed to list volume folders", { err: errorFrom(error) }))
+        .then(() => this.schedule());
+    });
+  }
+
+  /** Cleans up the folders of a volume, and records that it has data. Returns false if they are still needed. */
+  private async tidy(name: string, expiresAt = this.options.clock.now()): Promise<boolean> {
+    const { clock, informer, localPathRoot: root, node } = this.options;
+    const volume = informer.get("", name);
+    const isNeeded = volume && (activeReplacementOf(volume) ?? replacementOf(volume)?.isTorn);
+    if (this.stopped || !informer.hasSynced || this.jobs.has(name) || isNeeded) return false;
+    await this.own([name], "", async () => {
+      await expire(root, name, expiresAt);
+      if (volume === undefined) return;
+      await setAside(this.options, volume, clock.now());
+      // Without backups, deleting a folder of the machine is the usual way to start again, as with Docker.
+      const isGuarded = volume.metadata.labels?.[HOSTNAME_LABEL] === node && this.options.hasBackups();
+      const path = localPathOf(volume, root, node) ?? (isGuarded ? volume.spec.hostPath?.path : undefined);
+      if (path && !hasHadData(volume) && (await find(path))) await this.annotate(name, VOLUME_HAS_DATA, "true");
+    });
+    return true;
+  }
+}

@@ -1,0 +1,137 @@
+/** Exchanges the data of a volume that no pod uses. Each step can be repeated after a crash. */
+import { type FileHandle, mkdir, open, readFile, rename, statfs, symlink, writeFile } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import { TriremeError } from "@trireme/base";
+import { confined } from "@trireme/machine";
+import { workspacePath } from "../volumes/claims.ts";
+import { type Folder, openFolder } from "../volumes/folders.ts";
+import { childOf } from "../volumes/safe-path.ts";
+import { OLD, entriesOf, find, flush, run, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
+
+export interface Switch {
+  readonly live: Folder;
+  readonly workspace: string;
+  /** The new data. The switch is complete when this path is gone. */
+  readonly fresh: string;
+}
+
+/** Entries of the workspace for a folder that is rewritten in place: the mark of that, and the copy of its data. */
+const IN_PLACE = "in-place";
+const COPY = "copy";
+const PROJECT_FILE = /^(?:docker-)?compose\.ya?ml$/;
+
+async function using<T>(opening: Promise<FileHandle>, work: (handle: FileHandle) => Promise<T>): Promise<T> {
+  const handle = await opening;
+  return work(handle).finally(() => handle.close());
+}
+
+/** A rename crosses neither mounts nor the subvolumes of Btrfs. */
+function mountOf(opening: Promise<FileHandle>): Promise<string> {
+  return using(opening, async (handle) => {
+    const info = await readFile(`/proc/self/fdinfo/${handle.fd}`, "utf8");
+    return `${/mnt_id:.*/.exec(info)?.[0]} ${(await handle.stat()).dev}`;
+  });
+}
+
+const openParent = ({ path, outer }: Folder): Promise<FileHandle> =>
+  openFolder({ path: dirname(path), outer }, { mode: 0o755 });
+
+async function canRename(live: Folder, other: string): Promise<boolean> {
+  const parent = await mountOf(openParent(live));
+  const own = (await find(live.path)) === undefined ? parent : await mountOf(openFolder(live));
+  return own === parent && parent === (await mountOf(open(other)));
+}
+
+/** Creates the workspace of a request in `root`, or beside the folder if only that permits a rename. */
+export async function createWorkspace(root: string, volume: string, id: string, live: Folder): Promise<string> {
+  const path = workspacePath(root, volume, id);
+  await mkdir(root, { recursive: true });
+  await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+  const parent = dirname(live.path);
+  const isBeside = live.outer === undefined && !(await canRename(live, root)) && (await canRename(live, parent));
+  if (isBeside && (await find(path)) === undefined) {
+    await symlink(join(parent, `.tri-${basename(live.path)}-${id}`), path);
+    await flush(root);
+  }
+  const workspace = await workspaceOf(root, volume, id);
+  await mkdir(workspace, { recursive: true, mode: 0o700 });
+  return workspace;
+}
+
+/** Whether the folder has to stay: it is a mount point, part of another volume, or the working directory of its user. */
+async function staysInPlace({ live, workspace }: Switch): Promise<boolean> {
+  const found = await find(live.path);
+  const isProject = found?.isDirectory() && (await entriesOf(live.path)).some((name) => PROJECT_FILE.test(name));
+  return isProject || (found !== undefined && live.outer !== undefined) || !(await canRename(live, workspace));
+}
+
+/** Throws if the switch could not finish. Returns the bytes that it will add to the workspace. */
+export async function checkSwitch(one: Switch, mayBeFile: boolean): Promise<number> {
+  const [present, next] = [await find(one.live.path), await find(one.fresh)];
+  if (next === undefined) throw new TriremeError("NotFound", "the new data is no longer on the node");
+  const fits = next.isFile()
+    ? mayBeFile && (present?.isFile() ?? true)
+    : next.isDirectory() && (present?.isDirectory() ?? true);
+  if (!fits) throw new TriremeError("Invalid", `${one.live.path} and the new data are not both folders or both files`);
+  if (!(await staysInPlace(one))) return 0;
+  const { bavail, bsize } = await statfs(one.live.path);
+  const [before, after] = [await sizeOf(one.live.path), await sizeOf(one.fresh)];
+  if (after > before + bavail * bsize)
+    throw new TriremeError("Invalid", `${one.live.path} has no room for the new data`);
+  return before;
+}
+
+/** Copies the data of a folder that stays in place. Its pods must have stopped. */
+export async function prepareSwitch(one: Switch): Promise<void> {
+  const { live, workspace } = one;
+  if ((await find(join(workspace, COPY))) !== undefined || !(await staysInPlace(one))) return;
+  const scratch = await scratchIn(workspace);
+  await inFolder(live, scratch, workspace, "cp -aT /live /other/data");
+  await writeFile(join(workspace, IN_PLACE), "");
+  await flush(workspace);
+  await rename(join(scratch, "data"), join(workspace, COPY));
+  await flush(workspace);
+}
+
+/** Runs a script that sees only two paths. The lock excludes a script that a killed agent has left running. */
+function inFolder(live: Folder, other: string, lock: string, script: string): Promise<string> {
+  return using(openFolder(live), ({ fd }) => {
+    const mounts = [
+      { source: live.path, target: "/live", isWritable: true, descriptor: fd },
+      { source: other, target: "/other", isWritable: true },
+    ];
+    const programs = ["cp", "find", "sync"];
+    return run("flock", [lock, ...confined("sh", ["-ec", `PATH=/bin; ${script}`], { mounts, programs }).flat()]);
+  });
+}
+
+/** Which paths of a switch exist. */
+type SwitchState = Readonly<Record<"live" | "fresh" | "old" | "inPlace", boolean>>;
+
+/** Returns the next step of a switch. Only `keep` writes the kept folder, and never twice. Pure. */
+function nextStep({ live, fresh, old, inPlace }: SwitchState): "keep" | "install" | "done" | "lost" {
+  if (!fresh) return live ? "done" : "lost";
+  return !old && (live || inPlace) ? "keep" : "install";
+}
+
+/** Runs one step, and returns whether the switch is complete. A switch by renames needs no free space. */
+export async function stepSwitch({ live, workspace, fresh }: Switch): Promise<boolean> {
+  const has = async (path: string): Promise<boolean> => (await find(path)) !== undefined;
+  const [old, inPlace] = [join(workspace, OLD), await has(join(workspace, IN_PLACE))];
+  const step = nextStep({ live: await has(live.path), fresh: await has(fresh), old: await has(old), inPlace });
+  if (step === "lost" || !(await has(workspace)))
+    throw new TriremeError("NotFound", "the new data is no longer on the node");
+  if (step !== "done" && !inPlace) {
+    await using(openParent(live), async (parent) => {
+      const path = childOf(parent, basename(live.path));
+      await (step === "keep" ? rename(path, old) : rename(fresh, path));
+      await using(open(childOf(parent, ".")), (handle) => handle.sync());
+    });
+  } else if (step === "keep") await rename(join(workspace, COPY), old);
+  else if (step === "install") {
+    await inFolder(live, fresh, workspace, "find /live -xdev -mindepth 1 -delete; cp -aT /other /live; sync -f /live");
+    await rename(fresh, `${fresh}.used`);
+  }
+  await using(open(workspace), (handle) => handle.sync());
+  return step === "done";
+}

@@ -1,0 +1,81 @@
+/**
+ * The folder of one request for one volume, which no pod can reach. Its entry `new` is complete and on disk, and `old`
+ * is the data from before the switch. Both appear only by a rename. All other entries are temporary.
+ */
+import { execFile } from "node:child_process";
+import type { Stats } from "node:fs";
+import { lstat, mkdtemp, readdir, readlink, realpath, rename, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { TriremeError } from "@trireme/base";
+import { workspacePath } from "../volumes/claims.ts";
+import { removeTree } from "../volumes/mounts.ts";
+
+export const NEW = "new";
+export const OLD = "old";
+
+/** Runs a program without a time limit, since its work grows with the volume. */
+export async function run(command: string, args: readonly string[]): Promise<string> {
+  const { stdout } = await promisify(execFile)(command, args).catch((cause: Error & { stderr?: string }) => {
+    throw new TriremeError("InternalError", cause.stderr?.trim() || cause.message, { cause });
+  });
+  return stdout;
+}
+
+/** Flushes the file system of a path. */
+export const flush = (path: string): Promise<string> => run("sync", ["-f", path]);
+
+/** Returns the bytes that a tree occupies. If a file vanishes, du prints the total of the others and exits with 1. */
+export async function sizeOf(path: string): Promise<number> {
+  return Number.parseInt(await run("sh", ["-c", 'du -sxB1 -- "$0" || [ -e "$0" ]', path]), 10);
+}
+
+/** Returns undefined only if the path does not exist. */
+export function find(path: string): Promise<Stats | undefined> {
+  return lstat(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== "ENOENT") throw error;
+    return undefined;
+  });
+}
+
+export async function entriesOf(dir: string): Promise<string[]> {
+  return (await find(dir)) === undefined ? [] : readdir(dir);
+}
+
+/** Returns the real path of a workspace. For a folder on another file system, a link leads to it. */
+export async function workspaceOf(root: string, volume: string, id: string): Promise<string> {
+  const path = workspacePath(root, volume, id);
+  if (!(await find(path))?.isSymbolicLink()) return path;
+  const target = await readlink(path);
+  const found = await find(target);
+  if (found === undefined || (found.uid === process.getuid?.() && (await realpath(target)) === target)) return target;
+  throw new TriremeError("Invalid", `${target} was replaced by another folder: remove it`);
+}
+
+/** Returns a new folder for one attempt. A program that a killed agent has started may still write to an earlier one. */
+export const scratchIn = (workspace: string): Promise<string> => mkdtemp(join(workspace, "tmp-"));
+
+/** Makes a file or folder the new data. It is untrusted: a link would expose any path of the node to pods. */
+export async function accept(workspace: string, path: string): Promise<void> {
+  const unchecked = join(await scratchIn(workspace), "data");
+  await rename(path, unchecked);
+  const found = await lstat(unchecked);
+  if (!found.isDirectory() && !found.isFile()) throw new TriremeError("Invalid", "the source is not a volume's data");
+  await flush(workspace);
+  await rename(unchecked, join(workspace, NEW));
+  await flush(workspace);
+}
+
+/** Removes a workspace, or with `keepsOld` its other entries. */
+export async function clean(root: string, volume: string, id: string, keepsOld: boolean): Promise<void> {
+  const workspace = await workspaceOf(root, volume, id);
+  const entries = await entriesOf(workspace);
+  for (const name of entries.filter((one) => one !== OLD)) await removeTree(join(workspace, name));
+  if (entries.includes(OLD)) {
+    if (keepsOld) return;
+    // An undo must not return to a half-deleted folder.
+    await rename(join(workspace, OLD), join(workspace, "expired"));
+  }
+  await removeTree(workspace);
+  await rm(workspacePath(root, volume, id), { force: true });
+}
