@@ -28,6 +28,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/controllers/src/network/acme/client.test.ts": ["pebble"],
   "services/node-agent/src/storage/backups/volume-backups.test.ts": ["containers", "mount", "restic"],
   "services/node-agent/src/storage/volumes/files.test.ts": ["root"],
+  "services/node-agent/src/storage/repositories/held-repositories.test.ts": ["rclone"],
   "services/node-agent/src/storage/volumes/volumes.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/ingress/haproxy.test.ts": ["haproxy"],
   "test/guards/machine.test.ts": ["containers", "mount"],
@@ -41,6 +42,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/kubectl-times.test.ts": ["unzip"],
   // With privileges, it also runs with and without nats-server.
   "test/integration/loopback.test.ts": process.getuid?.() === 0 ? ["mount", "nats-server"] : [],
+  "test/integration/repositories.test.ts": ["containers", "mount", "openssl", "rclone", "restic"],
   "test/integration/quotas.test.ts": ["containers", "mkfs.ext4", "mount"],
   "test/integration/store-": STORES,
   "test/integration/systemd.test.ts": ["systemd-analyze"],

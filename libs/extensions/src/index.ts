@@ -100,6 +100,7 @@ export * from "./volumes/backup-verdict.ts";
 export * from "./volumes/deleted-volumes.ts";
 export * from "./volumes/local-path.ts";
 export * from "./volumes/replacement.ts";
+export * from "./volumes/repositories.ts";
 export * from "./volumes/snapshots.ts";
 export * from "./volumes/volume-task.ts";
 export * from "./web.ts";

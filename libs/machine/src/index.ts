@@ -88,7 +88,9 @@ export {
   searchPath,
   versionOf,
 } from "./required-programs.ts";
-export { Repository, type Snapshot } from "./restic.ts";
+export { type HeldOptions, type HeldRepository, type HeldSnapshot, Holder, WRITER_HEADER } from "./holder.ts";
+export { Repository, STALE_LOCK_MS, type Snapshot } from "./restic.ts";
+export { dependent } from "./watched-process.ts";
 export { waitReady } from "./readiness.ts";
 export { runTool, tryTool } from "./tool.ts";
 export { listenersFingerprint, readListeners } from "./listeners.ts";

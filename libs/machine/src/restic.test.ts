@@ -11,9 +11,11 @@ const credentials = new Map([["RESTIC_PASSWORD", Buffer.from("secret")]]);
 const open = (options: object): Repository =>
   new Repository({ root, path: "volumes/ns/data", credentials, cacheDir: root, ...options });
 
-it("a repository is rejected if it is not configured, not mounted or has no password", () => {
+it("a repository is rejected if it is not configured, not mounted or has no password", async () => {
   expect(() => open({ root: "" })).toThrow("the cluster setting backup.repository is not set");
-  expect(() => open({ root: join(root, "absent") })).toThrow("absent does not exist on this machine: mount it");
+  await expect(open({ root: join(root, "absent") }).create()).rejects.toThrow(
+    "absent does not exist on this machine: mount it",
+  );
   expect(() => open({ credentials: new Map() })).toThrow("Secret kube-system/trireme-backup has no RESTIC_PASSWORD");
 });
 

@@ -1,16 +1,23 @@
-import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
+import { hostname } from "node:os";
 import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { type ConfinedMount, confined } from "./confinement.ts";
 import { findProgram } from "./required-programs.ts";
+import { type Outcome, runWatched } from "./watched-process.ts";
 
-/** Timeout for one restic run. If the initial backup times out, the next run reuses the data already uploaded. */
-const TIMEOUT_MS = 12 * 3600_000;
-const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
-const MAX_ERROR_BYTES = 4096;
-const MISSING = "Is there a repository at";
+/** restic renews its lock every five minutes, so the owner of an older one is dead. */
+export const STALE_LOCK_MS = 10 * 60_000;
+/** The time without progress after which restic is killed. Writing a pack to a slow disk shows none. */
+const STALL_MS = { reading: 15_000, other: 60_000 };
+/** restic asks this question for an unreachable repository too. */
+const MISSING = /(?:does not exist|no such file or directory)\.?(?:\n|\\n)Is there a repository at/;
+const LOCKED = "repository is already locked";
+/** The exit code of a backup that has saved a snapshot without some files. */
+const PARTIAL = 3;
+/** Bounds the length of a command line. */
+const MAX_IDS = 5000;
 /** Allowlist of variables passed to restic. Variables such as RESTIC_PASSWORD_COMMAND would run arbitrary commands. */
 const CREDENTIALS = [
   "RESTIC_PASSWORD",
@@ -37,25 +44,29 @@ const DATA = "/.data";
 interface Access {
   readonly mount?: ConfinedMount;
   readonly cwd?: string;
-  readonly signal?: AbortSignal | undefined;
 }
 
 export interface Snapshot {
+  /** The first eight digits of `fullId`. */
   readonly id: string;
+  readonly fullId: string;
   /** Milliseconds since the epoch, rounded down to a second. */
   readonly at: number;
   readonly tags: readonly string[];
 }
 
 interface SaveOptions {
+  /** A confined backup fails if its path no longer refers to this descriptor. */
   readonly descriptor?: number | undefined;
   readonly at?: number;
   readonly tags?: readonly string[];
-  readonly signal?: AbortSignal | undefined;
+  readonly rereadsAll?: boolean;
+  /** Accepts a snapshot without the files that have vanished or cannot be read. */
+  readonly mayBeIncomplete?: boolean | undefined;
 }
 
 export interface RepositoryOptions {
-  /** Value of the cluster setting backup.repository. */
+  /** A directory, or a URL in restic's format. */
   readonly root: string;
   /** Repository path, relative to `root`. */
   readonly path: string;
@@ -64,6 +75,10 @@ export interface RepositoryOptions {
   readonly cacheDir: string;
   /** Hides the machine's other files from restic, which is required for the data of pods. Needs root. */
   readonly isConfined?: boolean;
+  /** Kills restic. */
+  readonly signal?: AbortSignal | undefined;
+  /** Replaces the time without progress after which restic is killed. */
+  readonly stallMs?: number;
 }
 
 /**
@@ -74,14 +89,11 @@ export class Repository {
   private readonly env: NodeJS.ProcessEnv;
   private readonly location: string;
   private readonly cacheDir: string;
-  private readonly isConfined: boolean;
+  private readonly options: RepositoryOptions;
 
-  constructor({ root, path, credentials, cacheDir, isConfined = false }: RepositoryOptions) {
+  constructor(options: RepositoryOptions) {
+    const { root, path, credentials, cacheDir, isConfined } = options;
     if (root === "") throw new TriremeError("Invalid", "the cluster setting backup.repository is not set");
-    // If the backup volume is not mounted, `restic init` would create the repository on the local disk.
-    if (root.startsWith("/") && !existsSync(root)) {
-      throw new TriremeError("NotFound", `the backup repository ${root} does not exist on this machine: mount it`);
-    }
     if (credentials?.has("RESTIC_PASSWORD") !== true) {
       throw new TriremeError("NotFound", "Secret kube-system/trireme-backup has no RESTIC_PASSWORD");
     }
@@ -91,7 +103,7 @@ export class Repository {
     });
     this.location = `${root}/${path}`;
     this.cacheDir = join(cacheDir, path);
-    this.isConfined = isConfined;
+    this.options = options;
     this.env = {
       PATH: process.env["PATH"],
       TZ: "UTC",
@@ -104,116 +116,160 @@ export class Repository {
 
   /** Throws if the repository exists and cannot be opened, for example with a wrong password. */
   async exists(): Promise<boolean> {
-    const { code, errors } = await this.start(["cat", "config"]);
-    if (code === 0 || errors.includes(MISSING)) return code === 0;
+    const { code, errors } = await this.start(["cat", "config", "--no-lock"]);
+    if (code === 0 || MISSING.test(errors)) return code === 0;
     throw new TriremeError("InternalError", `restic cannot open the repository: ${errors.trim()}`);
   }
 
   async create(): Promise<void> {
+    await this.checkMounted();
     if (this.location.startsWith("/")) await mkdir(this.location, { recursive: true, mode: 0o700 });
     await this.run(["init", "--quiet"]);
   }
 
-  /**
-   * Backs up the file or directory `parent/name`. Creates the repository if it does not exist. A confined backup fails
-   * if the path no longer refers to `descriptor`.
-   */
-  async save(parent: string, name: string, { descriptor, at, tags = [], signal }: SaveOptions = {}): Promise<string> {
+  /** Backs up the file or directory `parent/name`, and returns the id. Creates the repository if it does not exist. */
+  async save(parent: string, name: string, options: SaveOptions = {}): Promise<string> {
+    const { descriptor, at, tags = [], rereadsAll, mayBeIncomplete } = options;
     const mount = { source: join(parent, name), target: join(DATA, name), descriptor };
-    const access = this.isConfined ? { mount, cwd: DATA, signal } : { cwd: parent, signal };
-    const time = at === undefined ? [] : ["--time", new Date(at).toISOString().slice(0, 19).replace("T", " ")];
-    const args = [
-      "backup",
-      "--quiet",
-      "--json",
-      "--host",
-      "trireme",
-      ...time,
-      ...tags.map((tag) => `--tag=${tag}`),
-      `./${name}`,
-    ];
-    const output = await this.run(args, access).catch(async (error: Error) => {
-      if (!error.message.includes(MISSING)) throw error;
+    const access = this.options.isConfined ? { mount, cwd: DATA } : { cwd: parent };
+    const args = ["backup", "--quiet", "--json", "--host=trireme", ...tags.map((tag) => `--tag=${tag}`), `./${name}`];
+    if (at !== undefined) args.push("--time", timeArgument(at));
+    if (rereadsAll) args.push("--force");
+    let outcome = await this.startUnlocked(args, access);
+    if (outcome.code !== 0 && outcome.code !== PARTIAL && MISSING.test(outcome.errors)) {
       await this.create();
-      return this.run(args, access);
-    });
-    return /"snapshot_id":"(\w{8})/.exec(output)![1]!;
+      outcome = await this.start(args, access);
+    }
+    const id = /"snapshot_id":"([0-9a-f]+)"/.exec(outcome.output)?.[1];
+    if (id === undefined) throw failure(args, outcome);
+    if (outcome.code !== PARTIAL || mayBeIncomplete) return id.slice(0, 8);
+    await this.run(["forget", "--quiet", id]);
+    throw failure(args, outcome);
   }
 
-  /** Deletes snapshots older than `days`, always keeping the latest. -1 disables pruning. */
-  async prune(days: number): Promise<void> {
-    if (days === -1) return;
-    const keep = ["--keep-last", "1", "--keep-within", `${days}d`];
-    const args = ["forget", "--quiet", "--prune", "--group-by", "host", ...keep];
-    const { code } = await this.start(args);
-    if (code === 0) return;
-    // Remove stale locks left by dead processes.
-    await this.run(["unlock", "--quiet"]);
-    await this.run(args);
+  /** Replaces a snapshot by one with other tags, and another id. */
+  async retag(id: string, tags: readonly string[]): Promise<void> {
+    const args = ["tag", `--set=${tags.join(",")}`, id];
+    const outcome = await this.startUnlocked(args);
+    if (outcome.code !== 0 || !/modified (?:tags on )?1 snapshot/.test(outcome.output)) throw failure(args, outcome);
   }
 
-  /** Returns all snapshots, newest first. */
+  /** Deletes snapshots, and the data that only they use. */
+  async forget(ids: readonly string[]): Promise<void> {
+    const plan = await this.run(["forget", "--prune", "--dry-run", "--verbose=2", ...ids.slice(0, MAX_IDS)]);
+    // A prune keeps any one copy of a blob, and a node can append a false copy.
+    if (/^duplicates:/m.test(plan)) await this.run(["check", "--quiet", "--read-data", "--with-cache"]);
+    // Repacking needs room, so it comes last.
+    await this.run(["forget", "--quiet", "--prune", "--max-repack-size=0", ...ids.slice(0, MAX_IDS)]);
+    await this.run(["prune", "--quiet"]);
+  }
+
+  /** Returns all snapshots, newest first. Like `restore`, it takes no lock, so that no lock can prevent it. */
   async list(): Promise<readonly Snapshot[]> {
-    const output = await this.run(["snapshots", "--json", "--no-lock"]).catch((error: Error) => {
-      if (error.message.includes(MISSING)) return "[]";
-      throw error;
+    const args = ["snapshots", "--json", "--no-lock"];
+    const outcome = await this.start(args);
+    if (outcome.code !== 0 && MISSING.test(outcome.errors)) return [];
+    if (outcome.code !== 0 || outcome.errors.includes("could not load snapshots")) throw failure(args, outcome);
+    const listed = (JSON.parse(outcome.output) ?? []) as { id: string; time: string; tags?: string[] }[];
+    return listed.toReversed().map(({ id, time, tags = [] }) => {
+      return { id: id.slice(0, 8), fullId: id, at: Math.floor(Date.parse(time) / 1000) * 1000, tags };
     });
-    const listed = JSON.parse(output) as { short_id: string; time: string; tags?: string[] }[];
-    return listed
-      .map(({ short_id: id, time, tags = [] }) => ({ id, at: Math.floor(Date.parse(time) / 1000) * 1000, tags }))
-      .toReversed();
   }
 
-  /** Restores a snapshot (an ID or `latest`) into the `target` directory. */
-  async restore(snapshot: string, target: string, signal?: AbortSignal): Promise<void> {
+  /** Restores a snapshot (an ID or `latest`) into the `target` directory, and verifies the files. */
+  async restore(snapshot: string, target: string): Promise<void> {
     if (!/^(?:latest|[0-9a-f]{8,64})$/.test(snapshot)) {
       throw new TriremeError("Invalid", `snapshot "${snapshot}" must be "latest" or the id of a snapshot`);
     }
     await mkdir(target, { recursive: true, mode: 0o700 });
     const mount = { source: target, isWritable: true };
-    await this.run(["restore", "--quiet", snapshot, "--verify", "--target", target], { mount, signal });
+    await this.run(["restore", "--quiet", "--no-lock", "--verify", snapshot, "--target", target], { mount });
   }
 
+  /** Returns the output of a restic command. Throws Conflict if another restic has locked the repository. */
   async run(args: readonly string[], access?: Access): Promise<string> {
-    const { code, output, errors } = await this.start(args, access);
-    if (code === 0) return output;
-    throw new TriremeError("InternalError", `restic ${args[0]} failed: ${errors.trim() || `exit code ${code}`}`);
+    const outcome = await this.startUnlocked(args, access);
+    if (outcome.code !== 0) throw failure(args, outcome);
+    return outcome.output;
   }
 
-  private async confine(args: readonly string[], { mount, cwd = "/" }: Access): Promise<[string, string[]]> {
-    await mkdir(this.cacheDir, { recursive: true, mode: 0o700 });
+  /** Runs a command, and again after removing stale locks if it could not begin. */
+  private async startUnlocked(args: readonly string[], access?: Access): Promise<Outcome> {
+    const outcome = await this.start(args, access);
+    if (!isLocked(outcome)) return outcome;
+    // restic takes 30 minutes to find the lock of another machine stale. An exclusive lock is the only valid one.
+    const [, hours = 0, minutes = 0] =
+      /locked exclusively.*\((?:(\d+)h)?(\d+)m[\d.]+s ago\)/s.exec(outcome.errors) ?? [];
+    const isStale = (60 * Number(hours) + Number(minutes)) * 60_000 >= STALE_LOCK_MS;
+    const unlocked = await this.start(["unlock", "--quiet", ...(isStale ? ["--remove-all"] : [])]);
+    return unlocked.code === 0 ? this.start(args, access) : unlocked;
+  }
+
+  private async confine(args: readonly string[], { mount, cwd = "/" }: Access): Promise<string[]> {
     const forRepository = this.location.startsWith("/")
-      ? [{ source: this.location, isWritable: true }]
-      : NETWORK_FILES.map((source) => ({ source }));
-    const present = forRepository.filter(({ source }) => existsSync(source));
-    const mounts = [...present, { source: this.cacheDir, isWritable: true }, ...(mount === undefined ? [] : [mount])];
-    return confined("restic", args, { mounts, cwd });
+      ? (await this.isDirectory(this.location))
+        ? [{ source: this.location, isWritable: true }]
+        : []
+      : NETWORK_FILES.filter((source) => existsSync(source)).map((source) => ({ source }));
+    const mounts = [
+      ...forRepository,
+      { source: this.cacheDir, isWritable: true },
+      ...(mount === undefined ? [] : [mount]),
+    ];
+    await mkdir(this.cacheDir, { recursive: true, mode: 0o700 });
+    return confined("restic", args, { mounts, cwd }).flat();
   }
 
-  private async start(
-    args: readonly string[],
-    access: Access = {},
-  ): Promise<{ readonly code: number | null; readonly output: string; readonly errors: string }> {
+  private async start(args: readonly string[], access: Access = {}): Promise<Outcome> {
     const restic = findProgram("restic");
-    if (restic === undefined) throw cannotRun("it is not installed (apt-get install restic)");
-    const [command, words] = this.isConfined ? await this.confine(args, access) : [restic, args];
-    return new Promise((resolve, reject) => {
-      const options = { cwd: this.isConfined ? "/" : (access.cwd ?? "/"), env: this.env, timeout: TIMEOUT_MS };
-      const child = spawn(command, words, { ...options, signal: access.signal, stdio: ["ignore", "pipe", "pipe"] });
-      let output = "";
-      let errors = "";
-      child.stdout.setEncoding("utf8").on("data", (text: string) => {
-        if (output.length < MAX_OUTPUT_BYTES) output += text;
-      });
-      child.stderr.setEncoding("utf8").on("data", (text: string) => {
-        if (errors.length < MAX_ERROR_BYTES) errors += text;
-      });
-      child.on("error", ({ message }) => reject(cannotRun(message)));
-      child.on("close", (code) => resolve({ code, output, errors }));
-    });
+    if (restic === undefined) {
+      throw new TriremeError(
+        "InternalError",
+        `restic is not installed on ${hostname()}; run there: apt-get install restic rclone`,
+      );
+    }
+    await this.checkMounted();
+    const stallMs = args[0] === "snapshots" || args[0] === "cat" ? STALL_MS.reading : STALL_MS.other;
+    if (this.options.isConfined) return this.spawn(await this.confine(args, access), stallMs);
+    return this.spawn([restic, ...args], stallMs, access.cwd);
+  }
+
+  /** If the backup volume is not mounted, `restic init` would create the repository on the local disk. */
+  private async checkMounted(): Promise<void> {
+    const { root } = this.options;
+    if (!root.startsWith("/") || (await this.isDirectory(root))) return;
+    const fix = `mount it, or create it with \`mkdir -p ${root}\``;
+    throw new TriremeError("NotFound", `the backup repository ${root} does not exist on this machine: ${fix}`);
+  }
+
+  /** Uses a process, because a dead network file system would block a thread of this one forever. */
+  private async isDirectory(path: string): Promise<boolean> {
+    return (await this.spawn(["test", "-d", path], STALL_MS.reading)).code === 0;
+  }
+
+  private async spawn(command: readonly string[], defaultStallMs: number, cwd = "/"): Promise<Outcome> {
+    const { signal = new AbortController().signal, stallMs = defaultStallMs } = this.options;
+    const outcome = await runWatched(command, { cwd, env: this.env, stallMs, signal });
+    if (!outcome.isStalled) return outcome;
+    throw new TriremeError(
+      "Timeout",
+      `the repository has not responded for ${stallMs / 1000} s. ${outcome.errors}`.trim(),
+    );
   }
 }
 
-function cannotRun(reason: string): TriremeError {
-  return new TriremeError("InternalError", `cannot run restic on this machine: ${reason}`);
+/** The fraction orders the snapshots of one second, so that the parent of each is the previous one. */
+function timeArgument(at: number): string {
+  const fraction = String(Math.floor(performance.now() / 100) % 1e9).padStart(9, "0");
+  return `${new Date(at).toISOString().slice(0, 19).replace("T", " ")}.${fraction}`;
+}
+
+/** The errors of a partial backup contain file names, which a pod can choose. */
+function isLocked({ code, errors }: Outcome): boolean {
+  return code !== 0 && code !== PARTIAL && errors.includes(LOCKED);
+}
+
+function failure([command]: readonly string[], outcome: Outcome): TriremeError {
+  const reason = outcome.errors.trim() || `exit code ${outcome.code}`;
+  return new TriremeError(isLocked(outcome) ? "Conflict" : "InternalError", `restic ${command} failed: ${reason}`);
 }

@@ -10,6 +10,8 @@ import type { Page } from "./pages.ts";
 
 /** Request timeout. A scrape takes milliseconds. */
 const REQUEST_TIMEOUT_MS = 15_000;
+/** Handlers receive large bodies, also over slow links. */
+const UPLOAD_TIMEOUT_MS = 600_000;
 
 /** Connection limits: enough for several Prometheus servers, the balancer and a few clients. */
 const CONNECTION_BOUNDS = { unauthenticated: 64, authenticated: 192, perUser: 64 };
@@ -82,7 +84,8 @@ export class MetricsServer {
       rejectUnauthorized: false,
       handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
     };
-    this.server = createServer({ ...tls, requestTimeout: REQUEST_TIMEOUT_MS }, (request, response) => {
+    const requestTimeout = options.handlers === undefined ? REQUEST_TIMEOUT_MS : UPLOAD_TIMEOUT_MS;
+    this.server = createServer({ ...tls, requestTimeout }, (request, response) => {
       // A write after the end emits an error, which would end the process.
       response.on("error", (error) => options.log.debug("response failed", { err: error }));
       this.handle(request, response).catch((thrown: unknown) => {

@@ -1,3 +1,4 @@
+import { join } from "node:path";
 import { ACTORS_PATH, actorsPage } from "@trireme/actor";
 import {
   CONFIGMAPS,
@@ -28,6 +29,8 @@ import { Authenticator } from "./auth/authenticator.ts";
 import { createMetricsAuthorizer } from "./auth/metrics-authorizer.ts";
 import { cachedHosts, revocationReason, subscribeHosts } from "./auth/node/host-records.ts";
 import { SigningKeyFiles } from "./auth/tokens/signing-keys.ts";
+import { passwordRoute } from "./backups/passwords.ts";
+import { Pruner } from "./backups/pruner.ts";
 import { bootstrap } from "./bootstrap/bootstrap.ts";
 import type { ApiserverConfig } from "./config.ts";
 import { type Core, createCore } from "./core.ts";
@@ -340,6 +343,7 @@ function createRoutes(
     ...historyRoutes(context.history, core),
     ...imageRoutes(access, images),
     ...recordRoutes({ ...core, access, post: createPostToAgent(core), clock, log }),
+    passwordRoute(core),
     emptyResourcesRoute(authorize, core.catalog, core.cache),
     metricsRoute(authorize, metrics),
     ...web.routes,
@@ -364,6 +368,7 @@ function createTasks(
     new DefinitionCleanup(pipeline, cache, clock, log),
     startable(() => new PushedList(core).removeWithNamespaces(log)),
     availability,
+    new Pruner({ ...core, name, cacheDir: join(pkiDir, "../prune-cache"), clock, log }),
     new RequestSigner({ pipeline, cache, pkiDir, clock, log }),
     ...(bus === undefined
       ? []

@@ -6,14 +6,15 @@ import type { Pod } from "@trireme/api";
 import { errorFrom, systemClock as clock } from "@trireme/base";
 import { delegatedAuthorizer } from "@trireme/client";
 import { type Cri, createCri } from "@trireme/cri";
+import { hasBackups } from "@trireme/extensions";
 import { findVarLog, mountLogs } from "@trireme/machine";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";
 import { ClusterConnection } from "./cluster/cluster-connection.ts";
 import type { AgentConfig } from "./config.ts";
 import { BackupHooks } from "./storage/backups/hooks.ts";
-import { diskThresholds } from "./node/eviction/signals.ts";
+import { diskThresholds, hasRoom } from "./node/eviction/signals.ts";
 import { VolumeBackups } from "./storage/backups/volume-backups.ts";
-import { SnapshotStore } from "./storage/repositories/snapshot-store.ts";
+import { type Repositories, createRepositories } from "./storage/repositories/repositories.ts";
 import { Drainer } from "./traffic/drain/drainer.ts";
 import { LeaseAcks } from "./traffic/drain/lease-acks.ts";
 import { Fencer } from "./node/fencing/fencer.ts";
@@ -74,6 +75,7 @@ export class Agent {
   private readonly networkChecker: NetworkChecker;
   private readonly policies: PolicyEnforcer;
   private readonly ports: BridgePorts;
+  private readonly repositories: Repositories;
   private readonly usage: UsageRecorder;
   private readonly metricsServer: MetricsServer;
   private readonly running: Component[] = [];
@@ -136,6 +138,15 @@ export class Agent {
     this.network = new Network({ ...shared, ...own });
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
     this.usage = new UsageRecorder({ file: join(dir, "records/usage"), node, pods: informers.pods, clock, log });
+    this.repositories = createRepositories({
+      ...shared,
+      node,
+      dir,
+      tls,
+      cluster: this.cluster,
+      settings: () => settings.current,
+      hasRoom: (bytes) => hasRoom(dir, settings.current, bytes),
+    });
     this.metricsServer = this.createMetricsServer(registry, proxyRegistry);
   }
 
@@ -152,6 +163,7 @@ export class Agent {
     const { bus, client, events, informers, tls } = cluster;
     const { host, index, volumes } = kubelet;
     await mkdir(dir, { recursive: true });
+    this.run(this.repositories.held);
     await metricsServer.listen(config.httpsPort, address);
     await mountLogs(dir, this.varLog).catch((err: unknown) => log.warn("failed to mount container logs", { err }));
     const { policies, ports, warn } = this;
@@ -177,11 +189,7 @@ export class Agent {
     const { pods } = informers;
     const evict = (pod: Pod, message: string): void => kubelet.evictions.end(pod, "emptydirfs.limit", message);
     this.run(new SizeLimits({ ...local, pods, events, evict, podsRoot: join(dir, "volumes") }));
-    const store = new SnapshotStore({
-      settings: () => kubelet.settings.current,
-      config: new ApiConfigSource(client),
-      cacheDir: join(dir, "restic"),
-    });
+    const { store } = this.repositories;
     const backups = new VolumeBackups({
       ...local,
       pods,
@@ -262,7 +270,7 @@ export class Agent {
       localPathRoot: join(config.dir, "local-path"),
       store,
       isSaving: (volume) => backups.isSaving(volume),
-      hasBackups: () => kubelet.settings.current["backup.repository"] !== "",
+      hasBackups: () => hasBackups(kubelet.settings.current),
       hasRoom: fits,
       onSetAside: ({ metadata, spec: { claimRef } }, path) => {
         log.warn("volume data set aside", { volume: metadata.name, path });
@@ -319,7 +327,7 @@ export class Agent {
     const records = new RecordsHandler({ archive: this.kubelet.archive, usage: this.usage, nodes: informers.nodes });
     return new MetricsServer({
       tls: this.peerIdentity,
-      handlers: [...this.images.handlers, this.networkChecker, records],
+      handlers: [...this.images.handlers, this.networkChecker, records, this.repositories.held],
       pages: agentPages({
         node: name,
         kubelet: registry,

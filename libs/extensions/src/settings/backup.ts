@@ -1,5 +1,5 @@
 import { parseCronSchedule } from "@trireme/api";
-import { limit, pattern } from "./setting.ts";
+import { choice, limit, pattern } from "./setting.ts";
 
 /** Secret that holds the restic password and S3 credentials. Its keys are restic environment variable names. */
 export const BACKUP_SECRET = { namespace: "kube-system", name: "trireme-backup" } as const;
@@ -11,8 +11,10 @@ export const BACKUP_REPOSITORY = pattern(
   (text) => !text.split("/").includes("..") && (DIRECTORY.test(text) || S3.test(text)),
   'a directory that all nodes share, such as "/mnt/backups", or "s3:https://HOST/BUCKET"',
   "",
-  "Repository for volume backups. If unset, backups are disabled.",
+  "Directory or bucket for backups.",
 );
+
+export const BACKUP_PEERS = choice(["off", "on"], "off", "Whether each volume is backed up to another node.");
 
 export const BACKUP_SCHEDULE = pattern(
   (text) => text === "none" || typeof parseCronSchedule(text) !== "string",

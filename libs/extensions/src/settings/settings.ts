@@ -16,7 +16,7 @@ import {
 } from "@trireme/api";
 import { ownValue } from "@trireme/base";
 import { parseSourceRange } from "../ingress/options.ts";
-import { BACKUP_KEEP_DAYS, BACKUP_REPOSITORY, BACKUP_SCHEDULE } from "./backup.ts";
+import { BACKUP_KEEP_DAYS, BACKUP_PEERS, BACKUP_REPOSITORY, BACKUP_SCHEDULE } from "./backup.ts";
 import { EVICTION_SETTING } from "./eviction.ts";
 import { LOAD_BALANCER_SETTING } from "./load-balancer.ts";
 import { registries } from "./registries.ts";
@@ -160,6 +160,7 @@ export const CLUSTER_SETTINGS = {
   "history.events-mib": integer(1, 4096, 64, "Disk space for the history of events on each server, in MiB."),
   "authentication.config": yamlFile("An AuthenticationConfiguration with the OIDC issuers whose tokens are accepted."),
   "images.registries": registries("Mirrors and private CAs of image registries."),
+  "backup.peers": BACKUP_PEERS,
   "backup.repository": BACKUP_REPOSITORY,
   "backup.schedule": BACKUP_SCHEDULE,
   "backup.keep-days": BACKUP_KEEP_DAYS,

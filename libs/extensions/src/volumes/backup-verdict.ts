@@ -1,6 +1,7 @@
 import { type PersistentVolume, humanDuration, nextStart, parseCronSchedule } from "@trireme/api";
 import type { ClusterSettings } from "../settings/settings.ts";
 import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
+import { hasBackups } from "./repositories.ts";
 import { snapshotsOf } from "./snapshots.ts";
 import { savedFolderOf } from "./volume-task.ts";
 
@@ -25,7 +26,7 @@ export function isBackedUpKind(volume: PersistentVolume): boolean {
 function backupVerdict(volume: PersistentVolume, settings: ClusterSettings, now: number): "none" | "late" | "fine" {
   const [last] = snapshotsOf(volume);
   if (last === undefined) return "none";
-  if (settings["backup.repository"] === "") return "late";
+  if (!hasBackups(settings)) return "late";
   const schedule = parseCronSchedule(settings["backup.schedule"]);
   if (typeof schedule === "string") return "fine";
   const due = nextStart(schedule, () => 0, last.at);
@@ -46,7 +47,7 @@ export function backupNotice(
   if (first === undefined) return undefined;
   const withAge = (volume: PersistentVolume): string =>
     `${claimKeyOf(volume)} (${humanDuration(now - snapshotsOf(volume)[0]!.at)} old)`;
-  const isEnabled = settings["backup.repository"] !== "";
+  const isEnabled = hasBackups(settings);
   return {
     message: [...clause(late.map(withAge), "a late backup"), ...clause(none.map(claimKeyOf), "no backup")].join("; "),
     command: isEnabled ? `tri volume backup ${first.name} -n ${first.namespace}` : "tri backup enable",

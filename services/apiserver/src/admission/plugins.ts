@@ -10,6 +10,7 @@ import { hostPorts } from "./plugins/host-ports.ts";
 import { limitRanger } from "./plugins/limit-ranger.ts";
 import { defaultIngressClass } from "./plugins/ingress-class.ts";
 import { ingressHosts } from "./plugins/ingress-hosts.ts";
+import { namespaceIdentityAccess } from "./plugins/namespace-identity.ts";
 import { namespaceLifecycle } from "./plugins/namespace-lifecycle.ts";
 import { nodeRestriction } from "./plugins/node-restriction.ts";
 import { type AdmissionChain, admissionChain } from "./plugin.ts";
@@ -38,6 +39,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
   const { authorizer, auditPodSecurity } = parts;
   return admissionChain([
     namespaceLifecycle,
+    namespaceIdentityAccess(authorizer),
     limitRanger,
     customResources,
     schemaFields,

@@ -1,10 +1,17 @@
 /** The steps of `backup enable` and `backup disable`. */
 import { writeFileSync } from "node:fs";
+import { CONFIGMAPS, type ConfigMap, NODES, type Node } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { BACKUP_REQUEST, LOCAL_PATH_PROVISIONER, SETTINGS_CONFIGMAP, savedFolderOf } from "@trireme/extensions";
+import {
+  AGENT_LEVEL,
+  BACKUP_REQUEST,
+  LOCAL_PATH_PROVISIONER,
+  SETTINGS_CONFIGMAP,
+  savedFolderOf,
+} from "@trireme/extensions";
 import { withPlace } from "../errors/classify.ts";
-import { CliError, type Problem } from "../errors/problem.ts";
+import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
@@ -21,12 +28,55 @@ import { withRepository } from "./to-repository.ts";
 
 export interface Schedule {
   readonly schedule?: string | undefined;
+  readonly every?: string | undefined;
   readonly keepDays?: string | undefined;
+}
+
+/** Returns the schedule in cron format, if the options have one. */
+export function scheduleOf({ every, schedule }: Schedule): string | undefined {
+  if (every === undefined) return schedule;
+  const [, count, unit] = /^(\d+)([mh])$/.exec(every) ?? [];
+  const minutes = Number(count) * (unit === "h" ? 60 : 1);
+  if (minutes < 60 && 60 % minutes === 0) return `*/${minutes} * * * *`;
+  if (minutes % 60 === 0 && 1440 % minutes === 0) return `0 ${minutes === 1440 ? 0 : `*/${minutes / 60}`} * * *`;
+  throw cliError("usage", `--every ${every} does not divide an hour into minutes, or a day into hours`, {
+    fix: "use an interval such as 1m, 15m, 1h or 6h, or --schedule",
+  });
+}
+
+/** Throws unless the nodes can hold backups for each other. */
+export function checkPeers(nodes: readonly Node[]): void {
+  if (nodes.length < 2) {
+    throw cliError("invalid-request", "backups between machines need a second node", {
+      fix: "add a node, or name a repository: `tri backup enable /mnt/backups` or `tri backup enable s3:https://HOST/BUCKET`",
+    });
+  }
+  const old = nodes.flatMap(({ metadata }) => (Number(metadata.annotations?.[AGENT_LEVEL]) >= 3 ? [] : metadata.name));
+  if (old.length === 0) return;
+  throw cliError("conflict", `the older release on ${old.join(", ")} cannot hold backups`, {
+    fix: "run `tri upgrade` first",
+  });
+}
+
+/** Turns on the copies between nodes: hourly, unless a schedule has been chosen. */
+export async function configurePeers(client: ApiClient, options: Schedule): Promise<void> {
+  checkPeers((await client.resource<Node>(NODES).list()).items);
+  const stored = await client
+    .resource<ConfigMap>(CONFIGMAPS, SETTINGS_CONFIGMAP.namespace)
+    .get(SETTINGS_CONFIGMAP.name);
+  const schedule = scheduleOf(options) ?? stored.data?.["backup.schedule"] ?? "0 * * * *";
+  await patchSettings(client, {
+    data: { "backup.peers": "on", "backup.schedule": schedule, "backup.keep-days": options.keepDays },
+  });
 }
 
 /** Stores a repository and its credentials in the cluster, after it has opened or created the repository with them. */
 export async function configureRepository(client: ApiClient, root: string, options: Schedule): Promise<void> {
-  const data = { "backup.repository": root, "backup.schedule": options.schedule, "backup.keep-days": options.keepDays };
+  const data = {
+    "backup.repository": root,
+    "backup.schedule": scheduleOf(options),
+    "backup.keep-days": options.keepDays,
+  };
   const { namespace, name } = SETTINGS_CONFIGMAP;
   const dryRun = { body: { data }, headers: { "content-type": "application/merge-patch+json" } };
   parseResponse(await client.raw("PATCH", `/api/v1/namespaces/${namespace}/configmaps/${name}?dryRun=All`, dryRun));

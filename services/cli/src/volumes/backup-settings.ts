@@ -2,16 +2,20 @@
 import { randomBytes } from "node:crypto";
 import { CONFIGMAPS, type ConfigMap, SECRETS, type Secret, humanDuration } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { BACKUP_SECRET, CLUSTER_SAVED, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
+import { BACKUP_SECRET, CLUSTER_SAVED, PRUNE_PROBLEM, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
+import { printable } from "../objects/output.ts";
 
 export const PASSWORD = "RESTIC_PASSWORD";
 const S3_KEYS = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 const S3_OPTIONS = ["AWS_SESSION_TOKEN", "AWS_DEFAULT_REGION"];
 
 export interface BackupSettings {
-  /** Empty if backups are disabled. */
+  /** Whether volumes are copied to other nodes. */
+  readonly hasPeers?: boolean;
+  readonly pruneProblem?: string | undefined;
+  /** The directory or bucket, or empty. */
   readonly repository: string;
   readonly schedule: string;
   readonly keepDays: number;
@@ -31,6 +35,8 @@ export async function readBackupSettings(client: ApiClient): Promise<BackupSetti
   const { data, metadata } = await client.resource<ConfigMap>(CONFIGMAPS, namespace).get(name);
   const settings = clusterSettings(data);
   return {
+    hasPeers: settings["backup.peers"] === "on",
+    pruneProblem: metadata.annotations?.[PRUNE_PROBLEM],
     repository: settings["backup.repository"],
     schedule: settings["backup.schedule"],
     keepDays: settings["backup.keep-days"],
@@ -82,13 +88,17 @@ export function chooseCredentials(
 
 /** `now` is in milliseconds since the epoch. */
 export function describeSettings(settings: BackupSettings, now: number): string {
-  const { repository, schedule, keepDays, clusterSavedAt } = settings;
-  if (repository === "") return "Backups are disabled. To enable them: tri backup enable REPOSITORY\n";
+  const { hasPeers, pruneProblem, repository, schedule, keepDays, clusterSavedAt } = settings;
+  if (repository === "" && !hasPeers) return "Backups are disabled. To enable them: tri backup enable REPOSITORY\n";
   const saved = clusterSavedAt ? `saved ${humanDuration(now - Date.parse(clusterSavedAt))} ago` : "no recorded backup";
+  const places = [hasPeers && "another node", repository].filter(Boolean).join(" and to ");
   return [
-    `Backups go to ${repository}, and are kept ${keepDays === -1 ? "forever" : `for ${keepDays} days`}.`,
-    `Cluster state: ${saved}.`,
+    `Backups go to ${places}, and are kept ${keepDays === -1 ? "forever" : `for ${keepDays} days`}.`,
+    repository === ""
+      ? "Nothing survives the loss of all machines. For a copy off site: tri backup enable s3:https://HOST/BUCKET"
+      : `Cluster state: ${saved}.`,
     `Volumes: saved ${schedule === "none" ? "only on request" : `on the schedule "${schedule}" (UTC)`}.`,
+    ...(pruneProblem === undefined ? [] : [`warning: failed to delete expired backups on ${printable(pruneProblem)}`]),
     "",
   ].join("\n");
 }

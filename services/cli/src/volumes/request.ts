@@ -86,7 +86,8 @@ async function checkRequest(client: ApiClient, claim: PersistentVolumeClaim): Pr
   const { name, namespace = "" } = claim.metadata;
   const folder = claim.metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
   if (folder !== undefined) await checkFolderRequest(client, claim);
-  if ((await ignoreForbidden(readBackupSettings(client)))?.repository === "") throw backupsDisabled();
+  const settings = await ignoreForbidden(readBackupSettings(client));
+  if (settings?.repository === "" && !settings.hasPeers) throw backupsDisabled();
   if (!claim.spec.volumeName)
     throw cliError("conflict", `volume ${name} has no data, because no pod has used it yet`, {
       fix: `to restore an earlier claim of this name: tri volume restore ${name} -n ${namespace} --node NAME`,

@@ -6,7 +6,7 @@ import { sharedFolderOf } from "@trireme/pki";
 import { Command, Option } from "commander";
 import type { Access } from "../../access/access.ts";
 import { type BackupSource, createBackup } from "../../backup/create.ts";
-import { type Schedule, backUpVolumes, configureRepository } from "../../backup/enable.ts";
+import { type Schedule, backUpVolumes, configurePeers, configureRepository } from "../../backup/enable.ts";
 import {
   publishRecoveryKey,
   readRecoveryPublic,
@@ -42,9 +42,12 @@ If the store is stopped or has no quorum, the backup is made from the server's f
 Without FILE, the backup is saved in the repository that \`tri backup enable\` has selected.`;
 
 const ENABLE_HELP = `
-Run it on a server, or for a local cluster. It saves the cluster's state and all volumes now, and
-then every night. Each machine needs restic. The password is that of RESTIC_PASSWORD, or the stored
-one, or a new one that is printed once. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`;
+Run it on a server, or for a local cluster. Without REPOSITORY, each volume is copied to another
+node, now and then hourly. With it, the volumes and the cluster's state are saved there, by default
+at 02:00 UTC. Run both for two copies on one schedule. Each machine needs restic, rclone and rsync.
+
+The password of REPOSITORY is that of RESTIC_PASSWORD, or the stored one, or a new one that is
+printed once. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`;
 
 interface ServersOptions {
   readonly cluster?: string;
@@ -133,22 +136,29 @@ export function backupCommand(): Command {
 
 function enableCommand(): Command {
   const command = new Command("enable")
-    .description("back up the volumes and the cluster's state, now and every night")
-    .argument("<repository>", "a directory that all machines mount, or s3:https://HOST/BUCKET")
-    .option("--schedule <cron>", 'when volumes are saved, in UTC, or "none" (default: "0 2 * * *")')
+    .description("back up the volumes and the cluster's state, now and on a schedule")
+    .argument("[repository]", "a directory that all machines mount, or s3:https://HOST/BUCKET (default: other nodes)")
+    .option("--schedule <cron>", 'when volumes are saved, in UTC, or "none"')
+    .addOption(new Option("--every <interval>", "instead of --schedule: from 1m to 24h").conflicts("schedule"))
     .option("--keep-days <days>", "days after which backups are deleted, or -1 (default: 30)")
     .addHelpText("after", ENABLE_HELP);
-  return withServers(command).action(async (given: string) => {
+  return withServers(command).action(async (given: string | undefined) => {
     const options = command.optsWithGlobals<ServersOptions & Schedule>();
-    const repository = given.includes(":") ? given.replace(/\/+$/, "") : resolve(given);
-    const servers = serversOf(options, `run it on a server: ssh root@SERVER tri backup enable ${given}`);
+    const repository = given === undefined || given.includes(":") ? given?.replace(/\/+$/, "") : resolve(given);
+    const servers = serversOf(options, `run it on a server: ssh root@SERVER tri backup enable ${given ?? ""}`.trim());
     const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
     const progress = createProgress();
-    await installPrograms(["restic"], progress);
+    await installPrograms(["restic", "rsync", ...(given === undefined ? ["rclone" as const] : [])], progress);
     await inCluster(servers, options, async (client) => {
-      await configureRepository(client, repository, options);
-      if ((await syncRecoveryKey(client, pkiDirs)) === undefined) await replaceRecoveryKey(pkiDirs, showKey);
-      await backUpToRepository(client, servers);
+      if (repository === undefined) await configurePeers(client, options);
+      else {
+        await configureRepository(client, repository, options);
+        progress.note(
+          `warning: each node with a volume can read, replace and delete all volume backups in ${repository}`,
+        );
+        if ((await syncRecoveryKey(client, pkiDirs)) === undefined) await replaceRecoveryKey(pkiDirs, showKey);
+        await backUpToRepository(client, servers);
+      }
       await backUpVolumes(client, progress);
       process.stdout.write(describeSettings(await readBackupSettings(client), Date.now()));
     });
@@ -156,11 +166,13 @@ function enableCommand(): Command {
 }
 
 function disableCommand(): Command {
-  const command = new Command("disable").description("stop the nightly backups; the repository is kept");
+  const command = new Command("disable").description("stop all backups; the existing ones are kept");
   return withServers(command).action(async () => {
     const options = command.optsWithGlobals<ServersOptions>();
     const servers = serversOf(options, "run it on a server: ssh root@SERVER tri backup disable");
-    await inCluster(servers, options, (client) => patchSettings(client, { data: { "backup.repository": null } }));
+    await inCluster(servers, options, (client) =>
+      patchSettings(client, { data: { "backup.repository": null, "backup.peers": null } }),
+    );
     process.stdout.write("Backups are disabled. The repository and its stored password are kept.\n");
   });
 }

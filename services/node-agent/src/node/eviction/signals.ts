@@ -40,6 +40,12 @@ export async function diskThresholds(
   return { bytes: of("nodefs.available", blocks * bsize), inodes: of("nodefs.inodesFree", files) };
 }
 
+/** Whether the disk of `dir` stays above its eviction thresholds with `bytes` more, in files of 1 MiB. */
+export async function hasRoom(dir: string, settings: ClusterSettings, bytes: number): Promise<boolean> {
+  const [{ bavail, bsize, ffree, files }, least] = await Promise.all([statfs(dir), diskThresholds(dir, settings)]);
+  return bavail * bsize - bytes >= least.bytes && (files === 0 || ffree - bytes / 2 ** 20 >= least.inodes);
+}
+
 /** Synchronous, because procfs does not block and each asynchronous read takes five trips to the thread pool. */
 function textOf(path: string): string {
   try {

@@ -1,12 +1,45 @@
+import { hash } from "node:crypto";
+import { rm } from "node:fs/promises";
 import type { PersistentVolume } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
-import { BACKUP_SECRET, type ClusterSettings, RESTORE_SOURCE, type VolumeSnapshot } from "@trireme/extensions";
-import { Repository } from "@trireme/machine";
+import { Semaphore, TriremeError, assert, errorFrom, hasCode, sleep } from "@trireme/base";
+import {
+  BACKUP_SECRET,
+  type BackupOwner,
+  type ClusterSettings,
+  type FindNamespace,
+  RESTORE_SOURCE,
+  SNAPSHOT_TAGS as TAGS,
+  type VolumeSnapshot,
+  backupOwnerOf,
+  hasBackups,
+  mayRestoreFrom,
+  ownsSnapshot,
+  peerPathOf,
+  tagValue,
+} from "@trireme/extensions";
+import { type HeldOptions, type Holder, Repository, STALE_LOCK_MS, type Snapshot } from "@trireme/machine";
 import type { ConfigSource } from "../../cluster/config-source.ts";
 
+/** The number of nodes that a backup tries, and the number that a listing calls at once. */
+const MAX_HOLDERS = 3;
+const MAX_CALLS = 32;
+/** How long the cache of a holder or server may lack a new or moved volume. */
+const CACHE_LAG_MS = 15_000;
+/** How long a backup waits for a prune: longer than a stale lock lasts, unless another node already has the backup. */
+const PRUNE_WAIT_MS = { first: STALE_LOCK_MS + 60_000, second: 60_000 };
+/** How long scheduled backups skip a repository that has hung, so that it does not delay the copies between nodes. */
+const HUNG_MS = 10 * 60_000;
+
 export interface SnapshotStoreOptions {
+  readonly node: string;
   readonly settings: () => ClusterSettings;
   readonly config: ConfigSource;
+  readonly namespace: FindNamespace;
+  /** Returns the ready nodes, including this one. */
+  readonly holders: () => readonly Holder[];
+  readonly passwordOf: (path: string) => Promise<string>;
+  /** Reports a repository that cannot be read, while another one can. */
+  readonly warn: (volume: PersistentVolume, message: string) => void;
   readonly cacheDir: string;
 }
 
@@ -23,57 +56,290 @@ export interface SaveOptions {
   readonly bytes: number;
   /** A draft only shortens the next upload. It is never listed or restored. */
   readonly isDraft?: boolean;
+  /** Retention thins only scheduled backups. */
+  readonly isScheduled?: boolean;
+  /** Reads all files, also those whose size and times have not changed. */
+  readonly rereadsAll?: boolean;
+  /** Accepts that files vanish or cannot be read. */
+  readonly mayBeIncomplete?: boolean;
   readonly signal?: AbortSignal;
 }
 
-/** The snapshots of volumes, in all repositories. */
+export interface SavedSnapshot extends VolumeSnapshot {
+  /** The destinations that have it. */
+  readonly places: readonly string[];
+  /** Why one of two destinations lacks the snapshot. */
+  readonly problem: string | undefined;
+}
+
+/** A snapshot in one repository. */
+interface Copy extends Snapshot {
+  readonly place: string;
+  readonly restore: (target: string) => Promise<void>;
+}
+
+/** A snapshot that `save` has written to one destination. */
+interface Upload {
+  readonly id: string;
+  readonly place: string;
+  readonly reopen: (work: (repository: Repository) => Promise<void>) => Promise<void>;
+}
+
+interface Search {
+  readonly owner: BackupOwner;
+  readonly signal: AbortSignal | undefined;
+  readonly failures: Failures;
+}
+
+/** The snapshots of volumes: on other nodes, and in the cluster's directory or bucket. */
 export class SnapshotStore {
   private readonly options: SnapshotStoreOptions;
+  private readonly drafts = new WeakMap<
+    VolumeSnapshot,
+    { uploads: Upload[]; tags: string[]; failures: TriremeError[] }
+  >();
+  private hung: { readonly root: string; readonly until: number; readonly error: unknown } | undefined;
 
   constructor(options: SnapshotStoreOptions) {
     this.options = options;
   }
 
-  async save(volume: PersistentVolume, source: SnapshotSource, options: SaveOptions): Promise<VolumeSnapshot> {
-    const { at, bytes, isDraft, signal } = options;
-    const repository = await this.open(claimOf(volume));
-    const tags = [`bytes=${bytes}`, ...(isDraft ? ["draft"] : [])];
-    const id = await repository.save(source.parent, source.name, { descriptor: source.descriptor, at, tags, signal });
-    return { id, at, bytes };
+  /** Uploads to each destination. Throws if none has the snapshot. */
+  async save(volume: PersistentVolume, source: SnapshotSource, options: SaveOptions): Promise<SavedSnapshot> {
+    const { at, bytes, isDraft, isScheduled, signal } = options;
+    const { "backup.peers": peers, "backup.repository": root } = this.options.settings();
+    const owner = this.ownerOf(volume);
+    const tags = [TAGS.project + owner.project, TAGS.bytes + bytes, ...(isScheduled ? [TAGS.scheduled] : [])];
+    const uploads: Upload[] = [];
+    const upload = (repository: Repository): Promise<string> => {
+      const all = [...(isDraft ? [TAGS.draft] : tags), ...uploads.map(({ id }) => TAGS.copyOf + id)];
+      return repository.save(source.parent, source.name, { ...options, descriptor: source.descriptor, tags: all });
+    };
+    const failures = new Failures(signal);
+    const onPeer = peers === "on" ? await this.saveToPeer({ owner, signal, failures }, upload) : undefined;
+    if (onPeer !== undefined) uploads.push(onPeer);
+    if (root !== "") {
+      if (onPeer === undefined || !isScheduled) this.hung = undefined;
+      const waitMs = onPeer === undefined ? PRUNE_WAIT_MS.first : PRUNE_WAIT_MS.second;
+      const id = await failures.attempt(root, () => this.offSite(owner.claim, signal, upload), waitMs);
+      if (id !== undefined)
+        uploads.push({ id, place: root, reopen: (work) => this.offSite(owner.claim, undefined, work) });
+    }
+    const saved = { ...failures.resultOf(uploads), id: uploads[0]!.id, at, bytes };
+    if (isDraft && !options.mayBeIncomplete) this.drafts.set(saved, { uploads, tags, failures: failures.all });
+    return saved;
+  }
+
+  /** Makes a complete draft, as `save` returned it, a listed snapshot with the same id and instant. */
+  async publish(draft: VolumeSnapshot): Promise<SavedSnapshot> {
+    const found = this.drafts.get(draft);
+    assert(found !== undefined, "only a complete draft can be published");
+    const failures = new Failures();
+    failures.all.push(...found.failures);
+    const published: Upload[] = [];
+    for (const upload of found.uploads) {
+      const retag = async (): Promise<void> => {
+        await upload.reopen((repository) => repository.retag(upload.id, [...found.tags, TAGS.copyOf + draft.id]));
+        published.push(upload);
+      };
+      await failures.attempt(upload.place, retag, PRUNE_WAIT_MS.second);
+    }
+    return { ...draft, ...failures.resultOf(published) };
   }
 
   /** Returns the snapshots that the volume's project may restore, newest first. */
   async list(volume: PersistentVolume): Promise<readonly VolumeSnapshot[]> {
-    const all = await (await this.open(sourceOf(volume))).list();
-    return all
-      .filter(({ tags }) => !tags.includes("draft"))
-      .map(({ id, at, tags }) => {
-        const bytes = tags.find((tag) => tag.startsWith("bytes="))?.slice("bytes=".length);
-        return { id, at, ...(bytes !== undefined && { bytes: Number(bytes) }) };
-      });
+    const search = { owner: this.ownerOf(volume), signal: undefined, failures: new Failures() };
+    const onPeers = await this.findOnPeers(search);
+    if (onPeers.length === 0) this.hung = undefined;
+    const copies = [...onPeers, ...(await this.findOffSite(search))].filter(isComplete);
+    if (search.failures.all.length > 0) {
+      if (copies.length === 0) throw search.failures.error();
+      this.options.warn(volume, `some backups may not be listed: ${search.failures.error().message}`);
+    }
+    const snapshots = [...Map.groupBy(copies, idOf)].map(([id, [first]]) => {
+      const bytes = Number(tagValue(first!.tags, TAGS.bytes));
+      return { id, at: first!.at, ...(Number.isSafeInteger(bytes) && { bytes }) };
+    });
+    return snapshots.toSorted((a, b) => b.at - a.at);
   }
 
   /** Fills the new folder `target` and verifies it. Throws NotFound for an id that `list` lacks. */
   async restore(volume: PersistentVolume, id: string, target: string, signal?: AbortSignal): Promise<void> {
-    if (!(await this.list(volume)).some((snapshot) => snapshot.id === id)) {
-      throw new TriremeError("NotFound", `claim ${sourceOf(volume)} has no snapshot "${id}"`);
+    const failures = new Failures(signal);
+    const search = { owner: this.ownerOf(volume), signal, failures };
+    this.hung = undefined;
+    for (const find of [() => this.findOnPeers(search), () => this.findOffSite(search)]) {
+      // The oldest, since a node can append a snapshot whose id begins like that of another.
+      const copy = (await find()).findLast((one) => isComplete(one) && idOf(one) === id);
+      if (copy === undefined) continue;
+      if (await failures.attempt(copy.place, () => copy.restore(target).then(() => true))) return;
+      await rm(target, { recursive: true, force: true });
     }
-    await (await this.open(sourceOf(volume))).restore(id, target, signal);
+    if (failures.all.length > 0) throw failures.error();
+    throw new TriremeError("NotFound", `claim ${search.owner.claim} has no snapshot "${id}". ${grantAdvice(volume)}`);
   }
 
-  private async open(claim: string): Promise<Repository> {
+  private ownerOf(volume: PersistentVolume): BackupOwner {
+    const { namespace, settings } = this.options;
+    if (!hasBackups(settings())) throw new TriremeError("Invalid", "the cluster setting backup.repository is not set");
+    const owner = backupOwnerOf(volume, namespace);
+    if (owner === undefined)
+      throw new TriremeError("Forbidden", `volume ${volume.metadata.name} belongs to no project`);
+    return owner;
+  }
+
+  /** Selects the holder by rendezvous hashing of the project, so that the choice is stable and a set stays together. */
+  private async saveToPeer(
+    { owner, signal, failures }: Search,
+    upload: (repository: Repository) => Promise<string>,
+  ): Promise<Upload | undefined> {
+    const rank = ({ node }: Holder): string => hash("sha256", `${owner.project} ${node}`);
+    const others = this.options.holders().filter(({ node }) => node !== this.options.node);
+    const refusals = new Failures(signal);
+    for (const holder of others.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1)).slice(0, MAX_HOLDERS)) {
+      const place = `node ${holder.node}`;
+      const save = async (): Promise<Upload> => {
+        const held = await this.held(peerPathOf(owner), undefined);
+        const id = await holder.write({ ...held, signal }, upload);
+        return { id, place, reopen: (work) => holder.write({ ...held, keepsSnapshots: true }, work) };
+      };
+      const saved = await refusals.attempt(place, save, PRUNE_WAIT_MS.first);
+      if (saved !== undefined) return saved;
+    }
+    const isAlone = others.length === 0;
+    failures.all.push(
+      isAlone ? new TriremeError("ServiceUnavailable", "no other node is ready to hold a copy") : refusals.error(),
+    );
+    return undefined;
+  }
+
+  /** Searches all nodes, since any may have been the holder once. */
+  private async findOnPeers({ owner, signal, failures }: Search): Promise<Copy[]> {
+    if (this.options.settings()["backup.peers"] !== "on") return [];
+    const calls = new Semaphore(MAX_CALLS);
+    const find = async (holder: Holder, place: string): Promise<Copy[]> => {
+      const copies: Copy[][] = [];
+      const all = await Promise.all(claimsOf(owner).map((claim) => holder.repositories(claim)));
+      for (const path of new Set(all.flat().map((held) => held.path))) {
+        if (!mayRestoreFrom(owner, path)) continue;
+        const held = await this.held(path, signal);
+        const snapshots = (await holder.snapshots(held)).toSorted((a, b) => b.arrivedAt - a.arrivedAt);
+        const restore =
+          ({ fullId }: Snapshot) =>
+          (target: string) =>
+            holder.read(held, (from) => from.restore(fullId, target));
+        copies.push(snapshots.map((snapshot) => ({ ...snapshot, place, restore: restore(snapshot) })));
+      }
+      return copies.flat();
+    };
+    const found = this.options.holders().map((holder) => {
+      const place = `node ${holder.node}`;
+      return calls.run(() => failures.attempt(place, () => find(holder, place)));
+    });
+    return (await Promise.all(found)).flatMap((copies) => copies ?? []);
+  }
+
+  private async findOffSite({ owner, signal, failures }: Search): Promise<Copy[]> {
+    const place = this.options.settings()["backup.repository"];
+    const copies: Copy[] = [];
+    for (const claim of place === "" ? [] : claimsOf(owner)) {
+      const snapshots = await failures.attempt(place, () => this.offSite(claim, signal, (from) => from.list()));
+      for (const snapshot of snapshots ?? []) {
+        const restore = (target: string) =>
+          this.offSite(claim, signal, (from) => from.restore(snapshot.fullId, target));
+        if (claim === owner.granted || ownsSnapshot(owner, snapshot)) copies.push({ ...snapshot, place, restore });
+      }
+    }
+    return copies;
+  }
+
+  private async held(path: string, signal: AbortSignal | undefined): Promise<HeldOptions> {
+    const { cacheDir, passwordOf } = this.options;
+    return { path, password: await passwordOf(path), cacheDir: `${cacheDir}/peers`, isConfined: true, signal };
+  }
+
+  private async offSite<T>(
+    claim: string,
+    signal: AbortSignal | undefined,
+    work: (repository: Repository) => Promise<T>,
+  ): Promise<T> {
     const { cacheDir, config, settings } = this.options;
+    const root = settings()["backup.repository"];
+    if (this.hung?.root === root && performance.now() < this.hung.until) throw this.hung.error;
     const credentials = await config.get("Secret", BACKUP_SECRET.namespace, BACKUP_SECRET.name);
-    const path = `volumes/${claim}`;
-    return new Repository({ root: settings()["backup.repository"], path, credentials, cacheDir, isConfined: true });
+    try {
+      return await work(
+        new Repository({ root, path: `volumes/${claim}`, credentials, cacheDir, isConfined: true, signal }),
+      );
+    } catch (error) {
+      if (hasCode(error, "Timeout")) this.hung = { root, until: performance.now() + HUNG_MS, error };
+      throw error;
+    }
   }
 }
 
-function claimOf({ spec: { claimRef } }: PersistentVolume): string {
-  return `${claimRef?.namespace}/${claimRef?.name}`;
+/** Collects the errors of destinations, so that one does not stop the others. */
+class Failures {
+  readonly all: TriremeError[] = [];
+  private readonly signal: AbortSignal | undefined;
+
+  constructor(signal?: AbortSignal) {
+    this.signal = signal;
+  }
+
+  /** Returns undefined if `work` fails. Waits for a cache that lags (Forbidden) and for a prune (Conflict). */
+  async attempt<T>(place: string, work: () => Promise<T>, pruneWaitMs = 0): Promise<T | undefined> {
+    const start = performance.now();
+    for (let delayMs = 250; ; delayMs = Math.min(2 * delayMs, 10_000)) {
+      try {
+        return await work();
+      } catch (cause) {
+        this.signal?.throwIfAborted();
+        const { code, message } = errorFrom(cause);
+        if (
+          performance.now() - start >=
+          (code === "Forbidden" ? CACHE_LAG_MS : code === "Conflict" ? pruneWaitMs : 0)
+        ) {
+          this.all.push(new TriremeError(code, `${place}: ${message}`, { cause }));
+          return undefined;
+        }
+      }
+      await sleep(delayMs, this.signal);
+    }
+  }
+
+  /** Throws if no destination has the snapshot. */
+  resultOf(uploads: readonly Upload[]): Pick<SavedSnapshot, "places" | "problem"> {
+    if (uploads.length === 0) throw this.error();
+    return {
+      places: uploads.map(({ place }) => place),
+      problem: this.all.length > 0 ? this.error().message : undefined,
+    };
+  }
+
+  error(): TriremeError {
+    return new TriremeError("ServiceUnavailable", this.all.map(({ message }) => message).join("; "), {
+      cause: this.all[0],
+    });
+  }
 }
 
-function sourceOf(volume: PersistentVolume): string {
-  const source = volume.metadata.annotations?.[RESTORE_SOURCE] ?? "";
-  return /^[a-z0-9][a-z0-9.-]*\/[a-z0-9][a-z0-9.-]*$/.test(source) ? source : claimOf(volume);
+/** Returns the sentence that completes an error about a missing snapshot. */
+export function grantAdvice({ metadata, spec: { claimRef } }: PersistentVolume): string {
+  const grant = `kubectl annotate pv ${metadata.name} ${RESTORE_SOURCE}=${claimRef?.namespace}/${claimRef?.name}`;
+  return `An administrator can grant the backups of an earlier project of this name: ${grant}`;
+}
+
+function claimsOf({ claim, granted = claim }: BackupOwner): string[] {
+  return [...new Set([claim, granted])];
+}
+
+function isComplete({ tags }: Snapshot): boolean {
+  return !tags.includes(TAGS.draft);
+}
+
+/** Returns the id that a backup has in all its destinations. */
+function idOf({ id, tags }: Snapshot): string {
+  return /^[0-9a-f]{8}$/.exec(tagValue(tags, TAGS.copyOf) ?? "")?.[0] ?? id;
 }

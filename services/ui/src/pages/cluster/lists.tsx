@@ -134,7 +134,7 @@ export function Backups() {
   const never = <StatusLabel status={{ tone: "warning", label: "Never" }} />;
   return (
     <>
-      {!repository && (
+      {!repository && settings?.data?.["backup.peers"] !== "on" && (
         <Notice>
           <p>Nightly backups are off. This turns them on:</p>
           <Command text="tri backup enable REPOSITORY" />

@@ -1,0 +1,180 @@
+import { hash, randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders, createServer } from "node:http";
+import { Agent, type RequestOptions, request } from "node:https";
+import type { AddressInfo } from "node:net";
+import type { ConnectionOptions } from "node:tls";
+import { TriremeError, errorFrom } from "@trireme/base";
+import { errorFromResponse } from "@trireme/client";
+import { REPOSITORIES_PATH, isPeerPath } from "@trireme/extensions";
+import { Repository, type RepositoryOptions, type Snapshot } from "./restic.ts";
+
+/** The header that identifies the one writer of a repository. */
+export const WRITER_HEADER = "trireme-writer";
+
+const AGENT_PORT = 10_250;
+const CALL_MS = 10_000;
+const IDLE_MS = 60_000;
+const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
+/** restic opens five. */
+const MAX_CONNECTIONS = 64;
+/** The tolerated difference between the clocks of two nodes. */
+const SKEW_MS = 5 * 60_000;
+
+type Target = Pick<ConnectionOptions, "host" | "port" | "ca" | "cert" | "key" | "checkServerIdentity">;
+
+export interface HeldRepository {
+  readonly path: string;
+  /** When it was last written, or found to be needed. */
+  readonly usedAt: number;
+}
+
+export interface HeldSnapshot extends Snapshot {
+  /** By the clock of the holder. Unlike `at`, the author cannot choose it. */
+  readonly arrivedAt: number;
+}
+
+export interface HeldOptions extends Pick<RepositoryOptions, "path" | "cacheDir" | "isConfined" | "signal"> {
+  readonly password: string;
+  /** Skips the deletion of the snapshots that restic replaces, which the holder would refuse. */
+  readonly keepsSnapshots?: boolean;
+}
+
+/** A client for the repositories that a node holds for other nodes. */
+export class Holder {
+  readonly node: string;
+  private readonly target: Target;
+
+  /** `target` has the address of the node's agent, and the options for mutual TLS. */
+  constructor(node: string, target: Target) {
+    this.node = node;
+    this.target = { port: AGENT_PORT, ...target };
+  }
+
+  /** Returns the repositories of a NAMESPACE/CLAIM. Only servers may list all. */
+  async repositories(claim = ""): Promise<HeldRepository[]> {
+    return (await this.call<HeldRepository[]>("GET", `?claim=${claim}`)).filter(({ path }) => isPeerPath(path));
+  }
+
+  /** Returns the snapshots of a repository. One that is dated after its arrival has the time of its arrival. */
+  async snapshots(options: HeldOptions): Promise<HeldSnapshot[]> {
+    const arrivals = await this.call<Record<string, number>>("GET", `${options.path}/arrivals`);
+    if (Object.keys(arrivals).length === 0) return [];
+    return (await this.read(options, (repository) => repository.list())).flatMap((snapshot) => {
+      const arrivedAt = arrivals[snapshot.fullId];
+      if (arrivedAt === undefined) return [];
+      const at = snapshot.at <= arrivedAt + SKEW_MS ? snapshot.at : arrivedAt - (arrivedAt % 1000);
+      return { ...snapshot, at, arrivedAt };
+    });
+  }
+
+  async markUsed(path: string): Promise<void> {
+    await this.call("POST", `${path}/used`);
+  }
+
+  async remove(path: string): Promise<void> {
+    await this.call("DELETE", `${path}/`);
+  }
+
+  read<T>(options: HeldOptions, work: (repository: Repository) => Promise<T>): Promise<T> {
+    return this.relay(options, {}, work);
+  }
+
+  /** Runs `work` as the repository's only writer. Throws Conflict while it has another one. */
+  async write<T>(options: HeldOptions, work: (repository: Repository) => Promise<T>): Promise<T> {
+    const headers = { [WRITER_HEADER]: randomUUID() };
+    await this.call("POST", `${options.path}/writer`, headers);
+    try {
+      return await this.relay(options, headers, work);
+    } finally {
+      // A lease that is not released expires.
+      await this.call("DELETE", `${options.path}/writer`, headers).catch(() => undefined);
+    }
+  }
+
+  /**
+   * Connects restic to the holder through a loopback port with a one-time password. restic reads the files of pods, so
+   * it must not have the node's key. The first failure ends it, since it would retry for up to 15 minutes.
+   */
+  private async relay<T>(
+    options: HeldOptions,
+    own: OutgoingHttpHeaders,
+    work: (repository: Repository) => Promise<T>,
+  ): Promise<T> {
+    const login = `restic:${randomUUID()}`;
+    const expected = hash("sha256", `Basic ${btoa(login)}`);
+    const failure = new AbortController();
+    // Node skips the identity check when it resumes a TLS session.
+    const { checkServerIdentity } = this.target;
+    const agent = new Agent({ keepAlive: true, maxCachedSessions: 0, timeout: IDLE_MS, checkServerIdentity });
+    const server = createServer({ requestTimeout: 0, keepAliveTimeout: 0 }, (incoming, response) => {
+      const {
+        method,
+        url = "",
+        headers: { authorization = "", host: _, ...headers },
+      } = incoming;
+      if (hash("sha256", authorization) !== expected || !url.startsWith(`/${options.path}/`)) {
+        return void response.writeHead(401, { connection: "close" }).end();
+      }
+      if (options.keepsSnapshots && method === "DELETE" && /\/snapshots\/\w+$/.test(url)) return void response.end();
+      const outgoing = this.send(url.slice(1), { method, agent, headers: { ...headers, ...own } });
+      const fail = (error: unknown): void => {
+        // restic cancels the downloads that it no longer needs.
+        if (!response.destroyed) failure.abort(errorFrom(error));
+      };
+      response.once("close", () => response.writableFinished || outgoing.destroy());
+      incoming
+        .pipe(outgoing)
+        .on("error", fail)
+        .once("response", (answer: IncomingMessage) => {
+          const status = answer.statusCode!;
+          if (status >= 300 && status !== 404)
+            bodyOf(answer).then((body) => fail(errorFromResponse(status, body)), fail);
+          else answer.on("error", fail).pipe(response.writeHead(Math.max(status, 200), answer.headers));
+        });
+    });
+    server.maxConnections = MAX_CONNECTIONS;
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    try {
+      const root = `rest:http://${login}@127.0.0.1:${(server.address() as AddressInfo).port}`;
+      const credentials = new Map([["RESTIC_PASSWORD", Buffer.from(options.password)]]);
+      const signal = AbortSignal.any([failure.signal, ...(options.signal ? [options.signal] : [])]);
+      return await work(new Repository({ ...options, root, credentials, signal }));
+    } finally {
+      server.close().closeAllConnections();
+      agent.destroy();
+    }
+  }
+
+  private async call<T>(method: string, path: string, headers: OutgoingHttpHeaders = {}): Promise<T> {
+    const outgoing = this.send(path, {
+      method,
+      headers,
+      agent: false,
+      timeout: CALL_MS,
+      signal: AbortSignal.timeout(IDLE_MS),
+    });
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      outgoing.on("error", reject).once("response", resolve).end();
+    });
+    const body = await bodyOf(response);
+    if (response.statusCode !== 200) throw errorFromResponse(response.statusCode!, body);
+    return JSON.parse(body.toString()) as T;
+  }
+
+  private send(path: string, options: RequestOptions): ClientRequest {
+    const outgoing = request({ ...this.target, timeout: IDLE_MS, ...options, path: REPOSITORIES_PATH + path });
+    return outgoing.on("timeout", () => outgoing.destroy(new TriremeError("Timeout", "its agent does not respond")));
+  }
+}
+
+async function bodyOf(response: IncomingMessage): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    size += chunk.length;
+    if (size > MAX_RESPONSE_BYTES) throw new TriremeError("BadGateway", "the response is too large");
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}

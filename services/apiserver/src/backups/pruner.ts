@@ -1,0 +1,128 @@
+import { rm } from "node:fs/promises";
+import {
+  CONFIGMAPS,
+  LEASES,
+  type Lease,
+  NODES,
+  type Node,
+  type Resource,
+  SECRETS,
+  type Secret,
+  internalIpv4,
+  isNodeReady,
+} from "@trireme/api";
+import type { Clock } from "@trireme/base";
+import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
+import {
+  BACKUP_SECRET,
+  type ClusterSettings,
+  PRUNE_PROBLEM,
+  SETTINGS_CONFIGMAP,
+  backupOwnerOf,
+  hasBackups,
+} from "@trireme/extensions";
+import { Holder, Repository } from "@trireme/machine";
+import type { Logger } from "@trireme/telemetry";
+import type { Agents } from "../egress/agents.ts";
+import { APISERVER } from "../request/user.ts";
+import type { ConsistentReads } from "../storage/consistent-reads.ts";
+import { type PasswordParts, namespacesIn, passwordOf, volumesIn } from "./passwords.ts";
+import { Sweep } from "./sweep.ts";
+
+/** The first sweep is early, since a local cluster may never run for an hour. */
+const FIRST_MS = 5 * 60_000;
+const EVERY_MS = 3600_000;
+/** A prune rewrites data, so it waits for this many expired snapshots, except in one sweep per day. */
+const MIN_EXPIRED = 10;
+const SWEEPS_PER_DAY = 24;
+const MAX_PROBLEM_LENGTH = 2000;
+
+interface PrunerOptions extends PasswordParts {
+  /** The name of this server. */
+  readonly name: string;
+  readonly cacheDir: string;
+  readonly agents: Agents;
+  readonly reads: ConsistentReads;
+  readonly settings: () => ClusterSettings;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** Deletes expired backups of volumes. Runs on the server that leads the relay; the locks make a second one harmless. */
+export class Pruner {
+  private readonly options: PrunerOptions;
+  private readonly stopping = new AbortController();
+  private cancel: (() => void) | undefined;
+  private sweeps = 0;
+
+  constructor(options: PrunerOptions) {
+    this.options = options;
+  }
+
+  start(delayMs = FIRST_MS): void {
+    const { clock, log } = this.options;
+    if (this.stopping.signal.aborted) return;
+    this.cancel = clock.after(delayMs, () => {
+      this.run()
+        .catch((err: unknown) => log.warn("failed to prune backups", { err }))
+        .finally(() => this.start(EVERY_MS));
+    });
+  }
+
+  stop(): void {
+    this.stopping.abort();
+    this.cancel?.();
+  }
+
+  private async run(): Promise<void> {
+    const { cache, cacheDir, log, name, pipeline, reads, settings } = this.options;
+    const lease = cache.of(LEASES).get(`${ELECTION_NAMESPACE}/${electionLeaseName("relay")}`)?.object as
+      | Lease
+      | undefined;
+    if (!hasBackups(settings()) || lease?.spec.holderIdentity !== name || !(await reads.fresh())) return;
+    const problems = await this.sweep().finally(() => rm(cacheDir, { recursive: true, force: true }));
+    log[problems.length === 0 ? "info" : "warn"]("pruned backups", { problems });
+    const problem =
+      problems.length === 0 ? null : `server ${name}: ${problems.join("; ")}`.slice(0, MAX_PROBLEM_LENGTH);
+    const body = { metadata: { annotations: { [PRUNE_PROBLEM]: problem } } };
+    await pipeline.patch(
+      { user: APISERVER },
+      { resource: CONFIGMAPS as Resource, ...SETTINGS_CONFIGMAP },
+      { type: "merge", body },
+    );
+  }
+
+  private async sweep(): Promise<readonly string[]> {
+    const { cache, cacheDir, clock, objects, settings } = this.options;
+    const { "backup.keep-days": keepDays, "backup.peers": peers, "backup.repository": root } = settings();
+    const { signal } = this.stopping;
+    const namespace = namespacesIn(cache);
+    const owners = volumesIn(cache).flatMap((volume) => backupOwnerOf(volume, namespace) ?? []);
+    const minExpired = this.sweeps++ % SWEEPS_PER_DAY === 0 ? 1 : MIN_EXPIRED;
+    const sweep = new Sweep({ now: clock.now(), keepDays, owners, namespace, minExpired, signal });
+    if (peers === "on") {
+      await sweep.peers(this.holders(), async (path) => ({
+        path,
+        password: await passwordOf(this.options, path),
+        cacheDir,
+        signal,
+      }));
+    }
+    if (root !== "") {
+      const secret = objects.cached({ resource: SECRETS as Resource, ...BACKUP_SECRET })?.object as Secret | undefined;
+      const credentials = new Map(
+        Object.entries(secret?.data ?? {}).map(([key, text]) => [key, Buffer.from(text, "base64")]),
+      );
+      await sweep.offSite((path) => new Repository({ root, path, credentials, cacheDir, signal }));
+    }
+    return sweep.problems;
+  }
+
+  private holders(): Holder[] {
+    return [...this.options.cache.of(NODES).range("")].flatMap(({ object, path: name }) => {
+      const address = internalIpv4(object as Node);
+      if (address === undefined || !isNodeReady(object as Node)) return [];
+      return new Holder(name, this.options.agents.tlsOf(name, address));
+    });
+  }
+}

@@ -1,0 +1,70 @@
+/** Decides which backups are deleted. Pure. */
+import { SNAPSHOT_TAGS } from "@trireme/extensions";
+import type { HeldSnapshot } from "@trireme/machine";
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
+
+/** Up to each age, one scheduled backup per interval is kept. Each interval is a multiple of the previous one. */
+const TIERS = [
+  { age: 30 * MINUTE, interval: 1 },
+  { age: 3 * HOUR, interval: 10 * MINUTE },
+  { age: DAY, interval: HOUR },
+  { age: Infinity, interval: DAY },
+];
+
+type Dated = Pick<HeldSnapshot, "at" | "arrivedAt" | "tags">;
+
+export interface Policy {
+  readonly now: number;
+  /** -1: no limit. */
+  readonly keepDays: number;
+}
+
+/**
+ * Takes the snapshots of each volume of a project, and returns those to delete. An instant that one volume keeps is
+ * kept by all, so sets stay whole. Each interval keeps its first arrival, which no later snapshot can displace.
+ */
+export function expiredSnapshots<T extends Dated>(volumes: readonly (readonly T[])[], policy: Policy): T[][] {
+  const { now } = policy;
+  const complete = volumes.map((all) =>
+    all.filter((one) => !isDraft(one)).toSorted((a, b) => a.arrivedAt - b.arrivedAt),
+  );
+  const sets = Map.groupBy(complete.flat(), ({ at }) => at);
+  const larger = (a: T, b: T): T => (sets.get(b.at)!.length > sets.get(a.at)!.length ? b : a);
+  const kept = new Set<number | undefined>();
+  for (const snapshots of complete) {
+    const current = snapshots.filter(({ arrivedAt }) => !isExpired(arrivedAt, policy));
+    // The state at the start of the period. Otherwise one false snapshot would expire the last good one.
+    kept.add(snapshots.findLast(({ arrivedAt }) => isExpired(arrivedAt, policy))?.at);
+    kept.add(current.at(-1)?.at);
+    for (const { at, tags } of current) if (!tags.includes(SNAPSHOT_TAGS.scheduled)) kept.add(at);
+    for (const group of Map.groupBy(current, ({ at }) => intervalOf(at, now)).values()) {
+      kept.add(group[0]!.at);
+      // The first instant may lack a volume whose upload failed.
+      kept.add(group.reduce(larger).at);
+    }
+  }
+  return volumes.map((all) => all.filter((one) => (isDraft(one) ? now - one.arrivedAt > HOUR : !kept.has(one.at))));
+}
+
+/** Whether a repository has the newest snapshot among the copies of one volume on all nodes. */
+export function isNewestCopy(snapshots: readonly Dated[], copies: readonly (readonly Dated[])[]): boolean {
+  const newest = (all: readonly Dated[]): number =>
+    all.reduce((max, one) => (isDraft(one) ? max : Math.max(max, one.at)), 0);
+  return copies.every((other) => newest(other) <= newest(snapshots));
+}
+
+export function isExpired(time: number, { now, keepDays }: Policy): boolean {
+  return keepDays !== -1 && now - time > keepDays * DAY;
+}
+
+function intervalOf(at: number, now: number): string {
+  const { interval } = TIERS.find(({ age }) => now - at <= age)!;
+  return `${interval} ${Math.floor(at / interval)}`;
+}
+
+function isDraft({ tags }: Dated): boolean {
+  return tags.includes(SNAPSHOT_TAGS.draft);
+}

@@ -1,0 +1,220 @@
+import { createHash, randomUUID } from "node:crypto";
+import { createWriteStream, existsSync, linkSync, rmSync } from "node:fs";
+import { glob, mkdir, open, readdir, rm, stat, utimes } from "node:fs/promises";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { dirname, join } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { statusOf } from "@trireme/api";
+import { type Clock, TriremeError } from "@trireme/base";
+import { type BackupOwner, REPOSITORIES_PATH, isPeerPath, mayRestoreFrom, peerPathOf } from "@trireme/extensions";
+import { type HeldRepository, WRITER_HEADER, findProgram } from "@trireme/machine";
+import type { Logger, PathHandler } from "@trireme/telemetry";
+import { Rclone } from "./rclone.ts";
+
+/** The files and listings of restic's REST protocol. */
+const FILE = /^(?:config|(?:data|index|keys|locks|snapshots)\/[0-9a-f]{64})$/;
+const LISTING = /^(?:data|index|keys|locks|snapshots)\/$/;
+const UPLOADS = ".uploads";
+/** restic's largest pack has 128 MiB. */
+const MAX_FILE_BYTES = 160 * 1024 * 1024;
+/** Room above the eviction threshold that nodes leave to pods, and to the server that prunes. */
+const RESERVED_BYTES = 256 * 1024 * 1024;
+/** The silence after which a writer can be replaced. A running restic renews its lock every five minutes. */
+const LEASE_MS = { ofServer: 30_000, ofNode: 6 * 60_000 };
+
+export interface HeldRepositoriesOptions {
+  readonly root: string;
+  /** Authenticates a request. For a node, returns the owners of its volumes. */
+  readonly callerOf: (request: IncomingMessage) => "server" | readonly BackupOwner[];
+  /** Whether the disk stays above its eviction thresholds with this many more bytes. */
+  readonly hasRoom: (bytes: number) => Promise<boolean>;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+interface Writer {
+  readonly id: string;
+  readonly isServer: boolean;
+  seenAt: number;
+  /** The last snapshot of this lease, which it may withdraw if restic could not read all files. */
+  snapshot?: string;
+}
+
+/** Serves the encrypted repositories that this node holds for other nodes. Nodes can append; only servers can delete. */
+export class HeldRepositories implements PathHandler {
+  readonly prefix = REPOSITORIES_PATH;
+  private readonly options: HeldRepositoriesOptions;
+  private readonly rclone: Rclone;
+  private readonly writers = new Map<string, Writer>();
+  private pendingBytes = 0;
+
+  constructor(options: HeldRepositoriesOptions) {
+    this.options = options;
+    this.rclone = new Rclone(options.root, options.log);
+  }
+
+  start(): void {
+    rmSync(join(this.options.root, UPLOADS), { recursive: true, force: true });
+  }
+
+  stop(): void {
+    this.rclone.stop();
+  }
+
+  async handle(url: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    try {
+      const result = await (url === "" ? this.list(request) : this.route(url, request, response));
+      if (!response.headersSent) response.end(JSON.stringify(result ?? {}));
+    } catch (thrown) {
+      const status = statusOf(thrown);
+      if (response.headersSent) response.destroy();
+      else response.writeHead(status.code ?? 500).end(JSON.stringify(status));
+    }
+  }
+
+  private async route(url: string, request: IncomingMessage, response: ServerResponse): Promise<object | void> {
+    const caller = this.options.callerOf(request);
+    const isServer = caller === "server";
+    const path = url.split("/", 3).join("/");
+    const file = url.slice(path.length + 1);
+    const isRead = request.method === "GET" || request.method === "HEAD";
+    const allows = (owner: BackupOwner): boolean => (isRead ? mayRestoreFrom(owner, path) : path === peerPathOf(owner));
+    if (!isPeerPath(path) || !(isServer || caller.some(allows))) throw unrelated();
+    const dir = join(this.options.root, path);
+    const id = String(request.headers[WRITER_HEADER]);
+    if (this.writers.get(path)?.id === id) this.writer(path, id);
+    const action = `${request.method} ${FILE.test(file) ? "<file>" : encodeURI(file)}`;
+    if (action === "GET arrivals" || action === "POST writer") checkInstalled();
+    if (isRead && (FILE.test(file) || LISTING.test(file))) return this.rclone.forward(url, request, response);
+    if (action === "GET arrivals") return arrivalsIn(join(dir, "snapshots"));
+    if (action === "POST writer") return this.lease(path, id, isServer);
+    if (isServer && action === "POST used") return this.markUsed(dir);
+    if (isServer && action === "DELETE ") return rm(dir, { recursive: true, force: true });
+    const writer = this.writer(path, id);
+    // The request of `restic init` for the directories, which uploads create.
+    if (action === "POST ") return;
+    if (action === "DELETE writer") return void this.writers.delete(path);
+    if (action === "POST <file>") return this.append(path, file, writer, request);
+    if (action !== "DELETE <file>") throw new TriremeError("Forbidden", "not a request of restic");
+    // Synchronous, so that the lease cannot pass to another writer meanwhile.
+    if (isServer || file === writer.snapshot) return rmSync(placeOf(dir, file), { force: true });
+    return this.rclone.forward(url, request, response);
+  }
+
+  private async list(request: IncomingMessage): Promise<HeldRepository[]> {
+    const { callerOf, root } = this.options;
+    const caller = callerOf(request);
+    const claim = new URL(request.url ?? "", "https://node").searchParams.get("claim");
+    if (caller !== "server" && !caller.some((owner) => claim === owner.claim || claim === owner.granted))
+      throw unrelated();
+    const paths: string[] = [];
+    for await (const path of glob(`${claim || "*/*"}/*`, { cwd: root })) paths.push(path);
+    return Promise.all(paths.map(async (path) => ({ path, usedAt: (await stat(join(root, path))).mtimeMs })));
+  }
+
+  /** Admits a new writer. The previous one can change nothing from now on, so all locks are stale. */
+  private async lease(path: string, id: string, isServer: boolean): Promise<void> {
+    const { clock, root } = this.options;
+    const previous = this.writers.get(path);
+    // A node replaces a node at once: its agent has restarted, or the volume has moved.
+    const leaseMs = previous?.isServer ? LEASE_MS.ofServer : isServer ? LEASE_MS.ofNode : 0;
+    if (previous !== undefined && clock.monotonic() - previous.seenAt < leaseMs) {
+      throw new TriremeError("Conflict", `the repository is in use by a ${previous.isServer ? "server" : "node"}`);
+    }
+    this.writers.set(path, { id, isServer, seenAt: clock.monotonic() });
+    const dir = join(root, path);
+    // The key of an interrupted `restic init` would fail each later one.
+    if (!existsSync(join(dir, "config"))) rmSync(join(dir, "keys"), { recursive: true, force: true });
+    await rm(join(dir, "locks"), { recursive: true, force: true });
+  }
+
+  /** Renews a lease, or throws if it has ended. */
+  private writer(path: string, id: string): Writer {
+    const writer = this.writers.get(path);
+    if (writer?.id !== id) throw new TriremeError("Conflict", "the repository has another writer");
+    writer.seenAt = this.options.clock.monotonic();
+    return writer;
+  }
+
+  private markUsed(dir: string): Promise<void> {
+    const now = new Date(this.options.clock.now());
+    return utimes(dir, now, now);
+  }
+
+  /**
+   * Adds a file, whole and durably. rclone writes in place and does not sync: a crash would leave a truncated file that
+   * no node may replace, and a power cut would lose a backup that was reported as saved.
+   */
+  private async append(path: string, file: string, writer: Writer, request: IncomingMessage): Promise<void> {
+    const { hasRoom, root } = this.options;
+    const bytes = Number(request.headers["content-length"]);
+    if (!(bytes <= MAX_FILE_BYTES)) throw new TriremeError("BadRequest", "the file has no size, or is too large");
+    const [upload, target] = [join(root, UPLOADS, randomUUID()), placeOf(join(root, path), file)];
+    this.pendingBytes += bytes;
+    try {
+      // A prune needs a lock and a new index before it can free anything.
+      const isExempt = writer.isServer && !file.startsWith("data/");
+      if (!isExempt && !(await hasRoom(this.pendingBytes + (writer.isServer ? 0 : RESERVED_BYTES)))) {
+        throw new TriremeError(
+          "ServiceUnavailable",
+          "its disk has no room for backups: free some, or lower --keep-days",
+        );
+      }
+      await makeDirectory(dirname(upload));
+      const digest = createHash("sha256");
+      request.on("data", (chunk: Buffer) => digest.update(chunk));
+      await pipeline(request, createWriteStream(upload, { mode: 0o600, flush: true }));
+      if (file !== "config" && !file.endsWith(digest.digest("hex"))) {
+        throw new TriremeError("BadRequest", "the name of the file is not its SHA-256");
+      }
+      await makeDirectory(dirname(target));
+      this.writer(path, writer.id);
+      // restic tries only 20 keys, so further ones could hide the real one.
+      if (existsSync(file.startsWith("keys/") ? join(root, path, "config") : target)) {
+        throw new TriremeError("Forbidden", "backups cannot be rewritten");
+      }
+      linkSync(upload, target);
+      if (file.startsWith("snapshots/")) writer.snapshot = file;
+      await syncDirectory(dirname(target));
+    } finally {
+      this.pendingBytes -= bytes;
+      await rm(upload, { force: true });
+    }
+  }
+}
+
+function placeOf(dir: string, file: string): string {
+  return join(dir, file.replace(/^data\/(..)/, "data/$1/$1"));
+}
+
+async function arrivalsIn(dir: string): Promise<Record<string, number>> {
+  const arrivals: Record<string, number> = {};
+  for (const name of existsSync(dir) ? await readdir(dir) : []) {
+    // A server may be pruning.
+    const found = await stat(join(dir, name)).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== "ENOENT") throw error;
+    });
+    if (found !== undefined) arrivals[name] = Math.floor(found.mtimeMs);
+  }
+  return arrivals;
+}
+
+async function makeDirectory(dir: string): Promise<void> {
+  const first = await mkdir(dir, { recursive: true, mode: 0o700 });
+  if (first === undefined) return;
+  for (let made = dir; made.startsWith(first); made = dirname(made)) await syncDirectory(dirname(made));
+}
+
+async function syncDirectory(dir: string): Promise<void> {
+  const handle = await open(dir, "r");
+  await handle.sync().finally(() => handle.close());
+}
+
+function checkInstalled(): void {
+  if (findProgram("rclone") !== undefined) return;
+  throw new TriremeError("ServiceUnavailable", "rclone is not installed; run there: apt-get install restic rclone");
+}
+
+function unrelated(): TriremeError {
+  return new TriremeError("Forbidden", "the calling node does not have the volume of this repository");
+}

@@ -1,0 +1,229 @@
+/**
+ * Goal: backups reach other nodes and a directory, belong to their project, and outlast faults and a hostile node.
+ * Method: the agent's store and the server's sweep, with restic and rclone. Each test builds on the previous ones.
+ */
+import { execFileSync, spawn } from "node:child_process";
+import { createCipheriv, hash, randomBytes } from "node:crypto";
+import { once } from "node:events";
+import * as fs from "node:fs";
+import { type AddressInfo, type Socket, createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Namespace, PersistentVolume } from "@trireme/api";
+import { RESTORE_SOURCE, backupOwnerOf, clusterSettings } from "@trireme/extensions";
+import { Repository } from "@trireme/machine";
+import { afterAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
+import { Sweep } from "../../services/apiserver/src/backups/sweep.ts";
+import { directoryStore } from "../../services/node-agent/testing/directory-store.ts";
+import { startHolder } from "../../services/node-agent/testing/holder.ts";
+
+vi.setConfig({ testTimeout: 300_000 });
+
+const DAY = 86_400_000;
+const NOW = Math.floor(Date.now() / 1000) * 1000;
+const PATH = "shop/db/first";
+const work = fs.mkdtempSync(join(tmpdir(), "trireme-repositories-"));
+const [offSite, cacheDir] = [join(work, "off-site"), join(work, "cache")];
+const credentials = new Map([["RESTIC_PASSWORD", Buffer.from("secret")]]);
+const nodes = await Promise.all(["node", "a", "b"].map((name) => startHolder(name, join(work, name))));
+const holders = nodes.map(({ holder }) => holder);
+const warnings: string[] = [];
+let data: Record<string, string>;
+let project: Namespace;
+let volume: PersistentVolume;
+const store = directoryStore(work, {
+  settings: () => clusterSettings(data),
+  namespace: () => project,
+  holders: () => holders,
+  warn: (_, message) => void warnings.push(message),
+});
+
+function become(uid: string, since: number, annotations = {}): void {
+  project = { metadata: { name: "shop", uid, creationTimestamp: new Date(since).toISOString() } };
+  volume = { metadata: { name: "pv", annotations }, spec: { claimRef: { namespace: "shop", name: "db", uid } } };
+  for (const { state } of nodes)
+    Object.assign(state, { caller: [backupOwnerOf(volume, () => project)], room: Infinity });
+}
+
+function save(content: string, at: number, isDraft = false) {
+  fs.writeFileSync(join(work, "data/rows"), content);
+  return store.save(volume, { parent: work, name: "data" }, { at, bytes: 7, isDraft });
+}
+
+async function restored(id: string): Promise<string> {
+  const target = join(fs.mkdtempSync(join(work, "restore-")), "new");
+  await store.restore(volume, id, target);
+  return fs.readFileSync(join(target, "data/rows"), "utf8");
+}
+
+async function sweep(days: number): Promise<string[]> {
+  for (const { state } of nodes) state.caller = "server";
+  const owners = [backupOwnerOf(volume, () => project)!];
+  const { signal } = new AbortController();
+  const pass = new Sweep({
+    now: NOW + days * DAY,
+    keepDays: 30,
+    owners,
+    namespace: () => project,
+    minExpired: 1,
+    signal,
+  });
+  await pass.peers(holders, async (path) => ({ path, password: `password of ${path}`, cacheDir }));
+  await pass.offSite(open);
+  for (const { state } of nodes) state.caller = owners;
+  return pass.problems;
+}
+
+const open = (path: string): Repository => new Repository({ root: offSite, path, credentials, cacheDir });
+const listed = async (): Promise<string[]> => (await store.list(volume)).map(({ id }) => id);
+const holding = () => nodes.filter(({ root }) => fs.existsSync(join(root, PATH)));
+const ids = { first: "", legacy: "", published: "", last: "" };
+
+fs.mkdirSync(join(work, "data"));
+fs.writeFileSync(join(work, "data/large"), randomBytes(20 * 2 ** 20));
+beforeEach(() => {
+  data = { "backup.peers": "on", "backup.repository": offSite };
+  become("first", NOW - DAY);
+});
+afterAll(async () => {
+  for (const { stop } of nodes) await stop();
+  fs.rmSync(work, { recursive: true });
+});
+
+it("a missing directory neither stops the copy to another node, nor is hidden", async () => {
+  const saved = await save("one", NOW - 9000);
+  ids.first = saved.id;
+  expect(saved.problem).toContain(`mkdir -p ${offSite}`);
+  expect(holding().map(({ holder }) => holder.node)).toEqual([expect.stringMatching(/^[ab]$/)]);
+  expect(await store.list(volume)).toEqual([{ id: saved.id, at: NOW - 9000, bytes: 7 }]);
+  expect(warnings).toEqual([expect.stringContaining(offSite)]);
+  expect(await restored(saved.id)).toBe("one");
+  fs.mkdirSync(offSite);
+});
+
+it("a node's restic cannot forget a snapshot, and another password opens nothing", async () => {
+  const [{ holder }, held] = [holding()[0]!, { path: PATH, password: `password of ${PATH}`, cacheDir }];
+  await expect(holder.write(held, (one) => one.run(["forget", ids.first]))).rejects.toThrow("403");
+  await expect(holder.snapshots({ ...held, password: "secret" })).rejects.toThrow("wrong password");
+  await holder.read(held, async (repository) => {
+    const { host } = new URL(repository["location"].slice("rest:".length));
+    expect((await fetch(`http://${host}/${PATH}/config`)).status).toBe(401);
+  });
+});
+
+it("a draft is listed once it is published, and restores from the directory by the same id", async () => {
+  const draft = await save("two", NOW - 8000, true);
+  expect(await listed()).toEqual([ids.first]);
+  expect(await store.publish(draft)).toMatchObject({ id: draft.id, problem: undefined });
+  expect(await listed()).toEqual([draft.id, ids.first]);
+  data["backup.peers"] = "off";
+  expect(await restored(draft.id)).toBe("two");
+  ids.published = draft.id;
+});
+
+it("a full holder is replaced and still read, and a time in the future is corrected", async () => {
+  data["backup.repository"] = "";
+  holding()[0]!.state.room = 0;
+  ids.last = (await save("three", NOW + 900 * DAY)).id;
+  const all = await store.list(volume);
+  expect(all.map(({ id }) => id)).toEqual([ids.last, ids.published, ids.first]);
+  expect(all[0]!.at).toBeLessThanOrEqual(Date.now());
+  expect(holding()).toHaveLength(2);
+  for (const { state } of nodes) state.room = 0;
+  await expect(save("four", NOW)).rejects.toThrow(/node \w: its disk has no room/);
+});
+
+it("the next project of the name gets nothing without a grant", async () => {
+  ids.legacy = await open("volumes/shop/db").save(work, "data", { at: NOW - 20_000 });
+  expect(await listed()).toContain(ids.legacy);
+  become("next", NOW);
+  expect(await listed()).toEqual([]);
+  await expect(restored(ids.published)).rejects.toThrow(`kubectl annotate pv pv ${RESTORE_SOURCE}=shop/db`);
+  become("next", NOW, { [RESTORE_SOURCE]: "shop/db" });
+  expect(await listed()).toEqual([ids.last, ids.published, ids.first, ids.legacy]);
+});
+
+it("a server deletes drafts, then former holders, then deleted projects, but no other project's copy off site", async () => {
+  const count = (dir: string): number => fs.readdirSync(join(dir, "snapshots")).length;
+  expect(await sweep(1)).toEqual([]);
+  expect(new Set(holding().map(({ root }) => count(join(root, PATH))))).toEqual(new Set([1, 2]));
+  expect(await restored(ids.published)).toBe("two");
+  become("next", NOW, { [RESTORE_SOURCE]: "shop/db" });
+  expect(await sweep(31)).toEqual([]);
+  expect(holding()).toHaveLength(1);
+  expect(await restored(ids.last)).toBe("three");
+  become("next", NOW);
+  expect(await sweep(31)).toEqual([]);
+  expect(holding()).toEqual([]);
+  expect(count(join(offSite, "volumes/shop/db"))).toBe(2);
+});
+
+it("a prune is refused if a blob has a false copy", async () => {
+  const [repository, dir] = [open("forged"), join(offSite, "forged")];
+  const packs = (): string[] => fs.globSync(`${dir}/data/*/*`);
+  await repository.save(join(work, "data"), "rows");
+  const good = packs();
+  fs.renameSync(`${dir}/index`, `${dir}/hidden`);
+  fs.mkdirSync(`${dir}/index`);
+  const id = await repository.save(join(work, "data"), "rows", { rereadsAll: true });
+  fs.cpSync(`${dir}/hidden`, `${dir}/index`, { recursive: true });
+  const [forged] = packs()
+    .filter((pack) => !good.includes(pack))
+    .toSorted((a, b) => fs.statSync(a).size - fs.statSync(b).size);
+  fs.writeFileSync(forged!, "forged", { flag: "r+" });
+  await expect(repository.forget([id])).rejects.toThrow("restic check failed");
+  expect(packs()).toEqual(expect.arrayContaining(good));
+});
+
+it("a hung repository fails, and restic dies with its parent", async () => {
+  const server = createServer((socket) => socket.on("error", () => {}).resume()).listen(0, "127.0.0.1");
+  onTestFinished(() => void server.close());
+  await once(server, "listening");
+  const options = { root: `rest:http://127.0.0.1:${(server.address() as AddressInfo).port}`, path: "x", cacheDir };
+  const script = `import { Repository } from "./libs/machine/src/restic.ts";
+    await new Repository({ ...${JSON.stringify(options)}, credentials: new Map([["RESTIC_PASSWORD", "x"]]) }).list()`;
+  const parent = spawn(process.execPath, ["--input-type=module", "-e", script], { stdio: "inherit" });
+  const [socket] = (await once(server, "connection")) as [Socket];
+  parent.kill("SIGKILL");
+  await once(socket, "close");
+  await expect(new Repository({ ...options, credentials, stallMs: 1000 }).list()).rejects.toThrow("has not responded");
+});
+
+it("the lock of a lost machine never stops a listing, and stops a backup only while it is fresh", async () => {
+  const [repository, dir] = [open("volumes/shop/db"), join(offSite, "volumes/shop/db")];
+  const key = JSON.parse(await repository.run(["cat", "masterkey"])) as MasterKey;
+  const lock = (minutes: number): void => {
+    const sealed = seal(key, {
+      time: new Date(Date.now() - minutes * 60_000),
+      exclusive: true,
+      hostname: "lost",
+      pid: 1,
+    });
+    for (const old of fs.globSync(`${dir}/locks/*`)) fs.rmSync(old);
+    fs.writeFileSync(join(dir, "locks", hash("sha256", sealed)), sealed);
+  };
+  lock(1);
+  await expect(repository.save(work, "data")).rejects.toMatchObject({ code: "Conflict" });
+  expect(await repository.list()).toHaveLength(2);
+  lock(11);
+  await repository.save(work, "data");
+  expect(await repository.list()).toHaveLength(3);
+});
+
+interface MasterKey {
+  readonly encrypt: string;
+  readonly mac: { readonly k: string; readonly r: string };
+}
+
+/** Encrypts a file as restic does: AES-256-CTR with Poly1305-AES. */
+function seal({ encrypt, mac }: MasterKey, content: object): Buffer {
+  const iv = randomBytes(16);
+  const input = createCipheriv("aes-256-ctr", Buffer.from(encrypt, "base64"), iv).update(JSON.stringify(content));
+  const pad = createCipheriv("aes-128-ecb", Buffer.from(mac.k, "base64"), null).update(iv);
+  const key = Buffer.concat([Buffer.from(mac.r, "base64"), pad]).toString("hex");
+  return Buffer.concat([
+    iv,
+    input,
+    execFileSync("openssl", ["mac", "-binary", "-macopt", `hexkey:${key}`, "POLY1305"], { input }),
+  ]);
+}
