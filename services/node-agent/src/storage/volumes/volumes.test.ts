@@ -123,6 +123,29 @@ describe("a pod's volumes", () => {
     expect(readdirSync(path)).toEqual(["file"]);
   });
 
+  it("are never created empty once they have had data, with or without an apiserver", async () => {
+    const claim = { persistentVolumeClaim: { claimName: "data" } };
+    const { path } = await prepare(claim);
+    Object.assign(volume.metadata.annotations!, { "trireme.dev/has-data": "true" });
+    rmSync(path, { recursive: true });
+    await expect(prepare(claim)).rejects.toThrow("has had data");
+    isUnavailable = true;
+    await expect(prepare(claim)).rejects.toThrow("does not exist");
+    expect(existsSync(path)).toBe(false);
+  });
+
+  it("are not mounted if their switch has begun since they were read", async () => {
+    Object.assign(volume.metadata.annotations!, { "trireme.dev/replacement": '{"phase":"Switching"}' });
+    await expect(prepare({ persistentVolumeClaim: { claimName: "data" } })).rejects.toThrow("being replaced");
+    expect(await volumes.usersOf(dir)).toEqual([]);
+  });
+
+  it("that are folders of the machine make it a user of each folder around them", async () => {
+    volume = { ...volume, spec: { hostPath: { path: join(dir, "home/db") } } };
+    await prepare({ persistentVolumeClaim: { claimName: "data" } });
+    expect([await volumes.usersOf(join(dir, "home")), await volumes.usersOf(join(dir, "ho"))]).toEqual([["uid-1"], []]);
+  });
+
   it("do not change while no apiserver is available", async () => {
     const claim = { persistentVolumeClaim: { claimName: "data" } };
     const config = { configMap: { name: "there" } };

@@ -1,0 +1,176 @@
+/** Goal: a volume has all of its old data or all of the new, whichever step is interrupted. Method: real folders. */
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdtempSync, readdirSync, realpathSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod, VOLUME_REPLACEMENT } from "@trireme/api";
+import { systemClock } from "@trireme/base";
+import type { Replacement, ReplacementPhase, VolumeSnapshot } from "@trireme/extensions";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { removeTree } from "../volumes/mounts.ts";
+import { expire, setAside } from "./kept-folders.ts";
+import { Phase, type PhaseOptions } from "./phases.ts";
+import { stepSwitch } from "./switch.ts";
+import { workspaceOf } from "./workspace.ts";
+
+const DAY_MS = 24 * 3600_000;
+const BEFORE_SWITCH = ["Checking", "Preparing", "Confirming"] as const;
+const ALL = [...BEFORE_SWITCH, "Switching"] as const;
+
+let dir = "";
+let options: PhaseOptions;
+let volumes: PersistentVolume[];
+let users: Pod[];
+/** The script that creates a snapshot's content. */
+let content = "";
+let listed: Record<string, VolumeSnapshot[]>;
+
+const sh = (script: string, cwd = dir): string => execFileSync("sh", ["-ec", script], { cwd, encoding: "utf8" }).trim();
+/** The lines of all files at or below a path. */
+const dataOf = (path = "root/pv"): string => sh(`grep -rh . ${path}`);
+
+function volumeAt(path: string, name = "pv", node = "n1"): PersistentVolume {
+  const source = { [path.startsWith("root/") ? "local" : "hostPath"]: { path: join(dir, path) } };
+  const metadata = { name, labels: { [HOSTNAME_LABEL]: node } };
+  return { metadata, spec: { ...source, nodeAffinity: {}, claimRef: { namespace: "ns", name } } };
+}
+
+function podWith(claimName: string): Pod {
+  const spec = { containers: [], volumes: [{ name: "v", persistentVolumeClaim: { claimName } }] };
+  return { metadata: { name: "p", namespace: "ns", uid: "p" }, spec };
+}
+
+async function run(phases: readonly ReplacementPhase[], request: Partial<Replacement> = {}): Promise<Replacement> {
+  let state = { id: "r", source: "snapshot", node: "n1", snapshots: [{ id: "s" }], ...request } as Replacement;
+  for (const phase of phases)
+    state = { ...state, ...(await new Phase(options, { ...state, phase }, volumes, new AbortController().signal).run()) };
+  return state;
+}
+
+beforeEach(() => {
+  dir = realpathSync(mkdtempSync(join(tmpdir(), "trireme-replacement-")));
+  sh("mkdir -p root/pv; echo old >root/pv/before");
+  volumes = [volumeAt("root/pv")];
+  users = [];
+  content = "mkdir -p data/sub; echo new >data/sub/after";
+  listed = { pv: [{ id: "s", at: 0 }] };
+  options = {
+    node: "n1",
+    localPathRoot: join(dir, "root"),
+    volumes: { usersOf: async () => users.map(({ metadata }) => metadata.uid!) },
+    pods: { list: () => users },
+    informer: { list: () => volumes },
+    store: {
+      list: async ({ metadata }) => listed[metadata.name] ?? [],
+      restore: async (_volume, _id, target) => void sh(content, target),
+      save: async (_volume, _source, { at }) => ({ id: "sent", at, places: [], problem: undefined }),
+    },
+    hasRoom: async () => true,
+    onSetAside() {},
+    clock: systemClock,
+  };
+});
+afterEach(() => removeTree(dir));
+
+describe.each([
+  ["a volume", "root/pv", ":", false],
+  ["a file", "acme.json", "echo old >acme.json", false],
+  ["a folder on another disk", "disk/db", "mkdir disk; mount -t tmpfs t disk; cp -r root/pv disk/db", false],
+  ["a mount point", "disk", "mkdir disk; mount -t tmpfs t disk; cp root/pv/* disk", true],
+  ["a project's folder", "app", "cp -r root/pv app; touch app/compose.yaml; ln -s $PWD/root/pv app/sub", true],
+])("%s", (_, path, setUp, staysInPlace) => {
+  it.each([0, 1, 2])("is switched once after a crash that follows %i steps, and an undo returns to it", async (steps) => {
+    sh(setUp);
+    volumes = [volumeAt(path)];
+    if (path === "acme.json") content = "echo new >data";
+    const inode = sh(`stat -c %i ${path}`);
+    // The agent dies before each report.
+    await run(BEFORE_SWITCH.flatMap((phase) => (steps === 0 ? [phase, phase] : phase)));
+    expect(dataOf(path)).toBe("old");
+    const workspace = await workspaceOf(options.localPathRoot, "pv", "r");
+    const live = { path: join(dir, path), outer: undefined };
+    for (let step = 0; step < steps; step++) await stepSwitch({ live, workspace, fresh: join(workspace, "new") });
+    if (staysInPlace && steps === 1) sh(`rm ${path}/*; echo half >${path}/copied`);
+    await run(["Switching", "Switching"]);
+    expect([dataOf(path), dataOf(`${workspace}/old`)]).toEqual(["new", "old"]);
+    expect(sh(`stat -c %i ${path}`) === inode).toBe(staysInPlace);
+    if (steps < 2) return;
+
+    await expire(options.localPathRoot, "pv", Date.now());
+    await run(ALL, { id: "undo", source: "kept", ref: "r" });
+    const kept = await workspaceOf(options.localPathRoot, "pv", "undo");
+    expect([dataOf(path), dataOf(`${kept}/old`), dataOf()]).toEqual(["old", "new", "old"]);
+    await expire(options.localPathRoot, "pv", Date.now() + 2 * DAY_MS);
+    expect([workspace, kept].filter((one) => existsSync(one))).toEqual([]);
+  });
+});
+
+it.each<[string, string, Partial<Replacement>, (() => unknown)?]>([
+  ["a mistyped snapshot", 'no snapshot "typo"', { ref: "typo" }],
+  ["a snapshot that is a link", "not a volume's data", {}, () => (content = "ln -s / data")],
+  ["a file in place of a folder", "not both folders", {}, () => (content = "touch data")],
+  ["a short disk", "no room", {}, () => (options = { ...options, hasRoom: async () => false })],
+  ["an import without --replace", "is not empty", { source: "upload", ifEmpty: true }],
+  ["half of an upload", "incomplete", { source: "upload" }, () => sh("mkdir -p root/_replaced/pv/r/upload/data")],
+  ["an undo that comes too late", "keeps no data", { source: "kept", ref: "gone" }],
+  ["a request that ran before", "already been", {}, () => sh("mkdir -p root/_replaced/pv/r/old")],
+  ["a mount inside", "mount point", {}, () => sh("mkdir root/pv/m; mount -t tmpfs t root/pv/m")],
+  ["a folder with the node's data", "node's own data", {}, () => (volumes = [volumeAt("")])],
+  ["a pod that would keep running", "through another volume", {}, () => users.push(podWith("inner"))],
+])("fails before any pod stops: %s", async (_, reason, request, change) => {
+  change?.();
+  await expect(run(["Checking", "Preparing"], request)).rejects.toThrow(reason);
+  expect(dataOf()).toBe("old");
+});
+
+it("uses nothing of an interrupted download", async () => {
+  const whole = content;
+  content = "mkdir data; echo half >data/part; false";
+  await expect(run(ALL)).rejects.toThrow("failed");
+  content = whole;
+  await run(ALL);
+  expect(dataOf()).toBe("new");
+});
+
+it.each(["SendingChanges", "Confirming", "Switching"] as const)("waits for a pod that still writes: %s", async (phase) => {
+  users.push(podWith("pv"));
+  await run(["Checking", "Preparing"]);
+  await expect(run([phase])).rejects.toThrow("a pod still uses");
+});
+
+it("restores several volumes from the newest instant that all have, also on an empty disk", async () => {
+  volumes.push(volumeAt("home/ada/data", "other"));
+  listed = { pv: [3, 1].map((at) => ({ id: `a${at}`, at })), other: [2, 1].map((at) => ({ id: `b${at}`, at })) };
+  await expect(run(ALL, { ref: "a3" })).rejects.toThrow("of one instant");
+  expect((await run(ALL)).snapshots).toMatchObject([{ id: "a1" }, { id: "b1" }]);
+  expect([dataOf(), dataOf("home/ada/data")]).toEqual(["new", "new"]);
+});
+
+it("does not follow a link that a pod has put in place of a folder", async () => {
+  sh("mkdir outer; ln -s ../root/pv outer/inner");
+  volumes = [volumeAt("outer/inner")];
+  options = { ...options, informer: { list: () => [volumeAt("outer", "outer")] } };
+  await expect(run(ALL)).rejects.toThrow("leads out of the volume");
+});
+
+it("keeps the oldest and the two newest folders for a day", async () => {
+  sh("for id in 1 2 3 4 5; do mkdir -p root/_replaced/pv/$id/old; sleep 0.02; done");
+  await expire(options.localPathRoot, "pv", Date.now() + DAY_MS - 60_000);
+  expect(readdirSync(join(dir, "root/_replaced/pv"))).toEqual(["1", "4", "5"]);
+});
+
+it.each([
+  ["was lost", "n2", "old"],
+  ["has sent it", "n1", ""],
+])("sets aside the data of a volume that is elsewhere now, if this node %s", async (_, keeper, afterDays) => {
+  await setAside(options, volumes[0]!, 0);
+  const moved = volumeAt("root/pv", "pv", "n2");
+  const annotations = { [VOLUME_REPLACEMENT]: JSON.stringify({ kept: { id: "r", node: keeper } }) };
+  users.push(podWith("pv"));
+  await expect(setAside(options, moved, 0)).rejects.toThrow("still uses");
+  users = [];
+  await setAside(options, { ...moved, metadata: { ...moved.metadata, annotations } }, 0);
+  expect([existsSync(join(dir, "root/pv")), dataOf("root")]).toEqual([false, "old"]);
+  await expire(options.localPathRoot, "pv", Infinity);
+  expect(dataOf("root || :")).toBe(afterDays);
+});
