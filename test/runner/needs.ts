@@ -27,6 +27,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/cli/src/backup/to-repository.test.ts": ["restic"],
   "services/controllers/src/network/acme/client.test.ts": ["pebble"],
   "services/node-agent/src/storage/backups/volume-backups.test.ts": ["containers", "mount", "restic"],
+  "libs/machine/src/unchanged-files.test.ts": ["restic"],
   "services/node-agent/src/storage/replacement/phases.test.ts": ["containers", "mount"],
   "services/node-agent/src/storage/volumes/files.test.ts": ["root"],
   "services/node-agent/src/storage/repositories/held-repositories.test.ts": ["rclone"],

@@ -98,3 +98,4 @@ export { UdpRelay } from "./udp-relay.ts";
 export { confined } from "./confinement.ts";
 export { addressToFollow, defaultRouteAddress, isLocalAddress, replacementOf } from "./address.ts";
 export { storeChannel } from "./join/store-channel.ts";
+export type { RestoreBase } from "./unchanged-files.ts";

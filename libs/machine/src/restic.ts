@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { type ConfinedMount, confined } from "./confinement.ts";
 import { findProgram } from "./required-programs.ts";
+import { type RestoreBase, movePaths, unchangedPaths } from "./unchanged-files.ts";
 import { type Outcome, runWatched } from "./watched-process.ts";
 
 /** restic renews its lock every five minutes, so the owner of an older one is dead. */
@@ -176,14 +177,22 @@ export class Repository {
     });
   }
 
-  /** Restores a snapshot (an ID or `latest`) into the `target` directory, and verifies the files. */
-  async restore(snapshot: string, target: string): Promise<void> {
+  /** Restores a snapshot (an ID or `latest`) into the `target` directory, and verifies the files. Uses up `base`. */
+  async restore(snapshot: string, target: string, base?: RestoreBase): Promise<void> {
     if (!/^(?:latest|[0-9a-f]{8,64})$/.test(snapshot)) {
       throw new TriremeError("Invalid", `snapshot "${snapshot}" must be "latest" or the id of a snapshot`);
     }
     await mkdir(target, { recursive: true, mode: 0o700 });
     const mount = { source: target, isWritable: true };
-    await this.run(["restore", "--quiet", "--no-lock", "--verify", snapshot, "--target", target], { mount });
+    const diff = base && (await this.start(["diff", "--no-lock", "--metadata", "--json", "--", base.id, snapshot]));
+    // restic only warns of a folder that it could not compare.
+    const unchanged =
+      base && diff?.code === 0 && diff.errors === "" ? await unchangedPaths(base.folder, diff.output) : [];
+    const excludes = unchanged.map((path) => `--exclude=${path}`);
+    await this.run(["restore", "--quiet", "--no-lock", "--verify", snapshot, "--target", target, ...excludes], {
+      mount,
+    });
+    if (base) await movePaths(unchanged, base.folder, target);
   }
 
   /** Returns the output of a restic command. Throws Conflict if another restic has locked the repository. */

@@ -10,7 +10,20 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { REPLACE_REQUEST, type Replacement, phaseRule } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { CLUSTER, type NodeStatus, ROOT, applyText, ensureCluster, freshNamespace, getJson, isReady, kubeconfig, kubectl, kubectlPath, triOk } from "../cluster.ts";
+import {
+  CLUSTER,
+  type NodeStatus,
+  ROOT,
+  applyText,
+  ensureCluster,
+  freshNamespace,
+  getJson,
+  isReady,
+  kubeconfig,
+  kubectl,
+  kubectlPath,
+  triOk,
+} from "../cluster.ts";
 import { eventually, must } from "../process.ts";
 
 const NS = "replacement";
@@ -43,8 +56,10 @@ spec:
       spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 64Mi } } }
 `;
 
-const fill = (word: string): string => `mkdir -p rows; for i in $(seq 20); do yes ${word} | head -5000 >rows/$i; done; echo running >state`;
-const inPod = (script: string): Promise<string> => kubectl("exec", "-n", NS, "db-0", "--", "sh", "-ec", `cd /data; ${script}`);
+const fill = (word: string): string =>
+  `mkdir -p rows; for i in $(seq 20); do yes ${word} | head -5000 >rows/$i; done; echo running >state`;
+const inPod = (script: string): Promise<string> =>
+  kubectl("exec", "-n", NS, "db-0", "--", "sh", "-ec", `cd /data; ${script}`);
 const rows = async (): Promise<string> => (await inPod("cat rows/* | uniq -c")).trim();
 
 /** Runs a script in a node's mount namespace, with the folder of its volumes in `$0`. */
@@ -62,20 +77,32 @@ function readyPod(): Promise<{ uid: string; node: string }> {
 }
 
 const childOf = (parent: number, pattern: string): Promise<number> =>
-  eventually(`${pattern} runs`, async () => Number.parseInt(await must("pgrep", ["-P", String(parent), "-f", pattern]), 10));
+  eventually(`${pattern} runs`, async () =>
+    Number.parseInt(await must("pgrep", ["-P", String(parent), "-f", pattern]), 10),
+  );
 const agentOf = ({ pids }: NodeStatus): Promise<number> => childOf(pids.supervisor, "agent");
 
 const FAULTS = {
   client: (_: NodeStatus, client: ChildProcess) => client.kill("SIGKILL"),
   agent: async (node: NodeStatus) => process.kill(await agentOf(node), "SIGKILL"),
-  restic: async (node: NodeStatus) => process.kill(await childOf(await agentOf(node), "bin/restic (snapshots|backup|restore)"), "SIGKILL"),
+  restic: async (node: NodeStatus) =>
+    process.kill(await childOf(await agentOf(node), "bin/restic (snapshots|backup|restore)"), "SIGKILL"),
   disk: () => Promise.all(nodes.map((node) => onNode(node, '! cat /dev/zero >"$0/filler"'))),
 };
 
 /** Calls `onPhase` for each phase of the next replacement, and returns them all. */
 async function watch(begin: () => void, onPhase: (state: Replacement) => Promise<void>): Promise<string[]> {
   const output = String.raw`jsonpath={.metadata.annotations.trireme\.dev/replacement}{"\n"}`;
-  const child = spawn(await kubectlPath(), ["--kubeconfig", await kubeconfig(), "get", "pv", volume, "-w", "-o", output]);
+  const child = spawn(await kubectlPath(), [
+    "--kubeconfig",
+    await kubeconfig(),
+    "get",
+    "pv",
+    volume,
+    "-w",
+    "-o",
+    output,
+  ]);
   onTestFinished(() => void child.kill());
   const phases: string[] = [];
   let last: string | undefined;
@@ -114,7 +141,8 @@ afterAll(async () => {
 });
 
 type Case = readonly [verb: "restore" | "import" | "move", fault: keyof typeof FAULTS, phase: string, end?: string];
-const at = (verb: Case[0], fault: Case[1], phases: string, end?: string): Case[] => phases.split(" ").map((phase) => [verb, fault, phase, end ?? "Done|Failed"]);
+const at = (verb: Case[0], fault: Case[1], phases: string, end?: string): Case[] =>
+  phases.split(" ").map((phase) => [verb, fault, phase, end ?? "Done|Failed"]);
 
 it.each([
   ...at("restore", "client", "Checking", "Done"),
@@ -134,17 +162,27 @@ it.each([
   const old = `old${generation++}`;
   await inPod(fill(old));
   const other = nodes.find(({ name }) => name !== before.node)!.name;
-  const args = { restore: ["--snapshot", snapshot, "--yes"], import: [join(work, "source"), "--replace"], move: ["--to", other] }[verb];
+  const args = {
+    restore: ["--snapshot", snapshot, "--yes"],
+    import: [join(work, "source"), "--replace"],
+    move: ["--to", other],
+  }[verb];
   let client!: ChildProcess;
   let closed!: Promise<unknown>;
   const begin = (): void => {
     const env = { ...process.env, TRIREME_CLUSTER: CLUSTER };
-    client = spawn(join(ROOT, "tri"), ["volume", verb, "db", "-n", NS, ...args], { env, stdio: ["ignore", "ignore", "inherit"] });
+    client = spawn(join(ROOT, "tri"), ["volume", verb, "db", "-n", NS, ...args], {
+      env,
+      stdio: ["ignore", "ignore", "inherit"],
+    });
     closed = once(client, "close");
   };
   const phases = await watch(begin, async (state) => {
     if (phase !== "each" && phase !== state.phase) return;
-    await FAULTS[fault](nodes.find(({ name }) => name === state[phaseRule(state.phase).actor ?? "node"])!, client);
+    await FAULTS[fault](
+      nodes.find(({ name }) => name === state[phaseRule(state.phase).actor ?? "node"])!,
+      client,
+    );
     // Spares the two minutes after which the pod of a killed client exits.
     if (fault === "client" && phase === "Receiving") await kubectl("delete", "pod", "tri-import-data-db-0", "-n", NS);
   }).finally(() => Promise.all(nodes.map((node) => onNode(node, 'rm -f "$0/filler"'))));

@@ -84,8 +84,10 @@ export interface Replacement extends Pick<ReplaceRequest, "id" | "source" | "ref
 }
 
 export interface PhaseResult {
-  /** The snapshot that fills each volume. */
-  readonly snapshots?: readonly { readonly id: string; readonly bytes?: number | undefined }[] | undefined;
+  /** The snapshot that fills each volume, and for a move the draft that preceded it. */
+  readonly snapshots?:
+    | readonly { readonly id: string; readonly bytes?: number | undefined; readonly draft?: string | undefined }[]
+    | undefined;
   /** Describes the new content, or the failure. */
   readonly message?: string | undefined;
 }

@@ -43,12 +43,17 @@ function podWith(claimName: string): Pod {
 async function run(phases: readonly ReplacementPhase[], request: Partial<Replacement> = {}): Promise<Replacement> {
   let state = { id: "r", source: "snapshot", node: "n1", snapshots: [{ id: "s" }], ...request } as Replacement;
   for (const phase of phases)
-    state = { ...state, ...(await new Phase(options, { ...state, phase }, volumes, new AbortController().signal).run()) };
+    state = {
+      ...state,
+      ...(await new Phase(options, { ...state, phase }, volumes, new AbortController().signal).run()),
+    };
   return state;
 }
 
 beforeEach(() => {
   dir = realpathSync(mkdtempSync(join(tmpdir(), "trireme-replacement-")));
+  // Flushing a shared disk is slow.
+  sh("mount -t tmpfs t $PWD");
   sh("mkdir -p root/pv; echo old >root/pv/before");
   volumes = [volumeAt("root/pv")];
   users = [];
@@ -79,30 +84,33 @@ describe.each([
   ["a mount point", "disk", "mkdir disk; mount -t tmpfs t disk; cp root/pv/* disk", true],
   ["a project's folder", "app", "cp -r root/pv app; touch app/compose.yaml; ln -s $PWD/root/pv app/sub", true],
 ])("%s", (_, path, setUp, staysInPlace) => {
-  it.each([0, 1, 2])("is switched once after a crash that follows %i steps, and an undo returns to it", async (steps) => {
-    sh(setUp);
-    volumes = [volumeAt(path)];
-    if (path === "acme.json") content = "echo new >data";
-    const inode = sh(`stat -c %i ${path}`);
-    // The agent dies before each report.
-    await run(BEFORE_SWITCH.flatMap((phase) => (steps === 0 ? [phase, phase] : phase)));
-    expect(dataOf(path)).toBe("old");
-    const workspace = await workspaceOf(options.localPathRoot, "pv", "r");
-    const live = { path: join(dir, path), outer: undefined };
-    for (let step = 0; step < steps; step++) await stepSwitch({ live, workspace, fresh: join(workspace, "new") });
-    if (staysInPlace && steps === 1) sh(`rm ${path}/*; echo half >${path}/copied`);
-    await run(["Switching", "Switching"]);
-    expect([dataOf(path), dataOf(`${workspace}/old`)]).toEqual(["new", "old"]);
-    expect(sh(`stat -c %i ${path}`) === inode).toBe(staysInPlace);
-    if (steps < 2) return;
+  it.each([0, 1, 2])(
+    "is switched once after a crash that follows %i steps, and an undo returns to it",
+    async (steps) => {
+      sh(setUp);
+      volumes = [volumeAt(path)];
+      if (path === "acme.json") content = "echo new >data";
+      const inode = sh(`stat -c %i ${path}`);
+      // The agent dies before each report.
+      await run(BEFORE_SWITCH.flatMap((phase) => (steps === 0 ? [phase, phase] : phase)));
+      expect(dataOf(path)).toBe("old");
+      const workspace = await workspaceOf(options.localPathRoot, "pv", "r");
+      const live = { path: join(dir, path), outer: undefined };
+      for (let step = 0; step < steps; step++) await stepSwitch({ live, workspace, fresh: join(workspace, "new") });
+      if (staysInPlace && steps === 1) sh(`rm ${path}/*; echo half >${path}/copied`);
+      await run(["Switching", "Switching"]);
+      expect([dataOf(path), dataOf(`${workspace}/old`)]).toEqual(["new", "old"]);
+      expect(sh(`stat -c %i ${path}`) === inode).toBe(staysInPlace);
+      if (steps < 2) return;
 
-    await expire(options.localPathRoot, "pv", Date.now());
-    await run(ALL, { id: "undo", source: "kept", ref: "r" });
-    const kept = await workspaceOf(options.localPathRoot, "pv", "undo");
-    expect([dataOf(path), dataOf(`${kept}/old`), dataOf()]).toEqual(["old", "new", "old"]);
-    await expire(options.localPathRoot, "pv", Date.now() + 2 * DAY_MS);
-    expect([workspace, kept].filter((one) => existsSync(one))).toEqual([]);
-  });
+      await expire(options.localPathRoot, "pv", Date.now());
+      await run(ALL, { id: "undo", source: "kept", ref: "r" });
+      const kept = await workspaceOf(options.localPathRoot, "pv", "undo");
+      expect([dataOf(path), dataOf(`${kept}/old`), dataOf()]).toEqual(["old", "new", "old"]);
+      await expire(options.localPathRoot, "pv", Date.now() + 2 * DAY_MS);
+      expect([workspace, kept].filter((one) => existsSync(one))).toEqual([]);
+    },
+  );
 });
 
 it.each<[string, string, Partial<Replacement>, (() => unknown)?]>([
@@ -132,11 +140,14 @@ it("uses nothing of an interrupted download", async () => {
   expect(dataOf()).toBe("new");
 });
 
-it.each(["SendingChanges", "Confirming", "Switching"] as const)("waits for a pod that still writes: %s", async (phase) => {
-  users.push(podWith("pv"));
-  await run(["Checking", "Preparing"]);
-  await expect(run([phase])).rejects.toThrow("a pod still uses");
-});
+it.each(["SendingChanges", "Confirming", "Switching"] as const)(
+  "waits for a pod that still writes: %s",
+  async (phase) => {
+    users.push(podWith("pv"));
+    await run(["Checking", "Preparing"]);
+    await expect(run([phase])).rejects.toThrow("a pod still uses");
+  },
+);
 
 it("restores several volumes from the newest instant that all have, also on an empty disk", async () => {
   volumes.push(volumeAt("home/ada/data", "other"));

@@ -1,5 +1,5 @@
 /** The work of a node in each phase of a replacement. A phase starts again after a crash. */
-import { mkdir, readdir, realpath } from "node:fs/promises";
+import { mkdir, readdir, realpath, rename } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { type PersistentVolume, type Pod, formatTime, isPodTerminal, parseQuantity } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
@@ -13,14 +13,14 @@ import {
   snapshotSet,
 } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
-import type { SnapshotStore } from "../repositories/snapshot-store.ts";
+import { type RestoreOptions, type SnapshotStore, grantAdvice } from "../repositories/snapshot-store.ts";
 import { UPLOAD, makeLocalPath } from "../volumes/claims.ts";
 import { isInside, resolveFolder } from "../volumes/folders.ts";
-import { mountsBelow } from "../volumes/mounts.ts";
+import { mountsBelow, removeTree } from "../volumes/mounts.ts";
 import { limitSize } from "../volumes/quotas.ts";
 import { type NodeFolders, setAside } from "./kept-folders.ts";
 import { type Switch, checkSwitch, createWorkspace, prepareSwitch, stepSwitch } from "./switch.ts";
-import { NEW, OLD, accept, entriesOf, find, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
+import { NEW, OLD, accept, entriesOf, find, flush, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
 
 export interface PhaseOptions extends NodeFolders {
   readonly informer: Pick<Informer<PersistentVolume>, "list">;
@@ -38,6 +38,8 @@ interface Member extends Switch {
   readonly index: number;
 }
 
+/** The entry of a workspace that the target of a move fills while the pods run. */
+const DRAFT = "draft";
 /** How often free space is checked while a folder is filled. Snapshots of older releases have no size. */
 const ROOM_CHECK_MS = 1000;
 
@@ -116,9 +118,12 @@ export class Phase {
     const snapshots = snapshotSet(lists, ref);
     if (snapshots === undefined) {
       const which = ref === undefined ? "" : ` "${ref}"`;
+      const advice = lists[0]!.length === 0 ? `. ${grantAdvice(this.volumes[0]!)}` : "";
       const subject = this.volumes.map(nameOf).join(", ");
       throw invalid(
-        lists.length > 1 ? `${subject} have no snapshot${which} of one instant` : `${subject} has no snapshot${which}`,
+        lists.length > 1
+          ? `${subject} have no snapshot${which} of one instant`
+          : `${subject} has no snapshot${which}${advice}`,
       );
     }
     const ids = snapshots.map((one) => one.id).join(", ");
@@ -174,7 +179,7 @@ export class Phase {
       const mode = isFinal ? { rereadsAll: true } : { isDraft: true, mayBeIncomplete: true };
       const source = { parent: dirname(live.path), name: basename(live.path) };
       const { id } = await store.save(volume, source, { at, bytes, signal: this.signal, ...mode });
-      snapshots.push({ id, bytes });
+      snapshots.push({ id, bytes, draft: this.replacement.snapshots?.[index]?.id });
     }
     return { snapshots };
   }
@@ -182,8 +187,13 @@ export class Phase {
   private async prepare(member: Member): Promise<void> {
     const { source } = this.replacement;
     const { fresh, volume, workspace } = member;
-    if (source === "move") return;
-    if (source === "snapshot") await this.download(member);
+    if (source === "move") {
+      if (await find(join(workspace, DRAFT))) return;
+      const draft = await this.download(member, { isDraft: true });
+      await flush(workspace);
+      return rename(draft, join(workspace, DRAFT));
+    }
+    if (source === "snapshot") await this.fill(member);
     if (source === "upload" && !(await find(fresh))) {
       const upload = join(workspace, UPLOAD);
       const entries = await entriesOf(upload);
@@ -196,28 +206,40 @@ export class Phase {
 
   private async confirm(member: Member): Promise<void> {
     await this.checkUnused(member);
-    if (this.replacement.source === "move") await this.download(member);
+    if (this.replacement.source === "move") await this.fill(member);
     await this.checkFolder(member);
     await checkSwitch(member, member.volume.spec.hostPath !== undefined);
     await prepareSwitch(member);
   }
 
-  private async download(member: Member): Promise<void> {
-    const { fresh, index, volume, workspace } = member;
+  private async fill(member: Member): Promise<void> {
+    const { fresh, index, workspace } = member;
     if (await find(fresh)) return;
+    const { id, draft } = this.replacement.snapshots![index]!;
+    const folder = join(workspace, DRAFT);
+    const target = await this.download(member, draft && (await find(folder)) ? { base: { id: draft, folder } } : {});
+    const [entry, ...others] = await readdir(target);
+    if (entry === undefined || others.length > 0) throw invalid(`snapshot "${id}" is not a volume backup`);
+    await accept(workspace, join(target, entry));
+  }
+
+  /** Restores the volume's snapshot into a new folder, and returns that. */
+  private async download(member: Member, options: RestoreOptions): Promise<string> {
+    const { index, volume, workspace } = member;
     const { id, bytes = 0 } = this.replacement.snapshots![index]!;
-    await this.checkRoom(member, bytes);
+    for (const name of await readdir(workspace)) if (name !== DRAFT) await removeTree(join(workspace, name));
+    await this.checkRoom(member, options.base ? 0 : bytes);
     const target = await scratchIn(workspace);
     const full = new AbortController();
     const check = (): void => void this.checkRoom(member, 0).catch((error: unknown) => full.abort(error));
     const timer = setInterval(check, ROOM_CHECK_MS);
-    await this.options.store.restore(volume, id, target, AbortSignal.any([this.signal, full.signal])).finally(() => {
-      clearInterval(timer);
-      full.signal.throwIfAborted();
-    });
-    const [entry, ...others] = await readdir(target);
-    if (entry === undefined || others.length > 0) throw invalid(`snapshot "${id}" is not a volume backup`);
-    await accept(workspace, join(target, entry));
+    await this.options.store
+      .restore(volume, id, target, AbortSignal.any([this.signal, full.signal]), options)
+      .finally(() => {
+        clearInterval(timer);
+        full.signal.throwIfAborted();
+      });
+    return target;
   }
 
   private async checkRoom({ volume, workspace }: Member, bytes: number): Promise<void> {

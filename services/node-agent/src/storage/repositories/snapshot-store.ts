@@ -17,7 +17,14 @@ import {
   peerPathOf,
   tagValue,
 } from "@trireme/extensions";
-import { type HeldOptions, type Holder, Repository, STALE_LOCK_MS, type Snapshot } from "@trireme/machine";
+import {
+  type HeldOptions,
+  type Holder,
+  Repository,
+  type RestoreBase,
+  STALE_LOCK_MS,
+  type Snapshot,
+} from "@trireme/machine";
 import type { ConfigSource } from "../../cluster/config-source.ts";
 
 /** The number of nodes that a backup tries, and the number that a listing calls at once. */
@@ -54,7 +61,7 @@ export interface SaveOptions {
   /** The instant of the data. Volumes that are saved with the same instant form a set. */
   readonly at: number;
   readonly bytes: number;
-  /** A draft only shortens the next upload. It is never listed or restored. */
+  /** A draft only shortens the next upload. It is never listed. */
   readonly isDraft?: boolean;
   /** Retention thins only scheduled backups. */
   readonly isScheduled?: boolean;
@@ -63,6 +70,13 @@ export interface SaveOptions {
   /** Accepts that files vanish or cannot be read. */
   readonly mayBeIncomplete?: boolean;
   readonly signal?: AbortSignal;
+}
+
+/** For a move, which restores a draft while the pods run, and then only the changes. */
+export interface RestoreOptions {
+  /** Restores the draft with this very id. Its copy in another destination was read at another time. */
+  readonly isDraft?: boolean;
+  readonly base?: RestoreBase;
 }
 
 export interface SavedSnapshot extends VolumeSnapshot {
@@ -75,7 +89,7 @@ export interface SavedSnapshot extends VolumeSnapshot {
 /** A snapshot in one repository. */
 interface Copy extends Snapshot {
   readonly place: string;
-  readonly restore: (target: string) => Promise<void>;
+  readonly restore: (target: string, base?: RestoreBase) => Promise<void>;
 }
 
 /** A snapshot that `save` has written to one destination. */
@@ -165,15 +179,21 @@ export class SnapshotStore {
   }
 
   /** Fills the new folder `target` and verifies it. Throws NotFound for an id that `list` lacks. */
-  async restore(volume: PersistentVolume, id: string, target: string, signal?: AbortSignal): Promise<void> {
+  async restore(
+    volume: PersistentVolume,
+    id: string,
+    target: string,
+    signal?: AbortSignal,
+    { base, isDraft }: RestoreOptions = {},
+  ): Promise<void> {
     const failures = new Failures(signal);
     const search = { owner: this.ownerOf(volume), signal, failures };
     this.hung = undefined;
     for (const find of [() => this.findOnPeers(search), () => this.findOffSite(search)]) {
       // The oldest, since a node can append a snapshot whose id begins like that of another.
-      const copy = (await find()).findLast((one) => isComplete(one) && idOf(one) === id);
+      const copy = (await find()).findLast((one) => (isDraft ? one.id === id : isComplete(one) && idOf(one) === id));
       if (copy === undefined) continue;
-      if (await failures.attempt(copy.place, () => copy.restore(target).then(() => true))) return;
+      if (await failures.attempt(copy.place, () => copy.restore(target, base).then(() => true))) return;
       await rm(target, { recursive: true, force: true });
     }
     if (failures.all.length > 0) throw failures.error();
@@ -227,8 +247,8 @@ export class SnapshotStore {
         const snapshots = (await holder.snapshots(held)).toSorted((a, b) => b.arrivedAt - a.arrivedAt);
         const restore =
           ({ fullId }: Snapshot) =>
-          (target: string) =>
-            holder.read(held, (from) => from.restore(fullId, target));
+          (target: string, base?: RestoreBase) =>
+            holder.read(held, (from) => from.restore(fullId, target, base));
         copies.push(snapshots.map((snapshot) => ({ ...snapshot, place, restore: restore(snapshot) })));
       }
       return copies.flat();
@@ -246,8 +266,8 @@ export class SnapshotStore {
     for (const claim of place === "" ? [] : claimsOf(owner)) {
       const snapshots = await failures.attempt(place, () => this.offSite(claim, signal, (from) => from.list()));
       for (const snapshot of snapshots ?? []) {
-        const restore = (target: string) =>
-          this.offSite(claim, signal, (from) => from.restore(snapshot.fullId, target));
+        const restore = (target: string, base?: RestoreBase) =>
+          this.offSite(claim, signal, (from) => from.restore(snapshot.fullId, target, base));
         if (claim === owner.granted || ownsSnapshot(owner, snapshot)) copies.push({ ...snapshot, place, restore });
       }
     }

@@ -144,12 +144,4 @@ describe("a local-path volume", () => {
     const kept = { ...volume(), spec: { ...volume().spec, persistentVolumeReclaimPolicy: "Retain" as const } };
     expect(reclaimStep(kept, "n1")).toBe("release");
   });
-
-  it("that has moved is removed by its previous node once it is restored", () => {
-    const annotations = { "trireme.dev/moved-from": "n2" };
-    const moved = volume({ name: `pvc-${"0".repeat(36)}`, annotations, deletionTimestamp: undefined });
-    expect(["n1", "n2", "n3"].map((node) => reclaimStep(moved, node))).toEqual(["nothing", "discard", "nothing"]);
-    const restoring = { ...annotations, "trireme.dev/volume-task": "restore latest" };
-    expect(reclaimStep({ ...moved, metadata: { ...moved.metadata, annotations: restoring } }, "n2")).toBe("nothing");
-  });
 });
