@@ -23,6 +23,9 @@ mount -t overlay overlay -o "lowerdir=$cache/root,upperdir=$dir/upper,workdir=$d
 [ -d "$dir/var" ] || cp -a "$cache/root/var" "$dir/var"
 mount --bind "$dir/var" "$root/var"
 mount --bind -o ro "$cache/packages" "$root/srv/packages"
+# A folder that all machines of the lab mount, and that outlasts them.
+mkdir -p "$dir/../shared" "$root/srv/shared"
+mount --bind "$dir/../shared" "$root/srv/shared"
 mkdir -p "$root$checkout"
 mount --bind -o ro "$checkout" "$root$checkout"
 

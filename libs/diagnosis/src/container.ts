@@ -1,5 +1,5 @@
 import type { Container, ContainerStatus, Pod } from "@trireme/api";
-import { registryOf, onSuccessOf } from "@trireme/extensions";
+import { isPinnedImageName, registryOf, onSuccessOf } from "@trireme/extensions";
 import { amountsOf } from "@trireme/scheduling";
 import { isPullFailure, withoutRuntimePrefix } from "./container-status.ts";
 import { type Diagnosis, type Fix, formatAmount, problem } from "./diagnosis.ts";
@@ -55,7 +55,10 @@ function diagnosePull(subject: Subject): Diagnosis {
   const message = lastWarning(facts, pod, /Failed to pull/) ?? status?.state?.waiting?.message ?? "";
   const fixes = [
     change(subject, "If the name of the image is wrong, correct it", "image", { image: "IMAGE" }),
-    { description: "Or, if you built it on this machine, push it", command: sh`tri image push ${image}` },
+    // A pinned name exists only in the cluster.
+    isPinnedImageName(image)
+      ? { description: "Or push or load it again unless it is built, and apply its project", command: "tri apply" }
+      : { description: "Or, if you built it on this machine, push it", command: sh`tri image push ${image}` },
   ];
   if (message.includes("credentials")) {
     const create = sh`kubectl create secret docker-registry registry --docker-server=${registryOf(image)}`;

@@ -45,10 +45,15 @@ async function explain(nodes: object[] | undefined, snapshots: string, nodeName?
     },
     spec: { local: { path: "/disk/pv" } },
   };
+  const other = {
+    metadata: { ...volume.metadata, name: "other" },
+    spec: { claimRef: { namespace: "blog", name: "uploads" } },
+    status: { phase: "Bound" },
+  };
   const lists = new Map<unknown, object[] | undefined>([
     [api.PODS, [pod]],
     [api.PERSISTENTVOLUMECLAIMS, [claim]],
-    [api.PERSISTENTVOLUMES, [volume]],
+    [api.PERSISTENTVOLUMES, [volume, other]],
     [api.NODES, nodes],
   ]);
   const list = async (resource: api.Resource): Promise<api.KubeObject[]> => {
@@ -65,23 +70,24 @@ async function explain(nodes: object[] | undefined, snapshots: string, nodeName?
 
 const BACKUP = "0a1b2c3d@1970-01-01T00:00:00Z";
 
-it("names the volume on a node that is down, the age of its backup, and the commands that restore it", async () => {
+it("names the volume on a node that is down, the age of its backup, and the command that restores it", async () => {
   const { text, commands } = await explain([...OTHERS, node("node2", "Unknown")], BACKUP, "node2");
   expect(text).toContain("statefulset/db has 0 of 1 pods ready");
   expect(text).toContain("persistentvolumeclaim/data is stuck on node2, which is not ready\nits last backup is 5h old");
-  expect(commands.slice(-2)).toEqual(["tri node remove node2 --force", "tri volume restore data --node node3 -n shop"]);
+  expect(commands).toEqual(["tri doctor", "tri host start node2", "tri node recover node2"]);
+  expect(text).toContain("also on node2: blog/uploads");
 });
 
 it("proposes only the restore once the node has been removed", async () => {
   const { text, commands } = await explain(OTHERS, BACKUP);
   expect(text).toContain("is stuck on node2, which has been removed");
-  expect(commands).toEqual(["tri volume restore data --node node3 -n shop"]);
+  expect(commands).toEqual(["tri node recover node2"]);
 });
 
 it("does not propose to remove the node that has the only copy", async () => {
   const { text, commands } = await explain([...OTHERS, node("node2", "Unknown")], "", "node2");
   expect(text).toContain("it has no backup, so its only copy is on the disk of node2: /disk/pv");
-  expect(commands).toEqual(["tri doctor", "tri host start node2", "tri backup enable REPOSITORY"]);
+  expect(commands).toEqual(["tri doctor", "tri host start node2", "tri backup enable"]);
 });
 
 it("names the volume for a user who cannot read nodes", async () => {

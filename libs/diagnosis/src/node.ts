@@ -6,8 +6,8 @@ export function uncordon(node: string): Fix {
   return { description: `Allow new pods on ${node}`, command: sh`tri uncordon ${node}` };
 }
 
-export function removeNode(node: string): Fix {
-  return { description: "Or, if the machine is lost, remove it", command: sh`tri node remove ${node} --force` };
+export function recoverNode(node: string): Fix {
+  return { description: "If the machine is lost, continue without it", command: sh`tri node recover ${node}` };
 }
 
 export function diagnoseNode(node: Node): Diagnosis {
@@ -18,7 +18,7 @@ export function diagnoseNode(node: Node): Diagnosis {
     const fixes = [
       { description: `Check ${name}, on the machine itself`, command: "tri doctor" },
       { description: "Or, in a local cluster, start it", command: sh`tri host start ${name}` },
-      removeNode(name),
+      recoverNode(name),
     ];
     return problem(node, message, { fixes });
   }

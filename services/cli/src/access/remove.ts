@@ -32,6 +32,11 @@ const RETRY_MS = 500;
 /** kubectl drain waits forever by default; this command does not. */
 const DRAIN_TIMEOUT_MS = 300_000;
 
+interface StoreAccess {
+  readonly pkiDir: string;
+  readonly servers: readonly ServerAddress[];
+}
+
 /** Deletes a machine's record and invalidates its tokens: its certificates are rejected, and its name is free again. */
 async function deleteMachineRecord(access: Access, name: string, role: "server" | "node"): Promise<void> {
   const { client } = access;
@@ -55,7 +60,7 @@ async function invalidateTokens(access: Access, name: string, role: "server" | "
  */
 export async function removeServer(
   access: Access,
-  at: { readonly pkiDir: string; readonly servers: readonly ServerAddress[] },
+  at: StoreAccess,
   name: string,
   force: boolean,
   progress: Progress,
@@ -76,13 +81,24 @@ export async function removeServer(
         `the cluster has no server "${name}"; it has ${list.map((it) => it.name).join(", ")}`,
       );
     }
-    const wasReady = await isReady(access, record?.data?.["address"]);
+    const wasReady = await isServing(access, record?.data?.["address"]);
     const node = await ignoreNotFound(access.client.resource<Node>(NODES).get(name));
     await removeMachine(access, name, "server", force || node === undefined || !isNodeReady(node), progress);
     await progress.step(`remove ${name} from the server list`, () => waitUnlisted(access, record?.data?.["address"]));
     if (wasReady) await sleep(CLIENT_FAILOVER_MS);
     if (member !== undefined)
       await progress.step(`remove ${name} from the store`, () => removeMember(members, member.id));
+  } finally {
+    members.close();
+  }
+}
+
+/** Removes the member of a lost server from the store, if there is one. */
+export async function removeFromStore(at: StoreAccess, name: string): Promise<void> {
+  const members = await openMembers(at.servers, at.pkiDir);
+  try {
+    const member = (await members.list()).find((one) => one.name === name);
+    if (member !== undefined) await removeMember(members, member.id);
   } finally {
     members.close();
   }
@@ -169,7 +185,8 @@ async function apiserverEndpoints({ client }: Access): Promise<EndpointSlice> {
   return client.resource<EndpointSlice>(ENDPOINTSLICES, "default").get("kubernetes");
 }
 
-async function isReady(access: Access, address: string | undefined): Promise<boolean> {
+/** Whether the apiserver at this address serves. */
+export async function isServing(access: Access, address: string | undefined): Promise<boolean> {
   const { endpoints } = await apiserverEndpoints(access);
   return endpoints?.some((one) => one.addresses.includes(address ?? "") && one.conditions?.ready === true) === true;
 }

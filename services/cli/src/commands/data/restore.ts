@@ -1,113 +1,183 @@
-import { rmSync } from "node:fs";
+import { existsSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
 import { TriremeError } from "@trireme/base";
-import { type Machine, readHostFile, readLivePid, stopProcesses } from "@trireme/machine";
+import { type Machine, readHostFile, stopProcesses } from "@trireme/machine";
+import { mkdirPrivate } from "@trireme/pki";
 import { Command } from "commander";
+import type { Access } from "../../access/access.ts";
+import { serverAccess } from "../../access/server-access.ts";
 import type { Manifest } from "../../backup/archive.ts";
 import { readSecret } from "../../backup/recovery-files.ts";
 import type { RecoveryPrivate } from "../../backup/recovery-key.ts";
 import { checkServersStopped, restoreServers } from "../../backup/restore-local.ts";
-import { deleteServerData, restoreServer } from "../../backup/restore-server.ts";
+import { checkReplaceable, deleteServerData, restoreServer } from "../../backup/restore-server.ts";
+import { withStateFile } from "../../backup/to-repository.ts";
 import { type Unpacked, unpackBackup } from "../../backup/unpack.ts";
+import { checkFirstStart } from "../../doctor/preflight.ts";
+import { adminAccess } from "../../local/api.ts";
 import { choosePlan } from "../../local/choose-plan.ts";
 import type { ClusterShape } from "../../local/cluster-plan.ts";
 import { requireControl, withClusterLock } from "../../local/guards.ts";
 import { STATE_ROOT, findCluster } from "../../local/state.ts";
 import { up } from "../../local/up.ts";
+import { checkNewNode, defaultAddress, defaultName } from "../../machine/defaults.ts";
 import { findPrograms } from "../../machine/programs.ts";
 import { createProgress } from "../../progress.ts";
+import { type RestoredCluster, restoreData } from "../../recovery/cluster.ts";
+import { installPrograms } from "../../setup/install.ts";
+import { cgroupOption, setUp, startMachine } from "../machines/machine.ts";
 import { withServers } from "./backup.ts";
 
 const RESTORE_HELP = `
-Needs the backup file and its recovery key. The whole file is verified before anything is changed.
-The store starts as a new cluster with much higher revisions, so that clients list again. Nodes
-reconnect with their existing certificates, and their pods keep running.
+From a repository, it needs only the recovery key, and for S3 AWS_ACCESS_KEY_ID and
+AWS_SECRET_ACCESS_KEY. It starts this machine as a server and node, removes the machines that do not
+respond, restores their images, volumes and folders here, and waits for the applications. Other
+machines then join as usual. An interrupted command can be repeated.
 
-With --cluster, the data of all servers of a local cluster is deleted; the first is restored and the
-others join it. With --data-dir, --name and --address, one server is restored to an empty data
-directory: start it with tri server, and join the other servers with new tokens and empty data
-directories (tri server --join URL --token TOKEN). With --force, the directory may belong to a
-stopped server; the volumes of its node are kept.`;
+A file has only the cluster's state. With --name and --address, it is restored to --data-dir for
+tri server to start.
+
+The backup is verified before anything is changed. Nodes that still run keep their pods and data.
+With --cluster, the data of all servers of a local cluster is replaced. With --force, --data-dir may
+belong to a stopped server; the volumes of its node are kept.`;
+
+/** A file in the server's data directory while a restore from a repository is unfinished. */
+const UNFINISHED = "restoring";
 
 interface RestoreOptions {
   readonly cluster?: string;
   readonly dataDir: string;
+  readonly cgroup: string;
   readonly recoveryKeyFile: string;
   readonly name?: string;
   readonly address?: string;
   readonly force: boolean;
 }
 
+interface Source {
+  readonly file: string;
+  readonly secret: RecoveryPrivate;
+  /** The repository that the file is from. */
+  readonly root?: string;
+}
+
 export function restoreCommand(): Command {
   return withServers(
     new Command("restore")
       .description("restore a cluster from a backup")
-      .argument("<file>", "the output of tri backup")
+      .argument("<file>", "the repository of tri backup enable, or a file of tri backup")
       .requiredOption("--recovery-key-file <file>", "file with the recovery key; - for stdin")
-      .option("--name <name>", "with --data-dir: the server's name")
-      .option("--address <ip>", "with --data-dir: the server's address, reachable from all others")
+      .option("--name <name>", "the server's name (default for a repository: its host name)")
+      .option("--address <ip>", "the server's address (default for a repository: that of its default route)")
       .option("--force", "replace the data of existing servers", false)
+      .addOption(cgroupOption().hideHelp())
       .addHelpText("after", RESTORE_HELP),
-  ).action(async (file: string, options: RestoreOptions) => {
+  ).action(async (given: string, options: RestoreOptions) => {
     const secret = readSecret(options.recoveryKeyFile, "--recovery-key-file");
-    if (options.name !== undefined || options.address !== undefined) await restoreMachine(file, secret, options);
-    else await restoreCluster(file, secret, options.cluster ?? "local", options.force);
+    const isNamed = options.name !== undefined || options.address !== undefined;
+    const isS3 = given.startsWith("s3:");
+    if (!isS3 && !statSync(given, { throwIfNoEntry: false })?.isDirectory())
+      return (isNamed ? restoreFile : restoreCluster)({ file: given, secret }, options);
+    const root = isS3 ? given.replace(/\/+$/, "") : resolve(given);
+    await installPrograms(["restic"], createProgress());
+    await withStateFile(root, secret.public, async (file) => {
+      const wasLocal = await withUnpacked(file, secret, `${file}.d`, async ({ manifest }) => "shape" in manifest.facts);
+      const isLocal = !isNamed && (options.cluster !== undefined || wasLocal);
+      await (isLocal ? restoreCluster : restoreMachine)({ file, secret, root }, options);
+    });
   });
 }
 
-async function restoreCluster(file: string, secret: RecoveryPrivate, cluster: string, force: boolean): Promise<void> {
+async function restoreCluster(
+  { file, secret, root }: Source,
+  { cluster = "local", force }: RestoreOptions,
+): Promise<void> {
   requireControl(cluster);
   const progress = createProgress();
   await withClusterLock(cluster, async () => {
     const found = findCluster(cluster);
-    if (found !== undefined && !force) checkServersStopped(found);
+    const isResumed = root !== undefined && !force && found?.servers.some(({ dir }) => isUnfinished(dir));
+    if (found !== undefined && !force && !isResumed) checkServersStopped(found);
     await withUnpacked(file, secret, `${STATE_ROOT}/.restoring-${cluster}`, async (backup) => {
       const plan = found ?? (await choosePlan({ cluster, ...shapeOf(backup.manifest) }));
-      await progress.step("restore servers", () => restoreServers(plan, backup, findPrograms()));
+      if (!isResumed) await progress.step("restore servers", () => restoreServers(plan, backup, findPrograms()));
+      const server = plan.servers[0]!;
+      if (root !== undefined) writeFileSync(`${server.dir}/${UNFINISHED}`, "");
       await up({ cluster }, progress);
+      if (root !== undefined) await finish(adminAccess(plan), { root, server, hosts: plan.nodes });
       process.stdout.write(`cluster ${cluster} is restored ${sourceOf(backup.manifest)}\n`);
     });
   });
 }
 
-async function restoreMachine(file: string, secret: RecoveryPrivate, options: RestoreOptions): Promise<void> {
-  const { name, address, dataDir: dir } = options;
+async function restoreMachine(
+  source: Required<Source>,
+  { dataDir, cgroup, force, ...given }: RestoreOptions,
+): Promise<void> {
+  const dir = resolve(dataDir);
+  const existing = readHostFile(dir);
+  const name = given.name ?? existing?.name ?? defaultName();
+  const address = given.address ?? existing?.address ?? (await defaultAddress());
+  const server: Machine = { name, address, role: "server", withNode: true, dir, cgroup };
+  const options = { name, address, dataDir, cgroup, withNode: true, install: true } as const;
+  if (force || !isUnfinished(dir)) {
+    checkNewNode(name, address);
+    await setUp(options, "server", createProgress());
+    await checkFirstStart(server, false, createProgress());
+    await restoreState(source, server, force);
+  }
+  await startMachine(options, "server");
+  await finish(await serverAccess(dir), { root: source.root, server, hosts: [server] });
+  process.stdout.write("the cluster is restored; to join other machines: tri token create\n");
+}
+
+async function restoreFile(source: Source, { name, address, dataDir: dir, force }: RestoreOptions): Promise<void> {
   if (name === undefined || address === undefined) {
     throw new TriremeError("BadRequest", "--name and --address must be used together");
   }
+  await restoreState(source, { name, address, role: "server", dir, cgroup: "" }, force);
+  process.stdout.write(`start it: tri server --data-dir ${dir} --name ${name} --address ${address}\n`);
+}
+
+async function restoreState({ file, secret, root }: Source, server: Machine, force: boolean): Promise<void> {
+  const { dir, name } = server;
   const existing = readHostFile(dir);
-  if (existing !== undefined && !(options.force && existing.role === "server")) {
-    const remedy = "restore to an empty directory, or replace a server's data with --force";
-    throw new TriremeError("AlreadyExists", `${dir} already belongs to a machine: ${remedy}`);
-  }
-  if (readLivePid(`${dir}/run/supervisor.pid`) !== undefined) {
-    const remedy = "run systemctl stop trireme-server, or ./tri server stop";
-    throw new TriremeError("Conflict", `the server in ${dir} is still running: ${remedy}`);
-  }
+  checkReplaceable(dir, existing, force);
   await withUnpacked(file, secret, `${dir}.restoring`, async (backup) => {
-    if (existing !== undefined) {
+    if (existing !== undefined || existsSync(`${dir}/${UNFINISHED}`)) {
       // The processes of the node also receive new certificates. Its containers keep running.
       await stopProcesses(dir, ["agent", "dns", "control", "store", "nats"]);
       deleteServerData(dir);
     }
-    const withNode = existing?.withNode ?? (backup.manifest.facts["withNode"] === true || undefined);
+    mkdirPrivate(dir);
+    // A store without a host file is not from this command, so a repetition must not delete it.
+    if (root !== undefined && !existsSync(`${dir}/store`)) writeFileSync(`${dir}/${UNFINISHED}`, "");
+    const withNode = server.withNode ?? existing?.withNode ?? (backup.manifest.facts["withNode"] === true || undefined);
     const { externalAddress, tlsSans } = existing ?? {};
-    const host: Machine = { name, address, externalAddress, tlsSans, role: "server", withNode, dir, cgroup: "" };
+    const host = { ...server, externalAddress, tlsSans, withNode };
     await restoreServer(host, backup.manifest.cluster, backup, findPrograms());
-    process.stdout.write(
-      `server ${name} is restored to ${dir} ${sourceOf(backup.manifest)}\n` +
-        `start it: tri server --data-dir ${dir} --name ${name} --address ${address}\n`,
-    );
+    process.stdout.write(`server ${name} is restored to ${dir} ${sourceOf(backup.manifest)}\n`);
   });
 }
 
-async function withUnpacked(
+/** Whether an earlier command has restored the state, but not all data. The host file is written last. */
+function isUnfinished(dir: string): boolean {
+  return existsSync(`${dir}/${UNFINISHED}`) && readHostFile(dir) !== undefined;
+}
+
+async function finish(access: Access, cluster: RestoredCluster): Promise<void> {
+  await restoreData(access, cluster, createProgress()).finally(() => access.client.close());
+  rmSync(`${cluster.server.dir}/${UNFINISHED}`);
+}
+
+async function withUnpacked<T>(
   file: string,
   secret: RecoveryPrivate,
   staging: string,
-  use: (backup: Unpacked) => Promise<void>,
-): Promise<void> {
+  use: (backup: Unpacked) => Promise<T>,
+): Promise<T> {
   try {
-    await use(await unpackBackup(file, secret, staging));
+    return await use(await unpackBackup(file, secret, staging));
   } finally {
     rmSync(staging, { recursive: true, force: true });
   }

@@ -130,10 +130,10 @@ export function machineCommand(name: "server" | "agent", description: string): C
         ),
       );
   }
-  return command.action((options: MachineOptions) => start(options, role));
+  return command.action((options: MachineOptions) => startMachine(options, role));
 }
 
-async function start(options: MachineOptions, role: HostRole): Promise<void> {
+export async function startMachine(options: MachineOptions, role: HostRole): Promise<void> {
   const progress = createProgress();
   if (!options.postStart) await setUp(options, role, progress);
   const host = await machineOf(options, role);
@@ -156,7 +156,7 @@ async function start(options: MachineOptions, role: HostRole): Promise<void> {
 }
 
 /** Checks the privileges of a new node, and then installs and builds what the machine needs. */
-async function setUp(
+export async function setUp(
   { dataDir, install, withNode }: MachineOptions,
   role: HostRole,
   progress: Progress,

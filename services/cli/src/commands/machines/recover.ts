@@ -127,5 +127,5 @@ async function recover(host: Machine, yes: boolean, progress: Progress, stop: ()
   await progress.step(`stop ${name}`, stop);
   const previous = await progress.step("recover store", () => recoverServer(host, programs));
   process.stdout.write(`${name} is now the only server; the previous files of its store are in ${previous}\n`);
-  if (host.withNode) process.stdout.write("to move the pods of a lost server: tri node remove NAME --force\n");
+  if (host.withNode) process.stdout.write("to move the pods of a lost server: tri node recover NAME\n");
 }

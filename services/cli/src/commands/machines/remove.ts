@@ -3,7 +3,9 @@ import { knownServers, readHostFile } from "@trireme/machine";
 import { Command } from "commander";
 import { removeNode, removeServer } from "../../access/remove.ts";
 import { createProgress } from "../../progress.ts";
-import { type AccessOptions, withAccess, asAdministrator } from "../options/access-options.ts";
+import { recoverNode } from "../../recovery/node.ts";
+import { type AccessOptions, withAccess, asAdministrator, isServer } from "../options/access-options.ts";
+import { confirm } from "../options/confirm.ts";
 import { shutdownCommand } from "./machine.ts";
 
 export function removeServerCommand(): Command {
@@ -48,6 +50,31 @@ export function nodeCommand(): Command {
       );
     });
   command.addCommand(withAccess(remove));
+  command.addCommand(recoverNodeCommand());
   command.addCommand(shutdownCommand());
   return command;
+}
+
+const RECOVER_HELP = `
+Shows each volume of the node with the age of its newest copy, and prompts. It then removes the
+machine, restores its volumes and folders on other nodes, and waits for their applications. It exits
+with 1 if a volume has no copy. An interrupted command can be repeated.`;
+
+function recoverNodeCommand(): Command {
+  const command = new Command("recover")
+    .description("continue without a lost machine, from the backups of its volumes")
+    .argument("<node>", "a node that is not ready, or was removed")
+    .option("--to <node>", "the node for all volumes (default: nodes that can run their pods)")
+    .option("-y, --yes", "do not ask for confirmation", false)
+    .addHelpText("after", RECOVER_HELP);
+  return withAccess(command).action((name: string, options: AccessOptions & { to?: string; yes: boolean }) =>
+    asAdministrator(options, (access) =>
+      recoverNode(access, name, {
+        to: options.to,
+        serverDir: isServer(options.dataDir) ? options.dataDir : undefined,
+        confirm: options.yes ? async () => {} : confirm,
+        progress: createProgress(),
+      }),
+    ),
+  );
 }

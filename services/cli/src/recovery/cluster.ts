@@ -1,0 +1,105 @@
+/** Brings back the images, volumes and applications of a cluster whose state was restored from a repository. */
+import { existsSync } from "node:fs";
+import { connect } from "node:tls";
+import { NODES, type Node, PODS, internalIpv4, isNodeReady } from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import { isPullFailure } from "@trireme/diagnosis";
+import { claimKeyOf, isBackedUpKind } from "@trireme/extensions";
+import { type Machine, PORTS, waitReady } from "@trireme/machine";
+import { checkAgent } from "@trireme/pki";
+import { type Access, ignoreNotFound } from "../access/access.ts";
+import { removeMachine } from "../access/remove.ts";
+import { withRepository } from "../backup/to-repository.ts";
+import { CliError, cliError } from "../errors/problem.ts";
+import { printLine } from "../objects/output.ts";
+import type { Progress } from "../progress.ts";
+import { patchSettings, readCredentials, writeCredentials, s3Credentials } from "../volumes/backup-settings.ts";
+import { restoreImages } from "./images.ts";
+import { groupVolumes, homeOf, volumesLostWithCluster } from "./plan.ts";
+import { awaitApplications, listAll, markLost, readFacts, restoreSets, unsavedProblem } from "./steps.ts";
+import { waitUntil } from "./wait.ts";
+
+/** A node that does not complete a handshake within this time counts as lost. */
+const PROBE_MS = 10_000;
+
+export interface RestoredCluster {
+  readonly root: string;
+  readonly server: Machine;
+  /** The nodes on this machine. */
+  readonly hosts: readonly Machine[];
+}
+
+export async function restoreData(access: Access, cluster: RestoredCluster, progress: Progress): Promise<void> {
+  const { client } = access;
+  const { root, server, hosts } = cluster;
+  if (hosts.length === 0) {
+    throw cliError("usage", "the cluster's state is restored, but it has no node for the volumes and images", {
+      fix: "add one with `tri up --nodes 1`, and run this command again",
+    });
+  }
+  const own = hosts.map(({ name }) => name);
+  const isOwn = ({ metadata }: Node): boolean => own.includes(metadata.name);
+  // The repository may have another address or key by now.
+  const credentials = new Map([...(await readCredentials(client)), ...s3Credentials(root, process.env)]);
+  await writeCredentials(client, credentials);
+  await patchSettings(client, { data: { "backup.repository": root } });
+
+  const others = (await listAll(client, NODES)).filter((node) => !isOwn(node));
+  await Promise.all(others.map((node) => retireIfLost(access, node, server, progress)));
+  // The restored status of a node says nothing about its new agent.
+  await Promise.all(hosts.map(waitReady));
+  await waitUntil(`${own.join(", ")} are ready`, async () => {
+    return (await listAll(client, NODES)).filter(isOwn).filter(isNodeReady).length === own.length;
+  });
+
+  const facts = await readFacts(client);
+  const isElsewhere = (name: string): boolean =>
+    !own.includes(name) && facts.nodes.some((it) => it.metadata.name === name);
+  const lost = volumesLostWithCluster(facts, (node, path) => !isElsewhere(node) && !existsSync(path));
+  await markLost(client, lost);
+  for (const volume of facts.volumes.filter((one) => one.status?.phase === "Bound" && !lost.includes(one)))
+    printLine(`volume ${claimKeyOf(volume)} keeps its present data`);
+
+  const options = { client, nodes: facts.nodes.filter(isOwn), progress };
+  const problems = await withRepository({ root, path: "images", credentials, dir: server.dir }, (repository, folder) =>
+    restoreImages(repository, folder, options),
+  );
+  await replacePodsWithoutImage(client);
+  const sets = groupVolumes(lost.filter(isBackedUpKind), facts).map((volumes) => {
+    const homes = volumes.filter(({ spec }) => spec.nodeAffinity).map(homeOf);
+    return { volumes, node: own.find((name) => homes.includes(name)) ?? own[0]! };
+  });
+  problems.push(...(await restoreSets(client, sets, progress)));
+  problems.push(...lost.filter((volume) => !isBackedUpKind(volume)).map(unsavedProblem));
+  if (problems.length > 0) throw new CliError(problems, { outcome: "the cluster runs; all else is restored" });
+  await awaitApplications(access, progress);
+}
+
+async function retireIfLost(access: Access, node: Node, server: Machine, progress: Progress): Promise<void> {
+  const { name } = node.metadata;
+  if (await isAlive(node)) {
+    progress.note(
+      `${name} still runs. If it does not reconnect, run there: tri agent --join ${server.address} --install`,
+    );
+  } else await progress.step(`remove ${name}`, () => removeMachine(access, name, "node", true, progress));
+}
+
+/** Whether the node's agent responds. A forged response could only keep the node's volumes from being restored. */
+function isAlive(node: Node): Promise<boolean> {
+  const host = internalIpv4(node) ?? "";
+  const socket = connect({ host, port: PORTS.agentHttps, rejectUnauthorized: false, timeout: PROBE_MS });
+  return new Promise<boolean>((resolve) => {
+    socket.on("secureConnect", () => resolve(!checkAgent(node.metadata.name, host, socket.getPeerCertificate())));
+    socket.on("error", () => resolve(false)).on("timeout", () => resolve(false));
+  }).finally(() => socket.destroy());
+}
+
+/** Pods that started before their image was back would wait for the rest of their backoff. */
+async function replacePodsWithoutImage(client: ApiClient): Promise<void> {
+  for (const { metadata, status } of await listAll(client, PODS)) {
+    const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
+    if (!containers.some(({ state }) => isPullFailure(state?.waiting?.reason ?? ""))) continue;
+    if (!metadata.ownerReferences?.some(({ controller, kind }) => controller && kind !== "Job")) continue;
+    await ignoreNotFound(client.resource(PODS, metadata.namespace).delete(metadata.name));
+  }
+}

@@ -1,0 +1,92 @@
+import { HOSTNAME_LABEL, type PersistentVolume, VOLUME_REPLACEMENT } from "@trireme/api";
+import { SNAPSHOTS } from "@trireme/extensions";
+import { BIND_COMPLETED } from "@trireme/scheduling";
+import { expect, it } from "vitest";
+import { expiredImages } from "./images.ts";
+import { type RecoveryFacts, describePlan, placeVolumes, volumesLostWith, volumesLostWithCluster } from "./plan.ts";
+
+const namespace = "shop";
+
+function node(name: string, cpu: string, status = "True"): object {
+  return {
+    metadata: { name, labels: { [HOSTNAME_LABEL]: name } },
+    status: { conditions: [{ type: "Ready", status }], allocatable: { cpu, pods: "10" } },
+  };
+}
+
+function volume(name: string, home = "lost", annotations = {}): PersistentVolume {
+  const nodeSelectorTerms = [{ matchExpressions: [{ key: HOSTNAME_LABEL, operator: "In", values: [home] }] }];
+  return {
+    metadata: { name, labels: { [HOSTNAME_LABEL]: home }, annotations },
+    spec: { claimRef: { namespace, name }, local: { path: name }, nodeAffinity: { required: { nodeSelectorTerms } } },
+    status: { phase: "Bound" },
+  } as PersistentVolume;
+}
+
+function pod(cpu: string, ...claims: string[]): object {
+  const volumes = claims.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+  const spec = { nodeName: "lost", volumes, containers: [{ name: "c", resources: { requests: { cpu } } }] };
+  return { metadata: { name: claims.join(""), namespace, uid: claims.join("") }, spec };
+}
+
+function factsOf(volumes: PersistentVolume[], pods: object[] = [], templates: object[] = []): RecoveryFacts {
+  const claims = volumes.map(({ metadata: { name } }) => ({
+    metadata: { name, namespace, annotations: { [BIND_COMPLETED]: "yes" } },
+    spec: { volumeName: name },
+    status: { phase: "Bound" },
+  }));
+  const nodes = [node("lost", "8", "Unknown"), node("small", "1"), node("large", "2")];
+  return { nodes, volumes, claims, pods, templates } as unknown as RecoveryFacts;
+}
+
+const names = (volumes: readonly PersistentVolume[]): string[] =>
+  volumes.map(({ metadata }) => metadata.name).toSorted();
+const placed = (facts: RecoveryFacts, to?: string): string[] =>
+  placeVolumes(facts.volumes, facts, to).map((set) => `${names(set.volumes).join("")} on ${set.node}`);
+
+it("refuses to recover a ready node", () => {
+  expect(() => volumesLostWith("small", factsOf([]))).toThrow("is ready");
+});
+
+it("restores only the volumes that were lost with the node", () => {
+  const folder = { ...volume("folder"), spec: { hostPath: { path: "/home" } } } as PersistentVolume;
+  expect(names(volumesLostWith("lost", factsOf([volume("a"), volume("b", "small"), folder])))).toEqual(["a"]);
+});
+
+it("keeps the volumes that have outlasted the cluster", () => {
+  const facts = factsOf([volume("gone", "removed"), volume("emptied", "small"), volume("kept", "small")]);
+  expect(names(volumesLostWithCluster(facts, (_, path) => path === "emptied"))).toEqual(["emptied", "gone"]);
+});
+
+it("places connected volumes on one node that can run all their pods", () => {
+  const volumes = ["a", "b", "c", "d"].map((name) => volume(name));
+  const facts = factsOf(volumes, [pod("1", "a", "b"), pod("1", "b", "c")], [pod("1", "c", "d")]);
+  expect(placed(facts)).toEqual(["abcd on large"]);
+});
+
+it("counts the pods of earlier sets, and fails without a node unless one is selected", () => {
+  const facts = factsOf([volume("a"), volume("b")], [pod("2", "a"), pod("2", "b")]);
+  expect(() => placed(facts)).toThrow("no ready node can run the pods of shop/b");
+  expect(placed(facts, "small")).toEqual(["a on small", "b on small"]);
+  expect(() => placed(facts, "lost")).toThrow("is not ready");
+});
+
+it("continues on the node of an interrupted command", () => {
+  const begun = { [VOLUME_REPLACEMENT]: JSON.stringify({ node: "large", phase: "Preparing" }) };
+  expect(placed(factsOf([volume("a", "lost", begun)]))).toEqual(["a on large"]);
+});
+
+it("shows the age of the instant that a set returns to, and the volumes without a copy", () => {
+  const old = "00000000@1970-01-01T00:00:00Z";
+  const volumes = [`11111111@1970-01-01T04:00:00Z,${old}`, old].map((text) => volume("a", "", { [SNAPSHOTS]: text }));
+  expect(describePlan([{ volumes, node: "large" }], [volume("b")], 5 * 3600_000)).toMatch(
+    /(shop\/a +5h old +large\n){2}shop\/b +none +cannot be restored/,
+  );
+});
+
+it("forgets only old images that are no longer listed", () => {
+  const now = 3 * 86_400_000;
+  const saved = Object.entries({ listed: 0, old: 0, recent: now }).map(([id, at]) => ({ id, at, tags: [id] }));
+  expect(expiredImages(saved, ["listed"], 2, now)).toEqual(["old"]);
+  expect(expiredImages(saved, [], -1, now)).toEqual([]);
+});

@@ -1,0 +1,46 @@
+- file: services/cli/src/recovery/plan.ts
+  destroys: what was written to a volume after its last backup
+  test: services/cli/src/recovery/plan.test.ts
+  guards:
+    - it: refuses to recover a ready node
+      code: "=== name && isNodeReady(node)"
+      without: "=== name && false"
+    - it: restores only the volumes that were lost with the node
+      code: "homeOf(one) === name &&"
+      without: ""
+    - it: restores only the volumes that were lost with the node
+      code: "&& one.spec.nodeAffinity"
+      without: ""
+    - it: keeps the volumes that have outlasted the cluster
+      code: "isGone || isMissing(home, path)"
+      without: "true"
+- file: services/cli/src/recovery/images.ts
+  destroys: the backups of pushed images
+  test: services/cli/src/recovery/plan.test.ts
+  guards:
+    - it: forgets only old images
+      code: "listed.includes(tag)"
+      without: "false"
+    - it: forgets only old images
+      code: "keepDays !== -1 &&"
+      without: ""
+- file: services/cli/src/backup/restore-server.ts
+  destroys: a server's store and keys
+  test: services/cli/src/backup/restore-server.test.ts
+  guards:
+    - it: only with --force
+      code: "force && existing"
+      without: "existing"
+    - it: replaces no running server
+      code: "if (readLivePid("
+      without: "if (false && readLivePid("
+    - it: overwrites no store
+      code: "if (existsSync(data))"
+      without: "if (false)"
+- file: services/cli/src/backup/restore-local.ts
+  destroys: the stores and keys of a local cluster
+  test: services/cli/src/backup/restore-server.test.ts
+  guards:
+    - it: replaces no running server
+      code: "running.length === 0"
+      without: "true"
