@@ -118,7 +118,7 @@ it("brings the blog back on a new machine, from the repository and the recovery 
   await Promise.all([b.kill(), c.kill()]);
   const [d, e] = await Promise.all([lab.container("d"), lab.container("e")]);
   await Promise.all([d, e].map(install));
-  await d.ok(`apt-get install -y restic rsync; echo ${key} >key`);
+  await d.ok(`apt-get install -y restic rclone rsync; echo ${key} >key`);
   await shown(d, `tri restore ${REPOSITORY} --recovery-key-file key`);
   expect(await newestArticle(d)).toBe(newest);
   expect(await readNote(d)).toBe("kept\n");

@@ -177,7 +177,7 @@ it("a volume moves to another node, and is restored on a third one after the sec
   await triOk("node", "remove", second, "--force");
   expect((await tri(["volume", "restore", CLAIM, "-n", NS])).stderr).toContain(`node "${second}" is not available`);
   expect(await triOk("why", `pvc/${CLAIM}`, "-n", NS)).toMatch(
-    new RegExp(`is stuck on ${second}.*\\n.*last backup is \\w+ old[^]*tri volume restore ${CLAIM} --node node`),
+    new RegExp(`is stuck on ${second}.*\\n.*last backup is \\w+ old[^]*tri node recover ${second}`),
   );
   await volume("restore", "--node", third);
   expect(await nodeOfDatabase()).toBe(third);

@@ -1,6 +1,13 @@
 import type { PersistentVolume } from "@trireme/api";
 import { expect, it } from "vitest";
-import { LOCAL_PATH_PROVISIONER, SNAPSHOTS, backupNotice, clusterSettings } from "../index.ts";
+import {
+  CLUSTER_SAVED,
+  LOCAL_PATH_PROVISIONER,
+  SNAPSHOTS,
+  backupNotice,
+  clusterSettings,
+  stateNotice,
+} from "../index.ts";
 
 const SAVED = { [SNAPSHOTS]: "0a1b2c3d@1970-01-01T02:00:00Z" };
 
@@ -37,4 +44,12 @@ it("names all data while backups are disabled, but no released or foreign volume
     message: "volume shop/db (5h old) has a late backup; volumes shop/a, shop/b, shop/c and 1 more have no backup",
     command: "tri backup enable",
   });
+});
+
+it("reports a state that has missed its hourly backup", () => {
+  const metadata = { name: "settings", annotations: { [CLUSTER_SAVED]: "1970-01-01T00:00:00Z" } };
+  const data = { "backup.repository": "/mnt" };
+  expect(stateNotice({ metadata, data }, 3600_000)).toBeUndefined();
+  expect(stateNotice({ metadata, data }, 5 * 3600_000)?.message).toBe("cluster state has a late backup (5h old)");
+  expect(stateNotice({ metadata }, 5 * 3600_000)).toBeUndefined();
 });

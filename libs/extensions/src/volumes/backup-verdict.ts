@@ -1,9 +1,9 @@
-import { type PersistentVolume, humanDuration, nextStart, parseCronSchedule } from "@trireme/api";
-import type { ClusterSettings } from "../settings/settings.ts";
+import { type ConfigMap, type PersistentVolume, humanDuration, nextStart, parseCronSchedule } from "@trireme/api";
+import { type ClusterSettings, clusterSettings } from "../settings/settings.ts";
 import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
 import { hasBackups } from "./repositories.ts";
 import { snapshotsOf } from "./snapshots.ts";
-import { savedFolderOf } from "./volume-task.ts";
+import { CLUSTER_SAVED, savedFolderOf } from "./volume-task.ts";
 
 /** A scheduled backup may take one period of its schedule, within these limits, before it is late. */
 const MIN_GRACE_MS = 5 * 60_000;
@@ -52,6 +52,14 @@ export function backupNotice(
     message: [...clause(late.map(withAge), "a late backup"), ...clause(none.map(claimKeyOf), "no backup")].join("; "),
     command: isEnabled ? `tri volume backup ${first.name} -n ${first.namespace}` : "tri backup enable",
   };
+}
+
+/** Reports that no server has saved the cluster's state for a while, although there is a repository. */
+export function stateNotice({ data, metadata }: ConfigMap, now: number): BackupNotice | undefined {
+  const age = now - Date.parse(metadata.annotations?.[CLUSTER_SAVED] ?? "");
+  if (clusterSettings(data)["backup.repository"] === "" || age < MAX_GRACE_MS) return undefined;
+  const state = Number.isNaN(age) ? "no backup" : `a late backup (${humanDuration(age)} old)`;
+  return { message: `cluster state has ${state}`, command: "tri backup" };
 }
 
 /** Returns `NAMESPACE/NAME` of a volume's claim. */

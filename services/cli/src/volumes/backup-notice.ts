@@ -1,6 +1,6 @@
 import { CONFIGMAPS, type ConfigMap, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, stateNotice } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 
@@ -12,5 +12,6 @@ export async function backupWarnings(client: ApiClient, namespaces?: readonly un
   const volumes = settings && (await ignoreForbidden(client.resource<PersistentVolume>(PERSISTENTVOLUMES).list()));
   const selected = volumes?.items.filter(({ spec }) => namespaces?.includes(spec.claimRef?.namespace) ?? true);
   const notice = backupNotice(selected ?? [], clusterSettings(settings?.data), Date.now());
-  return notice === undefined ? [] : [`warning: ${notice.message}; run \`${notice.command}\``];
+  const ofState = settings && stateNotice(settings, Date.now());
+  return [notice, ofState].flatMap((one) => (one ? `warning: ${one.message}; run \`${one.command}\`` : []));
 }

@@ -1,6 +1,6 @@
 import { Link } from "@tanstack/react-router";
 import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
-import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, stateNotice } from "@trireme/extensions";
 import { useApplications, useList } from "../api/lists.ts";
 import { useCluster, useHistory, useUsage } from "../api/records.ts";
 import { useNow } from "../api/store.ts";
@@ -102,8 +102,10 @@ export function OverviewPage() {
 
 function MissingBackups() {
   const [settings] = useList(CONFIGMAPS, SETTINGS_CONFIGMAP).items as ConfigMap[];
-  const notice = backupNotice(useList(VOLUMES).items, clusterSettings(settings?.data), useNow(60_000));
-  if (settings === undefined || notice === undefined) return null;
+  const volumes = useList(VOLUMES).items;
+  const now = useNow(60_000);
+  const notice = settings && (backupNotice(volumes, clusterSettings(settings.data), now) ?? stateNotice(settings, now));
+  if (notice === undefined) return null;
   return (
     <Notice>
       <p>The {notice.message}.</p>

@@ -79,7 +79,7 @@ export function restoreCommand(): Command {
     if (!isS3 && !statSync(given, { throwIfNoEntry: false })?.isDirectory())
       return (isNamed ? restoreFile : restoreCluster)({ file: given, secret }, options);
     const root = isS3 ? given.replace(/\/+$/, "") : resolve(given);
-    await installPrograms(["restic"], createProgress());
+    await installPrograms(["restic", "rclone", "rsync"], createProgress());
     await withStateFile(root, secret.public, async (file) => {
       const wasLocal = await withUnpacked(file, secret, `${file}.d`, async ({ manifest }) => "shape" in manifest.facts);
       const isLocal = !isNamed && (options.cluster !== undefined || wasLocal);
