@@ -145,7 +145,7 @@ it("the first apply waits for Docker's containers to stop, repeats an interrupte
   });
   killed.stdin.write(readFileSync(join(work, "source.tar.gz")).subarray(0, 1_000_000));
   await eventually("a part has arrived", () =>
-    kubectl("exec", "-n", NS, "tri-import-pg", "--", "test", "-s", "/volume/.tri-import/new/data/big"),
+    kubectl("exec", "-n", NS, "tri-import-pg", "--", "test", "-s", "/volume/data/big"),
   ).finally(() => killed.kill("SIGKILL"));
   await once(killed, "close");
 
@@ -156,7 +156,6 @@ it("the first apply waits for Docker's containers to stop, repeats an interrupte
   const seen = await triOk("exec", "-T", "db", "sh", "-c", script);
   expect(seen).toContain(`anonymous\n700 999\n${sum}\n${sum}\n${sum}\n`);
   expect(seen).not.toContain(".tri-import");
-  expect(await triFails("volume", "import", "db:/pg", "old", "--replace")).toContain(`tri stop db -n ${NS}`);
 });
 
 it("a later apply copies a read-only folder again, and keeps what a service may have written", async () => {
@@ -165,4 +164,12 @@ it("a later apply copies a read-only folder again, and keeps what a service may 
   expect(applied).toMatch(/uploads has changed.*tri volume import \S+ .\/uploads .*--replace/);
   expect(applied.match(/has changed/g)).toHaveLength(1);
   expect(await triOk("exec", "-T", "db", "sh", "-c", "echo /uploads/* /site/*")).toContain("/uploads/big /site/f\n");
+});
+
+it("an import needs no stop, and `tri undo` returns to the data before it", async () => {
+  const shows = (file: string): Promise<string> => eventually(`db has ${file}`, () => triOk("exec", "-T", "db", "test", "-f", file));
+  await triOk("volume", "import", "db:/pg", "old", "--replace");
+  await shows("/pg/a/b/folder/f");
+  await triOk("undo", "--yes", "-n", NS);
+  await shows("/pg/a/b");
 });

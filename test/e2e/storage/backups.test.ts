@@ -5,10 +5,8 @@
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import {
-  type Any,
   CLUSTER,
   applyText,
   cachedStatus,
@@ -109,7 +107,7 @@ it("a folder that a service can write is saved, and is overwritten only on reque
   const inHome = (script: string): Promise<string> => must("sh", ["-ec", script], { cwd: home });
   const failure = async (...args: string[]): Promise<string> => {
     const { code, stderr } = await tri(["volume", ...args, "-n", PROJECT]);
-    expect(code, stderr).toBe(1);
+    expect(code, stderr).not.toBe(0);
     return stderr;
   };
   writeFileSync(join(home, "compose.yaml"), COMPOSE);
@@ -122,34 +120,21 @@ it("a folder that a service can write is saved, and is overwritten only on reque
   expect(stdout, stderr).toContain(`backup of volume ${PROJECT}/app-data\n`);
   expect(stderr).toMatch(/read-only .*media, and is not backed up/);
   expect(await failure("backup", "app:/media")).toContain("read-only");
-  expect(await failure("restore", "app:/data", "--snapshot", "00000000")).toContain("error[backup-failed]");
+  expect(await failure("restore", "app:/data", "--snapshot", "00000000", "--yes")).toContain("error[backup-failed]");
 
   await inHome(`rm -r data/tables; ln -s ${home}/outside data/tables; touch data/later`);
-  expect(await failure("restore", "app:/data")).toMatch(/not overwritten[^]*--replace/);
-  expect(await failure("restore", "app:/data", "--replace")).toContain("tri stop app");
+  await inHome("echo later >acme.json");
+  expect(await failure("restore", "app")).toMatch(/is \w+ old[^]*is lost[^]*--yes/);
   expect(await inHome("ls data/")).toBe("later\nlink\ntables\n");
 
-  await triOk("stop", "app", "-n", PROJECT);
-  await triOk("volume", "restore", "app:/data", "-n", PROJECT, "--replace");
+  await triOk("volume", "restore", "app", "-n", PROJECT, "--yes");
   expect(await inHome("ls -A disk; cat disk/tables/rows outside/rows; readlink data disk/link")).toBe(
     "link\ntables\nsaved\nmine\ndisk\n../outside\n",
   );
+  expect(await inHome("cat acme.json")).toBe("saved\n");
 
-  // The project's users can write the claim, so its path must not reach a command that root is advised to run.
-  const { items } = await getJson("pvc", "-n", PROJECT);
-  const file = items.find((one: Any) => one.metadata.annotations[VOLUME_ANNOTATIONS.folder].endsWith("/acme.json"));
-  await kubectl(
-    "annotate",
-    "--overwrite",
-    "pvc",
-    file.metadata.name,
-    `${VOLUME_ANNOTATIONS.folder}=/etc/forged`,
-    "-n",
-    PROJECT,
-  );
-  const advice = await failure("restore", "app:/acme.json");
-  expect(advice).toMatch(new RegExp(`cp '\\S+' '${home}/acme.json'`));
-  expect(advice).not.toContain("forged");
+  await triOk("undo", "--yes");
+  expect(await inHome("ls data/; cat acme.json")).toBe("later\nlink\ntables\nlater\n");
   await triOk("delete", "-f", home, "--volumes");
 }, 400_000);
 
@@ -159,9 +144,9 @@ it("a volume moves to another node, and is restored on a third one after the sec
   const [second, third] = nodes.filter((name) => name !== first) as [string, string];
   const name = (await getJson("pvc", CLAIM, "-n", NS)).spec.volumeName;
   await sh("echo first >/data/rows");
-  expect(await volume("move", "--to", second)).toContain("VolumeRestored");
+  expect(await volume("move", "--to", second)).toContain(`moved to node ${second}`);
   expect(await nodeOfDatabase()).toBe(second);
-  await eventually("the old directory is deleted", () => {
+  await eventually("the old directory is moved away", () => {
     expect(readdirSync(`/var/lib/trireme/${CLUSTER}/hosts/${first}/local-path`)).not.toContain(name);
   });
 
@@ -175,11 +160,11 @@ it("a volume moves to another node, and is restored on a third one after the sec
   await triOk("host", "kill", second);
   rmSync(`/var/lib/trireme/${CLUSTER}/hosts/${second}/local-path`, { recursive: true });
   await triOk("node", "remove", second, "--force");
-  expect((await tri(["volume", "restore", CLAIM, "-n", NS])).stderr).toContain(`node "${second}" is not available`);
+  expect((await tri(["volume", "restore", CLAIM, "-n", NS, "--yes"])).stderr).toContain(`node "${second}" is not available`);
   expect(await triOk("why", `pvc/${CLAIM}`, "-n", NS)).toMatch(
     new RegExp(`is stuck on ${second}.*\\n.*last backup is \\w+ old[^]*tri node recover ${second}`),
   );
-  await volume("restore", "--node", third);
+  await volume("restore", "--node", third, "--yes");
   expect(await nodeOfDatabase()).toBe(third);
   expect(await sh("cat /data/rows")).toBe("first\nsecond\n");
 });

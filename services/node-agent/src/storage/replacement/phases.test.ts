@@ -6,10 +6,12 @@ import { join } from "node:path";
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, VOLUME_REPLACEMENT } from "@trireme/api";
 import { systemClock } from "@trireme/base";
 import type { Replacement, ReplacementPhase, VolumeSnapshot } from "@trireme/extensions";
+import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { removeTree } from "../volumes/mounts.ts";
 import { expire, setAside } from "./kept-folders.ts";
 import { Phase, type PhaseOptions } from "./phases.ts";
+import { Replacer, type ReplacerOptions } from "./replacer.ts";
 import { stepSwitch } from "./switch.ts";
 import { workspaceOf } from "./workspace.ts";
 
@@ -184,4 +186,16 @@ it.each([
   expect([existsSync(join(dir, "root/pv")), dataOf("root")]).toEqual([false, "old"]);
   await expire(options.localPathRoot, "pv", Infinity);
   expect(dataOf("root || :")).toBe(afterDays);
+});
+
+it.each([
+  [{ phase: "Switching" }, true],
+  [{ phase: "Failed", isTorn: true }, true],
+  [{ phase: "Done" }, false],
+])("a short disk frees no folder that a switch needs: %j", async (state, isKept) => {
+  await run(ALL);
+  const volume = { metadata: { name: "pv", annotations: { [VOLUME_REPLACEMENT]: JSON.stringify(state) } }, spec: {} };
+  const informer = { hasSynced: true, get: () => volume };
+  await new Replacer({ ...options, informer, log: silentLogger } as unknown as ReplacerOptions).discardKept(async () => false);
+  expect(existsSync(join(dir, "root/_replaced/pv/r/old"))).toBe(isKept);
 });

@@ -8,10 +8,10 @@ import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
 import { Reclaimer, type ReclaimerOptions } from "./reclaimer.ts";
 
-it("discards the largest kept volumes until the disk has room, and none that a claim has", async () => {
+it("discards the largest kept volumes until the disk has room, and none that a claim or a pod has", async () => {
   const root = mkdtempSync(join(tmpdir(), "reclaimer-"));
   onTestFinished(() => rmSync(root, { recursive: true }));
-  const sizes = { small: 1, large: 20, rebound: 40, bound: 60 };
+  const sizes = { small: 1, large: 20, used: 30, rebound: 40, bound: 60 };
   const volumes = Object.entries(sizes).map(([name, blocks]): PersistentVolume => {
     const path = join(root, name);
     mkdirSync(path);
@@ -30,13 +30,13 @@ it("discards the largest kept volumes until the disk has room, and none that a c
   const reclaimer = new Reclaimer({
     client: { resource: () => ({ patch }) },
     informer: { list: () => volumes },
-    volumes: { pathsInUse: async () => new Set() },
+    volumes: { pathsInUse: async () => new Set([join(root, "used")]) },
     node: "n1",
     localPathRoot: root,
     clock: new ManualClock(),
     log: silentLogger,
   } as unknown as ReclaimerOptions);
   const left = (): string[] => Object.keys(sizes).filter((name) => existsSync(join(root, name)));
-  await reclaimer.discardKept(async () => left().length < 4);
-  expect(left()).toEqual(["small", "rebound", "bound"]);
+  await reclaimer.discardKept(async () => left().length < 5);
+  expect(left()).toEqual(["small", "used", "rebound", "bound"]);
 });

@@ -1,0 +1,82 @@
+- file: services/node-agent/src/storage/replacement/phases.ts
+  destroys: the content of a volume
+  test: services/node-agent/src/storage/replacement/phases.test.ts
+  guards:
+    - it: an import without --replace
+      code: this.replacement.ifEmpty &&
+      without: false &&
+    - it: half of an upload
+      code: '!entries.includes("complete") ||'
+      without: ""
+    - it: a request that ran before
+      code: await find(join(workspace, OLD))
+      without: "false"
+    - it: a mount inside
+      code: mount !== undefined
+      without: "false"
+    - it: a folder with the node's data
+      code: isInside(await realpath(this.options.localPathRoot), path)
+      without: "false"
+    - it: a pod that would keep running
+      code: if (other)
+      without: if (false)
+    - it: waits for a pod that still writes
+      code: if (isFinal)
+      without: if (false)
+    - it: waits for a pod that still writes
+      code: ended.includes(uid)
+      without: "true"
+- file: services/node-agent/src/storage/replacement/switch.ts
+  destroys: the folder that is kept for an undo
+  test: services/node-agent/src/storage/replacement/phases.test.ts
+  guards:
+    - it: is switched once after a crash
+      code: "!old && (live || inPlace)"
+      without: live || inPlace
+    - it: a file in place of a folder
+      code: if (!fits)
+      without: if (false)
+- file: services/node-agent/src/storage/replacement/kept-folders.ts
+  destroys: kept folders, and the data of a node that was lost
+  test: services/node-agent/src/storage/replacement/phases.test.ts
+  guards:
+    - it: keeps the oldest and the two newest
+      code: index === 0 ||
+      without: ""
+    - it: sets aside the data
+      code: kept?.node === node
+      without: kept
+    - it: sets aside the data
+      code: "!isPinnedElsewhere(volume, node) ||"
+      without: ""
+- file: services/node-agent/src/storage/replacement/replacer.ts
+  destroys: the new and the kept folders of a request
+  test: services/node-agent/src/storage/replacement/phases.test.ts
+  guards:
+    - it: frees no folder that a switch needs
+      code: "|| isNeeded"
+      without: ""
+- file: services/node-agent/src/storage/volumes/reclaimer.ts
+  destroys: the folder of a deleted volume
+  test: services/node-agent/src/storage/volumes/reclaimer.test.ts
+  guards:
+    - it: none that a claim or a pod has
+      code: inUse.has(path)
+      without: "false"
+- file: services/controllers/src/storage/persistentvolume/start-replacement.ts
+  destroys: the content of volumes, and their pods
+  test: services/controllers/src/storage/persistentvolume/decide-requests.test.ts
+  guards:
+    - it: claim b has no volume
+      code: "|| volume.spec.claimRef?.uid !== claim?.metadata.uid"
+      without: ""
+    - it: older release
+      code: if (hasOldAgent(observed, name))
+      without: if (false)
+- file: services/controllers/src/storage/persistentvolume/advance-replacement.ts
+  destroys: the writes of running pods
+  test: services/controllers/src/storage/persistentvolume/decide-requests.test.ts
+  guards:
+    - it: does not switch before its pods are gone
+      code: .some(isRunning)
+      without: .some(() => false)
