@@ -160,7 +160,9 @@ it("a volume moves to another node, and is restored on a third one after the sec
   await triOk("host", "kill", second);
   rmSync(`/var/lib/trireme/${CLUSTER}/hosts/${second}/local-path`, { recursive: true });
   await triOk("node", "remove", second, "--force");
-  expect((await tri(["volume", "restore", CLAIM, "-n", NS, "--yes"])).stderr).toContain(`node "${second}" is not available`);
+  expect((await tri(["volume", "restore", CLAIM, "-n", NS, "--yes"])).stderr).toContain(
+    `node "${second}" is not available`,
+  );
   expect(await triOk("why", `pvc/${CLAIM}`, "-n", NS)).toMatch(
     new RegExp(`is stuck on ${second}.*\\n.*last backup is \\w+ old[^]*tri node recover ${second}`),
   );

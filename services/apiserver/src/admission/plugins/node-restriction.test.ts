@@ -109,6 +109,21 @@ describe("a node may write", () => {
     const other = callerNamed("system:node:n2", "system:nodes").user;
     expect(change(volume([theirs]), other)).toThrow('node "n2" can only remove');
     expect(change(volume([]), admin)).not.toThrow();
+
+    const moving = { "trireme.dev/replacement": '{"phase":"Preparing","node":"n2","from":"n1"}' };
+    const report =
+      (user: typeof node, key: string, finalizers = [ours]) =>
+      () =>
+        restrictNode(
+          user,
+          PERSISTENTVOLUMES as Resource,
+          volume(finalizers, {}, { ...moving, [key]: "{}" }),
+          volume([ours], {}, moving),
+        );
+    expect(report(other, "trireme.dev/replacement-report")).not.toThrow();
+    expect(report(node, "trireme.dev/replacement-report")).toThrow("can only");
+    expect(report(other, "trireme.dev/replacement-report", [])).toThrow("can only");
+    expect(report(other, "backup.trireme.dev/snapshots")).toThrow("can only");
   });
 
   it("its own Lease", async () => {

@@ -10,6 +10,7 @@ import {
   replacementOf,
   savedFolderOf,
 } from "@trireme/extensions";
+import { matchesNodeSelector } from "@trireme/scheduling";
 import { type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
 
 /** The first {@link AGENT_LEVEL} that runs replacements. Older agents would mount a volume during its switch. */
@@ -58,7 +59,8 @@ export function startReplacement(
   const problem =
     nodeProblem(observed, replacement) ??
     members.map((one) => volumeProblem(observed, one, replacement)).find(Boolean) ??
-    podProblem(observed, members);
+    podProblem(observed, members) ??
+    placementProblem(observed, members, node);
   if (problem !== undefined) return problem;
   if (members[0] === first) return replacement;
   if (members.length === 0 && nodeOf(first) === node)
@@ -115,4 +117,21 @@ export function podProblem(observed: ClaimObserved, members: readonly Persistent
   if (alone.length === 0) return undefined;
   const command = `kubectl delete pod -n ${observed.claim.metadata.namespace} ${alone.map(({ metadata }) => metadata.name).join(" ")}`;
   return `no controller would restart these pods; delete them first: ${command}`;
+}
+
+/** Returns an error if a running pod could not start again on the node that has the volumes afterwards. */
+function placementProblem(
+  observed: ClaimObserved,
+  members: readonly PersistentVolume[],
+  name: string,
+): string | undefined {
+  const node = observed.node(name)!;
+  const pinned = members.filter(({ spec }) => spec.nodeAffinity !== undefined);
+  for (const pod of usersOf(observed, pinned).filter(({ spec }) => isAvailable(observed, spec.nodeName ?? ""))) {
+    if (pod.metadata.labels?.[COPY_LABEL]) continue;
+    const subject = `pod ${pod.metadata.name} could not start on node ${name}`;
+    if (node.spec?.unschedulable) return `${subject}, which is cordoned: kubectl uncordon ${name}`;
+    if (!matchesNodeSelector(pod, node)) return `${subject}: change its node selector or affinity first`;
+  }
+  return undefined;
 }

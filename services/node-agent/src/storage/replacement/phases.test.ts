@@ -123,7 +123,6 @@ it.each<[string, string, Partial<Replacement>, (() => unknown)?]>([
   ["an import without --replace", "is not empty", { source: "upload", ifEmpty: true }],
   ["half of an upload", "incomplete", { source: "upload" }, () => sh("mkdir -p root/_replaced/pv/r/upload/data")],
   ["an undo that comes too late", "keeps no data", { source: "kept", ref: "gone" }],
-  ["a request that ran before", "already been", {}, () => sh("mkdir -p root/_replaced/pv/r/old")],
   ["a mount inside", "mount point", {}, () => sh("mkdir root/pv/m; mount -t tmpfs t root/pv/m")],
   ["a folder with the node's data", "node's own data", {}, () => (volumes = [volumeAt("")])],
   ["a pod that would keep running", "through another volume", {}, () => users.push(podWith("inner"))],
@@ -131,6 +130,12 @@ it.each<[string, string, Partial<Replacement>, (() => unknown)?]>([
   change?.();
   await expect(run(["Checking", "Preparing"], request)).rejects.toThrow(reason);
   expect(dataOf()).toBe("old");
+});
+
+it.each(BEFORE_SWITCH)("does not repeat a request that ran before: %s", async (phase) => {
+  await run(ALL);
+  await expect(run([phase])).rejects.toThrow("already been");
+  expect(dataOf("root/_replaced")).toBe("old");
 });
 
 it("uses nothing of an interrupted download", async () => {
@@ -196,6 +201,8 @@ it.each([
   await run(ALL);
   const volume = { metadata: { name: "pv", annotations: { [VOLUME_REPLACEMENT]: JSON.stringify(state) } }, spec: {} };
   const informer = { hasSynced: true, get: () => volume };
-  await new Replacer({ ...options, informer, log: silentLogger } as unknown as ReplacerOptions).discardKept(async () => false);
+  await new Replacer({ ...options, informer, log: silentLogger } as unknown as ReplacerOptions).discardKept(
+    async () => false,
+  );
   expect(existsSync(join(dir, "root/_replaced/pv/r/old"))).toBe(isKept);
 });

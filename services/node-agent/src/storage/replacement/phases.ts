@@ -64,8 +64,11 @@ export class Phase {
 
   /** Throws Conflict while a pod that has to stop still uses a volume. */
   async run(): Promise<PhaseResult> {
-    const { phase } = this.replacement;
+    const { id, phase } = this.replacement;
     const members = await this.members();
+    // A cluster that is restored from a backup can have an earlier phase of a finished request.
+    for (const { workspace } of phase === "Switching" ? [] : members)
+      if (await find(join(workspace, OLD))) throw invalid(`request ${id} has already been carried out`);
     if (phase === "Checking") return this.check(members);
     if (phase === "Sending" || phase === "SendingChanges") return this.send(members, phase === "SendingChanges");
     for (const member of members) {
@@ -102,7 +105,6 @@ export class Phase {
       const { live, volume } = member;
       await setAside(this.options, volume, clock.now());
       const workspace = await createWorkspace(root, volume.metadata.name, id, live);
-      if (await find(join(workspace, OLD))) throw invalid(`request ${id} has already been carried out`);
       if (source === "kept" && !(await find(member.fresh)))
         throw invalid(`node ${node} keeps no data of volume ${nameOf(volume)} from before that change`);
       await this.checkFolder(member);
