@@ -1,5 +1,4 @@
 import {
-  HOSTNAME_LABEL,
   INGRESSCLASSES,
   INGRESSES,
   type Ingress,
@@ -12,7 +11,7 @@ import {
   referenceKey,
   referencesOf,
 } from "@trireme/api";
-import { managedIngresses, parseIngressOptions } from "@trireme/extensions";
+import { managedIngresses, parseIngressOptions, nodesOfVolume } from "@trireme/extensions";
 import type { StoredObject } from "../../request/stored-object.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 
@@ -21,7 +20,7 @@ export interface NodeReferences {
   isReferenced(node: string, kind: ReferencedKind, namespace: string, name: string): boolean;
   /** Returns the claim that a volume is bound to. */
   claimOf(volume: string): { readonly namespace: string; readonly name: string } | undefined;
-  /** Whether the node hosts a bound PersistentVolume, and therefore needs the backup credentials. */
+  /** Whether the node has or receives a bound PersistentVolume, and therefore needs the backup credentials. */
   hasVolume(node: string): boolean;
 }
 
@@ -61,8 +60,8 @@ export class NodeGraph implements NodeReferences {
 
   hasVolume(node: string): boolean {
     return [...this.cache.of(PERSISTENTVOLUMES).range("")].some(({ object }) => {
-      const { metadata, spec } = object as PersistentVolume;
-      return metadata.labels?.[HOSTNAME_LABEL] === node && spec.claimRef?.uid !== undefined;
+      const volume = object as PersistentVolume;
+      return nodesOfVolume(volume).includes(node) && volume.spec.claimRef?.uid !== undefined;
     });
   }
 
