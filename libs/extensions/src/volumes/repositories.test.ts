@@ -1,0 +1,34 @@
+import { HOSTNAME_LABEL } from "@trireme/api";
+import { expect, it } from "vitest";
+import { RESTORED_FROM, VOLUME_NAMESPACE } from "./deleted-volumes.ts";
+import { backupOwnerOf, ownersOnNode, ownsSnapshot } from "./repositories.ts";
+
+const [OLD, NEW] = ["2026-01-01T00:00:00Z", "2026-02-01T00:00:00Z"];
+const namespace =
+  (annotations = {}) =>
+  () => ({ metadata: { name: "shop", uid: "new", creationTimestamp: NEW, annotations } });
+const volume = {
+  metadata: {
+    name: "pv",
+    creationTimestamp: OLD,
+    labels: { [HOSTNAME_LABEL]: "a" },
+    annotations: { [VOLUME_NAMESPACE]: "old" },
+  },
+  spec: { claimRef: { namespace: "shop", name: "db", uid: "claim" } },
+};
+
+it("a released volume gives its node no access to the next claim of its name", () => {
+  expect(ownersOnNode("a", [volume], namespace())).toHaveLength(1);
+  expect(ownersOnNode("b", [volume], namespace())).toEqual([]);
+  expect(ownersOnNode("a", [{ ...volume, status: { phase: "Released" } }], namespace())).toEqual([]);
+});
+
+it("an earlier project's snapshots are owned only after an undo", () => {
+  for (const snapshot of [
+    { at: Date.parse(OLD), tags: [] },
+    { at: Date.parse(NEW), tags: ["project=old"] },
+  ]) {
+    expect(ownsSnapshot(backupOwnerOf(volume, namespace())!, snapshot)).toBe(false);
+    expect(ownsSnapshot(backupOwnerOf(volume, namespace({ [RESTORED_FROM]: "old" }))!, snapshot)).toBe(true);
+  }
+});

@@ -1,0 +1,44 @@
+import type { Holder, Repository } from "@trireme/machine";
+import { expect, it } from "vitest";
+import { Sweep } from "./sweep.ts";
+
+const DAY = 86_400_000;
+const sweep = (): Sweep =>
+  new Sweep({
+    now: 100 * DAY,
+    keepDays: 30,
+    owners: [{ claim: "shop/db", project: "live", since: 0, granted: undefined }],
+    namespace: (name) => ({ metadata: { name, uid: "live" } }),
+    minExpired: 1,
+    signal: new AbortController().signal,
+  });
+
+it("removes only the repositories that have not been needed for the whole period", async () => {
+  const calls: string[] = [];
+  const holder = (node: string, path: string, day: number): Partial<Holder> => ({
+    node,
+    repositories: async () => [{ path, usedAt: day * DAY }],
+    snapshots: async () => [{ id: "", fullId: "", at: day * DAY, arrivedAt: day * DAY, tags: [] }],
+    markUsed: async () => void calls.push(`mark ${node}`),
+    remove: async () => void calls.push(`remove ${node}`),
+  });
+  const holders = [
+    holder("former", "shop/files/live", 1),
+    holder("newest", "shop/files/live", 2),
+    holder("just deleted", "shop/files/second", 71),
+    holder("long deleted", "shop/files/first", 69),
+  ];
+  await sweep().peers(holders as Holder[], async (path) => ({ path, password: "", cacheDir: "" }));
+  expect(calls).toEqual(["remove former", "mark newest", "remove long deleted"]);
+});
+
+it("leaves the snapshots of other projects in a shared repository", async () => {
+  const forgotten: string[] = [];
+  const repository: Partial<Repository> = {
+    list: async () =>
+      ["old", "live", "live"].map((uid, at) => ({ id: "", fullId: `${at}`, at, tags: [`project=${uid}`] })),
+    forget: async (ids) => void forgotten.push(...ids),
+  };
+  await sweep().offSite(() => repository as Repository);
+  expect(forgotten).toEqual(["1"]);
+});

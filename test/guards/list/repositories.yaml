@@ -1,0 +1,67 @@
+- file: services/apiserver/src/backups/retention.ts
+  destroys: snapshots of volumes
+  test: services/apiserver/src/backups/retention.test.ts
+  guards:
+    - it: keeps the newest
+      code: "kept.add(current.at(-1)?.at);"
+      without: ""
+    - it: false times
+      code: "kept.add(snapshots.findLast(({ arrivedAt }) => isExpired(arrivedAt, policy))?.at);"
+      without: ""
+    - it: false times
+      code: "a.arrivedAt - b.arrivedAt"
+      without: "a.at - b.at"
+    - it: false times
+      code: "kept.add(group[0]!.at);"
+      without: ""
+    - it: whole set
+      code: "kept.add(group.reduce(larger).at);"
+      without: ""
+    - it: requested backups
+      code: "!tags.includes(SNAPSHOT_TAGS.scheduled)"
+      without: "false"
+    - it: keeps the newest
+      code: "keepDays !== -1 &&"
+      without: ""
+
+- file: services/apiserver/src/backups/sweep.ts
+  destroys: repositories and their snapshots
+  test: services/apiserver/src/backups/sweep.test.ts
+  guards:
+    - it: removes only
+      code: "isNeeded || "
+      without: ""
+    - it: removes only
+      code: "!isExpired(usedAt, this.options)"
+      without: "false"
+    - it: other projects
+      code: "ownsSnapshot(owner, one)"
+      without: "true"
+
+- file: services/node-agent/src/storage/repositories/held-repositories.ts
+  destroys: the backups that a node holds
+  test: services/node-agent/src/storage/repositories/held-repositories.test.ts
+  guards:
+    - it: cannot delete
+      code: 'isServer && action === "DELETE "'
+      without: 'action === "DELETE "'
+    - it: cannot delete
+      code: "isServer || file === writer.snapshot"
+      without: "true"
+    - it: cannot delete
+      code: '!existsSync(join(dir, "config"))'
+      without: "true"
+    - it: silent server
+      code: "clock.monotonic() - previous.seenAt < leaseMs"
+      without: "false"
+    - it: silent server
+      code: "writer?.id !== id"
+      without: "writer === undefined"
+
+- file: services/node-agent/src/storage/repositories/rclone.ts
+  destroys: the backups that a node holds
+  test: services/node-agent/src/storage/repositories/held-repositories.test.ts
+  guards:
+    - it: cannot delete
+      code: '"--append-only", '
+      without: ""
