@@ -14,6 +14,8 @@ const ALTERNATIVES: Readonly<Record<string, string>> = {
   runc: "containerd.io",
   "busybox-static": "busybox",
 };
+/** For the network of a local cluster, and for backups. */
+const RECOMMENDED: readonly ProgramName[] = ["slirp4netns", "rclone", "restic", "rsync"];
 /** The libraries that Node links. */
 const LIBRARIES = ["libc6 (>= 2.28)", "libgcc-s1", "libstdc++6"];
 
@@ -31,7 +33,7 @@ export function renderScript(path: string, { version }: Build): string {
   return readText(`deploy/release/${path}`)
     .replace("@SERVICES@", () => readText("deploy/release/files/services.sh").trim())
     .replace("@PACKAGES@", entries(CLUSTER_PROGRAMS))
-    .replace("@RECOMMENDED@", entries(["slirp4netns"]))
+    .replace("@RECOMMENDED@", entries(RECOMMENDED))
     .replace("@VERSION@", version);
 }
 
@@ -85,8 +87,7 @@ function renderControl(version: string, arch: string, files: readonly FileEntry[
     Maintainer: "The Trireme authors <root@localhost>",
     "Installed-Size": Math.ceil(files.reduce((sum, { content }) => sum + content.length, 0) / 1024),
     Depends: [...LIBRARIES, ...names(CLUSTER_PROGRAMS)].join(", "),
-    Recommends: names(["slirp4netns"]).join(", "),
-    Suggests: names(["restic"]).join(", "),
+    Recommends: names(RECOMMENDED).join(", "),
     Section: "admin",
     Priority: "optional",
     Description: `${DESCRIPTION}\n The command tri runs servers, nodes and a local cluster, and deploys compose files\n and Kubernetes manifests. The installation starts nothing.`,

@@ -77,6 +77,7 @@ async function sweep(days: number): Promise<string[]> {
 const open = (path: string): Repository => new Repository({ root: offSite, path, credentials, cacheDir });
 const listed = async (): Promise<string[]> => (await store.list(volume)).map(({ id }) => id);
 const holding = () => nodes.filter(({ root }) => fs.existsSync(join(root, PATH)));
+const count = (dir: string): number => fs.readdirSync(join(dir, "snapshots")).length;
 const ids = { first: "", legacy: "", published: "", last: "" };
 
 fs.mkdirSync(join(work, "data"));
@@ -143,11 +144,22 @@ it("the next project of the name gets nothing without a grant", async () => {
   expect(await listed()).toEqual([ids.last, ids.published, ids.first, ids.legacy]);
 });
 
-it("a server deletes drafts, then former holders, then deleted projects, but no other project's copy off site", async () => {
-  const count = (dir: string): number => fs.readdirSync(join(dir, "snapshots")).length;
+it("a server prunes a repository on a node", async () => {
   expect(await sweep(1)).toEqual([]);
   expect(new Set(holding().map(({ root }) => count(join(root, PATH))))).toEqual(new Set([1, 2]));
+});
+
+it("unreadable files that a node appends neither hide a backup nor prevent its restore", async () => {
+  data["backup.repository"] = "";
+  const garbage = randomBytes(200);
+  for (const { root } of holding()) {
+    for (const type of ["index", "snapshots"])
+      fs.writeFileSync(join(root, PATH, type, hash("sha256", garbage)), garbage);
+  }
   expect(await restored(ids.published)).toBe("two");
+});
+
+it("a server removes former holders, then deleted projects, but no other project's copy off site", async () => {
   become("next", NOW, { [RESTORE_SOURCE]: "shop/db" });
   expect(await sweep(31)).toEqual([]);
   expect(holding()).toHaveLength(1);

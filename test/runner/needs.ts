@@ -9,7 +9,7 @@ const CLUSTER: readonly Need[] = ["containers", ...CLUSTER_PROGRAMS];
 const E2E: readonly Need[] = [...CLUSTER, "curl", "etcdctl", "openssl", "ps", "ss", "strace", "unzip"];
 const STORES: readonly Need[] = ["containers", "etcdctl", "ip", "nft", "strace"];
 const BROWSER: readonly Need[] = ["chromium", "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf"];
-const LAB: readonly Need[] = [...E2E, "debootstrap", "git", "pebble", "restic", "ssh"];
+const LAB: readonly Need[] = [...E2E, "debootstrap", "git", "pebble", "rclone", "restic", "ssh"];
 const hasEngine = process.env.DOCKER_HOST !== undefined || existsSync("/var/run/docker.sock");
 
 /**
@@ -61,7 +61,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/operations/as-typed.test.ts": [...E2E, "mount", "slirp4netns"],
   "test/e2e/operations/readme-tour.test.ts": [...E2E, "mount", "slirp4netns", "prometheus"],
   "test/e2e/pods/images.test.ts": [...E2E, "docker-registry"],
-  "test/e2e/storage/": [...E2E, "restic"],
+  "test/e2e/storage/": [...E2E, "rclone", "restic"],
   "test/e2e/web/": [...E2E, ...BROWSER, "pebble", "restic"],
 
   "test/chaos/chaos.test.ts": hasEngine ? E2E : [...E2E, "dockerd"],

@@ -142,7 +142,9 @@ keep_packages() {
 install_recommended() {
   for package in $(missing_packages "$RECOMMENDED"); do
     if has_apt && apt_install "$package"; then continue; fi
-    echo "warning: $package is not installed; without it, a local cluster needs \`tri up --offline\`" >&2
+    effect="backups fail"
+    [ "$package" != slirp4netns ] || effect="a local cluster needs \`tri up --offline\`"
+    echo "warning: $package is not installed; without it, $effect" >&2
   done
 }
 

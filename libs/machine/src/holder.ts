@@ -1,16 +1,20 @@
 import { hash, randomUUID } from "node:crypto";
 import { once } from "node:events";
+import { rm } from "node:fs/promises";
 import { type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders, createServer } from "node:http";
 import { Agent, type RequestOptions, request } from "node:https";
 import type { AddressInfo } from "node:net";
 import type { ConnectionOptions } from "node:tls";
-import { TriremeError, errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom, hasCode } from "@trireme/base";
 import { errorFromResponse } from "@trireme/client";
 import { REPOSITORIES_PATH, isPeerPath } from "@trireme/extensions";
 import { Repository, type RepositoryOptions, type Snapshot } from "./restic.ts";
+import type { RestoreBase } from "./unchanged-files.ts";
 
 /** The header that identifies the one writer of a repository. */
 export const WRITER_HEADER = "trireme-writer";
+/** The header that hides the index files that nodes have appended after a time. */
+export const UNTIL_HEADER = "trireme-until";
 
 const AGENT_PORT = 10_250;
 const CALL_MS = 10_000;
@@ -60,11 +64,30 @@ export class Holder {
   async snapshots(options: HeldOptions): Promise<HeldSnapshot[]> {
     const arrivals = await this.call<Record<string, number>>("GET", `${options.path}/arrivals`);
     if (Object.keys(arrivals).length === 0) return [];
-    return (await this.read(options, (repository) => repository.list())).flatMap((snapshot) => {
+    // One unreadable snapshot fails the listing, unless the snapshots are named.
+    const ids = Object.keys(arrivals)
+      .filter((id) => /^[0-9a-f]{64}$/.test(id))
+      .toSorted((a, b) => arrivals[a]! - arrivals[b]!);
+    const listed = await this.read(options, (repository) => repository.list().catch(() => repository.list(ids)));
+    return listed.flatMap((snapshot) => {
       const arrivedAt = arrivals[snapshot.fullId];
       if (arrivedAt === undefined) return [];
       const at = snapshot.at <= arrivedAt + SKEW_MS ? snapshot.at : arrivedAt - (arrivedAt % 1000);
       return { ...snapshot, at, arrivedAt };
+    });
+  }
+
+  /** A false index fails all restores, so a second attempt reads the repository as it was when the snapshot arrived. */
+  async restore(
+    options: HeldOptions,
+    { arrivedAt, fullId }: HeldSnapshot,
+    target: string,
+    base?: RestoreBase,
+  ): Promise<void> {
+    await this.read(options, (from) => from.restore(fullId, target, base)).catch(async (error: unknown) => {
+      if (!hasCode(error, "InternalError")) throw error;
+      await rm(target, { recursive: true, force: true });
+      await this.relay(options, { [UNTIL_HEADER]: arrivedAt }, (from) => from.restore(fullId, target));
     });
   }
 

@@ -88,7 +88,14 @@ export {
   searchPath,
   versionOf,
 } from "./required-programs.ts";
-export { type HeldOptions, type HeldRepository, type HeldSnapshot, Holder, WRITER_HEADER } from "./holder.ts";
+export {
+  type HeldOptions,
+  type HeldRepository,
+  type HeldSnapshot,
+  Holder,
+  UNTIL_HEADER,
+  WRITER_HEADER,
+} from "./holder.ts";
 export { Repository, STALE_LOCK_MS, type Snapshot } from "./restic.ts";
 export { dependent } from "./watched-process.ts";
 export { waitReady } from "./readiness.ts";

@@ -165,12 +165,13 @@ export class Repository {
     await this.run(["prune", "--quiet"]);
   }
 
-  /** Returns all snapshots, newest first. Like `restore`, it takes no lock, so that no lock can prevent it. */
-  async list(): Promise<readonly Snapshot[]> {
-    const args = ["snapshots", "--json", "--no-lock"];
+  /** Returns snapshots, newest first. Like `restore`, it takes no lock, so that no lock can prevent it. */
+  async list(ids: readonly string[] = []): Promise<readonly Snapshot[]> {
+    const args = ["snapshots", "--json", "--no-lock", ...ids.slice(0, MAX_IDS)];
     const outcome = await this.start(args);
     if (outcome.code !== 0 && MISSING.test(outcome.errors)) return [];
-    if (outcome.code !== 0 || outcome.errors.includes("could not load snapshots")) throw failure(args, outcome);
+    if (outcome.code !== 0 || (ids.length === 0 && /could not load snap|^Ignoring ""/m.test(outcome.errors)))
+      throw failure(args, outcome);
     const listed = (JSON.parse(outcome.output) ?? []) as { id: string; time: string; tags?: string[] }[];
     return listed.toReversed().map(({ id, time, tags = [] }) => {
       return { id: id.slice(0, 8), fullId: id, at: Math.floor(Date.parse(time) / 1000) * 1000, tags };
@@ -234,7 +235,7 @@ export class Repository {
     if (restic === undefined) {
       throw new TriremeError(
         "InternalError",
-        `restic is not installed on ${hostname()}; run there: apt-get install restic rclone`,
+        `restic is not installed on ${hostname()}; run there: apt-get install restic rclone rsync`,
       );
     }
     await this.checkMounted();

@@ -7,7 +7,7 @@ import { pipeline } from "node:stream/promises";
 import { statusOf } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import { type BackupOwner, REPOSITORIES_PATH, isPeerPath, mayRestoreFrom, peerPathOf } from "@trireme/extensions";
-import { type HeldRepository, WRITER_HEADER, findProgram } from "@trireme/machine";
+import { type HeldRepository, UNTIL_HEADER, WRITER_HEADER, findProgram } from "@trireme/machine";
 import type { Logger, PathHandler } from "@trireme/telemetry";
 import { Rclone } from "./rclone.ts";
 
@@ -85,6 +85,13 @@ export class HeldRepositories implements PathHandler {
     if (this.writers.get(path)?.id === id) this.writer(path, id);
     const action = `${request.method} ${FILE.test(file) ? "<file>" : encodeURI(file)}`;
     if (action === "GET arrivals" || action === "POST writer") checkInstalled();
+    const until = request.headers[UNTIL_HEADER];
+    if (action === "GET index/" && until !== undefined) {
+      // Version 1 of the protocol, in which a listing is an array of names.
+      return Object.entries(await arrivalsIn(join(dir, file))).flatMap(([name, at]) =>
+        at <= Number(until) ? name : [],
+      );
+    }
     if (isRead && (FILE.test(file) || LISTING.test(file))) return this.rclone.forward(url, request, response);
     if (action === "GET arrivals") return arrivalsIn(join(dir, "snapshots"));
     if (action === "POST writer") return this.lease(path, id, isServer);
@@ -167,6 +174,8 @@ export class HeldRepositories implements PathHandler {
       if (file !== "config" && !file.endsWith(digest.digest("hex"))) {
         throw new TriremeError("BadRequest", "the name of the file is not its SHA-256");
       }
+      // The index that a prune writes replaces those of all earlier snapshots.
+      if (writer.isServer && file.startsWith("index/")) await utimes(upload, 0, 0);
       await makeDirectory(dirname(target));
       this.writer(path, writer.id);
       // restic tries only 20 keys, so further ones could hide the real one.
@@ -212,7 +221,10 @@ async function syncDirectory(dir: string): Promise<void> {
 
 function checkInstalled(): void {
   if (findProgram("rclone") !== undefined) return;
-  throw new TriremeError("ServiceUnavailable", "rclone is not installed; run there: apt-get install restic rclone");
+  throw new TriremeError(
+    "ServiceUnavailable",
+    "rclone is not installed; run there: apt-get install restic rclone rsync",
+  );
 }
 
 function unrelated(): TriremeError {

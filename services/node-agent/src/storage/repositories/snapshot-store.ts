@@ -1,4 +1,5 @@
 import { hash } from "node:crypto";
+import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import type { PersistentVolume } from "@trireme/api";
 import { Semaphore, TriremeError, assert, errorFrom, hasCode, sleep } from "@trireme/base";
@@ -24,6 +25,7 @@ import {
   type RestoreBase,
   STALE_LOCK_MS,
   type Snapshot,
+  runTool,
 } from "@trireme/machine";
 import type { ConfigSource } from "../../cluster/config-source.ts";
 
@@ -200,6 +202,13 @@ export class SnapshotStore {
     throw new TriremeError("NotFound", `claim ${search.owner.claim} has no snapshot "${id}". ${grantAdvice(volume)}`);
   }
 
+  /** Empties restic's caches, except for the files that a running one may be writing. */
+  async discardCaches(): Promise<void> {
+    const { cacheDir } = this.options;
+    if (!existsSync(cacheDir)) return;
+    await runTool("find", [cacheDir, "-ignore_readdir_race", "-type", "f", "-mmin", "+10", "-delete"]);
+  }
+
   private ownerOf(volume: PersistentVolume): BackupOwner {
     const { namespace, settings } = this.options;
     if (!hasBackups(settings())) throw new TriremeError("Invalid", "the cluster setting backup.repository is not set");
@@ -245,11 +254,7 @@ export class SnapshotStore {
         if (!mayRestoreFrom(owner, path)) continue;
         const held = await this.held(path, signal);
         const snapshots = (await holder.snapshots(held)).toSorted((a, b) => b.arrivedAt - a.arrivedAt);
-        const restore =
-          ({ fullId }: Snapshot) =>
-          (target: string, base?: RestoreBase) =>
-            holder.read(held, (from) => from.restore(fullId, target, base));
-        copies.push(snapshots.map((snapshot) => ({ ...snapshot, place, restore: restore(snapshot) })));
+        copies.push(snapshots.map((one) => ({ ...one, place, restore: (...to) => holder.restore(held, one, ...to) })));
       }
       return copies.flat();
     };
