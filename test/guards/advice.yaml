@@ -1,1 +1,49 @@
-{}
+# Source file, advised command, and the test that takes it from the output and runs it. No test does so for `null`.
+# The commands of backups, restores and recoveries are not listed.
+libs/compose/src/convert/storage/binds.ts:
+  --switch-volumes: test/guards/commands.test.ts
+libs/compose/src/convert/storage/claims.ts:
+  tri delete pvc: test/guards/commands.test.ts
+libs/compose/src/convert/storage/data-checks.ts:
+  --reuse-volume: test/guards/commands.test.ts
+  --switch-volumes: test/guards/commands.test.ts
+  tri volume import: test/e2e/compose/transfer.test.ts
+  tri volume export: test/e2e/compose/transfer.test.ts
+  tri exec: test/e2e/compose/transfer.test.ts
+  tar -x: null
+libs/diagnosis/src/claim.ts:
+  tri apply: test/guards/commands.test.ts
+  kubectl replace: test/e2e/observability/why.test.ts
+libs/diagnosis/src/remedies.ts:
+  tri volume move: null
+libs/diagnosis/src/unscheduled.ts:
+  kubectl create: test/e2e/observability/why.test.ts
+services/cli/src/commands/inspect/history.ts:
+  tri undo: null
+services/cli/src/commands/team/secret.ts:
+  --force: test/guards/commands.test.ts
+services/cli/src/history/select.ts:
+  tri undo: test/guards/commands.test.ts
+services/cli/src/pods/post-mortems.ts:
+  tri undo: null
+services/cli/src/stack/deploy.ts:
+  --volumes: test/guards/commands.test.ts
+services/cli/src/stack/fill.ts:
+  tri volume import: test/e2e/compose/transfer.test.ts
+  tar -c: test/e2e/compose/transfer.test.ts
+services/cli/src/stack/releases/rollback-data.ts:
+  tri rollback: test/guards/commands.test.ts
+services/cli/src/stack/remove.ts:
+  --volumes: test/guards/commands.test.ts
+services/cli/src/stack/storage.ts:
+  --volumes: test/guards/commands.test.ts
+  --reuse-volume: test/guards/commands.test.ts
+services/cli/src/uninstall/files.ts:
+  umount: test/guards/machine.test.ts
+services/cli/src/volumes/request.ts:
+  tri volume export: null
+services/cli/src/volumes/transfer.ts:
+  tri volume export: test/e2e/compose/transfer.test.ts
+  tri volume import: test/e2e/compose/transfer.test.ts
+services/ui/src/model/deploy-plan.ts:
+  tri apply --volumes: null

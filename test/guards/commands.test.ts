@@ -5,6 +5,7 @@ import {
   CONFIGMAPS,
   type KubeObject,
   NAMESPACES,
+  NODES,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
   PODS,
@@ -18,7 +19,7 @@ import {
   claimsOf,
 } from "@trireme/api";
 import { IMPORT_READ_ONLY, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_NAMESPACE } from "@trireme/extensions";
-import { afterAll, beforeEach, describe, expect, it } from "vitest";
+import { afterAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { deleteTargets } from "../../services/cli/src/objects/delete.ts";
 import { run, startCluster } from "./cluster.ts";
 
@@ -33,6 +34,7 @@ beforeEach(() => {
 });
 
 const SPEC = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+const HOST_VOLUME = { accessModes: SPEC.accessModes, capacity: { storage: "1Gi" }, hostPath: { path: "/data" } };
 const claims = () => client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, project);
 const volumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
 const phase = async (name: string) => (await claims().get(name)).status?.phase;
@@ -81,21 +83,30 @@ describe("down", () => {
   });
 
   it("deletes the volumes of manifests only with --volumes", async () => {
-    const spec = { accessModes: SPEC.accessModes, capacity: { storage: "1Gi" }, hostPath: { path: "/data" } };
     const objects = [
       { kind: "Namespace", metadata: { name: project } },
       { kind: "ConfigMap", metadata: { name: "settings", namespace: project } },
       { kind: "PersistentVolumeClaim", metadata: { name: "data", namespace: project }, spec: SPEC },
-      { kind: "PersistentVolume", metadata: { name: project }, spec },
+      { kind: "PersistentVolume", metadata: { name: project }, spec: HOST_VOLUME },
     ];
     writeFileSync("app.yaml", objects.map((one) => JSON.stringify({ apiVersion: "v1", ...one })).join("\n---\n"));
     await run("tri apply -f .");
     const [flag] = /\S+(?= deletes it)/.exec(await down()) ?? [];
     expect(await names()).toEqual(["data"]);
     expect(await names(CONFIGMAPS)).not.toContain("settings");
-    await volumes.get(project);
+    expect((await volumes.get(project)).metadata.deletionTimestamp).toBeUndefined();
     await down(flag);
     expect(await names(NAMESPACES)).not.toContain(project);
+  });
+
+  it("deletes no volume that a forged claim names", async () => {
+    await apply("");
+    await volumes.create({ metadata: { name: project }, spec: HOST_VOLUME });
+    const annotations = { [VOLUME_ANNOTATIONS.source]: "folder:./a", [VOLUME_ANNOTATIONS.folder]: "/data" };
+    const metadata = { name: "forged", labels: { [PART_OF_LABEL]: project }, annotations };
+    await claims().create({ metadata, spec: { ...SPEC, volumeName: project } });
+    await down("--volumes");
+    expect((await volumes.get(project)).metadata.deletionTimestamp).toBeUndefined();
   });
 
   it("advises how to mount an anonymous volume again", async () => {
@@ -158,6 +169,32 @@ describe("apply", () => {
     expect(await run("tri plan")).not.toContain("copy from");
     writeFileSync("site/index.html", "");
     expect(await run("tri plan")).toContain("copy from");
+  });
+
+  it("advises how to repair a claim that is recorded for two folders", async () => {
+    await apply("");
+    const annotations = { [VOLUME_ANNOTATIONS.source]: "folder:./a\nfolder:./b", [VOLUME_ANNOTATIONS.folder]: "/a" };
+    await claims().create({ metadata: { name: "both", annotations }, spec: SPEC });
+    await run(await advice(apply("./a:/a, ./b:/b"), /tri delete pvc [^`]+/));
+    await apply("./a:/a, ./b:/b");
+  });
+
+  it("advises how to copy a file that is mounted from another machine", async () => {
+    writeFileSync("app.ini", "a=1");
+    await apply("./app.ini:/app.ini");
+    const [claim] = await mounted();
+    const nodes = client.resource(NODES);
+    const { status } = await nodes.get("node1");
+    const setBoot = async (bootID: string) => {
+      const body = { status: { nodeInfo: { bootID } } };
+      await nodes.patch("node1", { type: "merge", subresource: "status", body });
+    };
+    await setBoot("other");
+    onTestFinished(() => setBoot(status!.nodeInfo!.bootID!));
+    writeFileSync("app.ini", "a=2");
+    await apply("./app.ini:/app.ini", "", /--switch-volumes \w+/.exec(await apply("./app.ini:/app.ini"))![0]);
+    expect(await mounted()).not.toContain(claim);
+    expect(await names()).toContain(claim);
   });
 
   it("shares no path that only a claim names", async () => {

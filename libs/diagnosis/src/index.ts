@@ -4,3 +4,4 @@ export { diagnose } from "./diagnose.ts";
 export type { Diagnosis, Fix } from "./diagnosis.ts";
 export { gatherFacts } from "./facts.ts";
 export { nodesToCheck, withNetwork } from "./network.ts";
+export { sh } from "./fixes.ts";

@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
   ROOT,
   adminCredentials,
@@ -173,4 +173,60 @@ it("an import needs no stop, and `tri undo` returns to the data before it", asyn
   await shows("/pg/a/b/folder/f");
   await triOk("undo", "--yes", "-n", NS);
   await shows("/pg/a/b");
+});
+
+describe("the advised command", () => {
+  /** Runs the part of a message that matches in a shell. */
+  async function follow(message: string, command: RegExp): Promise<void> {
+    expect(message).toMatch(command);
+    const options = { cwd: work, env: { ...env, PATH: `${ROOT}:${env.PATH}` }, timeoutMs: 170_000 };
+    await must("sh", ["-c", command.exec(message)![0]], options);
+  }
+
+  function define(service: string, mounts: string, volumes = ""): void {
+    const fields = `image: trireme.local/hello:1, stop_grace_period: 0s, volumes: [${mounts}]`;
+    const text = `name: ${NS}\nservices: {${service}: {${fields}}}\nvolumes: {${volumes}}`;
+    writeFileSync(join(work, "compose.yaml"), text);
+  }
+
+  it("creates an external volume, saves it, and overwrites it", async () => {
+    await sh("mkdir volumes/outer 'new rows'; echo first > volumes/outer/f; echo second > 'new rows/f'");
+    define("app", "outer:/outer", "outer: {external: true}");
+    await follow(await triFails("apply"), /tri volume import [^`]+/);
+    const refusal = await triFails("volume", "import", "outer", "new rows");
+    for (const command of [/tri volume export [^`]+/, /tri volume import [^`]+/]) await follow(refusal, command);
+    expect(await sh("tar -xOf outer.tar; rm outer.tar")).toBe("first\n");
+    await kubectl("annotate", "--overwrite", "pvc/outer", "-n", NS, "trireme.dev/import=switching");
+    await follow((await triFails("apply")).replace("SOURCE", "'new rows'"), /tri volume import [^`]+/);
+    await triOk("apply");
+    define("app", "outer:/moved, inner:/outer", "outer: {external: true}, inner: {}");
+    await follow(await triFails("apply"), /tri volume export [^`]+/);
+    expect(await sh("tar -xOf outer.tar")).toBe("second\n");
+  });
+
+  it("brings the files of a container into its new volume", async () => {
+    define("wiki", "");
+    await triOk("apply");
+    await triOk("exec", "-T", "wiki", "sh", "-c", "mkdir /pages; echo kept > /pages/f");
+    const mount = { name: "wiki", volumeMounts: [{ name: "pages", mountPath: "/pages" }] };
+    const spec = { containers: [mount], volumes: [{ name: "pages", emptyDir: {} }] };
+    // An earlier release gave an anonymous volume this form. The pause keeps the pod.
+    const patch = JSON.stringify({ spec: { paused: true, template: { spec } } });
+    await kubectl("patch", "deployment/wiki", "-n", NS, "-p", patch);
+    define("wiki", "/pages");
+    await follow(await triFails("apply"), /tri exec .*/);
+    await triOk("apply");
+    expect(await triOk("exec", "-T", "wiki", "cat", "/pages/f")).toContain("kept");
+  });
+
+  it("overwrites the copies of a folder and of a file", async () => {
+    await sh("mkdir 'my files'; cp source/big 'my files'; cp source/big 'my rows.db'");
+    define("shop", "./my files:/files, ./my rows.db:/rows.db");
+    await triOk("apply");
+    await sh("echo folder > 'my files/big'; echo file > 'my rows.db'");
+    const notes = await triOk("apply");
+    for (const command of [/(?<=run: )tri .*/, /(?<=run: )tar .*/]) await follow(notes, command);
+    await triOk("apply");
+    expect(await triOk("exec", "-T", "shop", "cat", "/files/big", "/rows.db")).toContain("folder\nfile\n");
+  });
 });

@@ -117,3 +117,11 @@
     - it: no key that is in use
       code: ids.includes(keyId)
       without: "false"
+
+- file: services/apiserver/src/auth/tokens/signing-keys.ts
+  destroys: the key that signs tokens
+  test: services/apiserver/src/trust/token-keys/key-rotation.test.ts
+  guards:
+    - it: the old one still verifies
+      code: writePrivateFile(join(this.dir, `sa-${nameOf(this.signing)}.pub`), retired);
+      without: ""

@@ -192,3 +192,22 @@
     - it: by an empty one
       code: " || found.isEmpty) return"
       without: ") return"
+
+- file: services/cli/src/stack/storage.ts
+  destroys: the PersistentVolumes of folders
+  test: test/guards/commands.test.ts
+  guards:
+    - it: a forged claim names
+      code: volume.metadata.labels?.[PART_OF_LABEL] !== project
+      without: "false"
+
+- file: services/cli/src/volumes/import-scripts.ts
+  destroys: the files of a volume, by a copy of a local folder
+  test: services/cli/src/volumes/import-scripts.test.ts
+  guards:
+    - it: a hidden file as data
+      code: ls -A
+      without: ls
+    - it: without its last entry
+      code: " && [ -e ${STAGING}/new/complete ]"
+      without: ""

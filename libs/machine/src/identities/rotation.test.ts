@@ -66,6 +66,7 @@ it("lets adjacent phases accept each other, and rejects the old certificates in 
     await start({ ...rotation, phase });
     const current = identitiesOf(host);
     expect([...verdicts(previous, current), ...verdicts(current, previous)], phase).toEqual([true, true]);
+    expect(readFileSync(`${pki}/shared/ca.crt`, "utf8") === rotation.old.ca, phase).toBe(phase === "trust");
     previous = current;
   }
   expect(verdicts(previous, first)).toEqual([false]);

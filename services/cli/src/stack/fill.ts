@@ -3,6 +3,7 @@ import { statSync } from "node:fs";
 import { basename, dirname, relative } from "node:path";
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim, type PodSpec } from "@trireme/api";
 import { type Conversion, type ProjectVolume, dnsLabel, serviceName } from "@trireme/compose";
+import { sh } from "@trireme/diagnosis";
 import { IMPORT_FINGERPRINT, IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 import { CliError, cliError } from "../errors/problem.ts";
@@ -270,8 +271,8 @@ function noteChange(
     throw thrown;
   }
   const command = statSync(folder).isDirectory()
-    ? `tri volume import ${name} ${shown(folder)}`
-    : `tar -c -C ${shown(dirname(folder))} ${basename(folder)} | tri volume import ${name} -`;
+    ? sh`tri volume import ${name} ${shown(folder)}`
+    : sh`tar -c -C ${shown(dirname(folder))} ${basename(folder)} | tri volume import ${name} -`;
   progress.note(
     `${shown(folder)} has changed since it was copied; volume ${name} keeps its own data. ` +
       `To overwrite that, run: ${command} -n ${namespace} --replace`,

@@ -8,6 +8,7 @@ import {
   type Pod,
   isPodTerminal,
 } from "@trireme/api";
+import { sh } from "@trireme/diagnosis";
 import { COPY_LABEL, IMPORT_STAGING, IMPORT_STATE, type ReplaceRequest, UPLOAD_FOR } from "@trireme/extensions";
 import { cliError } from "../errors/problem.ts";
 import { printable } from "../objects/output.ts";
@@ -116,7 +117,7 @@ function notEmpty({ name, namespace }: ClaimRef, source: Source): Error {
     place: `persistentvolumeclaim/${name}`,
     fix:
       `save its data with \`tri volume export ${name} ${name}.tar -n ${namespace}\`, then overwrite it with ` +
-      `\`tri volume import ${name} ${source.name} -n ${namespace} --replace\``,
+      `\`tri volume import ${name} ${sh`${source.name}`} -n ${namespace} --replace\``,
   });
 }
 
