@@ -107,6 +107,8 @@ const loaders = await build({
     ...Object.keys(PROGRAMS).map((name) => ({ in: "deploy/bundles/loader.ts", out: name })),
     // The supervisor is so small that it starts faster without the loader.
     { in: "services/supervisor/src/main.ts", out: "supervisor" },
+    // The copier of backups runs confined, with this one file.
+    { in: "services/node-agent/src/storage/backups/copier/main.ts", out: "copier" },
   ],
   outExtension: { ".js": ".mjs" },
   sourcemap: false,

@@ -9,7 +9,7 @@ const CLUSTER: readonly Need[] = ["containers", ...CLUSTER_PROGRAMS];
 const E2E: readonly Need[] = [...CLUSTER, "curl", "etcdctl", "openssl", "ps", "ss", "strace", "unzip"];
 const STORES: readonly Need[] = ["containers", "etcdctl", "ip", "nft", "strace"];
 const BROWSER: readonly Need[] = ["chromium", "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf"];
-const LAB: readonly Need[] = [...E2E, "debootstrap", "git", "pebble", "rclone", "restic", "ssh"];
+const LAB: readonly Need[] = [...E2E, "debootstrap", "git", "pebble", "rclone", "restic", "rsync", "ssh"];
 const hasEngine = process.env.DOCKER_HOST !== undefined || existsSync("/var/run/docker.sock");
 
 /**
@@ -26,9 +26,12 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/cli/src/backup/backup.test.ts": ["age"],
   "services/cli/src/backup/to-repository.test.ts": ["restic"],
   "services/controllers/src/network/acme/client.test.ts": ["pebble"],
-  "services/node-agent/src/storage/backups/volume-backups.test.ts": ["containers", "mount", "restic"],
   "libs/machine/src/unchanged-files.test.ts": ["restic"],
   "services/node-agent/src/storage/replacement/phases.test.ts": ["containers", "mount"],
+  "services/node-agent/src/runtime/pod-pauses.test.ts": ["containers"],
+  "services/node-agent/src/storage/backups/copier.test.ts": ["containers", "/usr/bin/python3", "mount", "rsync"],
+  "services/node-agent/src/storage/backups/instant.test.ts": ["containers", "mount", "rsync"],
+  "services/node-agent/src/storage/backups/volume-backups.test.ts": ["containers", "mount", "restic", "rsync"],
   "services/node-agent/src/storage/volumes/files.test.ts": ["root"],
   "services/node-agent/src/storage/repositories/held-repositories.test.ts": ["rclone"],
   "services/node-agent/src/storage/volumes/volumes.test.ts": ["containers", "mount"],
@@ -54,15 +57,25 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/clients/client-libraries.test.ts": [...E2E, "/usr/bin/python3"],
   "test/e2e/compose/images.test.ts": [...E2E, "docker-registry"],
   "test/e2e/examples/blog.test.ts": [...E2E, ...BROWSER],
-  "test/e2e/examples/shop.test.ts": [...E2E, "pebble", "restic"],
+  "test/e2e/examples/shop.test.ts": [...E2E, "pebble", "restic", "rsync"],
   "test/e2e/observability/prometheus.test.ts": [...E2E, "prometheus"],
   "test/e2e/observability/scrape.test.ts": [...E2E, "prometheus"],
-  "test/e2e/operations/": [...E2E, "git", "mkfs.ext4", "restic"],
+  "test/e2e/operations/": [...E2E, "git", "mkfs.ext4", "restic", "rsync"],
   "test/e2e/operations/as-typed.test.ts": [...E2E, "mount", "slirp4netns"],
   "test/e2e/operations/readme-tour.test.ts": [...E2E, "mount", "slirp4netns", "prometheus"],
   "test/e2e/pods/images.test.ts": [...E2E, "docker-registry"],
-  "test/e2e/storage/": [...E2E, "rclone", "restic"],
-  "test/e2e/web/": [...E2E, ...BROWSER, "pebble", "restic"],
+  "test/e2e/storage/": [...E2E, "rclone", "restic", "rsync"],
+  "test/e2e/storage/consistency.test.ts": [
+    ...E2E,
+    "mariadb",
+    "mariadbd",
+    "pg_ctlcluster",
+    "redis-cli",
+    "restic",
+    "rsync",
+    "sqlite3",
+  ],
+  "test/e2e/web/": [...E2E, ...BROWSER, "pebble", "restic", "rsync"],
 
   "test/chaos/chaos.test.ts": hasEngine ? E2E : [...E2E, "dockerd"],
 

@@ -97,12 +97,13 @@ services:
     healthcheck:
       <<: *healthcheck
       test: [CMD, /usr/lib/postgresql/15/bin/pg_isready, --host=/run/postgresql]
-    # Every backup of the volume contains a consistent dump.
-    annotations:
-      backup.trireme.dev/pre-command: >-
-        /usr/lib/postgresql/15/bin/pg_dump -h /run/postgresql -U postgres --clean --if-exists
-        -f /var/lib/postgresql/data/dump.sql blog
-      backup.trireme.dev/post-command: rm /var/lib/postgresql/data/dump.sql
+    # Optional: each backup also contains a dump, which a newer PostgreSQL can read.
+    x-trireme:
+      backup:
+        before: >-
+          /usr/lib/postgresql/15/bin/pg_dump -h /run/postgresql -U postgres --clean --if-exists
+          -f /var/lib/postgresql/data/dump.sql blog
+        after: rm /var/lib/postgresql/data/dump.sql
 
   # Redis only wakes the worker, so it needs no volume.
   redis:

@@ -139,6 +139,7 @@ const nodeFiles: FilesLayer = {
   copy: {
     ...hostFiles,
     ...bundlesOf(["node-agent", "dns"]),
+    "opt/trireme/.build/copier.mjs": "../../../.build/copier.mjs",
     "opt/trireme/.build/images": "../../../.build/images",
   },
   executable: EXECUTABLE,

@@ -180,9 +180,31 @@ export async function terminateGroups(
 export async function killGroup(group: string, roots = cgroupRoots()): Promise<readonly number[]> {
   for (let round = 0; round < MAX_KILL_ROUNDS; round++) {
     if (signalGroup(group, "SIGKILL", roots) === 0) return [];
+    // In cgroup v1, a frozen process ends only once it is thawed.
+    thawGroup(group, roots);
     await sleep(KILL_ROUND_MS);
   }
   return [...processesIn(group, roots)];
+}
+
+/** Thaws `group` and its descendants, down to the cgroups of pods. The runtime manages those of containers. */
+export function thawGroup(group: string, roots = cgroupRoots()): void {
+  for (const root of roots) {
+    thaw(join(root, group), "freezer.state", "THAWED");
+    thaw(join(root, group), "cgroup.freeze", "0");
+  }
+}
+
+function thaw(path: string, file: string, value: string): void {
+  try {
+    writeFileSync(join(path, file), value, { flag: "r+" });
+    if (/\/pods\/pod[^/]+$/.test(path)) return;
+    for (const entry of readdirSync(path, { withFileTypes: true }))
+      if (entry.isDirectory()) thaw(join(path, entry.name), file, value);
+  } catch (thrown) {
+    // The hierarchy has no freezer, or the cgroup has been removed.
+    if (!["ENOENT", "ENODEV"].includes((thrown as NodeJS.ErrnoException).code ?? "")) throw thrown;
+  }
 }
 
 /** Removes `group` and its descendants from every hierarchy, except groups that still contain processes. */

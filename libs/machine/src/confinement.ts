@@ -1,4 +1,5 @@
 import { existsSync } from "node:fs";
+import { basename, isAbsolute } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { findProgram } from "./required-programs.ts";
 
@@ -49,7 +50,7 @@ export function confined(
 ): [command: string, args: string[]] {
   const all: ConfinedMount[] = [
     ...LIBRARIES.filter((source) => existsSync(source)).map((source) => ({ source })),
-    ...[program, ...programs].map((name) => ({ source: installed(name), target: `/bin/${name}` })),
+    ...[program, ...programs].map((name) => ({ source: installed(name), target: `/bin/${basename(name)}` })),
     ...mounts,
   ];
   const words = all.flatMap(({ source, target = source, isWritable, descriptor }) => [
@@ -58,11 +59,11 @@ export function confined(
     isWritable ? "rw" : "ro",
     descriptor === undefined ? "" : `/proc/${process.pid}/fd/${descriptor}`,
   ]);
-  return ["unshare", ["--mount", "sh", "-ec", SCRIPT, "sh", cwd, ...words, "--", `/bin/${program}`, ...args]];
+  return ["unshare", ["--mount", "sh", "-ec", SCRIPT, "sh", cwd, ...words, "--", `/bin/${basename(program)}`, ...args]];
 }
 
 function installed(name: string): string {
-  const path = findProgram(name);
+  const path = isAbsolute(name) ? name : findProgram(name);
   if (path === undefined) throw new TriremeError("InternalError", `cannot run ${name}: is its package installed?`);
   return path;
 }

@@ -18,6 +18,7 @@ export {
   signalGroup,
   signalProcess,
   terminateGroups,
+  thawGroup,
 } from "./cgroups.ts";
 export {
   knownServers,

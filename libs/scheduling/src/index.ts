@@ -33,4 +33,5 @@ export {
   nodeCanAccessVolume,
   volumeSatisfies,
   volumeSuits,
+  writableVolumesOf,
 } from "./volumes.ts";

@@ -41,6 +41,15 @@ export function claimNamesOf(pod: Pod): string[] {
   return (pod.spec.volumes ?? []).flatMap((volume) => claimNameOf(pod, volume) ?? []);
 }
 
+/** Returns the volumes that a container of the pod mounts for writing. */
+export function writableVolumesOf({ spec }: Pod): Volume[] {
+  const containers = [...spec.containers, ...(spec.initContainers ?? []), ...(spec.ephemeralContainers ?? [])];
+  const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts.filter(({ readOnly }) => !readOnly));
+  return (spec.volumes ?? []).filter(
+    (one) => !one.persistentVolumeClaim?.readOnly && mounts.some(({ name }) => name === one.name),
+  );
+}
+
 /** Returns the claim that a volume mounts. That of a generic ephemeral volume is named after pod and volume. */
 export function claimNameOf({ metadata }: Pod, volume: Volume): string | undefined {
   return volume.ephemeral === undefined ? volume.persistentVolumeClaim?.claimName : `${metadata.name}-${volume.name}`;

@@ -13,6 +13,7 @@ import { ClusterConnection } from "./cluster/cluster-connection.ts";
 import type { AgentConfig } from "./config.ts";
 import { BackupHooks } from "./storage/backups/hooks.ts";
 import { diskThresholds, hasRoom } from "./node/eviction/signals.ts";
+import { Staging } from "./storage/backups/staging.ts";
 import { VolumeBackups } from "./storage/backups/volume-backups.ts";
 import { type Repositories, createRepositories } from "./storage/repositories/repositories.ts";
 import { Drainer } from "./traffic/drain/drainer.ts";
@@ -79,6 +80,7 @@ export class Agent {
   private readonly usage: UsageRecorder;
   private readonly metricsServer: MetricsServer;
   private readonly running: Component[] = [];
+  private readonly staging: Staging;
   private reclaimer: Reclaimer | undefined;
   private replacer: Replacer | undefined;
   private isReady = false;
@@ -111,13 +113,16 @@ export class Agent {
     const resolve: ImageSharingOptions["resolve"] = (...request) => this.kubelet.puller.resolve(...request);
     this.images = new ImageSharing({ ...shared, ...informers, node, criSocket, cri, tls, watcher, file, resolve });
     const { images } = this.images;
-    const permit = (pod: Pod): Promise<void> => this.fencer.permit(pod);
+    const permit = (pod: Pod): Promise<void> =>
+      this.kubelet.pauses.untilRunning(pod.metadata.uid ?? "").then(() => this.fencer.permit(pod));
+    this.staging = new Staging(join(dir, "staging"), () => diskThresholds(dir, this.kubelet.settings.current));
     this.varLog = findVarLog(dir);
     this.kubelet = new Kubelet({
       ...shared,
       varLog: this.varLog,
       permit,
       discardVolumes: async (isEnough) => {
+        await this.staging.discard(isEnough);
         await this.reclaimer?.discardKept(isEnough);
         await this.replacer?.discardKept(isEnough);
       },
@@ -193,6 +198,8 @@ export class Agent {
     const backups = new VolumeBackups({
       ...local,
       pods,
+      pauses: kubelet.pauses,
+      staging: this.staging,
       hooks: new BackupHooks(cri, index),
       settings: () => kubelet.settings.current,
       store,

@@ -34,6 +34,7 @@ import type { BridgePorts } from "./traffic/network/bridge-ports.ts";
 import type { PolicyGate } from "./traffic/policy/enforcer.ts";
 import { PodCgroups } from "./runtime/pod-cgroups.ts";
 import { PodHost } from "./runtime/pod-host.ts";
+import { PodPauses } from "./runtime/pod-pauses.ts";
 import { PodSet } from "./pods/pod-set.ts";
 import { RuntimeIndex } from "./runtime/runtime-index.ts";
 import { sandboxSeccompFile } from "./runtime/sandbox-seccomp.ts";
@@ -113,6 +114,7 @@ export class Kubelet {
   readonly volumes: Volumes;
   readonly host: PodHost;
   readonly prober: Prober;
+  readonly pauses: PodPauses;
   readonly puller: ImagePuller;
   readonly settings: LiveConfig<ClusterSettings>;
   readonly evictions: EvictionManager;
@@ -178,7 +180,8 @@ export class Kubelet {
     });
     this.live = new LiveFiles({ watcher: api.watcher, volumes: this.volumes, host: this.host, clock, log });
     this.index = new RuntimeIndex(cri, this.volumes);
-    this.prober = new Prober({ cri, events, clock });
+    this.pauses = new PodPauses(cgroupParent);
+    this.prober = new Prober({ cri, events, clock, pauses: this.pauses });
     const { host, settings } = this;
     const archive = new PodArchive({ dir: join(dir, "records/pods"), node: name, host, settings, clock, log });
     this.archive = archive;

@@ -1,3 +1,4 @@
+import { BACKUP_HOOKS } from "@trireme/extensions";
 import { splitWords } from "../load/short-syntax.ts";
 import { dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";
@@ -32,6 +33,21 @@ export function convertContainer(service: Service): void {
   convertRuntime(service);
   convertResources(service);
   convertHooks(service);
+  convertBackupCommands(service);
+}
+
+function convertBackupCommands({ container, pod, source }: Service): void {
+  for (const [key, annotation] of [
+    ["before", BACKUP_HOOKS.pre],
+    ["after", BACKUP_HOOKS.post],
+  ] as const) {
+    const command = source.given(`x-trireme.backup.${key}`);
+    if (command === undefined) continue;
+    const owner = (pod.annotations[BACKUP_HOOKS.container] ??= container.name);
+    if (owner !== container.name)
+      command.fail(`${owner} has the backup commands of this pod`, "move the command there");
+    pod.annotations[annotation] = command.type === "list" ? JSON.stringify(splitWords(command).words) : command.text;
+  }
 }
 
 function wordsOf({ note, source }: Service, key: string, value = source.get(key)): string[] | undefined {

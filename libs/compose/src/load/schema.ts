@@ -208,6 +208,7 @@ export const SERVICE = object({
     host: honoured("Ingress", texts),
     ...all("port https", honoured("Ingress")),
     ready_port: honoured("the port that shows readiness"),
+    backup: honoured("commands around each backup", object(all("before after", words))),
     host_access: honoured("false forbids access to the node"),
   }),
   logging: ignored("the nodes store and rotate logs"),

@@ -164,6 +164,7 @@ export const CLUSTER_SETTINGS = {
   "backup.repository": BACKUP_REPOSITORY,
   "backup.schedule": BACKUP_SCHEDULE,
   "backup.keep-days": BACKUP_KEEP_DAYS,
+  "backup.max-pause-seconds": seconds(3600, 30, "How long one backup may pause the pods that write its volumes.", 1),
 } as const satisfies Readonly<Record<string, Setting<unknown>>>;
 
 type SettingKey = keyof typeof CLUSTER_SETTINGS;

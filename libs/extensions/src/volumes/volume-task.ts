@@ -17,6 +17,12 @@ export const VOLUME_TASK = "trireme.dev/volume-task";
 export const VOLUME_TASK_DONE = "trireme.dev/volume-task-done";
 /** Admin-only annotation that allows a volume to be restored from snapshots of the claim `NAMESPACE/NAME`. */
 export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
+/** Pod annotations with the commands that run before and after a backup, and their container (default: the first). */
+export const BACKUP_HOOKS = {
+  pre: "backup.trireme.dev/pre-command",
+  post: "backup.trireme.dev/post-command",
+  container: "backup.trireme.dev/container",
+} as const;
 /** Annotation of a hostPath volume. If it is "true", the node that the volume's label names backs up the path. */
 export const BACKUP_FOLDER = "backup.trireme.dev/folder";
 /** Annotation of the settings: the time at which the cluster's state was last saved in the repository. */

@@ -10,7 +10,11 @@ import { CLUSTER_PROGRAMS, debianPackages } from "../setup/packages.ts";
 import { run } from "../shell.ts";
 import { INSIDE, docker, proxyVariables } from "./container.ts";
 
-const PACKAGES = [...debianPackages([...CLUSTER_PROGRAMS, "mount", "rclone", "restic", "slirp4netns"]), "kmod", "tini"];
+const PACKAGES = [
+  ...debianPackages([...CLUSTER_PROGRAMS, "mount", "rclone", "restic", "rsync", "slirp4netns"]),
+  "kmod",
+  "tini",
+];
 
 /** The lines of a failed build that are shown. */
 const LOG_LINES = 15;

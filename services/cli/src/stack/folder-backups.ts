@@ -28,7 +28,7 @@ export async function markSavedFolders(client: ApiClient, { name, objects, volum
     // An administrator excludes a folder with "false".
     if (spec.hostPath === undefined || namespace !== name || !folders.includes(claim) || mark === "false") continue;
     const wanted = written.includes(claim) ? "true" : undefined;
-    // The nodes of a local cluster all see the folder, so any of them can save it.
+    // The nodes of a local cluster all see the folder, and the volume controller later selects that of its writer.
     const saver = !wanted || spec.nodeAffinity || ready.includes(node ?? "") ? node : (ready[0] ?? node);
     if (wanted === mark && saver === node) continue;
     const changes = { annotations: { [BACKUP_FOLDER]: wanted ?? null }, labels: { [HOSTNAME_LABEL]: saver } };

@@ -83,8 +83,8 @@ class ClaimController implements ReconcilerSpec {
       this.context.caches.classes.onChange(pending),
       this.context.caches.namespaces.onChange(pending),
       this.context.caches.nodes.onChange(({ type }) => type !== "modified" && pending()),
-      this.context.caches.pods.onChange(({ type, object }) => {
-        if (type !== "deleted" && !isShutDown(object)) return;
+      this.context.caches.pods.onChange(({ type, object, old }) => {
+        if (type !== "deleted" && !isShutDown(object) && object.status?.phase === old?.status?.phase) return;
         for (const name of claimNamesOf(object)) enqueue(`${object.metadata.namespace ?? ""}/${name}`);
       }),
     );

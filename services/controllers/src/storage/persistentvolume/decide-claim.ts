@@ -41,6 +41,7 @@ import {
   affinityTo,
 } from "./claim-decision.ts";
 import { decideRequests } from "./decide-requests.ts";
+import { followWriter } from "./folder-node.ts";
 
 /** Finalizer that blocks deletion of a claim while a pod uses it. */
 export const CLAIM_PROTECTION = "kubernetes.io/pvc-protection";
@@ -109,7 +110,7 @@ function checkBinding(observed: ClaimObserved): ClaimDecision {
   }
   const binding = bindTo(claim, volume);
   if (binding.actions.length > 0) return binding;
-  return expansion(claim, volume) ?? decideRequests(observed, volume, binding);
+  return expansion(claim, volume) ?? followWriter(observed, volume) ?? decideRequests(observed, volume, binding);
 }
 
 /** Raises the capacity of a local-path volume to its claim's request. Admission has checked the StorageClass. */

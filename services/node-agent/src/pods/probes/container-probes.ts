@@ -5,6 +5,7 @@ import { PROBE_PORTS } from "@trireme/extensions";
 import type { PostMortem } from "@trireme/history";
 import type { ContainerFact } from "../../model/facts.ts";
 import type { PodActor, PodEvents } from "../../model/lifecycle/messages.ts";
+import type { PodPauses } from "../../runtime/pod-pauses.ts";
 import { check, portsIn } from "./checks.ts";
 import {
   type ProbeKind,
@@ -32,6 +33,7 @@ export interface ProbeTally {
 export interface ProbeDependencies {
   readonly cri: Cri;
   readonly events: PodEvents;
+  readonly pauses: Pick<PodPauses, "probe">;
   readonly clock: Clock;
 }
 
@@ -123,10 +125,12 @@ export class ContainerProbes {
   }
 
   private async check(kind: ProbeKind, probe: Probe, state: ProbeState): Promise<void> {
-    const { clock, cri, events } = this.dependencies;
+    const { clock, cri, events, pauses } = this.dependencies;
     const { pod, container, running, ip } = this.target;
     const ports = portsIn(pod.metadata.annotations?.[PROBE_PORTS + container.name]);
-    const result = await check(probe, { cri, container, containerId: running.id, ip, ports });
+    const result = await pauses.probe(this.uid, () =>
+      check(probe, { cri, container, containerId: running.id, ip, ports }),
+    );
     if (this.stopped || (this.isTerminating && kind !== "readiness")) return;
     this.count(kind, result.ok);
     const name = `${kind[0]!.toUpperCase()}${kind.slice(1)} probe`;

@@ -5,6 +5,7 @@ import { expect, it } from "vitest";
 import type { ContainerFact } from "../../model/facts.ts";
 import type { PodMessage } from "../../model/lifecycle/messages.ts";
 import { Prober } from "./prober.ts";
+import { PodPauses } from "../../runtime/pod-pauses.ts";
 
 const pod: Pod = {
   metadata: { name: "p", namespace: "ns", uid: "u" },
@@ -19,7 +20,7 @@ it("reports changed results, and the current ones to a restarted actor", async (
   const cri = { execSync: async () => ({ exitCode, ...output }) } as unknown as Cri;
   const events: string[] = [];
   const recorder = { normal: () => undefined, warning: (_: object, reason: string) => void events.push(reason) };
-  const prober = new Prober({ cri, events: recorder, clock });
+  const prober = new Prober({ cri, events: recorder, clock, pauses: new PodPauses("/none", []) });
   const received: unknown[] = [];
   const actorOf = (name: string) => ({
     send: (message: PodMessage) => received.push([name, message.type === "probe" && message.fact.ready]) > 0,
@@ -53,7 +54,12 @@ it("runs only the readiness probe of a deleted pod, without events", async () =>
   const output = { exitCode: 1, stdout: Buffer.alloc(0), stderr: Buffer.alloc(0) };
   const events: string[] = [];
   const recorder = { normal: () => undefined, warning: (_: object, reason: string) => void events.push(reason) };
-  const prober = new Prober({ cri: { execSync: async () => output } as unknown as Cri, events: recorder, clock });
+  const prober = new Prober({
+    cri: { execSync: async () => output } as unknown as Cri,
+    events: recorder,
+    clock,
+    pauses: new PodPauses("/none", []),
+  });
   const container = pod.spec.containers[0]!;
   const spec = { containers: [{ ...container, livenessProbe: container.readinessProbe! }] };
   prober.sync({ ...pod, spec }, [running], "", { send: () => true });

@@ -9,6 +9,17 @@ import {
   volumeTaskOf,
 } from "@trireme/extensions";
 
+export function isSavedBy(volume: PersistentVolume, node: string): boolean {
+  const { deletionTimestamp, labels } = volume.metadata;
+  if (labels?.[HOSTNAME_LABEL] !== node || deletionTimestamp !== undefined) return false;
+  // Snapshots are stored by the name of the claim, which a new claim may have by now.
+  return volume.spec.claimRef?.uid !== undefined && !isKeptForUndo(volume) && volume.status?.phase !== "Released";
+}
+
+export function isRequested(volume: PersistentVolume): boolean {
+  return volumeTaskOf(volume)?.type === "backup" && !isVolumeTaskDone(volume);
+}
+
 /** Returns the task that the agent of `node` should run now for a volume: a requested one, or a scheduled backup. */
 export function dueTask(
   volume: PersistentVolume,
@@ -16,15 +27,11 @@ export function dueTask(
   schedule: CronSchedule | undefined,
   now: number,
 ): VolumeTask | undefined {
-  const { creationTimestamp = "", deletionTimestamp, labels } = volume.metadata;
-  if (labels?.[HOSTNAME_LABEL] !== node || deletionTimestamp !== undefined) return undefined;
-  // Snapshots are stored by the name of the claim, which a new claim may have by now.
-  if (volume.spec.claimRef?.uid === undefined || isKeptForUndo(volume) || !mayBackUp(volume)) return undefined;
-  const task = volumeTaskOf(volume);
-  if (task?.type === "backup" && !isVolumeTaskDone(volume)) return task;
+  if (!isSavedBy(volume, node) || !mayBackUp(volume)) return undefined;
+  if (isRequested(volume)) return volumeTaskOf(volume);
   if (schedule === undefined) return undefined;
   if (volume.spec.hostPath !== undefined && savedFolderOf(volume) === undefined) return undefined;
-  const last = snapshotsOf(volume)[0]?.at ?? parseTime(creationTimestamp);
+  const last = snapshotsOf(volume)[0]?.at ?? parseTime(volume.metadata.creationTimestamp ?? "");
   const next = last === undefined ? undefined : nextStart(schedule, () => 0, last);
   return next !== undefined && next <= now ? { type: "backup", request: "" } : undefined;
 }

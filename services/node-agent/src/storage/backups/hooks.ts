@@ -1,12 +1,8 @@
 import type { Pod } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
+import { BACKUP_HOOKS } from "@trireme/extensions";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
-
-/** Pod annotations that define hook commands to run before and after a volume backup. */
-const COMMANDS = { pre: "backup.trireme.dev/pre-command", post: "backup.trireme.dev/post-command" } as const;
-/** Pod annotation that names the container in which the hooks run. Defaults to the first container. */
-const CONTAINER = "backup.trireme.dev/container";
 
 const TIMEOUT_SECONDS = 600;
 const MAX_OUTPUT_BYTES = 1024;
@@ -45,14 +41,14 @@ export class BackupHooks {
     }
   }
 
-  private async run(pod: Pod, when: keyof typeof COMMANDS): Promise<void> {
+  private async run(pod: Pod, when: "pre" | "post"): Promise<void> {
     const { annotations, name: podName, uid = "" } = pod.metadata;
-    const text = annotations?.[COMMANDS[when]];
+    const text = annotations?.[BACKUP_HOOKS[when]];
     if (text === undefined) return;
-    const name = annotations?.[CONTAINER] ?? pod.spec.containers[0]?.name;
+    const name = annotations?.[BACKUP_HOOKS.container] ?? pod.spec.containers[0]?.name;
     const container = (await this.index.readPod(uid))?.containers.find((one) => one.name === name);
     const failed = (reason: string): TriremeError =>
-      new TriremeError("InternalError", `${COMMANDS[when]} of pod "${podName}" failed: ${reason}`);
+      new TriremeError("InternalError", `${BACKUP_HOOKS[when]} of pod "${podName}" failed: ${reason}`);
     if (container?.state !== "running") throw failed(`container "${name}" is not running`);
     const { exitCode, stdout, stderr } = await this.cri
       .execSync(container.id, commandOf(text), TIMEOUT_SECONDS)

@@ -8,6 +8,8 @@ import { Repository } from "@trireme/machine";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { directoryStore } from "../../../testing/directory-store.ts";
 import { VolumeBackups, type VolumeBackupsOptions } from "./volume-backups.ts";
+import { PodPauses } from "../../runtime/pod-pauses.ts";
+import { Staging } from "./staging.ts";
 
 const NAME = "pvc-1";
 /** Generous, because restic's first run benchmarks the CPU to calibrate its key derivation. */
@@ -28,7 +30,7 @@ afterEach(() => {
 });
 
 /** Starts backups on a node that has one volume annotated with `task`. Returns the volume and its directory. */
-function start(node: string, task: string, inUse: Set<string> = new Set()): { path: string; volume: PersistentVolume } {
+function start(node: string, task: string): { path: string; volume: PersistentVolume } {
   const localPathRoot = join(work, node);
   const path = join(localPathRoot, NAME);
   mkdirSync(path, { recursive: true });
@@ -48,14 +50,16 @@ function start(node: string, task: string, inUse: Set<string> = new Set()): { pa
   const agent = new VolumeBackups({
     client: { resource: () => ({ patch }) },
     informer: {
+      hasSynced: true,
       list: () => [volume, { metadata: { name: "outer" }, spec: { hostPath: { path: join(work, "data") } } }],
       onChange: (listener: (change: object) => void) => {
         listener({ type: "added", object: volume });
         return () => {};
       },
     },
-    pods: { list: () => [] },
-    volumes: { pathsInUse: async () => inUse },
+    pods: { hasSynced: true, list: () => [], onChange: () => () => {} },
+    pauses: new PodPauses("/none", []),
+    staging: new Staging(join(work, "staging"), async () => ({ bytes: 0, inodes: 0 })),
     hooks: { around: (_: unknown, save: () => Promise<void>) => save() },
     settings: () => clusterSettings({ "backup.repository": work, "backup.schedule": "none" }),
     store: directoryStore(work),

@@ -1,5 +1,6 @@
-import { realpath } from "node:fs/promises";
-import { basename, dirname, join } from "node:path";
+import { existsSync } from "node:fs";
+import { type FileHandle, realpath } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import {
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
@@ -17,34 +18,48 @@ import {
   VOLUME_TASK,
   VOLUME_TASK_DONE,
   type VolumeSnapshot,
-  type VolumeTask,
   formatSnapshots,
+  hasBackups,
   hasHadData,
+  mayBackUp,
   savedFolderOf,
+  snapshotsOf,
 } from "@trireme/extensions";
-import { claimNamesOf } from "@trireme/scheduling";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf, makeLocalPath } from "../volumes/claims.ts";
-import type { SnapshotStore } from "../repositories/snapshot-store.ts";
+import type { SavedSnapshot, SnapshotStore } from "../repositories/snapshot-store.ts";
 import { openFolder, resolveFolder } from "../volumes/folders.ts";
-import { dueTask } from "./due-task.ts";
+import { dueTask, isRequested, isSavedBy } from "./due-task.ts";
 import type { BackupHooks } from "./hooks.ts";
+import type { PodPauses } from "../../runtime/pod-pauses.ts";
+import { groupOf, mounts, writersOf } from "./groups.ts";
+import { Instant } from "./instant.ts";
+import type { Staging } from "./staging.ts";
 
-/** Interval between checks for scheduled backups that are due. */
+/** Schedules are checked at each multiple of this on the wall clock, and so at the start of each minute. */
 const CHECK_MS = 30_000;
-/** Backoff after a failed task, per volume. */
+/** Backoff after a failed backup, per volume. */
 const RETRY_BACKOFF = { baseMs: 1_000, maxMs: 600_000 };
-/** Retry interval for a task that cannot start yet, and the number of attempts before a warning event is emitted. */
+/** A retry also waits this multiple of the failed backup's pause, so that retries pause a pod 2% of the time at most. */
+const RETRY_PER_PAUSE = 50;
+/** Retry interval for a backup that cannot start yet, and the number of attempts before it counts as failed. */
 const START_CHECK_MS = 1_000;
 const CHECKS_BEFORE_EVENT = 30;
 /** Maximum number of snapshots listed in a volume's annotation. Unlisted snapshots remain in the repository. */
-const MAX_LISTED = 20;
+const MAX_LISTED = 200;
+/** Concurrent backups of groups. Each runs one restic, and no project can occupy them all. */
+const MAX_RUNNING = { node: 4, namespace: 2 };
+const TIMEOUT_MS = 24 * 3600_000;
+/** Scheduled backups that keep succeeding have one event in this period. */
+const EVENT_MS = 3600_000;
 
 export interface VolumeBackupsOptions {
   readonly client: ApiClient;
-  readonly informer: Pick<Informer<PersistentVolume>, "get" | "list" | "onChange">;
+  readonly informer: Pick<Informer<PersistentVolume>, "hasSynced" | "list" | "onChange">;
   /** The pods that are bound to this node. */
-  readonly pods: Pick<Informer<Pod>, "list">;
+  readonly pods: Pick<Informer<Pod>, "hasSynced" | "list" | "onChange">;
+  readonly pauses: PodPauses;
+  readonly staging: Staging;
   readonly hooks: BackupHooks;
   readonly settings: () => ClusterSettings;
   readonly store: SnapshotStore;
@@ -56,90 +71,116 @@ export interface VolumeBackupsOptions {
   readonly log: Logger;
 }
 
-interface ClaimName {
-  readonly namespace: string;
-  readonly name: string;
-}
-
 interface Retry {
   readonly failures: number;
   /** Earliest time of the next attempt, on the monotonic clock. */
   readonly notBefore: number;
 }
 
-/** Backs up a node's local-path volumes and folders, one at a time. */
+/** Backs up a node's local-path volumes and folders, in groups that share an instant. */
 export class VolumeBackups {
   private readonly options: VolumeBackupsOptions;
   private readonly retries = new Map<string, Retry>();
   /** Volumes updated by this agent, cached until the informer observes the update. */
   private readonly written = new Map<string, PersistentVolume>();
-  private unsubscribe: (() => void) | undefined;
+  private readonly running = new Set<readonly PersistentVolume[]>();
+  private readonly stopping = new AbortController();
+  private readonly subscriptions: (() => void)[] = [];
   private cancel: (() => void) | undefined;
-  private isBusy = false;
-  private stopped = false;
+  private isSweeping = false;
 
   constructor(options: VolumeBackupsOptions) {
     this.options = options;
   }
 
   start(): void {
-    this.unsubscribe = this.options.informer.onChange(({ type, object, old }) => {
-      const { annotations, name } = object.metadata;
-      if (type === "deleted") this.written.delete(name);
-      // Reset the backoff when the task changes.
-      const isNew = annotations?.[VOLUME_TASK] !== old?.metadata.annotations?.[VOLUME_TASK];
-      if (isNew || type === "deleted") this.retries.delete(name);
-      this.wake(0);
-    });
+    const { informer, pauses, pods } = this.options;
+    pauses.thawAll();
+    this.subscriptions.push(
+      informer.onChange(({ type, object, old }) => {
+        const { annotations, name } = object.metadata;
+        if (type === "deleted") this.written.delete(name);
+        // A new request resets the backoff.
+        const task = annotations?.[VOLUME_TASK];
+        const isNew = task !== undefined && task !== old?.metadata.annotations?.[VOLUME_TASK];
+        if (isNew || type === "deleted") this.retries.delete(name);
+        this.wake(0);
+      }),
+      pods.onChange(({ type, object: { metadata } }) => {
+        if (type === "deleted" || metadata.deletionTimestamp !== undefined) pauses.interrupt(metadata.uid ?? "");
+      }),
+    );
+    this.wake(0);
   }
 
   stop(): void {
-    this.stopped = true;
-    this.unsubscribe?.();
+    this.stopping.abort();
+    for (const unsubscribe of this.subscriptions) unsubscribe();
     this.cancel?.();
   }
 
-  /** Whether a backup of the volume may be running. */
-  isSaving(_volume: string): boolean {
-    return this.isBusy;
+  /** Whether a backup of the volume is running. */
+  isSaving(volume: string): boolean {
+    return [...this.running].flat().some(({ metadata }) => metadata.name === volume);
   }
 
   private wake(delayMs: number): void {
     this.cancel?.();
-    if (this.stopped || this.isBusy) return;
-    this.cancel = this.options.clock.after(delayMs, () => void this.run());
+    if (!this.stopping.signal.aborted) this.cancel = this.options.clock.after(delayMs, () => this.run());
   }
 
-  private async run(): Promise<void> {
-    this.isBusy = true;
-    for (let next = this.next(); next !== undefined && !this.stopped; next = this.next()) {
-      await this.attempt(next.volume, next.task);
+  private run(): void {
+    const { clock, informer, localPathRoot, node, pods, settings } = this.options;
+    // Groups and writers are derived from the complete lists.
+    if (!informer.hasSynced || !pods.hasSynced) return this.wake(START_CHECK_MS);
+    const now = clock.monotonic();
+    const saved = informer
+      .list()
+      .map((cached) => this.newest(cached))
+      .filter((one) => isSavedBy(one, node) && (savedFolderOf(one) ?? localPathOf(one, localPathRoot, node)));
+    this.sweep(hasBackups(settings()) ? saved : []);
+    for (const volume of this.due(saved)) {
+      if (this.running.size >= MAX_RUNNING.node) break;
+      if ((this.retries.get(volume.metadata.name)?.notBefore ?? 0) > now) continue;
+      const group = groupOf(volume, saved, pods.list());
+      if (!this.mayStart(group)) continue;
+      this.running.add(group);
+      void this.attempt(group).finally(() => {
+        this.running.delete(group);
+        this.wake(0);
+      });
     }
-    this.isBusy = false;
-    const now = this.options.clock.monotonic();
-    const delays = [...this.retries.values()].map(({ notBefore }) => Math.max(0, notBefore - now));
-    this.wake(Math.min(CHECK_MS, ...delays));
+    const delays = [...this.retries.values()].map(({ notBefore }) => notBefore - now).filter((ms) => ms > 0);
+    this.wake(Math.min(CHECK_MS - (clock.now() % CHECK_MS), ...delays));
   }
 
-  /** Returns the next task. Explicit requests take priority over scheduled backups. */
-  private next(): { readonly volume: PersistentVolume; readonly task: VolumeTask } | undefined {
-    const { clock, informer, node, settings } = this.options;
-    const { "backup.repository": repository, "backup.schedule": text } = settings();
-    const parsed = repository === "" || text === "none" ? undefined : parseCronSchedule(text);
+  /** Returns the volumes whose backup is due: the requested ones, and then those with the oldest backups. */
+  private due(saved: readonly PersistentVolume[]): PersistentVolume[] {
+    const { clock, node, settings } = this.options;
+    const text = settings()["backup.schedule"];
+    const parsed = !hasBackups(settings()) || text === "none" ? undefined : parseCronSchedule(text);
     const schedule = typeof parsed === "string" ? undefined : parsed;
-    let scheduled: { volume: PersistentVolume; task: VolumeTask } | undefined;
-    for (const cached of informer.list()) {
-      const volume = this.newest(cached);
-      const task = dueTask(volume, node, schedule, clock.now());
-      if (task === undefined) {
-        this.retries.delete(volume.metadata.name);
-        continue;
-      }
-      if ((this.retries.get(volume.metadata.name)?.notBefore ?? 0) > clock.monotonic()) continue;
-      if (task.type !== "backup" || task.request !== "") return { volume, task };
-      scheduled ??= { volume, task };
-    }
-    return scheduled;
+    const rank = (volume: PersistentVolume): number => (isRequested(volume) ? -1 : (snapshotsOf(volume)[0]?.at ?? 0));
+    return saved.filter((one) => dueTask(one, node, schedule, clock.now())).toSorted((a, b) => rank(a) - rank(b));
+  }
+
+  private mayStart(group: readonly PersistentVolume[]): boolean {
+    const namespace = group[0]?.spec.claimRef?.namespace;
+    const own = [...this.running].filter(([first]) => first?.spec.claimRef?.namespace === namespace);
+    return (
+      own.length < MAX_RUNNING.namespace && group.every((one) => mayBackUp(one) && !this.isSaving(one.metadata.name))
+    );
+  }
+
+  /** Removes the staging copies of all other volumes. */
+  private sweep(saved: readonly PersistentVolume[]): void {
+    const { log, staging } = this.options;
+    if (this.isSweeping) return;
+    this.isSweeping = true;
+    void staging
+      .discard((name) => saved.some(({ metadata }) => metadata.name === name))
+      .catch((err: unknown) => log.warn("failed to remove staging copy", { err }))
+      .finally(() => (this.isSweeping = false));
   }
 
   private newest(cached: PersistentVolume): PersistentVolume {
@@ -150,76 +191,95 @@ export class VolumeBackups {
     return cached;
   }
 
-  private async attempt(volume: PersistentVolume, task: VolumeTask): Promise<void> {
-    const { clock, events, log } = this.options;
-    const { name } = volume.metadata;
-    const claim = claimOf(volume);
+  private async attempt(group: readonly PersistentVolume[]): Promise<void> {
+    const { clock, informer, pods, settings } = this.options;
+    const timeout = new AbortController();
+    const late = new TriremeError("InternalError", "the backup has not ended within a day");
+    const cancel = clock.after(TIMEOUT_MS, () => timeout.abort(late));
+    const instant = new Instant({
+      ...this.options,
+      writers: () => writersOf(group, informer.list(), pods.list()).map(({ metadata }) => metadata.uid ?? ""),
+      maxPauseMs: settings()["backup.max-pause-seconds"] * 1000,
+      isScheduled: !group.some(isRequested),
+      signal: AbortSignal.any([this.stopping.signal, timeout.signal]),
+    });
     try {
-      const message = await this.execute(volume);
-      this.retries.delete(name);
-      log.info("volume task completed", { volume: name, task: task.type });
-      events.normal(claim, "VolumeBackedUp", message);
-    } catch (thrown) {
-      const error = errorFrom(thrown);
-      const failures = (this.retries.get(name)?.failures ?? 0) + 1;
-      // Conflict: pods still use the volume. Forbidden: the apiserver has not observed the new volume yet and denies
-      // access to the backup credentials.
-      const isEarly = hasCode(error, "Conflict") || hasCode(error, "Forbidden");
-      const backoff = backoffDelay(RETRY_BACKOFF, failures - 1);
-      this.retries.set(name, { failures, notBefore: clock.monotonic() + (isEarly ? START_CHECK_MS : backoff) });
-      if (isEarly && failures !== CHECKS_BEFORE_EVENT) return;
-      log.warn("volume task failed", { volume: name, task: task.type, err: error });
-      events.warning(claim, "VolumeBackupFailed", error.message);
+      await this.save(group, instant);
+    } catch (error) {
+      if (!this.stopping.signal.aborted)
+        for (const volume of group) this.fail(volume, errorFrom(error), instant.pausedMs);
+    } finally {
+      cancel();
     }
   }
 
-  /** Runs a task and returns the message for its success event. */
-  private async execute(volume: PersistentVolume): Promise<string> {
-    const { localPathRoot, node, settings } = this.options;
-    const folder = savedFolderOf(volume);
-    const path = folder ?? localPathOf(volume, localPathRoot, node);
-    if (path === undefined) throw new TriremeError("Invalid", "only local-path volumes can be backed up");
-    if (folder === undefined) {
-      if (!hasHadData(volume)) await makeLocalPath(path);
-      await this.save(volume, path);
-    } else await this.saveFolder(volume, folder);
-    const snapshots = await this.options.store.list(volume);
-    await this.report(volume, snapshots);
-    return `saved the volume to ${settings()["backup.repository"]}: snapshot ${snapshots[0]?.id}`;
+  private async save(group: readonly PersistentVolume[], instant: Instant): Promise<void> {
+    const { events, hooks, pods, settings } = this.options;
+    if (!hasBackups(settings())) throw new TriremeError("Invalid", "the cluster setting backup.repository is not set");
+    const users = pods.list().filter((pod) => {
+      const isRunning = pod.status?.phase === "Running" && pod.metadata.deletionTimestamp === undefined;
+      return isRunning && group.some((volume) => mounts(pod, volume));
+    });
+    const warn = ({ message }: Error): void => events.warning(claimOf(group[0]!), "BackupHookFailed", message);
+    const handles: FileHandle[] = [];
+    const snapshots = new Map<PersistentVolume, SavedSnapshot>();
+    try {
+      for (const volume of group) {
+        const { path, handle } = await this.open(volume);
+        handles.push(handle);
+        await instant.add(volume, { path, descriptor: handle.fd });
+      }
+      await hooks.around(users, () => instant.capture(), warn);
+      for (const volume of group) snapshots.set(volume, await instant.upload(volume));
+    } finally {
+      await instant.close();
+      for (const handle of handles) await handle.close();
+    }
+    // The first volume is reported last, so that its request completes when the whole set is listed.
+    for (const [volume, snapshot] of [...snapshots].toReversed())
+      await this.succeed(volume, snapshot, instant.pausedMs);
   }
 
-  /** Saves the files that pods see. restic follows no link, so it would save only the link to a folder on another disk. */
-  private async saveFolder(volume: PersistentVolume, path: string): Promise<void> {
-    const { informer, settings } = this.options;
+  /** Opens the files that pods see, which may be behind an administrator's link. */
+  private async open(volume: PersistentVolume): Promise<{ path: string; handle: FileHandle }> {
+    const { informer, localPathRoot, node, settings } = this.options;
+    const path = savedFolderOf(volume) ?? localPathOf(volume, localPathRoot, node)!;
+    if (volume.spec.hostPath === undefined && !hasHadData(volume)) await makeLocalPath(path);
     const folder = await resolveFolder(path, informer.list());
-    const root = settings()["backup.repository"];
-    if (root.startsWith("/") && `${await realpath(root)}/`.startsWith(join(folder.path, "/"))) {
-      throw new TriremeError("Invalid", `${path} contains the backup repository; mount it with :ro`);
+    const own = { "the backup repository": settings()["backup.repository"], "the node's data": dirname(localPathRoot) };
+    for (const [what, dir] of Object.entries(own)) {
+      if (dir.startsWith("/") && existsSync(dir) && `${await realpath(dir)}/`.startsWith(join(folder.path, "/"))) {
+        throw new TriremeError("Invalid", `${path} contains ${what}; mount it with :ro`);
+      }
     }
     const handle = await openFolder(folder).catch((cause: unknown) => {
       throw hasCode(cause, "NotFound") ? new TriremeError("NotFound", `${path} does not exist`, { cause }) : cause;
     });
-    await this.save(volume, folder.path, handle.fd).finally(() => handle.close());
+    return { path: folder.path, handle };
   }
 
-  private async save(volume: PersistentVolume, path: string, descriptor?: number): Promise<void> {
-    const { events, pods } = this.options;
-    const { namespace, name } = claimNameOf(volume);
-    const save = async (): Promise<void> => {
-      const at = Math.floor(this.options.clock.now() / 1000) * 1000;
-      await this.options.store.save(
-        volume,
-        { parent: dirname(path), name: basename(path), descriptor },
-        { at, bytes: 0 },
-      );
-    };
-    const users = pods.list().filter((pod) => {
-      const isRunning = pod.status?.phase === "Running" && pod.metadata.deletionTimestamp === undefined;
-      return isRunning && pod.metadata.namespace === namespace && claimNamesOf(pod).includes(name);
-    });
-    await this.options.hooks.around(users, save, ({ message }) => {
-      events.warning(claimOf(volume), "BackupHookFailed", message);
-    });
+  private async succeed(volume: PersistentVolume, { id, at, places }: SavedSnapshot, pausedMs: number): Promise<void> {
+    const { events, log, store } = this.options;
+    const { name } = volume.metadata;
+    const isNews = isRequested(volume) || Math.floor(at / EVENT_MS) > (snapshotsOf(volume)[0]?.at ?? 0) / EVENT_MS;
+    await this.report(volume, await store.list(volume));
+    log.info("volume backed up", { volume: name, snapshot: id, pausedMs: Math.ceil(pausedMs) });
+    const message = `saved the volume to ${places.join(" and ")}, with a pause of ${Math.ceil(pausedMs)} ms: snapshot ${id}`;
+    if (this.retries.delete(name) || isNews) events.normal(claimOf(volume), "VolumeBackedUp", message);
+  }
+
+  private fail(volume: PersistentVolume, error: Error, pausedMs: number): void {
+    const { clock, events, log } = this.options;
+    const { name } = volume.metadata;
+    const failures = (this.retries.get(name)?.failures ?? 0) + 1;
+    // Conflict: a paused pod was deleted. Forbidden: the apiserver has not observed the new volume yet and denies
+    // access to the backup credentials.
+    const isEarly = (hasCode(error, "Conflict") || hasCode(error, "Forbidden")) && failures < CHECKS_BEFORE_EVENT;
+    const backoff = Math.max(backoffDelay(RETRY_BACKOFF, failures - 1), pausedMs * RETRY_PER_PAUSE);
+    this.retries.set(name, { failures, notBefore: clock.monotonic() + (isEarly ? START_CHECK_MS : backoff) });
+    if (isEarly) return;
+    log.warn("failed to back up volume", { volume: name, err: error });
+    events.warning(claimOf(volume), "VolumeBackupFailed", error.message);
   }
 
   /** Records the snapshots and marks the task as done. */
@@ -227,7 +287,7 @@ export class VolumeBackups {
     const { name, uid, annotations } = volume.metadata;
     const changes = {
       [SNAPSHOTS]: formatSnapshots(snapshots.slice(0, MAX_LISTED)),
-      [VOLUME_TASK_DONE]: annotations?.[VOLUME_TASK] ?? null,
+      ...(isRequested(volume) && { [VOLUME_TASK_DONE]: annotations?.[VOLUME_TASK] }),
     };
     const body = { metadata: { uid, annotations: changes } };
     try {
@@ -237,10 +297,6 @@ export class VolumeBackups {
       if (!hasCode(error, "NotFound")) throw error;
     }
   }
-}
-
-function claimNameOf({ spec: { claimRef } }: PersistentVolume): ClaimName {
-  return { namespace: claimRef?.namespace ?? "", name: claimRef?.name ?? "" };
 }
 
 /** Returns a stub of the volume's claim, for use as the `involvedObject` of events. */

@@ -1,0 +1,31 @@
+import type { PersistentVolume, Pod } from "@trireme/api";
+import { expect, it } from "vitest";
+import { groupOf, writersOf } from "./groups.ts";
+
+const volumes = Object.entries({ a: "/a", b: "/b", c: "/c", inner: "/a/x", other: "/ab" }).map(
+  ([name, path]): PersistentVolume => ({
+    metadata: { name },
+    spec: { hostPath: { path }, claimRef: { namespace: "ns", name } },
+  }),
+);
+const pod = (name: string, claims: string[], { readOnly = false, namespace = "ns" } = {}): Pod => ({
+  metadata: { name, namespace },
+  spec: {
+    containers: [{ name, volumeMounts: claims.map((claim) => ({ name: claim, mountPath: claim, readOnly })) }],
+    volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
+  },
+});
+const pods = [
+  pod("db", ["a", "b"]),
+  pod("worker", ["b", "c"]),
+  pod("reader", ["a"], { readOnly: true }),
+  pod("nested", ["inner"]),
+  pod("unrelated", ["other"]),
+  pod("stranger", ["a", "other"], { namespace: "else" }),
+];
+
+it("a group has the volumes that pods connect, and pauses only their writers", () => {
+  const group = groupOf(volumes[0]!, volumes, pods);
+  expect(group.map(({ metadata }) => metadata.name)).toEqual(["a", "b", "c"]);
+  expect(writersOf(group, volumes, pods).map(({ metadata }) => metadata.name)).toEqual(["db", "worker", "nested"]);
+});

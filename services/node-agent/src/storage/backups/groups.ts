@@ -1,0 +1,48 @@
+import { join } from "node:path";
+import type { PersistentVolume, Pod } from "@trireme/api";
+import { claimNameOf, claimNamesOf, writableVolumesOf } from "@trireme/scheduling";
+
+const pathOf = ({ spec }: PersistentVolume): string | undefined => spec.hostPath?.path ?? spec.local?.path;
+const isInside = (path: string | undefined, folder: string | undefined): boolean =>
+  path !== undefined && folder !== undefined && join(path, "/").startsWith(join(folder, "/"));
+const hasEnded = ({ status }: Pod): boolean => status?.phase === "Succeeded" || status?.phase === "Failed";
+
+export function mounts(pod: Pod, { spec: { claimRef } }: PersistentVolume): boolean {
+  return pod.metadata.namespace === claimRef?.namespace && claimNamesOf(pod).includes(claimRef?.name ?? "");
+}
+
+/** Returns the volumes of `saved` that are backed up with `first`: those that share a pod, directly or through others. */
+export function groupOf(
+  first: PersistentVolume,
+  saved: readonly PersistentVolume[],
+  pods: readonly Pod[],
+): PersistentVolume[] {
+  const group = new Set([first]);
+  for (const member of group) {
+    const users = pods.filter((pod) => !hasEnded(pod) && mounts(pod, member));
+    for (const other of saved) if (users.some((pod) => mounts(pod, other))) group.add(other);
+  }
+  return [...group];
+}
+
+/**
+ * Returns the pods that can write to the group, also through another volume of `all` whose folder overlaps. A pod's
+ * own hostPath counts only inside of a volume: a monitor that mounts the root is not paused for every backup.
+ */
+export function writersOf(
+  group: readonly PersistentVolume[],
+  all: readonly PersistentVolume[],
+  pods: readonly Pod[],
+): Pod[] {
+  const paths = group.map(pathOf);
+  const overlapping = all.filter((one) =>
+    paths.some((path) => isInside(path, pathOf(one)) || isInside(pathOf(one), path)),
+  );
+  const claims = new Set(overlapping.map(({ spec: { claimRef } }) => `${claimRef?.namespace}/${claimRef?.name}`));
+  const isWriter = (pod: Pod): boolean =>
+    writableVolumesOf(pod).some((volume) => {
+      if (volume.hostPath !== undefined) return paths.some((path) => isInside(volume.hostPath?.path, path));
+      return claims.has(`${pod.metadata.namespace}/${claimNameOf(pod, volume) ?? ""}`);
+    });
+  return pods.filter((pod) => !hasEnded(pod) && isWriter(pod));
+}

@@ -1,0 +1,63 @@
+import { closeSync, existsSync, mkdtempSync, openSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, it, onTestFinished } from "vitest";
+import { PodPauses } from "../../runtime/pod-pauses.ts";
+import type { SaveOptions } from "../repositories/snapshot-store.ts";
+import { Instant } from "./instant.ts";
+import { Staging } from "./staging.ts";
+
+function temporary(): string {
+  const dir = mkdtempSync(join(tmpdir(), "trireme-instant-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  return dir;
+}
+
+/** Captures a single file on a disk without room. `onSave` stands for the time in which restic runs. */
+async function capture(onSave: (path: string, options: SaveOptions) => void): Promise<void> {
+  const path = join(temporary(), "file");
+  const descriptor = openSync(path, "w");
+  const saved = { id: "", at: 0, places: ["here"], problem: undefined };
+  const instant = new Instant({
+    store: {
+      async save(_volume, _source, options) {
+        expect(options.isDraft).toBe(true);
+        onSave(path, options);
+        return saved;
+      },
+      publish: async () => expect.unreachable(),
+    },
+    staging: new Staging(temporary(), async () => ({ bytes: 2 ** 60, inodes: 0 })),
+    pauses: new PodPauses("/none", []),
+    writers: () => [],
+    maxPauseMs: 1000,
+    isScheduled: false,
+    signal: new AbortController().signal,
+  });
+  onTestFinished(() => instant.close().then(() => closeSync(descriptor)));
+  await instant.add({ metadata: { name: "v" }, spec: {} }, { path, descriptor });
+  await instant.capture();
+}
+
+it("an upload during which a file has changed is no backup", async () => {
+  await expect(capture((path) => writeFileSync(path, "x"))).rejects.toThrow("this node cannot pause");
+});
+
+it("a file that was written during the first upload has another ctime in the second", async () => {
+  const ctimes = new Set<number>();
+  await capture((path, { rereadsAll }) => {
+    if (rereadsAll) writeFileSync(path, "x");
+    ctimes.add(statSync(path).ctimeMs);
+  });
+  expect(ctimes.size).toBe(2);
+});
+
+it("a copy is not discarded while it is uploaded", async () => {
+  const staging = new Staging(temporary(), async () => ({ bytes: 0, inodes: 0 }));
+  const dir = (await staging.acquire("v"))!;
+  await staging.discard(() => false);
+  expect(existsSync(dir)).toBe(true);
+  staging.release("v");
+  await staging.discard(() => false);
+  expect(existsSync(dir)).toBe(false);
+});
