@@ -123,6 +123,7 @@ export class Agent {
       permit,
       discardVolumes: async (isEnough) => {
         await this.staging.discard(isEnough);
+        if (!(await isEnough())) await this.repositories.store.discardCaches();
         await this.reclaimer?.discardKept(isEnough);
         await this.replacer?.discardKept(isEnough);
       },

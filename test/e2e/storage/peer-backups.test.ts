@@ -8,7 +8,17 @@ import { join } from "node:path";
 import { internalIpv4 } from "@trireme/api";
 import { REPOSITORIES_PATH, REPOSITORY_PASSWORD_PATH, RESTORED_FROM } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { CLUSTER, ensureCluster, getJson, kubectl, leaveNamespace, tri, triOk, tryKubectl } from "../cluster.ts";
+import {
+  CLUSTER,
+  cachedStatus,
+  ensureCluster,
+  getJson,
+  kubectl,
+  leaveNamespace,
+  tri,
+  triOk,
+  tryKubectl,
+} from "../cluster.ts";
 import { eventually } from "../process.ts";
 
 const NS = "peer-backups";
@@ -54,7 +64,7 @@ it("enable without an argument copies the volume once, to one other node", async
 
 it("only the volume's node gets the password and the files", async () => {
   const agent = `https://${internalIpv4(await getJson("node", holder))}:10250`;
-  const server = `https://${(await getJson("endpointslice", "kubernetes", "-n", "default")).endpoints[0].addresses[0]}:6443`;
+  const server = `https://${(await cachedStatus()).servers[0]!.address}:6443`;
   const status = (node: string, url: string): Promise<string> => {
     const identity = ["--cert", `${HOSTS}/${node}/pki/node.crt`, "--key", `${HOSTS}/${node}/pki/node.key`];
     return triOk(

@@ -3,7 +3,7 @@ import { type ClusterSettings, clusterSettings } from "../settings/settings.ts";
 import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
 import { hasBackups } from "./repositories.ts";
 import { snapshotsOf } from "./snapshots.ts";
-import { CLUSTER_SAVED, savedFolderOf } from "./volume-task.ts";
+import { BACKUP_PROBLEM, CLUSTER_SAVED, savedFolderOf } from "./volume-task.ts";
 
 /** A scheduled backup may take one period of its schedule, within these limits, before it is late. */
 const MIN_GRACE_MS = 5 * 60_000;
@@ -43,13 +43,18 @@ export function backupNotice(
 ): BackupNotice | undefined {
   const inUse = volumes.filter((volume) => volume.status?.phase === "Bound" && isBackedUpKind(volume));
   const { none = [], late = [] } = Object.groupBy(inUse, (volume) => backupVerdict(volume, settings, now));
-  const first = (late[0] ?? none[0])?.spec.claimRef;
+  const partial = inUse.filter(({ metadata }) => metadata.annotations?.[BACKUP_PROBLEM] !== undefined);
+  const first = (late[0] ?? none[0] ?? partial[0])?.spec.claimRef;
   if (first === undefined) return undefined;
   const withAge = (volume: PersistentVolume): string =>
     `${claimKeyOf(volume)} (${humanDuration(now - snapshotsOf(volume)[0]!.at)} old)`;
   const isEnabled = hasBackups(settings);
   return {
-    message: [...clause(late.map(withAge), "a late backup"), ...clause(none.map(claimKeyOf), "no backup")].join("; "),
+    message: [
+      ...clause(late.map(withAge), "a late backup"),
+      ...clause(none.map(claimKeyOf), "no backup"),
+      ...clause(partial.map(claimKeyOf), "only one of two copies"),
+    ].join("; "),
     command: isEnabled ? `tri volume backup ${first.name} -n ${first.namespace}` : "tri backup enable",
   };
 }

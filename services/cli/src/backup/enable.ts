@@ -111,8 +111,12 @@ export async function backUpVolumes(client: ApiClient, progress: Progress): Prom
     const backUp = (): Promise<void> =>
       requestVolumeTask(client, namespace, name, { [BACKUP_REQUEST]: new Date().toISOString() }, () => {});
     try {
-      // The first attempt may reach the node before the new settings do.
-      await progress.step(`back up ${namespace}/${name}`, () => backUp().catch(backUp));
+      // The first attempt may reach the node before the new settings do. One that has made a snapshot is final.
+      await progress.step(`back up ${namespace}/${name}`, () =>
+        backUp().catch((error: Error) =>
+          error.message.includes("VolumeCopyFailed") ? Promise.reject(error) : backUp(),
+        ),
+      );
       printLine(`backup of volume ${namespace}/${name}`);
     } catch (thrown) {
       problems.push({ id: "backup-failed", place: `${namespace}/${name}`, message: errorFrom(thrown).message });

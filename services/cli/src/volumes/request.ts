@@ -49,7 +49,10 @@ export async function requestVolumeTask(
       if (before.has(line)) continue;
       before.add(line);
       const message = `${event.reason}: ${event.message}`;
-      if (FAILURES.includes(event.reason ?? "") && (await withdraw(claims, now))) {
+      if (
+        event.reason === "VolumeCopyFailed" ||
+        (FAILURES.includes(event.reason ?? "") && (await withdraw(claims, now)))
+      ) {
         // A user who cannot read the settings gets the reason from the node.
         if (message.includes("backup.repository is not set")) throw backupsDisabled();
         throw cliError("backup-failed", printable(message), { place: `persistentvolumeclaim/${name}` });

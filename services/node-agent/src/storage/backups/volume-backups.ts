@@ -1,5 +1,4 @@
-import { existsSync } from "node:fs";
-import { type FileHandle, realpath } from "node:fs/promises";
+import type { FileHandle } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import {
   PERSISTENTVOLUMECLAIMS,
@@ -13,6 +12,7 @@ import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode } from "@tri
 import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import {
+  BACKUP_PROBLEM,
   type ClusterSettings,
   SNAPSHOTS,
   VOLUME_TASK,
@@ -25,6 +25,7 @@ import {
   savedFolderOf,
   snapshotsOf,
 } from "@trireme/extensions";
+import { runTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf, makeLocalPath } from "../volumes/claims.ts";
 import type { SavedSnapshot, SnapshotStore } from "../repositories/snapshot-store.ts";
@@ -248,7 +249,10 @@ export class VolumeBackups {
     const folder = await resolveFolder(path, informer.list());
     const own = { "the backup repository": settings()["backup.repository"], "the node's data": dirname(localPathRoot) };
     for (const [what, dir] of Object.entries(own)) {
-      if (dir.startsWith("/") && existsSync(dir) && `${await realpath(dir)}/`.startsWith(join(folder.path, "/"))) {
+      if (volume.spec.hostPath === undefined || !dir.startsWith("/")) continue;
+      // In a process, since a dead network file system blocks its caller. The upload reports that failure.
+      const real = await runTool("realpath", ["-m", dir]).catch(() => dir);
+      if (`${real.trimEnd()}/`.startsWith(join(folder.path, "/"))) {
         throw new TriremeError("Invalid", `${path} contains ${what}; mount it with :ro`);
       }
     }
@@ -258,14 +262,23 @@ export class VolumeBackups {
     return { path: folder.path, handle };
   }
 
-  private async succeed(volume: PersistentVolume, { id, at, places }: SavedSnapshot, pausedMs: number): Promise<void> {
+  private async succeed(volume: PersistentVolume, saved: SavedSnapshot, pausedMs: number): Promise<void> {
+    const { id, at, places, problem } = saved;
     const { events, log, store } = this.options;
     const { name } = volume.metadata;
     const isNews = isRequested(volume) || Math.floor(at / EVENT_MS) > (snapshotsOf(volume)[0]?.at ?? 0) / EVENT_MS;
-    await this.report(volume, await store.list(volume));
+    // The snapshot is recorded even if the listing fails or lacks it. Otherwise the backup would be repeated.
+    const listed = await store.list(volume).catch((err: unknown) => {
+      log.warn("failed to list snapshots", { volume: name, err });
+      return snapshotsOf(volume);
+    });
+    await this.report(volume, [saved, ...listed.filter((other) => other.id !== id)], problem);
     log.info("volume backed up", { volume: name, snapshot: id, pausedMs: Math.ceil(pausedMs) });
     const message = `saved the volume to ${places.join(" and ")}, with a pause of ${Math.ceil(pausedMs)} ms: snapshot ${id}`;
-    if (this.retries.delete(name) || isNews) events.normal(claimOf(volume), "VolumeBackedUp", message);
+    const hadFailed = this.retries.delete(name);
+    if (problem !== undefined)
+      events.warning(claimOf(volume), "VolumeCopyFailed", `${message}. The second copy failed: ${problem}`);
+    else if (hadFailed || isNews) events.normal(claimOf(volume), "VolumeBackedUp", message);
   }
 
   private fail(volume: PersistentVolume, error: Error, pausedMs: number): void {
@@ -283,10 +296,15 @@ export class VolumeBackups {
   }
 
   /** Records the snapshots and marks the task as done. */
-  private async report(volume: PersistentVolume, snapshots: readonly VolumeSnapshot[]): Promise<void> {
+  private async report(
+    volume: PersistentVolume,
+    snapshots: readonly VolumeSnapshot[],
+    problem?: string,
+  ): Promise<void> {
     const { name, uid, annotations } = volume.metadata;
     const changes = {
       [SNAPSHOTS]: formatSnapshots(snapshots.slice(0, MAX_LISTED)),
+      [BACKUP_PROBLEM]: problem ?? null,
       ...(isRequested(volume) && { [VOLUME_TASK_DONE]: annotations?.[VOLUME_TASK] }),
     };
     const body = { metadata: { uid, annotations: changes } };
