@@ -8,7 +8,9 @@ import { type Guard, PLACES, type Place } from "./list.ts";
 
 /** The links to the workspaces are relative, so their copies lead to the copied sources. */
 const COPIED = new Set(["deploy", "libs", "services", "test", "node_modules/@trireme"]);
-const TIMEOUT_MS = 120_000;
+const TIMEOUT_MS = 300_000;
+/** Failures that an invalid replacement or a busy machine causes. */
+const NO_PROOF = /^(?:ReferenceError|SyntaxError|Error: (?:Test|Hook) timed out)/;
 
 const words = process.argv.slice(2);
 const selected = PLACES.flatMap((place) => place.guards.map((guard) => ({ ...place, ...guard }))).filter(
@@ -16,6 +18,7 @@ const selected = PLACES.flatMap((place) => place.guards.map((guard) => ({ ...pla
 );
 
 const copy = mkdtempSync(join(tmpdir(), "guards-"));
+for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
 process.once("exit", () => rmSync(copy, { recursive: true }));
 mkdirSync(join(copy, "node_modules"));
 const modules = readdirSync(join(ROOT, "node_modules")).map((name) => `node_modules/${name}`);
@@ -35,7 +38,7 @@ const vitest = await createVitest({
   setupFiles: ["test/property-seed.ts"],
   testTimeout: TIMEOUT_MS,
   hookTimeout: TIMEOUT_MS,
-  expect: { poll: { timeout: TIMEOUT_MS / 4 } },
+  expect: { poll: { timeout: 30_000 } },
   experimental: { viteModuleRunner: false, nodeLoader: false },
 });
 await vitest.standalone();
@@ -57,7 +60,7 @@ async function findGap({ file, test, it, code, without }: Place & Guard): Promis
   const errors = (await runTests(test, [it])).flatMap((one) => one.result().errors ?? []);
   writeFileSync(path, parts.join(code));
   if (errors.length === 0) return "no test fails without the guard";
-  return errors.find(({ name }) => name === "ReferenceError" || name === "SyntaxError")?.message;
+  return errors.map(({ name, message }) => `${name}: ${message.split("\n")[0]}`).find((one) => NO_PROOF.test(one));
 }
 
 let isGood = selected.length > 0;

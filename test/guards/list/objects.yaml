@@ -8,6 +8,9 @@
     - it: just become Retain
       code: "preconditions: { uid, resourceVersion }"
       without: "preconditions: { uid }"
+    - it: still terminates
+      code: metadata.deletionGracePeriodSeconds === 0
+      without: "true"
     - it: whose pod is not cached
       code: items.some((pod) => isUser(pod, claim))
       without: "false"

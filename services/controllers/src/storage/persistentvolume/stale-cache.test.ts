@@ -55,13 +55,16 @@ it("keeps a volume whose policy has just become Retain", async () => {
   expect(cluster.list("persistentvolumes")).toHaveLength(1);
 });
 
-it("protects a claim whose pod is not cached yet", async () => {
+it("protects a claim whose pod is not cached yet, and still terminates", async () => {
   const { cluster, claims, put } = world();
-  put(PERSISTENTVOLUMECLAIMS, { metadata: { ...CLAIM, deletionTimestamp, finalizers: [CLAIM_PROTECTION] }, spec: {} });
+  const ownerReferences = [{ kind: "Pod", uid: "data", controller: true }];
+  const metadata = { ...CLAIM, deletionTimestamp, finalizers: [CLAIM_PROTECTION], ownerReferences };
+  put(PERSISTENTVOLUMECLAIMS, { metadata, spec: {} });
   cluster.deliver();
   for (const name of ["data", "other"]) {
     const volumes = [{ name, persistentVolumeClaim: { claimName: name } }];
-    put(PODS, { metadata: { namespace: "shop", name }, spec: { nodeName: "n1", volumes } });
+    const terminating = { namespace: "shop", name, uid: name, deletionTimestamp, deletionGracePeriodSeconds: 30 };
+    put(PODS, { metadata: terminating, spec: { nodeName: "n1", volumes } });
   }
   await claims.reconcile("shop/data");
   expect(cluster.requests).toEqual([]);
