@@ -85,8 +85,10 @@ const agentOf = ({ pids }: NodeStatus): Promise<number> => childOf(pids.supervis
 const FAULTS = {
   client: (_: NodeStatus, client: ChildProcess) => client.kill("SIGKILL"),
   agent: async (node: NodeStatus) => process.kill(await agentOf(node), "SIGKILL"),
-  restic: async (node: NodeStatus) =>
-    process.kill(await childOf(await agentOf(node), "bin/restic (snapshots|backup|restore)"), "SIGKILL"),
+  async restic(node: NodeStatus, _: ChildProcess, phase: string) {
+    const pattern = `bin/restic (${phase === "Checking" ? "snapshots" : "backup|restore"})`;
+    process.kill(await childOf(await agentOf(node), pattern), "SIGKILL");
+  },
   disk: () => Promise.all(nodes.map((node) => onNode(node, '! cat /dev/zero >"$0/filler"'))),
 };
 
@@ -155,7 +157,7 @@ it.each([
   ...at("import", "disk", "Receiving Preparing Stopping Switching"),
   ...at("move", "client", "Checking", "Done"),
   ...at("move", "agent", "each"),
-  ...at("move", "restic", "Sending Preparing SendingChanges Confirming"),
+  ...at("move", "restic", "Sending Preparing SendingChanges Confirming", "Failed"),
   ...at("move", "disk", "Sending Preparing SendingChanges Confirming Switching"),
 ])("%s: the %s fails at %s", async (verb, fault, phase, end) => {
   const before = await readyPod();
@@ -182,6 +184,7 @@ it.each([
     await FAULTS[fault](
       nodes.find(({ name }) => name === state[phaseRule(state.phase).actor ?? "node"])!,
       client,
+      phase,
     );
     // Spares the two minutes after which the pod of a killed client exits.
     if (fault === "client" && phase === "Receiving") await kubectl("delete", "pod", "tri-import-data-db-0", "-n", NS);

@@ -6,8 +6,8 @@
       code: this.replacement.ifEmpty &&
       without: false &&
     - it: half of an upload
-      code: '!entries.includes("complete") ||'
-      without: ""
+      code: '!(await find(join(upload, "complete")))'
+      without: "false"
     - it: a request that ran before
       code: await find(join(workspace, OLD))
       without: "false"

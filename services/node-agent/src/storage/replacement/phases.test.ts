@@ -138,6 +138,13 @@ it.each(BEFORE_SWITCH)("does not repeat a request that ran before: %s", async (p
   expect(dataOf("root/_replaced")).toBe("old");
 });
 
+it.each(["upload/data", "unchecked", "new"])("completes an import whose data a crash has left in %s", async (path) => {
+  await run(["Checking"], { source: "upload" });
+  sh(`cd root/_replaced/pv/r; touch upload/complete; mkdir ${path}; echo new >${path}/after`);
+  await run(ALL.slice(1), { source: "upload" });
+  expect(dataOf()).toBe("new");
+});
+
 it("uses nothing of an interrupted download", async () => {
   const whole = content;
   content = "mkdir data; echo half >data/part; false";

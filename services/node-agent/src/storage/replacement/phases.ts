@@ -20,7 +20,7 @@ import { mountsBelow, removeTree } from "../volumes/mounts.ts";
 import { limitSize } from "../volumes/quotas.ts";
 import { type NodeFolders, setAside } from "./kept-folders.ts";
 import { type Switch, checkSwitch, createWorkspace, prepareSwitch, stepSwitch } from "./switch.ts";
-import { NEW, OLD, accept, entriesOf, find, flush, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
+import { NEW, OLD, accept, find, flush, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
 
 export interface PhaseOptions extends NodeFolders {
   readonly informer: Pick<Informer<PersistentVolume>, "list">;
@@ -198,8 +198,7 @@ export class Phase {
     if (source === "snapshot") await this.fill(member);
     if (source === "upload" && !(await find(fresh))) {
       const upload = join(workspace, UPLOAD);
-      const entries = await entriesOf(upload);
-      if (!entries.includes("complete") || !entries.includes("data")) throw invalid("the upload is incomplete");
+      if (!(await find(join(upload, "complete")))) throw invalid("the upload is incomplete");
       await accept(workspace, join(upload, "data"));
     }
     const bytes = await checkSwitch(member, volume.spec.hostPath !== undefined);

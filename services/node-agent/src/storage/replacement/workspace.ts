@@ -57,8 +57,8 @@ export const scratchIn = (workspace: string): Promise<string> => mkdtemp(join(wo
 
 /** Makes a file or folder the new data. It is untrusted: a link would expose any path of the node to pods. */
 export async function accept(workspace: string, path: string): Promise<void> {
-  const unchecked = join(await scratchIn(workspace), "data");
-  await rename(path, unchecked);
+  const unchecked = join(workspace, "unchecked");
+  if ((await find(unchecked)) === undefined) await rename(path, unchecked);
   const found = await lstat(unchecked);
   if (!found.isDirectory() && !found.isFile()) throw new TriremeError("Invalid", "the source is not a volume's data");
   await flush(workspace);
