@@ -279,7 +279,10 @@ export class Agent {
       store,
       isSaving: (volume) => backups.isSaving(volume),
       hasBackups: () => hasBackups(kubelet.settings.current),
-      hasRoom: fits,
+      hasRoom: async (path, bytes) => {
+        await this.staging.discard(() => fits(path, bytes));
+        return fits(path, bytes);
+      },
       onSetAside: ({ metadata, spec: { claimRef } }, path) => {
         log.warn("volume data set aside", { volume: metadata.name, path });
         const subject = `volume ${claimRef?.namespace}/${claimRef?.name} is on another node now`;

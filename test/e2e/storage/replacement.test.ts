@@ -148,18 +148,19 @@ const at = (verb: Case[0], fault: Case[1], phases: string, end?: string): Case[]
 
 it.each([
   ...at("restore", "client", "Checking", "Done"),
-  ...at("restore", "agent", "each"),
+  ...at("restore", "agent", "Checking Preparing Stopping Confirming Switching"),
   ...at("restore", "restic", "Checking Preparing", "Failed"),
   ...at("restore", "disk", "Checking Preparing Stopping Confirming Switching"),
   ...at("import", "client", "Receiving", "Failed"),
   ...at("import", "client", "Preparing", "Done"),
-  ...at("import", "agent", "each"),
+  ...at("import", "agent", "Receiving Preparing Switching"),
   ...at("import", "disk", "Receiving Preparing Stopping Switching"),
   ...at("move", "client", "Checking", "Done"),
-  ...at("move", "agent", "each"),
+  ...at("move", "agent", "Sending Preparing SendingChanges Confirming Switching"),
   ...at("move", "restic", "Sending Preparing SendingChanges Confirming", "Failed"),
   ...at("move", "disk", "Sending Preparing SendingChanges Confirming Switching"),
 ])("%s: the %s fails at %s", async (verb, fault, phase, end) => {
+  await kubectl("wait", "--for=condition=Ready", "nodes", "--all", "--timeout=55s");
   const before = await readyPod();
   const old = `old${generation++}`;
   await inPod(fill(old));
@@ -180,7 +181,7 @@ it.each([
     closed = once(client, "close");
   };
   const phases = await watch(begin, async (state) => {
-    if (phase !== "each" && phase !== state.phase) return;
+    if (phase !== state.phase) return;
     await FAULTS[fault](
       nodes.find(({ name }) => name === state[phaseRule(state.phase).actor ?? "node"])!,
       client,
@@ -192,7 +193,7 @@ it.each([
   await closed;
 
   const isDone = phases.at(-1) === "Done";
-  expect(phases).toContain(phase === "each" ? "Switching" : phase);
+  expect(phases).toContain(phase);
   expect(phases.at(-1)).toMatch(new RegExp(end!));
   if (fault !== "client") expect(client.exitCode).toBe(isDone ? 0 : 1);
   const after = await readyPod();

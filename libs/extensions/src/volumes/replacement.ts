@@ -77,6 +77,8 @@ export interface Replacement extends Pick<ReplaceRequest, "id" | "source" | "ref
   readonly phase: ReplacementPhase;
   /** The start of the phase, in milliseconds since the epoch. */
   readonly since: number;
+  /** The resourceVersion of the claim when the request was accepted. */
+  readonly revision: number;
   /** The last request that switched, and the node that keeps the folders from before it. */
   readonly kept?: { readonly id: string; readonly node: string } | undefined;
   /** Whether an earlier switch was abandoned. The volume is blocked until another one completes. */

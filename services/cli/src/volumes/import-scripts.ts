@@ -6,8 +6,11 @@ import { Readable } from "node:stream";
 import { IMPORT_STAGING as STAGING } from "@trireme/extensions";
 import { type Entries, type Entry, MAX_HEADER_ID, encode } from "./entries.ts";
 
-/** Extracts the result of {@link stagedArchive} from stdin into the new folder that the agent has mounted. */
-export const UPLOAD = `tar -xf - --numeric-owner
+/**
+ * Extracts the result of {@link stagedArchive} from stdin into the new folder that the agent has mounted. A failure
+ * ends the pod, because an exec with unread input does not return before that.
+ */
+export const UPLOAD = `tar -xf - --numeric-owner || { kill 1; exit 1; }
 [ -e complete ]
 cd data
 for script in ../attributes-*; do . "$script"; done`;

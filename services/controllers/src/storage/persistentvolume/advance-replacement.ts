@@ -24,6 +24,8 @@ const PHASE_TIMEOUT_MS = 12 * 3600_000;
 const STOP_TIMEOUT_MS = 15 * 60_000;
 /** Covers the rounding of a pod's creation time, and the difference between the clocks of the servers. */
 const CLOCK_MARGIN_MS = 2000;
+/** Restoring the cluster's state raises the revision by this much. */
+const RESTORE_REVISION_BUMP = 1_000_000_000;
 
 const isSame = (a: Replacement | undefined, b: Replacement): boolean => a?.id === b.id && a.volumes[0] === b.volumes[0];
 const failed = (current: Replacement, message: string): Replacement => ({ ...current, phase: "Failed", message });
@@ -83,6 +85,8 @@ function nextPhase(
     return isAwaited || isAvailable(observed, node) ? undefined : failed(current, `node "${node}" is not available`);
   }
   if (request === undefined) return failed(current, "the request was withdrawn");
+  if (Number(members[0]!.metadata.resourceVersion) - current.revision >= RESTORE_REVISION_BUMP)
+    return failed(current, "the request is from before the restore of the cluster");
   const problem = nodeProblem(observed, current) ?? podProblem(observed, members);
   if (problem !== undefined) return failed(current, problem);
   if ((observed.now ?? 0) - since > (phase === "Stopping" ? STOP_TIMEOUT_MS : PHASE_TIMEOUT_MS))

@@ -178,6 +178,10 @@ describe("a replacement", () => {
     ["no controller would restart", ({ pods }) => Object.assign(pods[0]!.metadata, { ownerReferences: [] })],
     ["cordoned", ({ nodes }) => nodes.set("n1", { ...nodeNamed("n1"), spec: { unschedulable: true } })],
     ["node selector", ({ pods }) => Object.assign(pods[0]!.spec, { nodeSelector: { disk: "ssd" } })],
+    [
+      "before the restore of the cluster",
+      ({ volumes }) => Object.assign(volumes["a"]!.metadata, { resourceVersion: "1000000007" }),
+    ],
     ["claim b has no volume", ({ volumes }) => Object.assign(volumes["b"]!.spec.claimRef!, { uid: "foreign" })],
   ])("is refused: %s", (reason, change) => {
     const world = new World().request({});

@@ -54,6 +54,7 @@ export function startReplacement(
     ...{ id, source, ref, node, from, ifEmpty: request.ifEmpty === true || undefined },
     volumes: members.map(({ metadata }) => metadata.name),
     phase: "Checking",
+    revision: Number(observed.claim.metadata.resourceVersion ?? 0),
     since: observed.now ?? 0,
   };
   const problem =

@@ -145,6 +145,12 @@ it.each(["upload/data", "unchecked", "new"])("completes an import whose data a c
   expect(dataOf()).toBe("new");
 });
 
+it("takes an older snapshot in place of an unreachable one only if it is named", async () => {
+  Object.assign(volumes[0]!.metadata, { annotations: { "backup.trireme.dev/snapshots": "t@2026-01-01T00:00:00Z" } });
+  await expect(run(["Checking"])).rejects.toThrow("--snapshot s");
+  await run(["Checking"], { ref: "s" });
+});
+
 it("uses nothing of an interrupted download", async () => {
   const whole = content;
   content = "mkdir data; echo half >data/part; false";

@@ -11,6 +11,7 @@ import {
   hasHadData,
   isPinnedElsewhere,
   snapshotSet,
+  snapshotsOf,
 } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { type RestoreOptions, type SnapshotStore, grantAdvice } from "../repositories/snapshot-store.ts";
@@ -126,6 +127,13 @@ export class Phase {
         lists.length > 1
           ? `${subject} have no snapshot${which} of one instant`
           : `${subject} has no snapshot${which}${advice}`,
+      );
+    }
+    const [newest] = snapshotSet(this.volumes.map(snapshotsOf)) ?? [];
+    if (ref === undefined && newest !== undefined && newest.at > snapshots[0]!.at) {
+      const older = `the one of ${formatTime(snapshots[0]!.at)} with \`tri volume restore\` and --snapshot ${snapshots[0]!.id}`;
+      throw invalid(
+        `the newest snapshot ${newest.id} cannot be read: start the node that holds it, or accept ${older}`,
       );
     }
     const ids = snapshots.map((one) => one.id).join(", ");
