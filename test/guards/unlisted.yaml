@@ -1,24 +1,31 @@
 Temporary files, locks and markers of its own:
   - libs/machine/src/processes/{containerd-drop-ins,process-id}.ts
+  - libs/machine/src/{cgroups,holder,unchanged-files}.ts
   - libs/telemetry/src/profiling.ts
   - libs/testkit/src/*.ts
   - services/cli/src/cluster/{actions,release,ssh}.ts
   - services/cli/src/{doctor/facts,images/sources,watch/gate}.ts
-  - services/cli/src/local/{keeper,network/uplink}.ts
+  - services/cli/src/local/{keeper,network/uplink,runtime-leftovers,shared-folders}.ts
+  - services/cli/src/backup/{store-files,to-repository,unpack}.ts
+  - services/cli/src/commands/data/{backup,restore}.ts
+  - services/cli/src/{machine/install-release,machine/shutdown,recovery/save-state,stack/build}.ts
+  - services/node-agent/src/storage/{repositories/snapshot-store,volumes/claim-links}.ts
   - services/node-agent/src/node/fencing/watchdog.ts
   - services/state-store/src/wal/reserve.ts
 
 Configuration, caches and credentials that are generated again:
   - libs/machine/src/{firewall/firewalld,join/change-address}.ts
+  - services/apiserver/src/backups/pruner.ts
   - services/balancer/src/node-ports.ts
   - services/cli/src/local/{docker-credentials,identities,image-store}.ts
+  - services/cli/src/{machine/install,machine/prepare,setup/build,setup/install}.ts
   - services/cli/src/uninstall/{machine,network}.ts
   - services/node-agent/src/pods/{images/registry-config,manifest-store}.ts
   - services/node-agent/src/storage/volumes/atomic-files.ts
   - services/node-agent/src/traffic/**/*.ts
 
 Logs, events and histories, which expire by design:
-  - services/apiserver/src/{audit/log-files,history/archive,history/segments,relay/event-expiry}.ts
+  - services/apiserver/src/{audit/log-files,history/archive,history/recorder,history/segments,relay/event-expiry}.ts
   - services/cli/src/stack/{prune,releases/history,releases/pins}.ts
   - services/node-agent/src/pods/records/{pod-archive,usage-recorder}.ts
   - services/node-agent/src/runtime/logs/{log-files,rotation}.ts
@@ -30,6 +37,7 @@ Pods with their temporary volumes, and other objects without data:
   - services/apiserver/src/bootstrap/*.ts
   - services/apiserver/src/trust/{certificates/request-signer,join/server-list}.ts
   - services/cli/src/{access/tokens,commands/deploy/run,users/accounts,volumes/copy-pod}.ts
+  - services/cli/src/{access/remove,recovery/cluster,stack/release}.ts
   - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
   - services/controllers/src/network/**/*.ts
   - services/controllers/src/workloads/{cronjob/controller,deployment/controller,pod-controller,revisions}.ts
@@ -41,6 +49,11 @@ Carries out the decision of a listed file, or of a client:
   - services/apiserver/src/{grpc/manifest-service,http/resource-handler,memory-api}.ts
   - services/cli/src/{docker/driver,volumes/docker}.ts
   - services/ui/src/pages/deploy/run.ts
+
+Has a guard without a unit test:
+  - libs/machine/src/restic.ts # the check before a prune; test/integration/repositories.test.ts covers it
+  - services/cli/src/commands/machines/recover.ts # the confirmation
+  - services/ui/src/pages/resources/object.tsx # the confirmation
 
 Deletes nothing real:
   - services/apiserver/src/web/web-interface.ts

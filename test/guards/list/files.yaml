@@ -153,3 +153,43 @@
     - it: lets adjacent phases accept
       code: rotation.phase !== "trust"
       without: "true"
+
+- file: services/cli/src/backup/create.ts
+  destroys: an earlier backup
+  test: services/cli/src/backup/overwrites.test.ts
+  guards:
+    - it: a backup over no file
+      code: existsSync(file)
+      without: "false"
+
+- file: services/cli/src/backup/recovery-files.ts
+  destroys: the recovery key
+  test: services/cli/src/backup/overwrites.test.ts
+  guards:
+    - it: cannot be shown
+      code: await deliver(key);
+      without: ""
+
+- file: services/cli/src/backup/recover.ts
+  destroys: a server's store
+  test: services/cli/src/backup/overwrites.test.ts
+  guards:
+    - it: before its commit point
+      code: 'has("store/wal") || '
+      without: ""
+
+- file: services/cli/src/backup/recover.ts
+  destroys: the writes that only other servers have
+  test: services/cli/src/backup/recover.test.ts
+  guards:
+    - it: the others have a leader
+      code: working !== undefined
+      without: "false"
+
+- file: services/node-agent/src/storage/replacement/workspace.ts
+  destroys: the data that is kept for an undo
+  test: services/node-agent/src/storage/replacement/phases.test.ts
+  guards:
+    - it: the two newest folders for a day
+      code: if (keepsOld) return;
+      without: ""

@@ -211,3 +211,11 @@
     - it: without its last entry
       code: " && [ -e ${STAGING}/new/complete ]"
       without: ""
+
+- file: services/cli/src/commands/change/volume.ts
+  destroys: the files of a volume, by a restore
+  test: test/guards/commands.test.ts
+  guards:
+    - it: restore needs a confirmation
+      code: "!options.yes"
+      without: "false"
