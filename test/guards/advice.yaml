@@ -26,6 +26,8 @@ services/cli/src/history/select.ts:
   tri undo: test/guards/commands.test.ts
 services/cli/src/pods/post-mortems.ts:
   tri undo: null
+services/cli/src/recovery/steps.ts:
+  tri delete pvc: null
 services/cli/src/stack/deploy.ts:
   --volumes: test/guards/commands.test.ts
 services/cli/src/stack/fill.ts:

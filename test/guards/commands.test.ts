@@ -15,12 +15,13 @@ import {
   SECRETS,
   SELECTED_NODE,
   STATEFULSETS,
-  type StatefulSet,
   claimsOf,
+  podSpecOf,
 } from "@trireme/api";
 import { IMPORT_READ_ONLY, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_NAMESPACE } from "@trireme/extensions";
 import { afterAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { deleteTargets } from "../../services/cli/src/objects/delete.ts";
+import { listMembers } from "../../services/cli/src/stack/prune.ts";
 import { run, startCluster } from "./cluster.ts";
 
 const { client, enter, stop } = await startCluster();
@@ -48,7 +49,7 @@ async function names(resource: Pick<Resource, "kind"> = PERSISTENTVOLUMECLAIMS):
 }
 
 async function mounted(): Promise<readonly string[]> {
-  return claimsOf((await client.resource<StatefulSet>(STATEFULSETS, project).get("db")).spec.template.spec);
+  return (await listMembers(client, project)).flatMap(({ object }) => claimsOf(podSpecOf(object)));
 }
 
 function apply(mounts: string, declared = "", flags = "", others = ""): Promise<string> {

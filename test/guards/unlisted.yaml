@@ -10,7 +10,7 @@ Temporary files, locks and markers of its own:
   - services/cli/src/commands/data/{backup,restore}.ts
   - services/cli/src/{machine/install-release,machine/shutdown,recovery/save-state,stack/build}.ts
   - services/node-agent/src/storage/{repositories/snapshot-store,volumes/claim-links}.ts
-  - services/node-agent/src/node/fencing/watchdog.ts
+  - services/node-agent/src/{node/fencing/watchdog,runtime/pod-pauses}.ts
   - services/state-store/src/wal/reserve.ts
 
 Configuration, caches and credentials that are generated again:
