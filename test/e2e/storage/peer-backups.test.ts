@@ -10,6 +10,7 @@ import { REPOSITORIES_PATH, REPOSITORY_PASSWORD_PATH, RESTORED_FROM } from "@tri
 import { afterAll, beforeAll, expect, it } from "vitest";
 import {
   CLUSTER,
+  ROOT,
   cachedStatus,
   ensureCluster,
   getJson,
@@ -19,7 +20,7 @@ import {
   triOk,
   tryKubectl,
 } from "../cluster.ts";
-import { eventually } from "../process.ts";
+import { eventually, must } from "../process.ts";
 
 const NS = "peer-backups";
 const HOSTS = `/var/lib/trireme/${CLUSTER}/hosts`;
@@ -67,20 +68,8 @@ it("only the volume's node gets the password and the files", async () => {
   const server = `https://${(await cachedStatus()).servers[0]!.address}:6443`;
   const status = (node: string, url: string): Promise<string> => {
     const identity = ["--cert", `${HOSTS}/${node}/pki/node.crt`, "--key", `${HOSTS}/${node}/pki/node.key`];
-    return triOk(
-      "host",
-      "exec",
-      node,
-      "--",
-      "curl",
-      "-sk",
-      "--noproxy",
-      "*",
-      "-o/dev/null",
-      "-w%{http_code}",
-      ...identity,
-      url,
-    );
+    const curl = ["curl", "-sk", "--noproxy", "*", "-o/dev/null", "-w%{http_code}", ...identity, url];
+    return must(join(ROOT, "tri"), ["host", "exec", "--cluster", CLUSTER, node, "--", ...curl]);
   };
   for (const url of [
     `${server}${REPOSITORY_PASSWORD_PATH}?path=${path}`,

@@ -46,9 +46,10 @@ export class Rclone {
     const child = spawn(...dependent([...SERVE, this.root]), { env: { PATH: process.env["PATH"], HOME: "/" } });
     const createConnection = (): Duplex => Duplex.from({ readable: child.stdout, writable: child.stdin });
     const session = connect("http://rclone", { createConnection });
-    child.stderr
-      .setEncoding("utf8")
-      .on("data", (output: string) => this.log.warn("rclone reported an error", { output }));
+    child.stderr.setEncoding("utf8").on("data", (output: string) => {
+      // A directory exists only once it has a file.
+      if (!output.endsWith("directory not found\n")) this.log.warn("rclone reported an error", { output });
+    });
     child.on("error", (error) => session.destroy(error)).on("exit", () => session.destroy());
     session.on("error", (err) => this.log.warn("rclone failed", { err })).on("close", () => child.kill("SIGKILL"));
     session.setTimeout(IDLE_MS, () => session.destroy());
