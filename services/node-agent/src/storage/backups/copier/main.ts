@@ -175,7 +175,9 @@ class Pass {
     for (const { path, stats, inode } of failure === undefined ? unchanged : []) {
       // rsync opens by path. If it has found another file there, it has replaced the copy.
       const made = lstat(copy(path));
-      const isRight = made?.mode === stats.mode && made.uid === stats.uid && made.ino === (inode ?? made.ino);
+      // A symlink in a folder that macOS shares has a mode, which Linux cannot set.
+      const hasMode = stats.isSymbolicLink() ? made?.isSymbolicLink() === true : made?.mode === stats.mode;
+      const isRight = hasMode && made?.uid === stats.uid && made.ino === (inode ?? made.ino);
       if (this.expect(path, isRight) && this.isSettled(stats)) this.stamps.set(path, stampOf(stats));
     }
   }
