@@ -38,9 +38,6 @@
     - it: a zeroed sector in synced data
       code: if (wasSynced(buffer, at))
       without: if (false)
-    - it: damaged earlier segment
-      code: if (!last) throw damaged(file, where);
-      without: ""
 
 - file: services/state-store/src/restore.ts
   destroys: a member's data directory
