@@ -279,3 +279,18 @@ it("a volume and a mounted file return after down --volumes, by undo and the adv
   await expect.poll(() => Promise.all(before.map(phase))).toEqual(["Bound", "Bound"]);
   expect([await mounted(), (await volume("data")).metadata.uid]).toEqual([before, uid]);
 });
+
+it("node recover removes a node only after a confirmation", async () => {
+  const nodes = client.resource<KubeObject>(NODES);
+  await nodes.create({ metadata: { name: "lost" } });
+  const flag = await advice(run("tri node recover lost"), /--yes/);
+  await nodes.get("lost");
+  await run(`tri node recover lost ${flag}`);
+  await expect(nodes.get("lost")).rejects.toThrow("not found");
+});
+
+it("node remove does not remove a server", async () => {
+  const record = { metadata: { name: "trireme-host-s2" }, data: { role: "server" } };
+  await client.resource<KubeObject>(CONFIGMAPS, "kube-system").create(record);
+  await expect(run("tri node remove s2 --force")).rejects.toThrow("is a server");
+});

@@ -16,6 +16,15 @@ const WAIT_MS = 900_000;
 const work = mkdtempSync(join(tmpdir(), `trireme-${NAME}-`));
 const RESTORE = "tri restore repository --recovery-key-file key";
 
+/** The image shares no blob with the built-in ones, which every new node has. */
+const LOAD_IMAGE = `mkdir -p image/bin; cd image; cp "$(command -v busybox)" bin
+  for name in cat sh sleep tee; do ln -s busybox bin/$name; done; tar cf layer.tar bin
+  printf '{"architecture": "%s", "os": "linux", "config": {"Cmd": ["/bin/sleep", "1d"]},
+    "rootfs": {"type": "layers", "diff_ids": ["sha256:%.64s"]}}' \\
+    ${process.arch === "x64" ? "amd64" : process.arch} "$(sha256sum <layer.tar)" >config.json
+  echo '[{"Config": "config.json", "RepoTags": ["own:1"], "Layers": ["layer.tar"]}]' >manifest.json
+  tar cf ../own.tar *.json layer.tar; tri image load ../own.tar --cluster ${NAME}`;
+
 function sh(script: string): Promise<Finished> {
   const env = { TRIREME_CLUSTER: NAME, PATH: `${ROOT}:${process.env["PATH"]}` };
   return run("sh", ["-ec", script], { cwd: work, env, timeoutMs: WAIT_MS });
@@ -42,14 +51,14 @@ function advised(output: string, start: string): string {
 
 function apply(name: string, volumes: string): Promise<string> {
   mkdirSync(join(work, name, "files"), { recursive: true });
-  const db = `{image: "own:1", user: "0", stop_grace_period: 0s, volumes: [${volumes}]}`;
+  const db = `{image: "own:1", stop_grace_period: 0s, volumes: [${volumes}]}`;
   writeFileSync(join(work, name, "compose.yaml"), `{services: {db: ${db}}, volumes: {data: {}, log: {}}}`);
   return ok(`tri apply -f ${name}`);
 }
 
 beforeAll(async () => {
   await ok("mkdir repository; tri up --servers 1 --nodes 1");
-  await ctr("node1", "tag", "trireme.local/hello:1", "docker.io/library/own:1");
+  await ok(LOAD_IMAGE);
 }, WAIT_MS);
 
 afterAll(async () => {

@@ -44,3 +44,17 @@
     - it: replaces no running server
       code: "running.length === 0"
       without: "true"
+- file: services/cli/src/commands/machines/remove.ts
+  destroys: a node, and what was written after its last backups
+  test: test/guards/commands.test.ts
+  guards:
+    - it: node recover removes a node only after a confirmation
+      code: "options.yes ?"
+      without: "true ?"
+- file: services/cli/src/access/remove.ts
+  destroys: the membership of a machine
+  test: test/guards/commands.test.ts
+  guards:
+    - it: node remove does not remove a server
+      code: '["role"] === "server"'
+      without: '["role"] === ""'
