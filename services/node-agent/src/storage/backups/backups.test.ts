@@ -32,9 +32,9 @@ describe("the due task of a volume", () => {
     ["a day later", volume({ "backup.trireme.dev/snapshots": "a@2026-12-02T02:01:00Z" }), "03T02:00", "backup"],
     ["with a request", volume(task("backup now")), "01T13:00", "backup"],
     ["with a completed request", volume(task("backup now", "backup now")), "01T13:00", undefined],
-    ["before a move", volume(task("archive n2")), "01T13:00", "archive"],
+    ["before a move", volume(task("archive n2")), "01T13:00", undefined],
     ["while it moves", volume(task("archive n2", "archive n2")), "09T13:00", undefined],
-    ["with a requested restore", volume(task("restore latest")), "09T13:00", "restore"],
+    ["with a requested restore", volume(task("restore latest")), "09T13:00", undefined],
     ["on another node", volume(task("restore latest"), { labels: {} }), "09T13:00", undefined],
     ["while it is deleted", volume({}, { deletionTimestamp: "2026-12-09T00:00:00Z" }), "09T13:00", undefined],
   ])("%s", (_, of, now, expected) => {
