@@ -15,7 +15,7 @@ const ALTERNATIVES: Readonly<Record<string, string>> = {
   "busybox-static": "busybox",
 };
 /** For the network of a local cluster, and for backups. */
-const RECOMMENDED: readonly ProgramName[] = ["slirp4netns", "rclone", "restic", "rsync", "rsync"];
+const RECOMMENDED: readonly ProgramName[] = ["slirp4netns", "rclone", "restic", "rsync"];
 /** The libraries that Node links. */
 const LIBRARIES = ["libc6 (>= 2.28)", "libgcc-s1", "libstdc++6"];
 
