@@ -27,7 +27,7 @@ services/cli/src/history/select.ts:
 services/cli/src/pods/post-mortems.ts:
   tri undo: null
 services/cli/src/recovery/steps.ts:
-  tri delete pvc: null
+  tri delete pvc: test/e2e/operations/lost-data.test.ts
 services/cli/src/stack/deploy.ts:
   --volumes: test/guards/commands.test.ts
 services/cli/src/stack/fill.ts:

@@ -1,7 +1,7 @@
 /** The command line, an apiserver and the controllers in one process. No pod is scheduled. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { NODES, type Node } from "@trireme/api";
+import { type KubeObject, NODES } from "@trireme/api";
 import { createPrng, systemClock } from "@trireme/base";
 import { createApiClient } from "@trireme/client";
 import { leasesOf } from "@trireme/controller";
@@ -30,7 +30,7 @@ export async function startCluster() {
   const client = connect();
   const nodeInfo = { bootID: readId("/proc/sys/kernel/random/boot_id"), machineID: readId("/etc/machine-id") };
   const metadata = { name: "node1", annotations: { [LOCAL_PATH_ROOT]: join(dir, "volumes") } };
-  await client.resource<Node>(NODES).create({ metadata, status: { nodeInfo } } as Node);
+  await client.resource<KubeObject>(NODES).create({ metadata, status: { nodeInfo } } as KubeObject);
   const controllers = createControllersApp({
     identity: "s1",
     connect,

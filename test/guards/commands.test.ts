@@ -6,11 +6,13 @@ import {
   type KubeObject,
   NAMESPACES,
   NODES,
+  type Node,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
   PODS,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  type Pod,
   type Resource,
   SECRETS,
   SELECTED_NODE,
@@ -184,7 +186,7 @@ describe("apply", () => {
     writeFileSync("app.ini", "a=1");
     await apply("./app.ini:/app.ini");
     const [claim] = await mounted();
-    const nodes = client.resource(NODES);
+    const nodes = client.resource<Node>(NODES);
     const { status } = await nodes.get("node1");
     const setBoot = async (bootID: string) => {
       const body = { status: { nodeInfo: { bootID } } };
@@ -237,7 +239,7 @@ it("secret remove deletes a secret in use only with --force", async () => {
   writeFileSync("value", "secret");
   await run(`tri secret set db-key --from-file value -n ${project}`);
   const spec = { containers: [{ name: "c", image: "db", envFrom: [{ secretRef: { name: "db-key" } }] }] };
-  await client.resource(PODS, project).create({ metadata: { name: "db" }, spec });
+  await client.resource<Pod>(PODS, project).create({ metadata: { name: "db" }, spec });
   const remove = `tri secret rm db-key -n ${project}`;
   await run(`${remove} ${await advice(run(remove), /--force/)}`);
   expect(await names(SECRETS)).toEqual([]);

@@ -102,7 +102,7 @@ it("a missing directory neither stops the copy to another node, nor is hidden", 
   fs.mkdirSync(offSite);
 });
 
-it("a node's restic cannot forget a snapshot, and another password opens nothing", async () => {
+it("a node's restic cannot delete a snapshot, and another password opens nothing", async () => {
   const [{ holder }, held] = [holding()[0]!, { path: PATH, password: `password of ${PATH}`, cacheDir }];
   await expect(holder.write(held, (one) => one.run(["forget", ids.first]))).rejects.toThrow("403");
   await expect(holder.snapshots({ ...held, password: "secret" })).rejects.toThrow("wrong password");

@@ -88,7 +88,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   conformance: E2E,
   faults: [...STORES, "faketime", "git", "mkfs.ext4", "mount", "nsenter", "ps"],
   fresh: ["containers", "debootstrap", "git"],
-  guards: ["containers", "age", "mount", "restic"],
+  guards: ["containers", "/usr/bin/python3", "age", "mount", "rclone", "restic", "rsync"],
   soak: E2E,
 };
 

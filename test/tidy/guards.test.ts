@@ -7,7 +7,7 @@ import { ROOT, readRepo } from "./repo.ts";
 
 const DESTRUCTIVE = [
   /(?<!this\.|private )\b(?:rm|unlink|f?truncate|rename|copyFile|cp)(?:Sync)?\(|\bremoveTree\(/,
-  /\brm -|[[(]"(?:rm|forget)",|(?:method: |\()"DELETE"/,
+  /\brm -|[[(](?:"rm"|"forget"),|(?:method: |\()"DELETE"/,
   /(?:await|ignor\w+\().*\.delete\(|\bdeleteTargets\(/,
 ];
 /** A command for data with a name filled in, unlike those in help texts. */
@@ -32,7 +32,7 @@ it("each guard occurs once in its file, and names a unit test", () => {
 });
 
 it("each file with a destructive call is classified", () => {
-  const open = new Set(matching(...DESTRUCTIVE)).difference(new Set(PLACES.map(({ file }) => file)));
+  const open = new Set(matching(...DESTRUCTIVE).filter((path) => !PLACES.some(({ file }) => file === path)));
   for (const pattern of Object.values(UNLISTED).flat()) {
     const covered = globSync(pattern, { cwd: ROOT }).filter((file) => open.delete(file));
     expect.soft(covered, `remove ${pattern} from test/guards/unlisted.yaml`).not.toEqual([]);

@@ -47,6 +47,7 @@ export * from "./groups/networking/annotations.ts";
 export { aggregatedRules } from "./groups/rbac/aggregation.ts";
 export * from "./groups/scheduling/priority.ts";
 export * from "./groups/storage/default-class.ts";
+export * from "./groups/core/volumes/replacement.ts";
 export { findCondition, isConditionTrue } from "./objects/conditions.ts";
 export { controllerOf } from "./objects/controller-of.ts";
 export type { LabelOperator, LabelRequirement, Labels } from "./objects/selector-matcher.ts";

@@ -12,7 +12,7 @@ import { type Outcome, runWatched } from "./watched-process.ts";
 export const STALE_LOCK_MS = 10 * 60_000;
 /** The time without progress after which restic is killed. Writing a pack to a slow disk shows none. */
 const STALL_MS = { reading: 15_000, other: 60_000 };
-/** restic asks this question for an unreachable repository too. */
+/** restic prints this question for an unreachable repository too. */
 const MISSING = /(?:does not exist|no such file or directory)\.?(?:\n|\\n)Is there a repository at/;
 const LOCKED = "repository is already locked";
 /** The exit code of a backup that has saved a snapshot without some files. */

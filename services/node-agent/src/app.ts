@@ -207,7 +207,7 @@ export class Agent {
       events,
     });
     this.run(backups);
-    this.replacer = this.createReplacer(store, backups);
+    this.replacer = this.createReplacer(backups);
     this.run(this.replacer);
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
@@ -263,7 +263,7 @@ export class Agent {
     return component.start();
   }
 
-  private createReplacer(store: SnapshotStore, backups: VolumeBackups): Replacer {
+  private createReplacer(backups: VolumeBackups): Replacer {
     const { cluster, config, kubelet, log } = this;
     const fits = async (path: string, bytes: number): Promise<boolean> => {
       const { bavail, bsize } = await statfs(path);
@@ -276,7 +276,7 @@ export class Agent {
       volumes: kubelet.volumes,
       node: config.name,
       localPathRoot: join(config.dir, "local-path"),
-      store,
+      store: this.repositories.store,
       isSaving: (volume) => backups.isSaving(volume),
       hasBackups: () => hasBackups(kubelet.settings.current),
       hasRoom: async (path, bytes) => {

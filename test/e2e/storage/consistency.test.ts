@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ensureCluster, freshNamespace, kubectl, leaveNamespace, tri, triOk, tryKubectl } from "../cluster.ts";
 import { eventually, must, run } from "../process.ts";
-import { DATABASES, type Database, NOBODY, onMachine, startDatabase } from "./databases.ts";
+import { DATABASES, type Database, DATABASE_UID, onMachine, startDatabase } from "./databases.ts";
 
 const NS = "consistency";
 const ROUNDS = Number(process.env["TRIREME_BACKUP_ROUNDS"] ?? 20);
@@ -37,7 +37,7 @@ afterAll(async () => {
 /** Returns the number of transactions in a snapshot, or the reason why it is unusable. */
 async function inspect(name: string, { serve, ping, check }: Database, id: string): Promise<number | string> {
   const target = join(work, id);
-  await must("install", ["-d", "-o", String(NOBODY), target]);
+  await must("install", ["-d", "-o", String(DATABASE_UID), target]);
   await must(
     "restic",
     ["-r", join(repository, "volumes", NS, name), "--no-cache", "--no-lock", "restore", id, "--target", target],

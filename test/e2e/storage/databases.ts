@@ -14,7 +14,7 @@ export interface Database {
   readonly check: string;
 }
 
-export const NOBODY = 65_534;
+export const DATABASE_UID = 65_534;
 const ACCOUNTS = 100_000;
 const MARIADB = "mariadb --no-defaults -S $RUN/socket -N";
 const REDIS = "redis-cli -e -s $RUN/socket";
@@ -76,7 +76,10 @@ function commandOf(script: string, data: string, run: string): string[] {
 
 /** Returns a command that runs a script on the machine, as the user of the pods. */
 export function onMachine(script: string, data: string, run: string): [string, string[]] {
-  return ["setpriv", [`--reuid=${NOBODY}`, `--regid=${NOBODY}`, "--clear-groups", ...commandOf(script, data, run)]];
+  return [
+    "setpriv",
+    [`--reuid=${DATABASE_UID}`, `--regid=${DATABASE_UID}`, "--clear-groups", ...commandOf(script, data, run)],
+  ];
 }
 
 /** Returns a claim and a pod of the same name. */
@@ -93,7 +96,7 @@ function manifestOf(namespace: string, name: string, script: string, run: string
   const pod = {
     restartPolicy: "Never",
     terminationGracePeriodSeconds: 0,
-    securityContext: { runAsUser: NOBODY, runAsGroup: NOBODY },
+    securityContext: { runAsUser: DATABASE_UID, runAsGroup: DATABASE_UID },
     containers: [container],
     volumes: [
       ...paths.map((path, i) => ({ name: `host-${i}`, hostPath: { path } })),
@@ -115,7 +118,7 @@ export async function startDatabase(
   database: Omit<Database, "check">,
   run: string,
 ): Promise<{ data: string; stop: () => Promise<void> }> {
-  await must("install", ["-d", "-o", String(NOBODY), run]);
+  await must("install", ["-d", "-o", String(DATABASE_UID), run]);
   await applyText(manifestOf(namespace, name, database.serve, run));
   await eventually(`${name} responds`, () => must(...onMachine(database.ping, "", run)));
   const { spec } = await getJson("pv", (await getJson("pvc", name, "-n", namespace)).spec.volumeName);

@@ -142,7 +142,7 @@ afterAll(async () => {
   rmSync(work, { recursive: true });
 });
 
-type Case = readonly [verb: "restore" | "import" | "move", fault: keyof typeof FAULTS, phase: string, end?: string];
+type Case = [verb: "restore" | "import" | "move", fault: keyof typeof FAULTS, phase: string, end: string];
 const at = (verb: Case[0], fault: Case[1], phases: string, end?: string): Case[] =>
   phases.split(" ").map((phase) => [verb, fault, phase, end ?? "Done|Failed"]);
 
@@ -194,7 +194,7 @@ it.each([
 
   const isDone = phases.at(-1) === "Done";
   expect(phases).toContain(phase);
-  expect(phases.at(-1)).toMatch(new RegExp(end!));
+  expect(phases.at(-1)).toMatch(new RegExp(end));
   if (fault !== "client") expect(client.exitCode).toBe(isDone ? 0 : 1);
   const after = await readyPod();
   expect(await rows()).toBe(`100000 ${isDone && verb !== "move" ? verb : old}`);

@@ -18,10 +18,10 @@
   destroys: the backups of pushed images
   test: services/cli/src/recovery/plan.test.ts
   guards:
-    - it: forgets only old images
+    - it: removes only old images
       code: "listed.includes(tag)"
       without: "false"
-    - it: forgets only old images
+    - it: removes only old images
       code: "keepDays !== -1 &&"
       without: ""
 - file: services/cli/src/backup/restore-server.ts

@@ -22,7 +22,7 @@ export function isBackedUpKind(volume: PersistentVolume): boolean {
   return isLocalPath || savedFolderOf(volume) !== undefined;
 }
 
-/** Judges the newest backup of a volume. `now` is in milliseconds since the epoch. */
+/** Classifies the newest backup of a volume. `now` is in milliseconds since the epoch. */
 function backupVerdict(volume: PersistentVolume, settings: ClusterSettings, now: number): "none" | "late" | "fine" {
   const [last] = snapshotsOf(volume);
   if (last === undefined) return "none";

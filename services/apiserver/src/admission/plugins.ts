@@ -10,7 +10,6 @@ import { hostPorts } from "./plugins/host-ports.ts";
 import { limitRanger } from "./plugins/limit-ranger.ts";
 import { defaultIngressClass } from "./plugins/ingress-class.ts";
 import { ingressHosts } from "./plugins/ingress-hosts.ts";
-import { namespaceIdentityAccess } from "./plugins/namespace-identity.ts";
 import { namespaceLifecycle } from "./plugins/namespace-lifecycle.ts";
 import { nodeRestriction } from "./plugins/node-restriction.ts";
 import { type AdmissionChain, admissionChain } from "./plugin.ts";
@@ -26,7 +25,12 @@ import { runtimeClass } from "./plugins/runtime-class.ts";
 import { serviceAccount } from "./plugins/service-account.ts";
 import { singleWriter } from "./plugins/single-writer.ts";
 import { settings } from "./settings.ts";
-import { defaultStorageClass, persistentVolumeClaimResize, storageObjectInUseProtection } from "./plugins/storage.ts";
+import {
+  defaultStorageClass,
+  namespaceIdentityAccess,
+  persistentVolumeClaimResize,
+  storageObjectInUseProtection,
+} from "./plugins/storage.ts";
 import { unenforced } from "./plugins/unenforced.ts";
 
 export interface AdmissionParts extends PolicyParts {

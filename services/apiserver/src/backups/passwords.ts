@@ -44,7 +44,7 @@ export async function passwordOf({ objects, pipeline }: PasswordParts, path: str
   return createHmac("sha256", Buffer.from(key, "base64")).update(path).digest("hex");
 }
 
-/** Serves a password to the nodes of the repository's volume, and to users who may read the key. */
+/** Serves a password to the nodes of the repository's volume, and to users with access to the key. */
 export function passwordRoute(parts: PasswordParts): Route {
   const { cache, pipeline } = parts;
   const authorize: Authorize = async ({ caller: { user }, query }) => {

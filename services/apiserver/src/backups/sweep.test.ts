@@ -33,12 +33,14 @@ it("removes only the repositories that have not been needed for the whole period
 });
 
 it("leaves the snapshots of other projects in a shared repository", async () => {
-  const forgotten: string[] = [];
+  const removed: string[] = [];
   const repository: Partial<Repository> = {
     list: async () =>
       ["old", "live", "live"].map((uid, at) => ({ id: "", fullId: `${at}`, at, tags: [`project=${uid}`] })),
-    forget: async (ids) => void forgotten.push(...ids),
+    async forget(ids) {
+      removed.push(...ids);
+    },
   };
   await sweep().offSite(() => repository as Repository);
-  expect(forgotten).toEqual(["1"]);
+  expect(removed).toEqual(["1"]);
 });

@@ -25,7 +25,7 @@ interface Listed {
   readonly place: string;
   readonly project: string;
   readonly snapshots: readonly HeldSnapshot[];
-  readonly forget: (ids: readonly string[]) => Promise<void>;
+  readonly remove: (ids: readonly string[]) => Promise<void>;
 }
 
 /** One pass over the repositories that deletes expired backups. A failure in one does not stop the others. */
@@ -45,8 +45,8 @@ export class Sweep {
         const [place, project] = [`${path} on node ${holder.node}`, path.split("/")[2]!];
         const held = await open(path);
         const snapshots = await this.attempt(place, () => holder.snapshots(held));
-        const forget = (ids: readonly string[]) => holder.write(held, (repository) => repository.forget(ids));
-        if (snapshots !== undefined) all.push({ place, project, snapshots, forget, holder, path, usedAt });
+        const remove = (ids: readonly string[]) => holder.write(held, (repository) => repository.forget(ids));
+        if (snapshots !== undefined) all.push({ place, project, snapshots, remove, holder, path, usedAt });
       }
     }
     const remaining: Listed[] = [];
@@ -74,7 +74,7 @@ export class Sweep {
       const place = `volumes/${owner.claim}`;
       const listed = (await this.attempt(place, () => open(place).list())) ?? [];
       const snapshots = listed.filter((one) => ownsSnapshot(owner, one)).map((one) => ({ ...one, arrivedAt: one.at }));
-      all.push({ place, project: owner.project, snapshots, forget: (ids) => open(place).forget(ids) });
+      all.push({ place, project: owner.project, snapshots, remove: (ids) => open(place).forget(ids) });
     }
     await this.thin(all);
   }
@@ -92,9 +92,9 @@ export class Sweep {
         volumes.map(({ snapshots }) => snapshots),
         this.options,
       );
-      for (const [index, { forget, place }] of volumes.entries()) {
+      for (const [index, { remove, place }] of volumes.entries()) {
         const ids = expired[index]!.map(({ fullId }) => fullId);
-        if (ids.length >= this.options.minExpired) await this.attempt(place, () => forget(ids));
+        if (ids.length >= this.options.minExpired) await this.attempt(place, () => remove(ids));
       }
     }
   }

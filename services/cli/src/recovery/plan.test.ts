@@ -84,9 +84,14 @@ it("shows the age of the instant that a set returns to, and the volumes without 
   );
 });
 
-it("forgets only old images that are no longer listed", () => {
+it("removes only old images that are no longer listed", () => {
   const now = 3 * 86_400_000;
-  const saved = Object.entries({ listed: 0, old: 0, recent: now }).map(([id, at]) => ({ id, at, tags: [id] }));
+  const saved = Object.entries({ listed: 0, old: 0, recent: now }).map(([id, at]) => ({
+    id,
+    fullId: id,
+    at,
+    tags: [id],
+  }));
   expect(expiredImages(saved, ["listed"], 2, now)).toEqual(["old"]);
   expect(expiredImages(saved, [], -1, now)).toEqual([]);
 });

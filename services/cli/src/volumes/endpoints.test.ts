@@ -7,7 +7,7 @@ import { openDestination } from "./endpoints.ts";
 const dir = mkdtempSync(join(tmpdir(), "endpoints-"));
 afterAll(() => rmSync(dir, { recursive: true }));
 
-it("exports over no file, also if it appears during the export", async () => {
+it("exports over no file, even if it appears during the export", async () => {
   const file = join(dir, "data.tar");
   const destination = await openDestination(file);
   writeFileSync(file, "mine");

@@ -11,7 +11,7 @@ const POLL_MS = 2;
 const MAX_PROBE_REPEATS = 6;
 
 /**
- * Takes the limit in seconds and the cgroups. It thaws at the limit or at the end of its input, so also if the agent is
+ * Takes the limit in seconds and the cgroups. It thaws at the limit or at the end of its input, so even if the agent is
  * stopped or killed. It freezes too, so that no freeze can follow its thaw.
  */
 const SCRIPT = `

@@ -29,5 +29,3 @@ export const HOSTNAME_LABEL = "kubernetes.io/hostname";
 export const SELECTED_NODE = "volume.kubernetes.io/selected-node";
 /** Placeholder provisioner name for statically provisioned StorageClasses. */
 export const NO_PROVISIONER = "kubernetes.io/no-provisioner";
-/** Annotation on a volume: its last restore, import or move. A write that advances it may change the volume's node. */
-export const VOLUME_REPLACEMENT = "trireme.dev/replacement";

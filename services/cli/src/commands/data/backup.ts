@@ -43,7 +43,7 @@ Without FILE, the backup is saved in the repository that \`tri backup enable\` h
 
 const ENABLE_HELP = `
 Run it on a server, or for a local cluster. Without REPOSITORY, each volume is copied to another
-node, now and then hourly. With it, the volumes and the cluster's state are saved there, by default
+node, now and every hour. With it, the volumes and the cluster's state are saved there, by default
 at 02:00 UTC. Run both for two copies on one schedule. Each machine needs restic, rclone and rsync.
 
 The password of REPOSITORY is that of RESTIC_PASSWORD, or the stored one, or a new one that is

@@ -1,4 +1,4 @@
-/** Goal: no volume is given up because a cache lags behind the API. */
+/** Goal: no volume is released because a cache lags behind the API. */
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, type Resource } from "@trireme/api";
 import { LOCAL_PATH_PROVISIONER, VOLUME_NAMESPACE } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";

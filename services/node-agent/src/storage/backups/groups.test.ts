@@ -21,7 +21,7 @@ const pods = [
   pod("reader", ["a"], { readOnly: true }),
   pod("nested", ["inner"]),
   pod("unrelated", ["other"]),
-  pod("stranger", ["a", "other"], { namespace: "else" }),
+  pod("foreign", ["a", "other"], { namespace: "else" }),
 ];
 
 it("a group has the volumes that pods connect, and pauses only their writers", () => {

@@ -136,7 +136,7 @@ export function Backups() {
     <>
       {!repository && settings?.data?.["backup.peers"] !== "on" && (
         <Notice>
-          <p>Nightly backups are off. This turns them on:</p>
+          <p>Backups are off. This turns them on:</p>
           <Command text="tri backup enable REPOSITORY" />
         </Notice>
       )}
