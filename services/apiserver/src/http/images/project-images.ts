@@ -110,6 +110,9 @@ export class ProjectImages {
     if (isByDigest && pull !== "always") return { status: "unchanged" };
     const answer = await this.inspectOnNodes(request, wanted);
     const { result } = answer;
+    // A loaded image has its name only on the nodes that loaded it. Its pinned version outlasts them.
+    const isPinned = known !== undefined && listed.has(known) && projectOfImage(known) === namespace;
+    if (result.status === "missing" && isPinned && pull !== "always") return { status: "unchanged" };
     if (result.status !== "found") return result;
     // A loaded image has no registry, so it is pinned like a pushed one, unless each architecture may have its own.
     const isLoaded = !result.image.reference.includes("@") && !isBuiltInImage(image);
