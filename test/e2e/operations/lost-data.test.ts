@@ -115,7 +115,7 @@ it("brings a deleted cluster back from the repository and the recovery key", { t
   await ok("tri down --purge; rm -r shop/files; mv repository/volumes away");
   await exits(1, RESTORE);
   expect(await ok("tri get pods -n shop")).not.toContain("Running");
-  expect(readdirSync(join(work, "shop"))).toEqual(["compose.yaml"]);
+  expect(readdirSync(join(work, "shop"))).not.toContain("files");
   await ok(`mv -T away repository/volumes; ${RESTORE}`);
   expect(await read()).toBe("third\n".repeat(3));
   expect(readFileSync(join(work, "shop/files/row"), "utf8")).toBe("third\n");

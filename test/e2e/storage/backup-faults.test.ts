@@ -110,8 +110,9 @@ async function listed(claim: string): Promise<ReturnType<typeof snapshotsOf>> {
 }
 
 async function sizeIn(claim: string, id: string): Promise<(file: string) => number> {
-  const args = ["-r", join(repository, "volumes", NS, claim), "--no-cache", "--no-lock", "ls", "--json", id];
-  const files = (await must("restic", args, { env }))
+  const args = ["-r", join(repository, "volumes", NS, claim), "--no-cache", "--no-lock", "--json"];
+  const [copy] = JSON.parse(await must("restic", [...args, "snapshots", `--tag=copy-of=${id}`], { env })) ?? [];
+  const files = (await must("restic", [...args, "ls", copy?.id ?? id], { env }))
     .trim()
     .split("\n")
     .map((line) => JSON.parse(line) as Any);
