@@ -24,7 +24,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "libs/machine/src/log-mounts.test.ts": ["containers", "mount"],
   "libs/pki/src/request.test.ts": ["openssl"],
   "services/cli/src/backup/backup.test.ts": ["age"],
-  "services/cli/src/backup/to-repository.test.ts": ["restic"],
+  "services/cli/src/backup/to-repository.test.ts": process.getuid?.() === 0 ? ["mount", "restic"] : ["restic"],
   "services/controllers/src/network/acme/client.test.ts": ["pebble"],
   "libs/machine/src/unchanged-files.test.ts": ["restic"],
   "services/node-agent/src/storage/replacement/phases.test.ts": ["containers", "mount"],
@@ -48,6 +48,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   // With privileges, it also runs with and without nats-server.
   "test/integration/loopback.test.ts": process.getuid?.() === 0 ? ["mount", "nats-server"] : [],
   "test/integration/repositories.test.ts": ["containers", "mount", "openssl", "rclone", "restic"],
+  "test/integration/repositories-forged.test.ts": ["containers", "mount", "rclone", "restic"],
   "test/integration/quotas.test.ts": ["containers", "mkfs.ext4", "mount"],
   "test/integration/store-": STORES,
   "test/integration/systemd.test.ts": ["systemd-analyze"],

@@ -19,6 +19,10 @@ export const UNTIL_HEADER = "trireme-until";
 const AGENT_PORT = 10_250;
 const CALL_MS = 10_000;
 const IDLE_MS = 60_000;
+/** Any node can claim to hold a repository, and keep restic busy for hours with the parameters of a key. */
+const LISTING_MS = 120_000;
+/** The headers that restic needs. Others, such as Trailer, make `writeHead` throw. */
+const RELAYED = ["content-length", "content-range", "content-type"];
 const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
 /** restic opens five. */
 const MAX_CONNECTIONS = 64;
@@ -61,14 +65,15 @@ export class Holder {
   }
 
   /** Returns the snapshots of a repository. One that is dated after its arrival has the time of its arrival. */
-  async snapshots(options: HeldOptions): Promise<HeldSnapshot[]> {
+  async snapshots(options: HeldOptions, limitMs = LISTING_MS): Promise<HeldSnapshot[]> {
     const arrivals = await this.call<Record<string, number>>("GET", `${options.path}/arrivals`);
     if (Object.keys(arrivals).length === 0) return [];
     // One unreadable snapshot fails the listing, unless the snapshots are named.
     const ids = Object.keys(arrivals)
       .filter((id) => /^[0-9a-f]{64}$/.test(id))
       .toSorted((a, b) => arrivals[a]! - arrivals[b]!);
-    const listed = await this.read(options, (repository) => repository.list().catch(() => repository.list(ids)));
+    const signal = AbortSignal.any([AbortSignal.timeout(limitMs), ...(options.signal ? [options.signal] : [])]);
+    const listed = await this.read({ ...options, signal }, (from) => from.list().catch(() => from.list(ids)));
     return listed.flatMap((snapshot) => {
       const arrivedAt = arrivals[snapshot.fullId];
       if (arrivedAt === undefined) return [];
@@ -151,9 +156,10 @@ export class Holder {
         .on("error", fail)
         .once("response", (answer: IncomingMessage) => {
           const status = answer.statusCode!;
+          const relayed = Object.fromEntries(Object.entries(answer.headers).filter(([name]) => RELAYED.includes(name)));
           if (status >= 300 && status !== 404)
             bodyOf(answer).then((body) => fail(errorFromResponse(status, body)), fail);
-          else answer.on("error", fail).pipe(response.writeHead(Math.max(status, 200), answer.headers));
+          else answer.on("error", fail).pipe(response.writeHead(Math.max(status, 200), relayed));
         });
     });
     server.maxConnections = MAX_CONNECTIONS;

@@ -24,16 +24,17 @@ export interface RepositoryPlace {
   readonly path?: "cluster" | "images";
   /** The parent of the temporary folder. */
   readonly dir?: string;
+  readonly isConfined?: boolean;
 }
 
 /** Runs `work` with a part of a repository, by default that of the cluster's state, and with a temporary folder. */
 export async function withRepository<T>(
-  { root, credentials, path = "cluster", dir = tmpdir() }: RepositoryPlace,
+  { root, credentials, path = "cluster", dir = tmpdir(), isConfined = false }: RepositoryPlace,
   work: (repository: Repository, folder: string) => Promise<T>,
 ): Promise<T> {
   const folder = await mkdtemp(join(dir, "trireme-backup-"));
   try {
-    return await work(new Repository({ root, path, credentials, cacheDir: join(folder, "cache") }), folder);
+    return await work(new Repository({ root, path, credentials, isConfined, cacheDir: join(folder, "cache") }), folder);
   } catch (cause) {
     if (cause instanceof CliError || !(cause instanceof TriremeError) || !/restic|repository/i.test(cause.message))
       throw cause;
@@ -44,6 +45,15 @@ export async function withRepository<T>(
   } finally {
     await rm(folder, { recursive: true });
   }
+}
+
+/** For restores. Nodes can write snapshots, so root's restic sees only the folder, which excludes its cache. */
+export function readRepository<T>(
+  place: RepositoryPlace,
+  work: (repository: Repository, folder: string) => Promise<T>,
+): Promise<T> {
+  const isConfined = process.getuid?.() === 0;
+  return withRepository({ ...place, isConfined }, (repository, folder) => work(repository, join(folder, "files")));
 }
 
 /** The second password of the part with the cluster's state. That part has only files encrypted to the recovery key. */
@@ -79,9 +89,8 @@ export function saveStateFile(
 export function withStateFile<T>(root: string, key: RecoveryPublic, work: (file: string) => Promise<T>): Promise<T> {
   const password = Buffer.from(process.env[PASSWORD] || passwordOf(key));
   const credentials = new Map([...s3Credentials(root, process.env), [PASSWORD, password]]);
-  return withRepository({ root, credentials }, async (repository, folder) => {
-    // A lost server may have left a lock.
-    await repository.run(["restore", "--no-lock", "latest", "--target", folder]).catch((cause: Error) => {
+  return readRepository({ root, credentials }, async (repository, folder) => {
+    await repository.restore("latest", folder).catch((cause: Error) => {
       if (!cause.message.includes("wrong password")) throw cause;
       throw cliError("wrong-recovery-key", `recovery key ${key.id} does not open the repository`, {
         place: root,

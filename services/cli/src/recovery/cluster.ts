@@ -9,7 +9,7 @@ import { type Machine, PORTS, waitReady } from "@trireme/machine";
 import { checkAgent } from "@trireme/pki";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { removeMachine } from "../access/remove.ts";
-import { withRepository } from "../backup/to-repository.ts";
+import { readRepository } from "../backup/to-repository.ts";
 import { CliError, cliError } from "../errors/problem.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
@@ -61,7 +61,7 @@ export async function restoreData(access: Access, cluster: RestoredCluster, prog
     printLine(`volume ${claimKeyOf(volume)} keeps its present data`);
 
   const options = { client, nodes: facts.nodes.filter(isOwn), progress };
-  const problems = await withRepository({ root, path: "images", credentials, dir: server.dir }, (repository, folder) =>
+  const problems = await readRepository({ root, path: "images", credentials, dir: server.dir }, (repository, folder) =>
     restoreImages(repository, folder, options),
   );
   await replacePodsWithoutImage(client);

@@ -20,6 +20,7 @@ import {
 } from "@trireme/extensions";
 import {
   type HeldOptions,
+  type HeldSnapshot,
   type Holder,
   Repository,
   type RestoreBase,
@@ -173,7 +174,9 @@ export class SnapshotStore {
       if (copies.length === 0) throw search.failures.error();
       this.options.warn(volume, `some backups may not be listed: ${search.failures.error().message}`);
     }
-    const snapshots = [...Map.groupBy(copies, idOf)].map(([id, [first]]) => {
+    const snapshots = [...Map.groupBy(copies, idOf)].map(([id, all]) => {
+      // The copy that `restore` takes. A node can append further ones with this id.
+      const first = all.findLast((one) => "arrivedAt" in one) ?? all.at(-1);
       const bytes = Number(tagValue(first!.tags, TAGS.bytes));
       return { id, at: first!.at, ...(Number.isSafeInteger(bytes) && { bytes }) };
     });
@@ -243,17 +246,17 @@ export class SnapshotStore {
     return undefined;
   }
 
-  /** Searches all nodes, since any may have been the holder once. */
+  /** Searches all nodes, since any may have been the holder once. Returns the last arrival first. */
   private async findOnPeers({ owner, signal, failures }: Search): Promise<Copy[]> {
     if (this.options.settings()["backup.peers"] !== "on") return [];
     const calls = new Semaphore(MAX_CALLS);
-    const find = async (holder: Holder, place: string): Promise<Copy[]> => {
-      const copies: Copy[][] = [];
+    const find = async (holder: Holder, place: string): Promise<(Copy & HeldSnapshot)[]> => {
+      const copies: (Copy & HeldSnapshot)[][] = [];
       const all = await Promise.all(claimsOf(owner).map((claim) => holder.repositories(claim)));
       for (const path of new Set(all.flat().map((held) => held.path))) {
         if (!mayRestoreFrom(owner, path)) continue;
         const held = await this.held(path, signal);
-        const snapshots = (await holder.snapshots(held)).toSorted((a, b) => b.arrivedAt - a.arrivedAt);
+        const snapshots = await holder.snapshots(held);
         copies.push(snapshots.map((one) => ({ ...one, place, restore: (...to) => holder.restore(held, one, ...to) })));
       }
       return copies.flat();
@@ -262,7 +265,7 @@ export class SnapshotStore {
       const place = `node ${holder.node}`;
       return calls.run(() => failures.attempt(place, () => find(holder, place)));
     });
-    return (await Promise.all(found)).flatMap((copies) => copies ?? []);
+    return (await Promise.all(found)).flatMap((copies) => copies ?? []).toSorted((a, b) => b.arrivedAt - a.arrivedAt);
   }
 
   private async findOffSite({ owner, signal, failures }: Search): Promise<Copy[]> {
