@@ -56,6 +56,12 @@
     - it: frees no folder that a switch needs
       code: "|| isNeeded"
       without: ""
+    - it: before it has listed the volumes
+      code: "|| !informer.hasSynced"
+      without: ""
+    - it: frees no folder on another disk
+      code: await takesRoomIn(this.options.localPathRoot, name)
+      without: "true"
 - file: services/node-agent/src/storage/volumes/reclaimer.ts
   destroys: the folder of a deleted volume
   test: services/node-agent/src/storage/volumes/reclaimer.test.ts

@@ -7,7 +7,7 @@ const sweep = (): Sweep =>
   new Sweep({
     now: 100 * DAY,
     keepDays: 30,
-    owners: [{ claim: "shop/db", project: "live", since: 0, granted: undefined }],
+    owners: [{ claim: "shop/db", project: "live", since: 0, granted: "shop/granted" }],
     namespace: (name) => ({ metadata: { name, uid: "live" } }),
     minExpired: 1,
     signal: new AbortController().signal,
@@ -27,9 +27,10 @@ it("removes only the repositories that have not been needed for the whole period
     holder("newest", "shop/files/live", 2),
     holder("just deleted", "shop/files/second", 71),
     holder("long deleted", "shop/files/first", 69),
+    holder("granted", "shop/granted/first", 1),
   ];
   await sweep().peers(holders as Holder[], async (path) => ({ path, password: "", cacheDir: "" }));
-  expect(calls).toEqual(["remove former", "mark newest", "remove long deleted"]);
+  expect(calls).toEqual(["remove former", "mark newest", "remove long deleted", "mark granted"]);
 });
 
 it("leaves the snapshots of other projects in a shared repository", async () => {

@@ -153,6 +153,23 @@ describe("a replacement", () => {
     expect(world.request({ id: "again", node: "n2" }).run().paths).toEqual(MOVED);
   });
 
+  it("does not move half-switched volumes, which would unblock them", () => {
+    const world = new World().request({}).run("Switching").report({ hasFailed: true }).run();
+    world.request({ ...MOVE, id: "move" }).run();
+    expect([world.outcome("move"), world.paths[0]]).toEqual(["Failed volume a is incomplete: restore it", "blocked"]);
+  });
+
+  it("does not wait for the pods of a lost node", () => {
+    const world = Object.assign(new World(), { ignoresDeletions: true });
+    world.nodes.set("n1", { ...nodeNamed("n1"), status: {} });
+    expect(world.request({ node: "n2" }).run().paths).toEqual(MOVED);
+  });
+
+  it("removes the mark for which an old agent deletes its folder", () => {
+    const world = new World().annotate({}, { [x.MOVED_FROM]: "n2" });
+    expect(world.request(MOVE).run("Checking").volumes["a"]!.metadata.annotations?.[x.MOVED_FROM]).toBeUndefined();
+  });
+
   it("takes a folder of a machine to another node only after a loss, and not to its old path", () => {
     const world = new World().asFolder("b");
     expect(world.request({ node: "n2" }).run().outcome()).toContain("stays there");

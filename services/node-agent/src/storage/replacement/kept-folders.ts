@@ -1,9 +1,10 @@
 /** The data that a node no longer serves: from before a switch, or of a volume that is on another node now. */
-import { mkdir, rename, rmdir } from "node:fs/promises";
+import { mkdir, rename, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type PersistentVolume, formatTime } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { isPinnedElsewhere, replacementOf } from "@trireme/extensions";
+import { ifAbsent } from "../volumes/claim-links.ts";
 import { workspacePath } from "../volumes/claims.ts";
 import type { Volumes } from "../volumes/volumes.ts";
 import { OLD, clean, entriesOf, find, workspaceOf } from "./workspace.ts";
@@ -33,6 +34,16 @@ function retained(kept: readonly Kept[], now: number): Kept[] {
 
 /** Returns the names of the volumes that have workspaces. */
 export const volumesWithWorkspaces = (root: string): Promise<string[]> => entriesOf(workspacePath(root, "", ""));
+
+/** Whether removing a volume's workspaces frees space on the disk of `root`. */
+export async function takesRoomIn(root: string, volume: string): Promise<boolean> {
+  const { dev } = await stat(root);
+  for (const id of await entriesOf(workspacePath(root, volume, ""))) {
+    // `stat` follows the link to a workspace beside its folder, which may be gone.
+    if ((await stat(workspacePath(root, volume, id)).catch(ifAbsent(undefined)))?.dev === dev) return true;
+  }
+  return false;
+}
 
 /** Removes a volume's temporary files, and the folders that have expired at `now`. */
 export async function expire(root: string, volume: string, now: number): Promise<void> {

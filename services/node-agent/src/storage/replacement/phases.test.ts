@@ -7,7 +7,7 @@ import { HOSTNAME_LABEL, type PersistentVolume, type Pod, VOLUME_REPLACEMENT } f
 import { systemClock } from "@trireme/base";
 import type { Replacement, ReplacementPhase, VolumeSnapshot } from "@trireme/extensions";
 import { silentLogger } from "@trireme/telemetry";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { removeTree } from "../volumes/mounts.ts";
 import { expire, setAside } from "./kept-folders.ts";
 import { Phase, type PhaseOptions } from "./phases.ts";
@@ -50,6 +50,11 @@ async function run(phases: readonly ReplacementPhase[], request: Partial<Replace
       ...(await new Phase(options, { ...state, phase }, volumes, new AbortController().signal).run()),
     };
   return state;
+}
+
+function freeDisk(informer: object): Promise<void> {
+  const replacer = new Replacer({ ...options, informer, log: silentLogger } as unknown as ReplacerOptions);
+  return replacer.discardKept(async () => false);
 }
 
 beforeEach(() => {
@@ -213,9 +218,32 @@ it.each([
 ])("a short disk frees no folder that a switch needs: %j", async (state, isKept) => {
   await run(ALL);
   const volume = { metadata: { name: "pv", annotations: { [VOLUME_REPLACEMENT]: JSON.stringify(state) } }, spec: {} };
-  const informer = { hasSynced: true, get: () => volume };
-  await new Replacer({ ...options, informer, log: silentLogger } as unknown as ReplacerOptions).discardKept(
-    async () => false,
-  );
+  await freeDisk({ hasSynced: true, get: () => volume });
   expect(existsSync(join(dir, "root/_replaced/pv/r/old"))).toBe(isKept);
+});
+
+it("an agent removes no folder before it has listed the volumes", async () => {
+  await run(BEFORE_SWITCH);
+  await freeDisk({ hasSynced: false, get: () => undefined });
+  expect(dataOf("root/_replaced")).toBe("new");
+});
+
+it("a short disk frees no folder on another disk", async () => {
+  sh("mkdir disk; mount -t tmpfs t disk; cp -r root/pv disk/db");
+  volumes = [volumeAt("disk/db")];
+  await run(ALL);
+  await freeDisk({ hasSynced: true, get: () => undefined });
+  expect(dataOf("disk/.tri-db-r")).toBe("old");
+});
+
+it("a move sends no empty folder in place of a missing one", async () => {
+  Object.assign(volumes[0]!.metadata, { annotations: { "trireme.dev/has-data": "true" } });
+  sh("rm -r root/pv");
+  await expect(run(["Sending"], { source: "move" })).rejects.toThrow("is missing");
+});
+
+it("a move reads all files again once the pods have stopped", async () => {
+  const save = vi.spyOn(options.store, "save");
+  await run(["Sending", "SendingChanges"], { source: "move" });
+  expect(save.mock.calls.map((call) => call[2])).toMatchObject([{ isDraft: true }, { rereadsAll: true }]);
 });

@@ -15,7 +15,7 @@ import {
 } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "../volumes/claims.ts";
-import { expire, setAside, volumesWithWorkspaces } from "./kept-folders.ts";
+import { expire, setAside, takesRoomIn, volumesWithWorkspaces } from "./kept-folders.ts";
 import { Phase, type PhaseOptions } from "./phases.ts";
 import { entriesOf, find } from "./workspace.ts";
 
@@ -75,6 +75,7 @@ export class Replacer {
   async discardKept(isEnough: () => Promise<boolean>): Promise<void> {
     for (const name of await volumesWithWorkspaces(this.options.localPathRoot)) {
       if (await isEnough()) return;
+      if (!(await takesRoomIn(this.options.localPathRoot, name))) continue;
       if (await this.tidy(name, Infinity))
         this.options.log.warn("discarded replaced data to free the disk", { volume: name });
     }
