@@ -49,6 +49,7 @@ async function joinOptions(server: TestMachine, role: string): Promise<string> {
 }
 
 beforeAll(async () => {
+  process.env.TRIREME_ROOT = ROOT;
   const [program, ...args] = builderOf(BLOG);
   await must(program!, args, LONG);
   const archive = `${args.at(-1)}/images.tar`;
