@@ -55,16 +55,22 @@ export async function replaceRecoveryKey(
   }
 }
 
-/** Returns the key for backups to the repository, and copies it between the cluster and these servers. */
+/**
+ * Returns the key for backups to the repository, and copies it between the cluster and these servers. `checkOwn` throws
+ * if the key of these servers must not become that of the cluster.
+ */
 export async function syncRecoveryKey(
   client: ApiClient,
   pkiDirs: readonly string[],
+  checkOwn?: (key: RecoveryPublic) => Promise<void>,
 ): Promise<RecoveryPublic | undefined> {
   const { namespace, name } = RECOVERY_SECRET;
   const stored = (await ignoreNotFound(client.resource<Secret>(SECRETS, namespace).get(name)))?.data?.[RECOVERY_FILE];
   if (stored === undefined) {
     const own = readRecoveryPublic(pkiDirs);
-    if (own !== undefined) await publishRecoveryKey(client, own);
+    if (own === undefined) return undefined;
+    await checkOwn?.(own);
+    await publishRecoveryKey(client, own);
     return own;
   }
   const key = parsePublic(Buffer.from(stored, "base64").toString(), `Secret ${namespace}/${name}`);

@@ -1,7 +1,9 @@
 import { createHash } from "node:crypto";
+import { createReadStream } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { TriremeError } from "@trireme/base";
 import { Repository } from "@trireme/machine";
 import { CliError, cliError } from "../errors/problem.ts";
@@ -14,6 +16,9 @@ const FILE = "cluster.backup";
 const RECENT_STATES = 24;
 /** The beginning of the user name of a restic key that is derived from a recovery key. */
 const DERIVED = "trireme-recovery-";
+
+/** A backup has the id of its key within these first bytes: as text, or in release 0.2.0 as bytes. */
+const HEADER_BYTES = 512;
 
 /** Writes a backup to `file`. `place` describes the final destination for use in messages. */
 export type WriteBackup = (file: string, place: string) => Promise<void>;
@@ -98,5 +103,22 @@ export function withStateFile<T>(root: string, key: RecoveryPublic, work: (file:
       });
     });
     return work(join(folder, FILE));
+  });
+}
+
+/**
+ * Throws if the newest cluster backup is for another key. In release 0.2.0 each server had a key of its own, and the
+ * user may have kept only that of the server that made the backups.
+ */
+export function checkKeyInUse(place: RepositoryPlace, { id }: RecoveryPublic): Promise<void> {
+  return readRepository(place, async (repository, folder) => {
+    if ((await repository.list()).length === 0) return;
+    await repository.restore("latest", folder);
+    const header = await buffer(createReadStream(join(folder, FILE), { end: HEADER_BYTES }));
+    if (header.includes(id) || header.includes(id, "hex")) return;
+    throw cliError("wrong-recovery-key", `the backups are not for this server's recovery key ${id}`, {
+      place: place.root,
+      fix: "run `tri backup` on the server that has made them, or `tri backup recovery-key --new`",
+    });
   });
 }

@@ -8,26 +8,24 @@ import { CLUSTER_SAVED } from "@trireme/extensions";
 import { mkdirPrivate } from "@trireme/pki";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import type { RecoveryPublic } from "../backup/recovery-key.ts";
-import { type WriteBackup, saveStateFile, withRepository } from "../backup/to-repository.ts";
+import { type RepositoryPlace, type WriteBackup, saveStateFile, withRepository } from "../backup/to-repository.ts";
 import { CliError } from "../errors/problem.ts";
 import { createProgress } from "../progress.ts";
-import { backupsDisabled, patchSettings, readBackupSettings, readCredentials } from "../volumes/backup-settings.ts";
+import { patchSettings } from "../volumes/backup-settings.ts";
 import { saveImages } from "./images.ts";
 import { waitUntil } from "./wait.ts";
 
 const LEASE = "cluster-backup";
 const LEASE_MS = 60_000;
 
-/** `dataDir` holds the temporary files, because an image may not fit into /tmp. */
+/** The data directory holds the temporary files, because an image may not fit into /tmp. */
 export async function saveState(
   client: Access["client"],
-  dataDir: string,
+  { root, credentials, dir: dataDir }: RepositoryPlace & { readonly dir: string },
   key: RecoveryPublic,
+  keepDays: number,
   write: WriteBackup,
 ): Promise<void> {
-  const { repository: root, keepDays } = await readBackupSettings(client);
-  if (root === "") throw backupsDisabled();
-  const credentials = await readCredentials(client);
   await withLease(client, async () => {
     const startedAt = new Date().toISOString();
     const dir = join(dataDir, "backup.tmp");

@@ -15,10 +15,16 @@ import {
   syncRecoveryKey,
 } from "../../backup/recovery-files.ts";
 import { RECOVERY_FILE, type RecoveryPrivate, type RecoveryPublic } from "../../backup/recovery-key.ts";
-import { describeSettings, patchSettings, readBackupSettings } from "../../volumes/backup-settings.ts";
+import {
+  backupsDisabled,
+  describeSettings,
+  patchSettings,
+  readBackupSettings,
+  readCredentials,
+} from "../../volumes/backup-settings.ts";
 import { type StoreHost, newestServer, withStoreFiles } from "../../backup/store-files.ts";
 import { withSnapshot } from "../../backup/store-snapshot.ts";
-import type { WriteBackup } from "../../backup/to-repository.ts";
+import { type WriteBackup, checkKeyInUse } from "../../backup/to-repository.ts";
 import { withPlace } from "../../errors/classify.ts";
 import { cliError } from "../../errors/problem.ts";
 import { STATE_ROOT, findCluster, readCluster } from "../../local/state.ts";
@@ -118,7 +124,7 @@ export function backupCommand(): Command {
       if (options.new) {
         await inCluster(servers, options, async (client) => {
           const { repository } = await readBackupSettings(client);
-          await replaceRecoveryKey(pkiDirs, (key) => showKey(key).then(() => publishRecoveryKey(client, key.public)));
+          await createSharedKey(client, pkiDirs);
           if (repository !== "") await backUpToRepository(client, servers);
         });
         return;
@@ -156,7 +162,7 @@ function enableCommand(): Command {
         progress.note(
           `warning: each node with a volume can read, replace and delete all volume backups in ${repository}`,
         );
-        if ((await syncRecoveryKey(client, pkiDirs)) === undefined) await replaceRecoveryKey(pkiDirs, showKey);
+        if ((await syncRecoveryKey(client, pkiDirs)) === undefined) await createSharedKey(client, pkiDirs);
         await backUpToRepository(client, servers);
       }
       await backUpVolumes(client, progress);
@@ -198,16 +204,23 @@ function inCluster(
   return asAdministrator({ ...options, cluster }, ({ client }) => work(client));
 }
 
+function createSharedKey(client: Access["client"], pkiDirs: readonly string[]): Promise<void> {
+  return replaceRecoveryKey(pkiDirs, (key) => showKey(key).then(() => publishRecoveryKey(client, key.public)));
+}
+
 async function backUpToRepository(client: Access["client"], servers: Servers): Promise<void> {
   const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
-  const key = await syncRecoveryKey(client, pkiDirs);
+  const { repository: root, keepDays } = await readBackupSettings(client);
+  if (root === "") throw backupsDisabled();
+  const place = { root, credentials: await readCredentials(client), dir: servers.hosts[0]!.dir };
+  const key = await syncRecoveryKey(client, pkiDirs, (own) => checkKeyInUse(place, own));
   if (key === undefined) {
     // Do not generate a key here: a scheduled backup would leak the private key into its log.
     throw cliError("not-found", "there is no recovery key yet", {
       fix: "run `tri backup enable REPOSITORY`, which creates one",
     });
   }
-  await saveState(client, servers.hosts[0]!.dir, key, writer(servers, key));
+  await saveState(client, place, key, keepDays, writer(servers, key));
 }
 
 function writer(servers: Servers, key: RecoveryPublic): WriteBackup {

@@ -3,9 +3,14 @@ import { readFile, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { PASSWORD } from "../volumes/backup-settings.ts";
-import { createRecoveryKey } from "./recovery-key.ts";
-import { saveStateFile, withRepository, withStateFile } from "./to-repository.ts";
+import { PASSWORD } from "../../services/cli/src/volumes/backup-settings.ts";
+import { createRecoveryKey } from "../../services/cli/src/backup/recovery-key.ts";
+import {
+  checkKeyInUse,
+  saveStateFile,
+  withRepository,
+  withStateFile,
+} from "../../services/cli/src/backup/to-repository.ts";
 
 it("opens the newest state with the newest recovery key alone, and keeps the user's password", async () => {
   const root = mkdtempSync(join(tmpdir(), "trireme-state-"));
@@ -16,5 +21,7 @@ it("opens the newest state with the newest recovery key alone, and keeps the use
   for (const key of [old, current]) await saveStateFile(place, key, -1, (file) => writeFile(file, key.id));
   expect(await withStateFile(root, current, (file) => readFile(file, "utf8"))).toBe(current.id);
   await expect(withStateFile(root, old, readFile)).rejects.toThrow("does not open");
+  await checkKeyInUse(place, current);
+  await expect(checkKeyInUse(place, old)).rejects.toThrow("not for this server");
   expect(readdirSync(join(root, "cluster/snapshots"))).toHaveLength(2);
 }, 600_000);
