@@ -53,3 +53,7 @@ it("reports a state that has missed its hourly backup", () => {
   expect(stateNotice({ metadata, data }, 5 * 3600_000)?.message).toBe("cluster state has a late backup (5h old)");
   expect(stateNotice({ metadata }, 5 * 3600_000)).toBeUndefined();
 });
+
+it("does not count a backup from the future", () => {
+  expect(noticeAfter(-60, "0 * * * *")?.message).toBe("volume shop/db has no backup");
+});

@@ -2,7 +2,7 @@ import { type ConfigMap, type PersistentVolume, humanDuration, nextStart, parseC
 import { type ClusterSettings, clusterSettings } from "../settings/settings.ts";
 import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
 import { hasBackups } from "./repositories.ts";
-import { snapshotsOf } from "./snapshots.ts";
+import { pastSnapshots, snapshotsOf } from "./snapshots.ts";
 import { BACKUP_PROBLEM, CLUSTER_SAVED, savedFolderOf } from "./volume-task.ts";
 
 /** A scheduled backup may take one period of its schedule, within these limits, before it is late. */
@@ -24,7 +24,7 @@ export function isBackedUpKind(volume: PersistentVolume): boolean {
 
 /** Classifies the newest backup of a volume. `now` is in milliseconds since the epoch. */
 function backupVerdict(volume: PersistentVolume, settings: ClusterSettings, now: number): "none" | "late" | "fine" {
-  const [last] = snapshotsOf(volume);
+  const [last] = pastSnapshots(snapshotsOf(volume), now);
   if (last === undefined) return "none";
   if (!hasBackups(settings)) return "late";
   const schedule = parseCronSchedule(settings["backup.schedule"]);
@@ -47,7 +47,7 @@ export function backupNotice(
   const first = (late[0] ?? none[0] ?? partial[0])?.spec.claimRef;
   if (first === undefined) return undefined;
   const withAge = (volume: PersistentVolume): string =>
-    `${claimKeyOf(volume)} (${humanDuration(now - snapshotsOf(volume)[0]!.at)} old)`;
+    `${claimKeyOf(volume)} (${humanDuration(now - pastSnapshots(snapshotsOf(volume), now)[0]!.at)} old)`;
   const isEnabled = hasBackups(settings);
   return {
     message: [

@@ -81,6 +81,8 @@ export interface Replacement extends Pick<ReplaceRequest, "id" | "source" | "ref
   readonly revision: number;
   /** The last request that switched, and the node that keeps the folders from before it. */
   readonly kept?: { readonly id: string; readonly node: string } | undefined;
+  /** When the volume last changed its node, in milliseconds since the epoch. */
+  readonly movedAt?: number | undefined;
   /** Whether an earlier switch was abandoned. The volume is blocked until another one completes. */
   readonly isTorn?: boolean | undefined;
 }
@@ -137,7 +139,9 @@ export function activeReplacementOf(volume: PersistentVolume): Replacement | und
 /** Returns the report on the current phase. */
 export function phaseReportOf(volume: PersistentVolume): PhaseReport | undefined {
   const [report, replacement] = [parsed<PhaseReport>(volume, REPLACEMENT_REPORT), replacementOf(volume)];
-  return report?.id === replacement?.id && report?.phase === replacement?.phase ? report : undefined;
+  if (report === undefined || report.id !== replacement?.id || report.phase !== replacement?.phase) return undefined;
+  // A node writes it, and the controller formats its message.
+  return typeof (report.message ?? "") === "string" ? report : { ...report, message: "malformed report" };
 }
 
 /** A phase of a later release blocks the volume. */

@@ -5,6 +5,9 @@ export const SNAPSHOTS = "backup.trireme.dev/snapshots";
 /** Claim condition whose message is a copy of {@link SNAPSHOTS}, for users who cannot read volumes. */
 export const BACKED_UP_CONDITION = "BackedUp";
 
+/** How far the clocks of two machines may differ. */
+const CLOCK_SKEW_MS = 5 * 60_000;
+
 /** A backup of a volume. */
 export interface VolumeSnapshot {
   readonly id: string;
@@ -16,6 +19,11 @@ export interface VolumeSnapshot {
 /** Returns the snapshots that a volume's annotation lists, newest first. */
 export function snapshotsOf({ metadata }: PersistentVolume): readonly VolumeSnapshot[] {
   return parseSnapshots(metadata.annotations?.[SNAPSHOTS]);
+}
+
+/** Leaves out the snapshots that a wrong clock has dated after `now`, which would be the newest until that date. */
+export function pastSnapshots(snapshots: readonly VolumeSnapshot[], now: number): VolumeSnapshot[] {
+  return snapshots.filter(({ at }) => at <= now + CLOCK_SKEW_MS);
 }
 
 export function snapshotsOfClaim({ status }: PersistentVolumeClaim): readonly VolumeSnapshot[] {

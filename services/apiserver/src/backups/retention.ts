@@ -14,6 +14,9 @@ const TIERS = [
   { age: Infinity, interval: DAY },
 ];
 
+/** A move needs its draft until the target has downloaded it. */
+const DRAFT_MS = DAY;
+
 type Dated = Pick<HeldSnapshot, "at" | "arrivedAt" | "tags">;
 
 export interface Policy {
@@ -46,7 +49,7 @@ export function expiredSnapshots<T extends Dated>(volumes: readonly (readonly T[
       kept.add(group.reduce(larger).at);
     }
   }
-  return volumes.map((all) => all.filter((one) => (isDraft(one) ? now - one.arrivedAt > HOUR : !kept.has(one.at))));
+  return volumes.map((all) => all.filter((one) => (isDraft(one) ? now - one.arrivedAt > DRAFT_MS : !kept.has(one.at))));
 }
 
 /** Whether a repository has the newest snapshot among the copies of one volume on all nodes. */

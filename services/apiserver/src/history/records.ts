@@ -1,7 +1,7 @@
 /** Decides which writes the history keeps, and describes them. */
 import { type Event, type KubeObject, type Pod, type ResourceCatalog, stringifyObject } from "@trireme/api";
 import { isRecord } from "@trireme/base";
-import { CLUSTER_SAVED, SNAPSHOTS, USED_BYTES } from "@trireme/extensions";
+import { BACKUP_REQUEST, CLUSTER_SAVED, SNAPSHOTS, USED_BYTES } from "@trireme/extensions";
 import type { Change, EventEntry, HistoryEntry } from "@trireme/history";
 import { deepEqual } from "../registry/equality.ts";
 import type { StoredEvent } from "../request/stored-object.ts";
@@ -24,7 +24,7 @@ const BOOKKEEPING: ReadonlySet<string> = new Set([
   "metadata.annotations[kubectl.kubernetes.io/last-applied-configuration]",
   "metadata.annotations[deployment.kubernetes.io/revision]",
   "metadata.annotations[control-plane.alpha.kubernetes.io/leader]",
-  ...[CLUSTER_SAVED, SNAPSHOTS, USED_BYTES].map((key) => `metadata.annotations[${key}]`),
+  ...[BACKUP_REQUEST, CLUSTER_SAVED, SNAPSHOTS, USED_BYTES].map((key) => `metadata.annotations[${key}]`),
 ]);
 
 /** An entry, and the namespace whose permissions apply to it. */

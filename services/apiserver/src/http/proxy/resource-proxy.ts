@@ -2,6 +2,7 @@ import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
 import type { KubeObject, Node, Pod, Service } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { REPOSITORIES_PATH } from "@trireme/extensions";
 import type { Agents } from "../../egress/agents.ts";
 import { type DialTarget, type Dialer, secure } from "../../egress/dialer.ts";
 import type { Endpoints } from "../../egress/endpoints.ts";
@@ -55,6 +56,9 @@ export class ResourceProxy {
       response.end();
       return;
     }
+    // The agent would serve these with the rights of a server.
+    if (target.resource.resource === "nodes" && path.startsWith(REPOSITORIES_PATH))
+      throw new TriremeError("Forbidden", "backups are not served through the proxy of a node");
     const { targets, tls } = await this.locate(target);
     await this.operations.connect(caller, target, path === "" ? {} : { path });
     const release = this.admit(targets[0]!.node, flowOf(caller.actor ?? caller.user).key);

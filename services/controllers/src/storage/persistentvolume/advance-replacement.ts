@@ -50,7 +50,7 @@ export function advanceReplacement(
   const free = current.phase === "Checking" ? members.filter((one) => !activeReplacementOf(one)) : [];
   const behind = new Set([...free, ...joined.filter((one) => replacementOf(one)?.phase !== current.phase)]);
   if (behind.size > 0) return [...behind].map((one) => record(observed, one, current));
-  if (!isActive) return undefined;
+  if (!isActive) return dropLostPods(observed, members);
   const next =
     joined.length < current.volumes.length
       ? failed(current, "one of the volumes was deleted, or is busy with another restore, import or move")
@@ -60,6 +60,17 @@ export function advanceReplacement(
   return podsToStop(observed, members, current)
     .filter(({ metadata }) => metadata.deletionTimestamp === undefined)
     .map((pod) => ({ type: "stopPod", pod }));
+}
+
+/** Removes the pods that have stayed behind on a lost node. The only writer of a volume is not replaced before that. */
+function dropLostPods(observed: ClaimObserved, members: readonly PersistentVolume[]): ClaimAction[] | undefined {
+  const lost = usersOf(observed, members).filter(
+    ({ metadata, spec: { nodeName = "" } }) =>
+      (metadata.deletionGracePeriodSeconds ?? 0) > 0 &&
+      !isAvailable(observed, nodeName) &&
+      members.every((one) => isPinnedElsewhere(one, nodeName)),
+  );
+  return lost.length === 0 ? undefined : lost.map((pod) => ({ type: "stopPod", pod, isForced: true }));
 }
 
 /** Returns undefined to stay in the phase. `request` is undefined if it was withdrawn. */
@@ -117,8 +128,9 @@ export function record(observed: ClaimObserved, volume: PersistentVolume, next: 
   const hasSwitched = last?.phase === "Switching" && (next.phase === "Done" || !leaves);
   const kept = hasSwitched ? { id: next.id, node: next.from ?? next.node } : last?.kept;
   const isTorn = hasSwitched ? next.phase === "Failed" || undefined : last?.isTorn;
+  const movedAt = hasSwitched && leaves ? next.since : last?.movedAt;
   const written = withAnnotations(volume, {
-    [VOLUME_REPLACEMENT]: JSON.stringify({ ...next, kept, isTorn }),
+    [VOLUME_REPLACEMENT]: JSON.stringify({ ...next, kept, isTorn, movedAt }),
     [REPLACEMENT_REPORT]: undefined,
     // An agent of an older release would delete the folder on the node that this annotation names.
     [MOVED_FROM]: undefined,

@@ -35,7 +35,7 @@ export type ClaimAction =
   | { readonly type: "writeClaim"; readonly claim: PersistentVolumeClaim }
   | { readonly type: "provision"; readonly volume: PersistentVolume }
   /** Deletes a pod, which its controller replaces. */
-  | { readonly type: "stopPod"; readonly pod: Pod }
+  | { readonly type: "stopPod"; readonly pod: Pod; readonly isForced?: boolean }
   /** Removes the pvc-protection finalizer once a live list confirms that no pod uses the claim. */
   | { readonly type: "unprotect" };
 

@@ -162,7 +162,8 @@ class ClaimController implements ReconcilerSpec {
       case "stopPod": {
         const { name, uid = "" } = action.pod.metadata;
         const pods = this.context.client.resource<Pod>(PODS, claim.metadata.namespace ?? "");
-        await ignoring("NotFound", pods.delete(name, { preconditions: { uid } }));
+        const grace = action.isForced ? { gracePeriodSeconds: 0 } : {};
+        await ignoring("NotFound", pods.delete(name, { preconditions: { uid }, ...grace }));
         return undefined;
       }
       case "unprotect":

@@ -72,7 +72,7 @@ class World {
     for (const action of actions) {
       if (action.type === "writeClaim") this.claims[name] = action.claim;
       if (action.type === "writeVolume") this.volumes[action.volume.metadata.name] = action.volume;
-      if (action.type === "stopPod" && !this.ignoresDeletions) this.pods = [];
+      if (action.type === "stopPod" && (action.isForced || !this.ignoresDeletions)) this.pods = [];
     }
     if (status) this.claims[name] = { ...this.claims[name]!, status };
   }
@@ -159,10 +159,19 @@ describe("a replacement", () => {
     expect([world.outcome("move"), world.paths[0]]).toEqual(["Failed volume a is incomplete: restore it", "blocked"]);
   });
 
-  it("does not wait for the pods of a lost node", () => {
+  it("does not wait for the pods of a lost node, and removes them once the volumes have left it", () => {
     const world = Object.assign(new World(), { ignoresDeletions: true });
     world.nodes.set("n1", { ...nodeNamed("n1"), status: {} });
-    expect(world.request({ node: "n2" }).run().paths).toEqual(MOVED);
+    Object.assign(world.pods[0]!.metadata, { deletionGracePeriodSeconds: 30 });
+    world.request({ id: "fails", node: "n2" }).run("Confirming").report({ hasFailed: true });
+    expect(world.run().pods).toHaveLength(1);
+    expect([world.request({ node: "n2" }).run().paths, world.pods]).toEqual([MOVED, []]);
+    expect(x.replacementOf(world.volumes["b"]!)?.movedAt).toBe(0);
+  });
+
+  it("ends after a malformed report", () => {
+    const report = { hasFailed: true, message: { toString: 1 } as never };
+    expect(new World().request({}).run("Checking").report(report).run().outcome()).toBe("Failed malformed report");
   });
 
   it("removes the mark for which an old agent deletes its folder", () => {
@@ -194,6 +203,11 @@ describe("a replacement", () => {
     ["older release", ({ nodes }) => nodes.set("n1", nodeNamed("n1", "2"))],
     ["no controller would restart", ({ pods }) => Object.assign(pods[0]!.metadata, { ownerReferences: [] })],
     ["cordoned", ({ nodes }) => nodes.set("n1", { ...nodeNamed("n1"), spec: { unschedulable: true } })],
+    [
+      "taint gpu",
+      ({ nodes }) => Object.assign(nodes.get("n1")!, { spec: { taints: [{ key: "gpu", effect: "NoSchedule" }] } }),
+    ],
+    ['has no node "n3"', (world) => world.request({ node: "n3" })],
     ["node selector", ({ pods }) => Object.assign(pods[0]!.spec, { nodeSelector: { disk: "ssd" } })],
     [
       "before the restore of the cluster",

@@ -10,7 +10,7 @@ import {
   replacementOf,
   savedFolderOf,
 } from "@trireme/extensions";
-import { matchesNodeSelector } from "@trireme/scheduling";
+import { matchesNodeSelector, untoleratedTaint } from "@trireme/scheduling";
 import { type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
 
 /** The first {@link AGENT_LEVEL} that runs replacements. Older agents would mount a volume during its switch. */
@@ -45,6 +45,7 @@ export function startReplacement(
   }
   if (source === "upload" && members.length > 1) return "an import has one volume";
   const node = targetOf(observed, members, request);
+  if (node === request.node && observed.node(node) === undefined) return `the cluster has no node "${node}"`;
   const left = new Set(members.filter((one) => isPinnedElsewhere(one, node)).map(nodeOf));
   const [from, second] = [...left].filter((name) => source === "move" || isAvailable(observed, name));
   if (second !== undefined) return `the volumes are on different nodes, ${from} and ${second}: name one at a time`;
@@ -66,7 +67,9 @@ export function startReplacement(
   if (members[0] === first) return replacement;
   if (members.length === 0 && nodeOf(first) === node)
     return { ...replacement, phase: "Done", message: `already on node ${node}` };
-  return `node ${node} already reaches volume ${claimOf(first)}: name a volume that is on another node`;
+  if (first.spec.nodeAffinity === undefined)
+    return `volume ${claimOf(first)} is a folder that all nodes share, and needs no move`;
+  return `node ${node} already has volume ${claimOf(first)}: name a volume that is on another node`;
 }
 
 function targetOf({ pods }: ClaimObserved, members: readonly PersistentVolume[], request: ReplaceRequest): string {
@@ -132,6 +135,8 @@ function placementProblem(
     if (pod.metadata.labels?.[COPY_LABEL]) continue;
     const subject = `pod ${pod.metadata.name} could not start on node ${name}`;
     if (node.spec?.unschedulable) return `${subject}, which is cordoned: kubectl uncordon ${name}`;
+    const taint = untoleratedTaint(node.spec?.taints, pod.spec.tolerations, ["NoSchedule", "NoExecute"]);
+    if (taint !== undefined) return `${subject}, which has the taint ${taint.key}`;
     if (!matchesNodeSelector(pod, node)) return `${subject}: change its node selector or affinity first`;
   }
   return undefined;

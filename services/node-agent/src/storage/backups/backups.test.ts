@@ -1,4 +1,4 @@
-import { type PersistentVolume, type Pod, parseCronSchedule } from "@trireme/api";
+import { type PersistentVolume, type Pod, VOLUME_REPLACEMENT, parseCronSchedule } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { dueTask } from "./due-task.ts";
 import { BackupHooks, commandOf } from "./hooks.ts";
@@ -22,6 +22,8 @@ const task = (of: string, done = ""): Record<string, string> => ({
   "trireme.dev/volume-task-done": done,
 });
 
+const MOVED = { [VOLUME_REPLACEMENT]: JSON.stringify({ phase: "Done", movedAt: at("01T13:00") + 999 }) };
+
 describe("the due task of a volume", () => {
   const due = (of: PersistentVolume, now: string): string | undefined => dueTask(of, "n1", NIGHTLY, at(now))?.type;
 
@@ -30,6 +32,14 @@ describe("the due task of a volume", () => {
     ["at the first scheduled time", volume(), "02T02:00", "backup"],
     ["after a backup", volume({ "backup.trireme.dev/snapshots": "a@2026-12-02T02:01:00Z" }), "02T09:00", undefined],
     ["a day later", volume({ "backup.trireme.dev/snapshots": "a@2026-12-02T02:01:00Z" }), "03T02:00", "backup"],
+    ["after a wrong clock", volume({ "backup.trireme.dev/snapshots": "a@2036-12-02T02:01:00Z" }), "03T02:00", "backup"],
+    ["on a new node", volume(MOVED), "01T13:01", "backup"],
+    [
+      "once there",
+      volume({ ...MOVED, "backup.trireme.dev/snapshots": "a@2026-12-01T13:00:00Z" }),
+      "01T13:01",
+      undefined,
+    ],
     ["with a request", volume(task("backup now")), "01T13:00", "backup"],
     ["with a completed request", volume(task("backup now", "backup now")), "01T13:00", undefined],
     ["before a move", volume(task("archive n2")), "01T13:00", undefined],

@@ -4,6 +4,8 @@ import {
   isKeptForUndo,
   isVolumeTaskDone,
   mayBackUp,
+  pastSnapshots,
+  replacementOf,
   savedFolderOf,
   snapshotsOf,
   volumeTaskOf,
@@ -31,7 +33,10 @@ export function dueTask(
   if (isRequested(volume)) return volumeTaskOf(volume);
   if (schedule === undefined) return undefined;
   if (volume.spec.hostPath !== undefined && savedFolderOf(volume) === undefined) return undefined;
-  const last = snapshotsOf(volume)[0]?.at ?? parseTime(volume.metadata.creationTimestamp ?? "");
-  const next = last === undefined ? undefined : nextStart(schedule, () => 0, last);
+  const last = pastSnapshots(snapshotsOf(volume), now)[0]?.at ?? parseTime(volume.metadata.creationTimestamp ?? "");
+  if (last === undefined) return undefined;
+  // The node that a volume has moved to may be the one that holds its copies. Snapshots are dated in whole seconds.
+  const { movedAt = 0 } = replacementOf(volume) ?? {};
+  const next = movedAt >= last + 1000 && movedAt <= now ? movedAt : nextStart(schedule, () => 0, last);
   return next !== undefined && next <= now ? { type: "backup", request: "" } : undefined;
 }

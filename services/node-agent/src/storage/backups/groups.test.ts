@@ -29,3 +29,11 @@ it("a group has the volumes that pods connect, and pauses only their writers", (
   expect(group.map(({ metadata }) => metadata.name)).toEqual(["a", "b", "c"]);
   expect(writersOf(group, volumes, pods).map(({ metadata }) => metadata.name)).toEqual(["db", "worker", "nested"]);
 });
+
+it("the volumes of a stopped service stay a group", () => {
+  const saved = volumes.map(({ metadata, spec }) => {
+    const annotations = { "backup.trireme.dev/snapshots": `s@2026-01-0${metadata.name === "c" ? 2 : 1}T00:00:00Z` };
+    return { metadata: { ...metadata, annotations }, spec };
+  });
+  expect(groupOf(saved[0]!, saved, pods.slice(3)).map(({ metadata }) => metadata.name)).toEqual(["a", "b"]);
+});

@@ -156,6 +156,15 @@ it("takes an older snapshot in place of an unreachable one only if it is named",
   await run(["Checking"], { ref: "s" });
 });
 
+it.each([
+  ["is dated in the future", Date.now() + DAY_MS, {}],
+  ["has granted snapshots", 2 * DAY_MS, { "backup.trireme.dev/restore-source": "ns/pv" }],
+])("does not select between snapshots if one %s", async (reason, at, annotations) => {
+  Object.assign(volumes[0]!.metadata, { annotations, creationTimestamp: "1970-01-02T00:00:00Z" });
+  listed["pv"]!.unshift({ id: "t", at });
+  await expect(run(["Checking"])).rejects.toThrow(new RegExp(`${reason}.*--snapshot t.*--snapshot s`));
+});
+
 it("uses nothing of an interrupted download", async () => {
   const whole = content;
   content = "mkdir data; echo half >data/part; false";
@@ -233,7 +242,9 @@ it("a short disk frees no folder on another disk", async () => {
   volumes = [volumeAt("disk/db")];
   await run(ALL);
   await freeDisk({ hasSynced: true, get: () => undefined });
-  expect(dataOf("disk/.tri-db-r")).toBe("old");
+  expect(dataOf("disk/.tri-db_r")).toBe("old");
+  await expire(options.localPathRoot, "pv", Date.now());
+  expect(sh("cd disk/.tri-db_r; stat -c %a .; cat .gitignore")).toBe("755\n*");
 });
 
 it("a move sends no empty folder in place of a missing one", async () => {

@@ -4,22 +4,15 @@ import { basename, dirname, join } from "node:path";
 import { type PersistentVolume, type Pod, formatTime, isPodTerminal, parseQuantity } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
-import {
-  IMPORT_STAGING,
-  type PhaseResult,
-  type Replacement,
-  hasHadData,
-  isPinnedElsewhere,
-  snapshotSet,
-  snapshotsOf,
-} from "@trireme/extensions";
+import { IMPORT_STAGING, type PhaseResult, type Replacement, hasHadData, isPinnedElsewhere } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
-import { type RestoreOptions, type SnapshotStore, grantAdvice } from "../repositories/snapshot-store.ts";
+import { type RestoreOptions, type SnapshotStore } from "../repositories/snapshot-store.ts";
 import { UPLOAD, makeLocalPath } from "../volumes/claims.ts";
 import { isInside, resolveFolder } from "../volumes/folders.ts";
 import { mountsBelow, removeTree } from "../volumes/mounts.ts";
 import { limitSize } from "../volumes/quotas.ts";
 import { type NodeFolders, setAside } from "./kept-folders.ts";
+import { selectSnapshots } from "./select-snapshots.ts";
 import { type Switch, checkSwitch, createWorkspace, prepareSwitch, stepSwitch } from "./switch.ts";
 import { NEW, OLD, accept, find, flush, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
 
@@ -101,7 +94,7 @@ export class Phase {
 
   private async check(members: readonly Member[]): Promise<PhaseResult> {
     const { clock, localPathRoot: root, node, store } = this.options;
-    const { id, ref, source } = this.replacement;
+    const { id, source } = this.replacement;
     for (const member of members) {
       const { live, volume } = member;
       await setAside(this.options, volume, clock.now());
@@ -118,24 +111,7 @@ export class Phase {
     if (source !== "snapshot") return { message: `${source === "move" ? "moved" : "imported"} to node ${node}` };
     const lists = [];
     for (const volume of this.volumes) lists.push(await store.list(volume));
-    const snapshots = snapshotSet(lists, ref);
-    if (snapshots === undefined) {
-      const which = ref === undefined ? "" : ` "${ref}"`;
-      const advice = lists[0]!.length === 0 ? `. ${grantAdvice(this.volumes[0]!)}` : "";
-      const subject = this.volumes.map(nameOf).join(", ");
-      throw invalid(
-        lists.length > 1
-          ? `${subject} have no snapshot${which} of one instant`
-          : `${subject} has no snapshot${which}${advice}`,
-      );
-    }
-    const [newest] = snapshotSet(this.volumes.map(snapshotsOf)) ?? [];
-    if (ref === undefined && newest !== undefined && newest.at > snapshots[0]!.at) {
-      const older = `the one of ${formatTime(snapshots[0]!.at)} with \`tri volume restore\` and --snapshot ${snapshots[0]!.id}`;
-      throw invalid(
-        `the newest snapshot ${newest.id} cannot be read: start the node that holds it, or accept ${older}`,
-      );
-    }
+    const snapshots = selectSnapshots(this.volumes, lists, this.replacement, clock.now());
     const ids = snapshots.map((one) => one.id).join(", ");
     return { snapshots, message: `restored snapshot ${ids} of ${formatTime(snapshots[0]!.at)} on node ${node}` };
   }

@@ -50,11 +50,12 @@ export async function createWorkspace(root: string, volume: string, id: string, 
   const parent = dirname(live.path);
   const isBeside = live.outer === undefined && !(await canRename(live, root)) && (await canRename(live, parent));
   if (isBeside && (await find(path)) === undefined) {
-    await symlink(join(parent, `.tri-${basename(live.path)}-${id}`), path);
+    await symlink(join(parent, `.tri-${basename(live.path)}_${id}`), path);
     await flush(root);
   }
   const workspace = await workspaceOf(root, volume, id);
-  await mkdir(workspace, { recursive: true, mode: 0o700 });
+  // Beside a folder, its user's tools must be able to list it. The data keeps its own modes.
+  await mkdir(workspace, { recursive: true, mode: isBeside ? 0o755 : 0o700 });
   return workspace;
 }
 

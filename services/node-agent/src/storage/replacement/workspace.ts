@@ -4,7 +4,7 @@
  */
 import { execFile } from "node:child_process";
 import type { Stats } from "node:fs";
-import { lstat, mkdtemp, readdir, readlink, realpath, rename, rm } from "node:fs/promises";
+import { lstat, mkdtemp, readdir, readlink, realpath, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { TriremeError } from "@trireme/base";
@@ -13,6 +13,8 @@ import { removeTree } from "../volumes/mounts.ts";
 
 export const NEW = "new";
 export const OLD = "old";
+/** Keeps a workspace inside of a project out of its commits. */
+const IGNORE = ".gitignore";
 
 /** Runs a program without a time limit, since its work grows with the volume. */
 export async function run(command: string, args: readonly string[]): Promise<string> {
@@ -70,8 +72,11 @@ export async function accept(workspace: string, path: string): Promise<void> {
 export async function clean(root: string, volume: string, id: string, keepsOld: boolean): Promise<void> {
   const workspace = await workspaceOf(root, volume, id);
   const entries = await entriesOf(workspace);
-  for (const name of entries.filter((one) => one !== OLD)) await removeTree(join(workspace, name));
+  for (const name of entries.filter((one) => one !== OLD && one !== IGNORE)) await removeTree(join(workspace, name));
   if (entries.includes(OLD)) {
+    const isBeside = workspace !== workspacePath(root, volume, id);
+    if (keepsOld && isBeside && !entries.includes(IGNORE))
+      await writeFile(join(workspace, IGNORE), "*\n", { flag: "wx" });
     if (keepsOld) return;
     // An undo must not return to a half-deleted folder.
     await rename(join(workspace, OLD), join(workspace, "expired"));
