@@ -20,7 +20,7 @@ import {
   triOk,
   tryKubectl,
 } from "../cluster.ts";
-import { eventually, must } from "../process.ts";
+import { must } from "../process.ts";
 
 const NS = "peer-backups";
 const HOSTS = `/var/lib/trireme/${CLUSTER}/hosts`;
@@ -78,6 +78,8 @@ it("only the volume's node gets the password and the files", async () => {
     expect([await status(owner, url), await status(holder, url)], url).toEqual(["200", "403"]);
   }
   expect(await status(owner, `${server}/api/v1/namespaces/kube-system/secrets/trireme-backup-key`)).toBe("403");
+  const proxied = await tryKubectl(["get", "--raw", `/api/v1/nodes/${holder}/proxy${REPOSITORIES_PATH}`]);
+  expect(proxied.stderr).toContain("backups are not served");
 });
 
 it("a second destination that fails is reported, and does not stop the first", async () => {
@@ -94,7 +96,7 @@ it("a second destination that fails is reported, and does not stop the first", a
 it("the volume is restored on the node that holds its copy", async () => {
   await sh("echo later >/data/rows");
   expect(await volume("restore", "--node", holder, "--yes")).toMatchObject({ code: 0 });
-  await eventually("the data is back", async () => expect(await sh("cat /data/rows")).toBe("saved\n"));
+  expect(await sh("cat /data/rows")).toBe("saved\n");
 });
 
 it("the next project of the name restores nothing until an administrator grants it", async () => {
@@ -108,5 +110,5 @@ it("the next project of the name restores nothing until an administrator grants 
   expect([code, stderr]).toEqual([1, expect.stringContaining("kubectl annotate")]);
   await kubectl(.../annotate pv \S+ \S+/.exec(stderr)![0].split(" "));
   expect(await volume("restore", "--yes")).toMatchObject({ code: 0 });
-  await eventually("the data is back", async () => expect(await sh("cat /data/rows")).toBe("saved\n"));
+  expect(await sh("cat /data/rows")).toBe("saved\n");
 });

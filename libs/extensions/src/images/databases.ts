@@ -24,3 +24,7 @@ export const DATABASES: Readonly<Record<string, readonly number[]>> = {
 
 export const isDatabaseImage = (image = ""): boolean =>
   Object.hasOwn(DATABASES, repositoryOf(image).split("/").at(-1)!);
+
+/** Whether the first argument for the image of a database starts its server. Entrypoints pass options on to it. */
+export const startsDatabase = (argument = "-"): boolean =>
+  /^-|(?:^|\/)(?:postgres|mysqld|mariadbd|mongod|(?:\w+-)?server)$/.test(argument);

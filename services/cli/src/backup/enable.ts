@@ -3,20 +3,14 @@ import { writeFileSync } from "node:fs";
 import { CONFIGMAPS, type ConfigMap, NODES, type Node } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import {
-  AGENT_LEVEL,
-  BACKUP_REQUEST,
-  LOCAL_PATH_PROVISIONER,
-  SETTINGS_CONFIGMAP,
-  savedFolderOf,
-} from "@trireme/extensions";
+import { AGENT_LEVEL, LOCAL_PATH_PROVISIONER, SETTINGS_CONFIGMAP, savedFolderOf } from "@trireme/extensions";
 import { withPlace } from "../errors/classify.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { listVolumes } from "../volumes/list.ts";
-import { requestVolumeTask } from "../volumes/request.ts";
+import { requestBackup } from "../volumes/request.ts";
 import {
   PASSWORD,
   chooseCredentials,
@@ -108,8 +102,7 @@ export async function backUpVolumes(client: ApiClient, progress: Progress): Prom
       progress.note(`warning: volume ${namespace}/${name} is ${reason}, and is not backed up`);
       continue;
     }
-    const backUp = (): Promise<void> =>
-      requestVolumeTask(client, namespace, name, { [BACKUP_REQUEST]: new Date().toISOString() }, () => {});
+    const backUp = (): Promise<void> => requestBackup(client, namespace, name, () => {});
     try {
       // The first attempt may reach the node before the new settings do. One that has made a snapshot is final.
       await progress.step(`back up ${namespace}/${name}`, () =>

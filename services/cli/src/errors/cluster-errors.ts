@@ -146,7 +146,7 @@ export const CLUSTER_ERRORS = {
   "backup-failed": {
     code: "InternalError",
     title: "a backup could not be written or read",
-    fix: "install restic and rsync on each machine, and make the repository reachable from it; see `tri backup status`",
+    fix: "remove the cause, and run this command again; `tri backup status` shows the age of each backup",
     details:
       "Each node saves its own volumes with restic, and a server saves the cluster's state. A repository is a " +
       "directory that all machines mount under the same path, or an S3 bucket. `tri backup enable` selects it.",

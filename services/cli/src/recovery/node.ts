@@ -10,6 +10,7 @@ import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { localClusterOf } from "../local/api.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
+import { backupWarnings } from "../volumes/backup-notice.ts";
 import { describePlan, placeVolumes, volumesLostWith } from "./plan.ts";
 import { LOST_WITH, awaitApplications, markLost, readFacts, restoreSets, unsavedProblem } from "./steps.ts";
 
@@ -60,6 +61,7 @@ export async function recoverNode(access: Access, name: string, options: Recover
   const users = [...[...lost, ...earlier].map(({ spec }) => spec.claimRef), ...pods.map(({ metadata }) => metadata)];
   await awaitApplications(access, progress, new Set(users.map((one) => one?.namespace)));
   printLine(`${name} is removed, and its applications run on other nodes`);
+  for (const line of await backupWarnings(client)) progress.note(line);
 }
 
 /** Removes the machine's member of the store, if it has one. That needs the keys of another server of this cluster. */

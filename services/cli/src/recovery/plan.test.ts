@@ -68,7 +68,7 @@ it("counts the pods of earlier sets, and fails without a node unless one is sele
   const facts = factsOf([volume("a"), volume("b")], [pod("2", "a"), pod("2", "b")]);
   expect(() => placed(facts)).toThrow("no ready node can run the pods of shop/b");
   expect(placed(facts, "small")).toEqual(["a on small", "b on small"]);
-  expect(() => placed(facts, "lost")).toThrow("is not ready");
+  expect(() => placed(facts, "lost")).toThrow("has no ready node");
 });
 
 it("continues on the node of an interrupted command", () => {

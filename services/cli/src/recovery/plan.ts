@@ -66,7 +66,9 @@ export function placeVolumes(volumes: readonly PersistentVolume[], facts: Recove
   const nodes = facts.nodes.filter(isNodeReady);
   const ready = nodes.map(({ metadata }) => metadata.name);
   if (to !== undefined && !ready.includes(to)) {
-    throw cliError("not-ready", `node "${to}" is not ready`, { fix: `use --to with one of: ${ready.join(", ")}` });
+    throw cliError("not-found", `the cluster has no ready node "${to}"`, {
+      fix: `use --to with one of: ${ready.join(", ")}`,
+    });
   }
   const running = facts.pods.filter(({ spec }) => ready.includes(spec.nodeName ?? ""));
   const untied = facts.volumes.map((volume) => {

@@ -75,7 +75,8 @@ export async function restoreSets(
       );
       return [];
     } catch (thrown) {
-      const fix = "remove the cause, and run this command again";
+      const alone = `tri volume restore ${claims.length > 1 ? "CLAIM" : claims[0]} -n ${namespace} --node ${node}`;
+      const fix = `remove the cause, and run this command again. To restore one volume or another --snapshot: \`${alone}\``;
       return [{ id: "backup-failed", place, message: errorFrom(thrown).message, fix }];
     }
   };

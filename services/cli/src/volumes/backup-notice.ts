@@ -1,6 +1,21 @@
-import { CONFIGMAPS, type ConfigMap, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
+import {
+  CONFIGMAPS,
+  type ConfigMap,
+  NODES,
+  type Node,
+  PERSISTENTVOLUMES,
+  type PersistentVolume,
+  isNodeReady,
+} from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, stateNotice } from "@trireme/extensions";
+import {
+  type BackupNotice,
+  type ClusterSettings,
+  SETTINGS_CONFIGMAP,
+  backupNotice,
+  clusterSettings,
+  stateNotice,
+} from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 
@@ -13,5 +28,16 @@ export async function backupWarnings(client: ApiClient, namespaces?: readonly un
   const selected = volumes?.items.filter(({ spec }) => namespaces?.includes(spec.claimRef?.namespace) ?? true);
   const notice = backupNotice(selected ?? [], clusterSettings(settings?.data), Date.now());
   const ofState = settings && stateNotice(settings, Date.now());
-  return [notice, ofState].flatMap((one) => (one ? `warning: ${one.message}; run \`${one.command}\`` : []));
+  const ofPeers = await peersNotice(client, clusterSettings(settings?.data));
+  return [ofPeers ?? notice, ofState].flatMap((one) => (one ? `warning: ${one.message}; run \`${one.command}\`` : []));
+}
+
+async function peersNotice(client: ApiClient, settings: ClusterSettings): Promise<BackupNotice | undefined> {
+  if (settings["backup.peers"] !== "on" || settings["backup.repository"] !== "") return undefined;
+  const nodes = await ignoreForbidden(client.resource<Node>(NODES).list());
+  if (nodes === undefined || nodes.items.filter(isNodeReady).length > 1) return undefined;
+  return {
+    message: "no volume is backed up until a second node is ready or a repository is set",
+    command: "tri backup enable REPOSITORY",
+  };
 }

@@ -26,7 +26,7 @@ export type Credentials = ReadonlyMap<string, Buffer>;
 
 export function backupsDisabled(): Error {
   return cliError("backup-failed", "backups are not enabled", {
-    fix: "as an administrator, run `tri backup enable REPOSITORY` on a server; `tri volume export` needs no repository",
+    fix: "as an administrator, run `tri backup enable` on a server; `tri volume export` works without it",
   });
 }
 
@@ -89,7 +89,7 @@ export function chooseCredentials(
 /** `now` is in milliseconds since the epoch. */
 export function describeSettings(settings: BackupSettings, now: number): string {
   const { hasPeers, pruneProblem, repository, schedule, keepDays, clusterSavedAt } = settings;
-  if (repository === "" && !hasPeers) return "Backups are disabled. To enable them: tri backup enable REPOSITORY\n";
+  if (repository === "" && !hasPeers) return "Backups are disabled. To enable them: tri backup enable\n";
   const saved = clusterSavedAt ? `saved ${humanDuration(now - Date.parse(clusterSavedAt))} ago` : "no recorded backup";
   const places = [hasPeers && "another node", repository].filter(Boolean).join(" and to ");
   return [

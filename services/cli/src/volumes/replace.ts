@@ -1,12 +1,20 @@
 /** Requests the replacement of volumes, and follows it. The cluster completes a request without its client. */
 import { randomUUID } from "node:crypto";
-import { PERSISTENTVOLUMECLAIMS, PODS, type PersistentVolumeClaim, type Pod, isPodTerminal } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import {
+  PERSISTENTVOLUMECLAIMS,
+  PODS,
+  type PersistentVolumeClaim,
+  type Pod,
+  isPodReady,
+  isPodTerminal,
+} from "@trireme/api";
+import { hasCode, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { COPY_LABEL, REPLACE_REQUEST, type ReplaceRequest, progressOf, replaceRequestOf } from "@trireme/extensions";
+import { claimNamesOf } from "@trireme/scheduling";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
-import { printable } from "../objects/output.ts";
+import { printNote, printable } from "../objects/output.ts";
 
 interface Claim {
   readonly client: ApiClient;
@@ -20,6 +28,8 @@ type Print = (line: string) => void;
 const ACCEPT_TIMEOUT_MS = 60_000;
 /** Attempts of a write that races with updates of the claim's status. */
 const MAX_ATTEMPTS = 20;
+/** How long a command waits for the pods after the switch. */
+const RESTART = { timeoutMs: 60_000, pollMs: 500 };
 
 const apiOf = ({ client, namespace }: Claim) =>
   client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
@@ -114,6 +124,7 @@ export async function awaitRequest(
   const { id, others = [] } = request;
   const target = { resource: PERSISTENTVOLUMECLAIMS, object: await apiOf(claim).get(name) };
   const isPending = (live?: PersistentVolumeClaim): boolean => live !== undefined && replaceRequestOf(live)?.id === id;
+  const stopped = await readyUsers(claim, request);
   const unaccepted = new AbortController();
   const timer = setTimeout(() => unaccepted.abort(), ACCEPT_TIMEOUT_MS);
   let last = "Receiving";
@@ -143,14 +154,37 @@ export async function awaitRequest(
   } finally {
     clearTimeout(timer);
   }
+  if (until === "Done") await awaitRestart(claim, request, stopped);
+}
+
+/** Counts the ready pods that mount a volume of the request. */
+async function readyUsers({ client, name, namespace }: Claim, { others = [] }: ReplaceRequest): Promise<number> {
+  const { items } = await client.resource<Pod>(PODS, namespace).list({ labelSelector: `!${COPY_LABEL}` });
+  const isUser = (pod: Pod): boolean => claimNamesOf(pod).some((one) => one === name || others.includes(one));
+  return items.filter((pod) => isUser(pod) && isPodReady(pod) && !pod.metadata.deletionTimestamp).length;
+}
+
+async function awaitRestart(claim: Claim, request: ReplaceRequest, count: number): Promise<void> {
+  const deadline = performance.now() + RESTART.timeoutMs;
+  while ((await readyUsers(claim, request)) < count) {
+    if (performance.now() > deadline)
+      return printNote(`warning: the volume's pods are not ready yet; see \`tri why -n ${claim.namespace}\``);
+    await sleep(RESTART.pollMs);
+  }
 }
 
 function failure(claim: Claim, { source }: ReplaceRequest, reason: string): Error {
   const volume = `${claim.name} -n ${claim.namespace}`;
   const fixes: [RegExp, string][] = [
+    [/has no node/, "see `tri get nodes`"],
+    [/needs no move|--snapshot/, `see \`tri volume ls\` and \`tri volume snapshots ${volume}\``],
+    [
+      /keeps no data/,
+      `if that change had failed, \`tri history pvc/${volume}\` lists earlier ones for \`tri undo ID\``,
+    ],
     [/is not available/, `if the volume's node is lost: \`tri volume restore ${volume} --node NAME\``],
     [/of one instant/, `see \`tri volume snapshots ${volume}\`, and restore one claim at a time`],
-    [/no snapshot|keeps no data/, `see \`tri volume snapshots ${volume}\``],
+    [/no snapshot/, `see \`tri volume snapshots ${volume}\``],
     [/is not set|not enabled/, "run `tri backup enable`"],
   ];
   const fix = fixes.find(([pattern]) => pattern.test(reason))?.[1] ?? "remove the cause, and run this command again";

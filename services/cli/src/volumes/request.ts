@@ -12,7 +12,7 @@ import {
 } from "@trireme/api";
 import { TriremeError, hasCode, sleep } from "@trireme/base";
 import type { ApiClient, ResourceClient } from "@trireme/client";
-import { BACKUP_REQUEST, VOLUME_ANNOTATIONS, savedFolderOf } from "@trireme/extensions";
+import { BACKUP_REQUEST, VOLUME_ANNOTATIONS, savedFolderOf, snapshotsOfClaim } from "@trireme/extensions";
 import { backupsDisabled, readBackupSettings } from "./backup-settings.ts";
 import { cliError } from "../errors/problem.ts";
 import { printable } from "../objects/output.ts";
@@ -21,28 +21,29 @@ import { ignoreForbidden } from "../objects/scope.ts";
 /** Event reasons that indicate failure and cancel the request. */
 const FAILURES = ["VolumeRequestFailed", "VolumeBackupFailed"];
 const POLL_MS = 500;
+const POLLS_PER_NODE_CHECK = 10;
 /** How long the command waits. Timing out does not cancel the request. */
 const TIMEOUT_MS = 6 * 3600_000;
 /** How long to wait after completion for the final event, which the agent sends separately. */
 const LAST_EVENT_MS = 10_000;
 
 /** Requests a backup and prints the PVC's events until it completes. A failed request is cancelled. */
-export async function requestVolumeTask(
+export async function requestBackup(
   client: ApiClient,
   namespace: string,
   name: string,
-  annotations: object,
   print: (line: string) => void,
 ): Promise<void> {
   const claims = client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
   const claim = await claims.get(name);
   await checkRequest(client, claim);
   const before = new Set((await eventsOf(client, claim)).map(describe));
+  const annotations = { [BACKUP_REQUEST]: new Date().toISOString() };
   await claims.patch(name, { type: "merge", body: { metadata: { uid: claim.metadata.uid, annotations } } });
   let deadline = performance.now() + TIMEOUT_MS;
   let isReported = false;
   let isCompleted = false;
-  for (;;) {
+  for (let polls = 1; ; polls++) {
     const now = await claims.get(name);
     for (const event of await eventsOf(client, claim)) {
       const line = describe(event);
@@ -65,8 +66,13 @@ export async function requestVolumeTask(
       deadline = performance.now() + LAST_EVENT_MS;
     }
     const isLate = performance.now() > deadline;
-    if (isCompleted && (isReported || isLate)) return;
-    if (isLate) throw new TriremeError("Timeout", `claim "${name}" is still being processed`);
+    const isSaved = snapshotsOfClaim(now)[0]?.id !== snapshotsOfClaim(claim)[0]?.id;
+    if (isCompleted && isSaved && (isReported || isLate)) return;
+    if (isLate) {
+      const reason = isCompleted ? "the request was removed before a backup was made" : "the backup is still running";
+      throw cliError("backup-failed", reason, { place: `persistentvolumeclaim/${name}` });
+    }
+    if (polls % POLLS_PER_NODE_CHECK === 0) await ignoreForbidden(checkNodes(client, now));
     await sleep(POLL_MS);
   }
 }

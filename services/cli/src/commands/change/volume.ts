@@ -1,4 +1,5 @@
-import { BACKUP_REQUEST } from "@trireme/extensions";
+import { PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim } from "@trireme/api";
+import { snapshotsOfClaim } from "@trireme/extensions";
 import { Command } from "commander";
 import { printLine, printNote } from "../../objects/output.ts";
 import { ignoreForbidden } from "../../objects/scope.ts";
@@ -6,7 +7,7 @@ import { createProgress, formatBytes } from "../../progress.ts";
 import { openDestination, openSource } from "../../volumes/endpoints.ts";
 import { describeVolumes, listVolumes } from "../../volumes/list.ts";
 import { moveClaims, restoreClaims } from "../../volumes/replace.ts";
-import { requestVolumeTask } from "../../volumes/request.ts";
+import { requestBackup } from "../../volumes/request.ts";
 import { createClaim, defaultNamespace, findVolume } from "../../volumes/resolve.ts";
 import { describeSnapshots, movedClaims, planRestore, savedClaims } from "../../volumes/restore.ts";
 import { exportVolume, importVolume } from "../../volumes/transfer.ts";
@@ -63,15 +64,14 @@ function backupCommand(): Command {
   return withScope(command).action((word: string, options: ScopeOptions) =>
     withClient(options, async (access) => {
       const volume = await findVolume(access, word, { ...options, mayBeSeveral: true });
-      // The backup includes the other volumes of the pod.
-      const { name } = savedClaims(volume)[0]!.metadata;
-      await requestVolumeTask(
-        access.client,
-        volume.namespace,
-        name,
-        { [BACKUP_REQUEST]: new Date().toISOString() },
-        printLine,
-      );
+      const claims = access.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, volume.namespace);
+      const newest = async (name: string) => snapshotsOfClaim(await claims.get(name))[0]?.at;
+      const [first = "", ...others] = savedClaims(volume).map(({ metadata }) => metadata.name);
+      await requestBackup(access.client, volume.namespace, first, printLine);
+      // That backup has included the volumes that a pod mounts together with the first.
+      for (const name of others)
+        if ((await newest(name)) !== (await newest(first)))
+          await requestBackup(access.client, volume.namespace, name, printLine);
     }),
   );
 }

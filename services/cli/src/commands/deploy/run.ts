@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { constants } from "node:os";
 import { type Deployment, PODS, type Pod, SERVICES, type Service } from "@trireme/api";
-import { exclusiveVolumes, isDatabaseImage, DEPENDS_ON } from "@trireme/extensions";
+import { DEPENDS_ON, exclusiveVolumes, isDatabaseImage, startsDatabase } from "@trireme/extensions";
 import { Command, Option } from "commander";
 import { ignoreNotFound } from "../../access/access.ts";
 import { deadlineAfter } from "../../access/duration.ts";
@@ -94,7 +94,7 @@ async function run(scope: Scope, name: string, line: string[], options: RunOptio
   const deadline = deadlineAfter(options.podRunningTimeout);
   const pod: Pod =
     image === undefined
-      ? await copyOf(scope, name, line.length > 0 || options.entrypoint !== undefined)
+      ? await copyOf(scope, name, options.entrypoint || line[0], options.rm === true)
       : {
           metadata: { name, labels: { run: name } },
           spec: { containers: [{ name: name.replaceAll(".", "-"), image }] },
@@ -123,13 +123,15 @@ async function run(scope: Scope, name: string, line: string[], options: RunOptio
   }
 }
 
-async function copyOf(scope: Scope, name: string, hasCommand: boolean): Promise<Pod> {
+async function copyOf(scope: Scope, name: string, program: string | undefined, isTemporary: boolean): Promise<Pod> {
   const target = await resolveOne(scope, [name]);
   const { replicas, template } = (target.object as Partial<Deployment>).spec ?? {};
   const isDatabase = template?.spec?.containers.some(({ image }) => isDatabaseImage(image));
-  if (isDatabase && !hasCommand && replicas !== 0 && exclusiveVolumes(target.object).length > 0) {
-    throw cliError("conflict", `this would start a second server on the volume of ${name}, which corrupts it`, {
-      fix: `add the command to run, or run \`tri stop ${name}\` first`,
+  // A server that outlasts this command would still run when the service starts again.
+  const isAlone = replicas === 0 && isTemporary;
+  if (isDatabase && startsDatabase(program) && !isAlone && exclusiveVolumes(target.object).length > 0) {
+    throw cliError("conflict", `this could leave a second server on the volume of ${name}, which corrupts it`, {
+      fix: `name another program, or run \`tri stop ${name}\` first and add --rm`,
     });
   }
   return oneOffPod(
