@@ -167,8 +167,7 @@ it("a later apply copies a read-only folder again, and keeps what a service may 
 });
 
 it("an import needs no stop, and `tri undo` returns to the data before it", async () => {
-  const shows = (file: string): Promise<string> =>
-    eventually(`db has ${file}`, () => triOk("exec", "-T", "db", "test", "-f", file));
+  const shows = (file: string): Promise<string> => triOk("exec", "-T", "db", "test", "-f", file);
   await triOk("volume", "import", "db:/pg", "old", "--replace");
   await shows("/pg/a/b/folder/f");
   await triOk("undo", "--yes", "-n", NS);

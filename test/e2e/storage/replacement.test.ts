@@ -147,18 +147,18 @@ const at = (verb: Case[0], fault: Case[1], phases: string, end?: string): Case[]
   phases.split(" ").map((phase) => [verb, fault, phase, end ?? "Done|Failed"]);
 
 it.each([
-  ...at("restore", "client", "Checking", "Done"),
+  ...at("restore", "client", "Checking Stopping Switching", "Done"),
   ...at("restore", "agent", "Checking Preparing Stopping Confirming Switching"),
   ...at("restore", "restic", "Checking Preparing", "Failed"),
   ...at("restore", "disk", "Checking Preparing Stopping Confirming Switching"),
   ...at("import", "client", "Receiving", "Failed"),
   ...at("import", "client", "Preparing", "Done"),
-  ...at("import", "agent", "Receiving Preparing Switching"),
-  ...at("import", "disk", "Receiving Preparing Stopping Switching"),
+  ...at("import", "agent", "Checking Receiving Preparing Stopping Confirming Switching"),
+  ...at("import", "disk", "Checking Receiving Preparing Stopping Confirming Switching"),
   ...at("move", "client", "Checking", "Done"),
-  ...at("move", "agent", "Sending Preparing SendingChanges Confirming Switching"),
+  ...at("move", "agent", "Checking Sending Preparing Stopping SendingChanges Confirming Switching"),
   ...at("move", "restic", "Sending Preparing SendingChanges Confirming", "Failed"),
-  ...at("move", "disk", "Sending Preparing SendingChanges Confirming Switching"),
+  ...at("move", "disk", "Checking Sending Preparing Stopping SendingChanges Confirming Switching"),
 ])("%s: the %s fails at %s", async (verb, fault, phase, end) => {
   await kubectl("wait", "--for=condition=Ready", "nodes", "--all", "--timeout=55s");
   const before = await readyPod();
