@@ -15,7 +15,7 @@ libs/diagnosis/src/claim.ts:
   tri apply: test/guards/commands.test.ts
   kubectl replace: test/e2e/observability/why.test.ts
 libs/diagnosis/src/remedies.ts:
-  tri volume move: null
+  tri volume move: test/e2e/storage/backups.test.ts
 libs/diagnosis/src/unscheduled.ts:
   kubectl create: test/e2e/observability/why.test.ts
 services/cli/src/commands/inspect/history.ts:
@@ -43,7 +43,7 @@ services/cli/src/stack/storage.ts:
 services/cli/src/uninstall/files.ts:
   umount: test/guards/machine.test.ts
 services/cli/src/volumes/request.ts:
-  tri volume export: null
+  tri volume export: test/e2e/storage/backups.test.ts
 services/cli/src/volumes/transfer.ts:
   tri volume export: test/e2e/compose/transfer.test.ts
   tri volume import: test/e2e/compose/transfer.test.ts

@@ -119,7 +119,9 @@ it("a folder that a service can write is saved, and is overwritten only on reque
   const { stdout, stderr } = await tri(["backup", "enable", repository]);
   expect(stdout, stderr).toContain(`backup of volume ${PROJECT}/app-data\n`);
   expect(stderr).toMatch(/read-only .*media, and is not backed up/);
-  expect(await failure("backup", "app:/media")).toContain("read-only");
+  const [, copy] = /read-only[^]*`tri (volume export [^`]+)/.exec(await failure("backup", "app:/media"))!;
+  await triOk(...copy!.replace("FILE", join(home, "media")).split(" "));
+  expect(await inHome("tar -tf media.tar.gz")).toContain("film");
   expect(await failure("restore", "app:/data", "--snapshot", "00000000", "--yes")).toContain("error[backup-failed]");
 
   await inHome(`rm -r data/tables; ln -s ${home}/outside data/tables; touch data/later`);
@@ -144,7 +146,20 @@ it("a volume moves to another node, and is restored on a third one after the sec
   const [second, third] = nodes.filter((name) => name !== first) as [string, string];
   const name = (await getJson("pvc", CLAIM, "-n", NS)).spec.volumeName;
   await sh("echo first >/data/rows");
-  expect(await volume("move", "--to", second)).toContain(`moved to node ${second}`);
+  const pin = (node: string | null): Promise<string> => {
+    const spec = { template: { spec: { nodeSelector: { "kubernetes.io/hostname": node } } } };
+    return kubectl("patch", "statefulset/db", "-n", NS, "-p", JSON.stringify({ spec }));
+  };
+  await pin(second);
+  const move = await eventually("why advises a move", async () => {
+    const { stdout } = await tri(["why", "db", "-n", NS]);
+    expect(stdout).toContain("tri volume move");
+    return /(?<=tri )volume move.*/.exec(stdout)![0];
+  });
+  expect(await triOk(...move.split(" "))).toContain(`moved to node ${second}`);
+  await nodeOfDatabase();
+  await pin(null);
+  await kubectl("rollout", "status", "statefulset/db", "-n", NS);
   expect(await nodeOfDatabase()).toBe(second);
   await eventually("the old directory is moved away", () => {
     expect(readdirSync(`/var/lib/trireme/${CLUSTER}/hosts/${first}/local-path`)).not.toContain(name);

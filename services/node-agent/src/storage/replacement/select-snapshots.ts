@@ -42,7 +42,7 @@ export function selectSnapshots(
   const [past] = pastSnapshots(listed, now);
   if (past !== undefined && past.at < chosen.at)
     throw invalid(`the newest snapshot is dated in the future: ${advice} or ${option(past)}`);
-  // A new volume may have been saved, still empty, before the grant. A forgotten grant must not stop a recovery.
+  // A new volume may have been saved, still empty, before the grant. A leftover grant must not stop a recovery.
   const isGranted = volume.metadata.annotations?.[RESTORE_SOURCE] !== undefined && !isPinnedElsewhere(volume, node);
   const createdAt = parseTime(volume.metadata.creationTimestamp ?? "") ?? 0;
   const earlier = listed.find(({ at }) => at < createdAt);
