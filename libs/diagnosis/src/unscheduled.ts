@@ -28,7 +28,7 @@ export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
     return problem(pod, "is not scheduled", { details: [message], fixes });
   }
   const explanations = explainScheduling(cluster, pod).nodes.toSorted(
-    (a, b) => Number(isExcluded(a)) - Number(isExcluded(b)),
+    (a, b) => Number(isUnwanted(a)) - Number(isUnwanted(b)) || Number(isExcluded(a)) - Number(isExcluded(b)),
   );
   const [best] = explanations;
   if (best === undefined)
@@ -103,8 +103,13 @@ function remediesOf({ failures }: NodeExplanation): Remedy[] {
 
 /** Whether the node is ruled out because the pod is tied to other nodes by name, architecture or local volume. */
 function isExcluded(explanation: NodeExplanation): boolean {
+  return isUnwanted(explanation) || remediesOf(explanation).some(({ type }) => type === "moveVolume");
+}
+
+/** Whether the pod's own spec rules out the node. A volume follows the spec, not the reverse. */
+function isUnwanted(explanation: NodeExplanation): boolean {
   return remediesOf(explanation).some((remedy) =>
-    remedy.type === "labelNode" ? isSetByNode(remedy.requirement) : ["unpin", "moveVolume"].includes(remedy.type),
+    remedy.type === "labelNode" ? isSetByNode(remedy.requirement) : remedy.type === "unpin",
   );
 }
 
