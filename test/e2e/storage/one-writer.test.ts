@@ -36,7 +36,7 @@ function apply(db: object = {}): Promise<string> {
   return triOk("apply", "-f", work);
 }
 
-const shell = (service: string, script: string) => triOk("exec", "-n", NS, "-T", service, "sh", "-ec", script);
+const shell = (service: string, script: string) => triOk("exec", "-n", NS, "-T", service, "--", "sh", "-ec", script);
 
 beforeAll(async () => {
   await ensureCluster();
