@@ -18,7 +18,7 @@ import { ImageApi } from "../../services/cli/src/images/image-api.ts";
 const readId = (file: string): string => (existsSync(file) ? readFileSync(file, "utf8").trim() : "");
 
 /** Starts a cluster whose only node is this machine, and selects it. `stop` reverts the changes to the process. */
-export async function startCluster() {
+export async function startCluster({ hasControllers = true } = {}) {
   const server = await startServer();
   const { dir } = server;
   const address = `127.0.0.1:${server.ports.rest}`;
@@ -44,7 +44,7 @@ export async function startCluster() {
     log: silentLogger,
     registry: createRegistry({ processMetrics: false }),
   });
-  controllers.start();
+  if (hasControllers) controllers.start();
 
   writeFileSync(join(dir, "kubeconfig"), kubeconfigOf("test", `https://${address}`, tls));
   // Without a PATH, the commands do not find the machine's Docker.

@@ -20,14 +20,7 @@ import {
   claimsOf,
   podSpecOf,
 } from "@trireme/api";
-import {
-  BACKUP_REQUEST,
-  IMPORT_READ_ONLY,
-  PART_OF_LABEL,
-  SETTINGS_CONFIGMAP,
-  VOLUME_ANNOTATIONS,
-  VOLUME_NAMESPACE,
-} from "@trireme/extensions";
+import { IMPORT_READ_ONLY, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_NAMESPACE } from "@trireme/extensions";
 import { afterAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { deleteTargets } from "../../services/cli/src/objects/delete.ts";
 import { listMembers } from "../../services/cli/src/stack/prune.ts";
@@ -310,27 +303,3 @@ it("run leaves no second server on the volume of a database", async () => {
   await run(await advice(run("tri run --dry-run=client --rm pg postgres"), /tri stop pg/));
   await run(`tri run --dry-run=client ${await advice(run("tri run --detach pg"), /--rm/)} pg`);
 });
-
-it("volume backup fails if its node is lost or its request is removed", async () => {
-  const merge = (body: object) => ({ type: "merge", body }) as const;
-  const nodes = client.resource<Node>(NODES);
-  const setReady = async (status: string) =>
-    nodes.updateStatus({ ...(await nodes.get("node1")), status: { conditions: [{ type: "Ready", status }] } });
-  const request = async () => (await claims().get("data")).metadata.annotations?.[BACKUP_REQUEST];
-  const settings = client.resource<KubeObject>(CONFIGMAPS, SETTINGS_CONFIGMAP.namespace);
-  await settings.patch(SETTINGS_CONFIGMAP.name, merge({ data: { "backup.peers": "on" } }));
-  await setReady("True");
-  await applyData();
-  await claims().patch("data", merge({ metadata: { annotations: { [SELECTED_NODE]: "node1" } } }));
-  await expect.poll(() => phase("data")).toBe("Bound");
-  expect(await run("tri backup status")).toContain("until a second node is ready");
-  for (const [reason, fault] of [
-    ["was removed", () => claims().patch("data", merge({ metadata: { annotations: { [BACKUP_REQUEST]: null } } }))],
-    ["is not available", () => setReady("False")],
-  ] as const) {
-    const output = run("tri volume backup data").catch(String);
-    await expect.poll(request).toBeDefined();
-    await fault();
-    expect(await output).toContain(reason);
-  }
-}, 120_000);

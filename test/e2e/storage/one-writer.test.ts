@@ -9,6 +9,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { stringify } from "yaml";
 import {
   type Any,
+  CLUSTER,
   ensureCluster,
   freshNamespace,
   getJson,
@@ -36,7 +37,8 @@ function apply(db: object = {}): Promise<string> {
   return triOk("apply", "-f", work);
 }
 
-const shell = (service: string, script: string) => triOk("exec", "-n", NS, "-T", service, "--", "sh", "-ec", script);
+const shell = (service: string, script: string) =>
+  triOk("exec", "--cluster", CLUSTER, "-n", NS, "-T", service, "sh", "-ec", script);
 
 beforeAll(async () => {
   await ensureCluster();

@@ -14,13 +14,14 @@ afterAll(() => {
   rmSync(dir, { recursive: true });
 });
 
-it("a process is outdated if its command differs, except for arguments that it adds itself", () => {
+it("a process is outdated if its command differs, except for arguments that it adds itself", async () => {
   const pidFile = join(dir, "child.pid");
   writePidFile(pidFile, processIdOf(child.pid!)!);
   const spec = (command: string[], more: Partial<ChildSpec> = {}): ChildSpec => {
     return { name: "child", command, logFile: "", pidFile, ...more };
   };
-  expect(isOutdated(spec(["sleep", "1", "600"]))).toBe(false);
+  // `spawn` returns during the exec, before the kernel shows the arguments.
+  await expect.poll(() => isOutdated(spec(["sleep", "1", "600"]))).toBe(false);
   expect(isOutdated(spec(["sleep", "600"]))).toBe(true);
   expect(isOutdated(spec(["sleep", "600"], { addsArguments: true }))).toBe(false);
   expect(isOutdated(spec(["sleep", "700"], { addsArguments: true }))).toBe(true);
