@@ -131,7 +131,8 @@ describe("apply", () => {
 
   it("keeps the volume of a service that is not applied", async () => {
     await applyData();
-    await apply("", "", "--volumes web", "web: {image: web}");
+    await down();
+    await apply("data:/data", "data: {}", "--volumes web", "web: {image: web}");
     expect(await names()).toEqual(["data"]);
   });
 

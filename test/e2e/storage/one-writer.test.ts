@@ -57,7 +57,7 @@ it("every client is refused a second pod, with the reason", async () => {
     await tri(["scale", "db=2", "-n", NS]),
     await tryKubectl(["scale", "deployment/queue", "--replicas=2", "-n", NS]),
     await tryKubectl(["scale", "replicaset", "--all", "--replicas=2", "-n", NS]),
-    await tryKubectl(["autoscale", "statefulset/db", "--max=2", "--cpu-percent=70", "-n", NS]),
+    await tryKubectl(["autoscale", "statefulset/db", "--max=2", "--cpu=70%", "-n", NS]),
   ];
   for (const { code, stderr } of results)
     expect([code, stderr]).toEqual([1, expect.stringMatching(/a second pod[^]*writers: many/)]);
