@@ -304,3 +304,41 @@ it("run leaves no second server on the volume of a database", async () => {
   await run(await advice(run("tri run --dry-run=client --rm pg postgres"), /tri stop pg/));
   await run(`tri run --dry-run=client ${await advice(run("tri run --detach pg"), /--rm/)} pg`);
 });
+
+describe("a file with the same project name", () => {
+  const useFile = (services: string, declared = ""): void =>
+    writeFileSync("compose.yaml", `services: {${services}}\nvolumes: {${declared}}`);
+
+  it("removes other services and their volumes only with --remove-orphans", async () => {
+    await applyData();
+    useFile("wiki: {image: wiki}", "data: {}");
+    const [flag] = /\S+(?= removes it)/.exec(await run("tri apply --detach --volumes")) ?? [];
+    await down("--volumes");
+    expect([await names(), await names(STATEFULSETS)]).toEqual([["data"], ["db"]]);
+    expect(await names(SECRETS)).toContain("tri.revision.1");
+    await run(`tri apply --detach ${flag}`);
+    expect([await names(), await names(STATEFULSETS)]).toEqual([["data"], []]);
+  });
+
+  it("does not delete the volumes of a project that is down", async () => {
+    await apply("data:/data, /tables", "data: {}");
+    await down();
+    useFile("wiki: {image: wiki}");
+    const [flags] = /--remove-orphans \S+/.exec(await down("--volumes")) ?? [];
+    expect(await names()).toEqual(["data", "db-tables"]);
+    await down(flags);
+    expect(await names()).toEqual([]);
+  });
+
+  it.each([
+    ["the volume data", "volumes: [data:/data]"],
+    ["the route", "x-trireme: {host: renamed.example, port: 80}"],
+  ])("starts no second service on %s", async (reason, keys) => {
+    useFile(`old: {image: db, ${keys}}`, "data: {}");
+    await run("tri apply --detach");
+    useFile(`renamed: {image: db, ${keys}}`, "data: {}");
+    await run(
+      `tri apply --detach ${await advice(run("tri apply --detach"), new RegExp(`(?<=share ${reason}[^]*add )[\\w-]+`))}`,
+    );
+  });
+});

@@ -219,3 +219,20 @@
     - it: restore needs a confirmation
       code: "!options.yes"
       without: "false"
+
+- file: services/cli/src/stack/undeclared.ts
+  destroys: the services and volumes of another file with the same project name
+  test: test/guards/commands.test.ts
+  guards:
+    - it: removes other services and their volumes only
+      code: "used.includes(one.object) || "
+      without: ""
+    - it: a project that is down
+      code: declared.volumes.includes(source)
+      without: "true"
+    - it: a project that is down
+      code: users?.some((name) => declared.services.includes(name))
+      without: undefined
+    - it: starts no second service
+      code: shared === undefined
+      without: "true"

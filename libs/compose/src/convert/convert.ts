@@ -20,10 +20,10 @@ import { type Binding, type Port, checkIngressPorts, publishPorts, targetOf, tcp
 import { findProxies, leaveOut, withoutServices } from "./proxies/detect.ts";
 import { convertHealthcheck, probePorts } from "./readiness.ts";
 import { convertSecurity } from "./security.ts";
-import { needsServerSideApply } from "./stored-files.ts";
+import { isExternal, needsServerSideApply } from "./stored-files.ts";
 import { withStoredSecrets } from "./stored-secrets.ts";
 import { foldersOf } from "./storage/bind-sources.ts";
-import { convertVolumes } from "./storage/volumes.ts";
+import { convertVolumes, volumeIdentity } from "./storage/volumes.ts";
 import { addWorkload, convertRestart, kindOf, reportSharedPod, writesAlone } from "./workload.ts";
 
 /** Converts a project to valid objects. Equal projects give equal results. Throws a ComposeError. */
@@ -76,6 +76,12 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
     volumes,
     folders: foldersOf(whole),
     inactive: project.root.entries("services").flatMap(([key]) => (whole.services.has(key) ? [] : serviceName(key))),
+    declared: {
+      services: whole.root.entries("services").map(([key]) => serviceName(key)),
+      volumes: whole.root
+        .entries("volumes")
+        .flatMap(([key, one]) => (isExternal(one) ? [] : volumeIdentity(whole.composeName, key, one).source)),
+    },
     images: services.map((service) => imageOf(context, service)),
     builds: services.flatMap((service) => buildOf(context, service, imageOf(context, service).image)),
     ports,

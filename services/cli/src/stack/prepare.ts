@@ -12,8 +12,12 @@ import { readStoredSecrets } from "./secrets.ts";
 import { revisionObjects, skippedServices, withoutSkipped } from "./selection.ts";
 import type { Source } from "./source.ts";
 import { type StorageOptions, readMountedFolders, readStorage } from "./storage.ts";
+import { listMembers } from "./prune.ts";
+import { checkUndeclared, undeclaredNote, undeclaredServices } from "./undeclared.ts";
 
-export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOptions {}
+export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOptions {
+  readonly removeOrphans?: boolean | undefined;
+}
 
 /** Returns the desired state of the files on this cluster, and prints the report. Changes no running application. */
 export async function prepareStack(access: Access, files: Source, options: PrepareOptions): Promise<Stack> {
@@ -26,7 +30,11 @@ export async function prepareStack(access: Access, files: Source, options: Prepa
   const draft = source.convert(target);
   if (draft === undefined) return { manifests };
   announceAccess(draft);
-  const skipped = skippedServices(draft, source.selected);
+  const members = options.removeOrphans ? [] : await listMembers(access.client, draft.name);
+  const undeclared = undeclaredServices(members, draft);
+  for (const service of undeclared) options.progress.note(undeclaredNote(service));
+  const unselected = skippedServices(draft, source.selected);
+  const skipped = [...unselected, ...undeclared];
   const { images, stored } = await resolveImages(access.client, withoutSkipped(draft, skipped), options);
   // Skipped services keep their images and their volumes.
   const kept = draft.images.flatMap(({ key, service }) => {
@@ -36,16 +44,18 @@ export async function prepareStack(access: Access, files: Source, options: Prepa
   const switchVolumes = [...(options.switchVolumes ?? []), ...skipped];
   const storage = await readStorage(access, draft.name, { ...options, switchVolumes });
   const whole = source.convert(target, { images: new Map([...kept, ...images]), storage })!;
-  const { name, inactive } = whole;
+  const { name } = whole;
+  const inactive = [...whole.inactive, ...undeclared];
   const latest = (await readRevisions(access.client, name)).at(-1)?.application;
   printReportIfNew(whole, latest?.report, options);
   const objects = revisionObjects(whole, skipped, latest?.objects ?? []);
   const conversion = withoutSkipped(whole, skipped);
+  checkUndeclared(members, conversion);
   await warnOfOldNodes(access.client, conversion.objects, stored.pins === undefined, options.progress);
   return {
     manifests,
     conversion,
-    isPartial: skipped.length > 0,
+    isPartial: unselected.length > 0,
     application: { name, objects, inactive, ...stored, report: reportDigest(whole) },
   };
 }

@@ -1,6 +1,6 @@
 import { BUILT_IN, type KubeObject, NAMESPACES, PERSISTENTVOLUMECLAIMS, RESOURCES } from "@trireme/api";
 import { type ApiClient, discoverResources } from "@trireme/client";
-import { isAmong, isConverted, isExternalVolume, isVolume } from "@trireme/compose";
+import { type Conversion, isAmong, isConverted, isExternalVolume, isVolume } from "@trireme/compose";
 import { ignoreNotFound } from "../access/access.ts";
 import { type Deletion, deleteTargets } from "../objects/delete.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
@@ -9,10 +9,13 @@ import { createProgress } from "../progress.ts";
 import { removeCopyPods } from "../volumes/copy-pod.ts";
 import { PROJECT_BINDING } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
-import { type Application, deleteRevisions, imagesOnlyIn, readRevisions } from "./releases/history.ts";
+import { deleteRevisions, imagesOnlyIn, readRevisions } from "./releases/history.ts";
 import { deletePulled, removeUnusedPins } from "./releases/pins.ts";
 import { listMembers } from "./prune.ts";
 import { deleteFolderVolumes, keepClaim } from "./storage.ts";
+import { podSpecOf } from "../volumes/mounts.ts";
+import { stopOrder } from "./stop.ts";
+import { undeclaredMembers, undeclaredNote, undeclaredServices } from "./undeclared.ts";
 
 /**
  * Removes an application with its history, as `docker compose down` does. Also deletes its namespace if it is then
@@ -20,9 +23,11 @@ import { deleteFolderVolumes, keepClaim } from "./storage.ts";
  */
 export async function removeApplication(
   client: ApiClient,
-  { name, objects }: Pick<Application, "name" | "objects">,
-  { volumes = false, ...deletion }: Deletion & { readonly volumes?: boolean | undefined },
+  conversion: Conversion,
+  deletion: Deletion,
+  { removeOrphans, volumes }: { readonly removeOrphans?: boolean; readonly volumes?: boolean },
 ): Promise<void> {
+  const { name, objects } = conversion;
   const progress = createProgress();
   const members = (await listMembers(client, name)).filter(
     (one) => (isConverted(one) || isAmong(one, objects)) && !isExternalVolume(one, objects),
@@ -30,13 +35,25 @@ export async function removeApplication(
   // Throws if the caller has no access to the project, in which case it only appears to be empty.
   const history = await readRevisions(client, name);
   if (members.length === 0) return progress.note(`there is no application "${name}"`);
-  const kept = volumes ? [] : members.filter(isVolume);
-  const targets = members.filter((one) => !kept.includes(one));
+  const undeclared = removeOrphans ? [] : undeclaredMembers(members, conversion);
+  const own = members.filter((one) => !undeclared.includes(one));
+  const kept = volumes ? [] : own.filter(isVolume);
+  const targets = own.filter((one) => !kept.includes(one));
   // Delete in the foreground, or the next `up` could start a second database on the same volume.
   const propagationPolicy = deletion.propagationPolicy === "Orphan" ? "Orphan" : "Foreground";
   for (const { object } of deletion.dryRun ? [] : targets.filter(isVolume))
     await removeCopyPods(client, name, object.metadata.name);
-  await deleteTargets(client, targets, { ...deletion, propagationPolicy });
+  // A service may use its dependencies while it stops, so their pods and Services outlast it.
+  const workloads = targets.filter(({ object }) => podSpecOf(object) !== undefined);
+  const dependents = stopOrder(workloads).slice(0, -1);
+  for (const group of [...dependents, targets.filter((one) => !dependents.flat().includes(one))])
+    await deleteTargets(client, group, { ...deletion, propagationPolicy });
+  const remaining = undeclaredServices(undeclared, conversion);
+  for (const service of remaining) progress.note(undeclaredNote(service));
+  for (const { metadata } of undeclared.filter(isVolume).map(({ object }) => object))
+    progress.note(
+      `volume ${metadata.name} may be that of another file, and is kept; --remove-orphans --volumes deletes it`,
+    );
   for (const { object } of kept) progress.note(await keepClaim(client, object, Boolean(deletion.dryRun)));
   if (deletion.dryRun) return;
   await deleteFolderVolumes(
@@ -44,6 +61,7 @@ export async function removeApplication(
     name,
     targets.filter(isVolume).map(({ object }) => object),
   );
+  if (remaining.length > 0) return;
   await removeImages(client, name, imagesOnlyIn(history, []));
   await deleteRevisions(client, name, history);
   await removeUnusedPins(client, name);

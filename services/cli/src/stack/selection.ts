@@ -21,7 +21,7 @@ export function skippedServices({ objects }: Conversion, keys: readonly string[]
 }
 
 /** Returns the objects of some services, with the claims, configs and secrets that they refer to. */
-function usedBy(objects: readonly KubeObject[], isService: (name: string) => boolean): KubeObject[] {
+export function usedBy(objects: readonly KubeObject[], isService: (name: string) => boolean): KubeObject[] {
   const own = objects.filter((object) => ownerOf(object) !== undefined && isService(ownerOf(object)!));
   const references = JSON.stringify(own);
   const prefixes = own.flatMap((object) =>

@@ -211,20 +211,25 @@ function templateName({ claims, existing }: Context, { service, target }: MountP
   return names.find((one) => !all.some(({ name, sources }) => name === one + suffix && sources.length > 0))!;
 }
 
+/** Returns the name that a top-level volume has in Docker, and the source that its claim records. */
+export function volumeIdentity(composeName: string, key: string, definition: Value) {
+  const given = (definition.given("external.name") ?? definition.given("name"))?.text;
+  const dockerVolume = given ?? (isExternal(definition) ? key : `${composeName}_${key}`);
+  // The project's name is left out, because `my_shop` and `my-shop` are the same namespace.
+  const source = dockerVolume.startsWith(`${composeName}_`)
+    ? `volume:${dockerVolume.slice(composeName.length + 1)}`
+    : `docker:${dockerVolume}`;
+  return { dockerVolume, source };
+}
+
 function namedClaim(context: Context, { note }: Service, reference: Value): Claim {
   const { composeName, root } = context.project;
   const key = reference.text;
   const definition = definitionOf(root, "volumes", reference);
   const owner = { source: definition, note: context.report.noteFor(`volumes.${key}`, definition) };
   const name = objectName(key, definition);
-  const given = (definition.given("external.name") ?? definition.given("name"))?.text;
-  const dockerVolume = given ?? (isExternal(definition) ? key : `${composeName}_${key}`);
-  // The project's name is left out, because `my_shop` and `my-shop` are the same namespace.
-  const sources = [
-    dockerVolume.startsWith(`${composeName}_`)
-      ? `volume:${dockerVolume.slice(composeName.length + 1)}`
-      : `docker:${dockerVolume}`,
-  ];
+  const { dockerVolume, source: identity } = volumeIdentity(composeName, key, definition);
+  const sources = [identity];
   const existing =
     context.existing.find((one) => one.sources[0] === sources[0]) ??
     context.existing.find((one) => one.name === name && (one.sources.length === 0 || isExternal(definition)));

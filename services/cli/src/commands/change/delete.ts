@@ -31,6 +31,7 @@ interface DeleteOptions extends ScopeOptions, ComposeOptions {
   readonly all?: boolean;
   readonly ignoreNotFound?: boolean;
   readonly gracePeriod?: number;
+  readonly removeOrphans?: boolean;
   readonly now?: boolean;
   readonly force?: boolean;
   readonly cascade: keyof typeof CASCADES;
@@ -45,6 +46,7 @@ export function deleteCommand(): Command {
     .argument("[objects...]", "KIND NAME..., KIND/NAME..., or KIND with -l or --all")
     .option("-f, --file <file>", "compose file, manifest or folder, - for stdin; repeatable", collect)
     .option("-v, --volumes", "also delete the volumes of a compose application, with their data")
+    .option("--remove-orphans", "include the services and volumes that the compose file does not name")
     .option("--all", "all objects of the kind in the namespace")
     .option("--field-selector <fields>", "only objects with these fields, e.g. status.phase=Failed")
     .option("--ignore-not-found", "succeed if an object does not exist")
@@ -117,8 +119,7 @@ export async function deleteFiles(scope: Scope, files: readonly string[], option
   }
   const due = options.isDown && !options.volumes ? await withoutVolumes(scope.client, targets) : targets;
   await deleteFound(scope, due, missing, options);
-  if (application)
-    await removeApplication(scope.client, application, { ...deletionOf(options), volumes: options.volumes });
+  if (application) await removeApplication(scope.client, application, deletionOf(options), options);
 }
 
 async function deleteFound(scope: Scope, targets: Target[], missing: string[], options: DeleteOptions): Promise<void> {

@@ -32,7 +32,7 @@ export function downCommand(): Command {
     )
     .option("-v, --volumes", "also delete the volumes of the application, with their data")
     .addOption(new Option("--all", "stop the local cluster, also in a project's folder").conflicts("file"))
-    .addOption(new Option("--remove-orphans").hideHelp())
+    .option("--remove-orphans", "include the services and volumes that the compose file does not name")
     .addOption(new Option("--as-compose").hideHelp())
     .option("--purge", "delete the cluster with all its data", false);
   return withAccess(withComposeOptions(command)).action((options: DownOptions) => {

@@ -18,6 +18,7 @@ import { collect } from "./cluster-option.ts";
 export interface FileOptions extends SourceOptions, StorageOptions {
   readonly file?: string[];
   readonly volumes?: boolean;
+  readonly removeOrphans?: boolean;
 }
 
 export interface WaitOptions {
@@ -46,6 +47,7 @@ export function withFileOptions(command: Command): Command {
     .argument("[services...]", "services of the compose file, with their dependencies (default: all)")
     .option("--no-deps", "leave the dependencies of the named services as they are")
     .option("-f, --file <file>", "compose file, manifest or folder, - for stdin; repeatable", collect)
+    .option("--remove-orphans", "remove the project's services that the compose file does not name")
     .option("--volumes", "delete volumes that have left the compose file, with their data")
     .option(
       "--reuse-volume <volume>",
@@ -83,7 +85,6 @@ export function withApplyOptions(command: Command): Command {
     .option("--run-images-ts", "run the folder's images.ts with your permissions, and push the images that it defines")
     .option("--no-import", "start new volumes empty instead of copying local folders and Docker volumes")
     .option("--no-rollback", "leave a failed release in place instead of returning to the last good one")
-    .addOption(new Option("--remove-orphans", "remove services that have left the compose file (default)").hideHelp())
     .addOption(dryRun.choices(["client"]))
     .addHelpText("after", FILE_HELP);
 }

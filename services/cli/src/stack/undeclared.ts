@@ -1,0 +1,73 @@
+/**
+ * The parts of a project that the given files do not name, which compose calls orphans. They may belong to another
+ * folder of the same name, so only `--remove-orphans` removes them. Pure.
+ */
+import type { Ingress, KubeObject } from "@trireme/api";
+import { type Conversion, isAmong, isConverted, isVolume } from "@trireme/compose";
+import { VOLUME_ANNOTATIONS, exclusiveVolumes } from "@trireme/extensions";
+import { cliError } from "../errors/problem.ts";
+import type { Target } from "../objects/resolve.ts";
+import { podSpecOf } from "../volumes/mounts.ts";
+import { writtenBy } from "./deletions.ts";
+import { ownerOf, usedBy } from "./selection.ts";
+
+type Files = Pick<Conversion, "declared" | "objects">;
+
+/** Returns the names of the deployed services that the files lack. */
+export function undeclaredServices(members: readonly Target[], { declared }: Files): string[] {
+  const workloads = members.filter((one) => isConverted(one) && podSpecOf(one.object) !== undefined);
+  const names = workloads.flatMap(({ object }) => ownerOf(object) ?? []);
+  return [...new Set(names)].filter((name) => !declared.services.includes(name));
+}
+
+/** Returns the undeclared services with all that they use, and the volumes that the files lack. */
+export function undeclaredMembers(members: readonly Target[], files: Files): Target[] {
+  const services = undeclaredServices(members, files);
+  const used = usedBy(
+    members.map(({ object }) => object),
+    (name) => services.includes(name),
+  );
+  return members.filter((one) => used.includes(one.object) || (isVolume(one) && !isDeclaredVolume(one, files)));
+}
+
+function isDeclaredVolume(claim: Target, { declared, objects }: Files): boolean {
+  const { [VOLUME_ANNOTATIONS.source]: source, [VOLUME_ANNOTATIONS.mounts]: mounts } =
+    claim.object.metadata.annotations ?? {};
+  // Release 0.2.0 recorded no source.
+  if (source === undefined) return isAmong(claim, objects);
+  if (/^(?:volume|docker):/.test(source)) return declared.volumes.includes(source);
+  // A claim with neither is a copy of configuration, and holds no data.
+  const users = mounts?.split("\n").map((mount) => mount.split(":")[0]!) ?? /^anonymous:([^:]+)/.exec(source)?.slice(1);
+  return users?.some((name) => declared.services.includes(name)) ?? true;
+}
+
+/** Throws if a new service would share a host, or the volume of a single writer, with an undeclared one. */
+export function checkUndeclared(members: readonly Target[], conversion: Files): void {
+  const services = undeclaredServices(members, conversion);
+  for (const { object: old } of members.filter(({ object }) => services.includes(ownerOf(object) ?? ""))) {
+    for (const next of conversion.objects.filter((one) => ownerOf(one) !== undefined)) {
+      const exclusive = [old, next].flatMap(exclusiveVolumes);
+      const shared = claimedBy(old, exclusive).find((one) => claimedBy(next, exclusive).includes(one));
+      if (shared === undefined) continue;
+      throw cliError(
+        "conflict",
+        `${ownerOf(next)} would share ${shared} with ${ownerOf(old)}, which is not in this file`,
+        {
+          fix: `if it replaces ${ownerOf(old)}, add --remove-orphans; if this is another project, name it with -p`,
+        },
+      );
+    }
+  }
+}
+
+function claimedBy(object: KubeObject, exclusive: readonly string[]): string[] {
+  if (object.kind === "Ingress") {
+    const { rules = [] } = (object as Ingress).spec ?? {};
+    return rules.flatMap(({ host = "", http }) => (http?.paths ?? []).map(({ path }) => `the route ${host}${path}`));
+  }
+  const pod = object.kind === "Job" ? undefined : podSpecOf(object);
+  return (pod ? writtenBy(pod) : []).flatMap((name) => (exclusive.includes(name) ? `the volume ${name}` : []));
+}
+
+export const undeclaredNote = (service: string): string =>
+  `warning: service ${service} is not in this file, and is kept; --remove-orphans removes it`;
