@@ -1,6 +1,7 @@
 import {
   CONFIG_CHECKSUM,
   ON_SUCCESS,
+  RESTARTS_WITH,
   WARM_UP_SECONDS,
   JOB_DEFINITION,
   WRITERS,
@@ -151,6 +152,7 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
     annotations: {
       ...annotationsOf(service, "deploy.labels"),
       ...sharing,
+      ...restartsWith(context, service),
       ...(kind === "Job" && jobDefinition(service)),
     },
     spec: { ...spec, template: { metadata, spec: pod.spec } },
@@ -160,6 +162,11 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
       ...(sharing && { annotations: sharing }),
       spec: autoscaler,
     });
+}
+
+function restartsWith({ project, services }: Context, { source }: Service): Record<string, string> {
+  const edges = edgesOf(project, source).filter((edge) => edge.source.isTrue("restart"));
+  return edges.length === 0 ? {} : { [RESTARTS_WITH]: edges.map(({ key }) => services.get(key)!.pod.name).join() };
 }
 
 /** Returns how many pods may write the service's volumes at once, or undefined if it has none to share. */

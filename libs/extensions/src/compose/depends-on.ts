@@ -12,6 +12,9 @@ export const NAME_LABEL = "app.kubernetes.io/name";
  */
 export const DEPENDS_ON = "trireme.dev/depends-on";
 
+/** Workload annotation: the services whose `tri restart` includes this one, separated by commas. */
+export const RESTARTS_WITH = "trireme.dev/restarts-with";
+
 /** Name prefix of init containers that wait for the dependencies on other clusters. The gate replaces them. */
 export const DEPENDS_ON_CONTAINER = "depends-on-";
 

@@ -1,6 +1,6 @@
 import { type Deployment, type Job, type KubeObject, PODS, type Pod, finishedCondition } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { DEPENDS_ON, STOPPED, isStopped, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, RESTARTS_WITH, STOPPED, isStopped, parseDependencies } from "@trireme/extensions";
 import { cliError } from "../errors/problem.ts";
 import { follow } from "../objects/follow.ts";
 import { type Target, clientFor, selects } from "../objects/resolve.ts";
@@ -62,6 +62,20 @@ export function withStoppedDependencies(targets: readonly Target[], all: readonl
     for (const other of all) if (dependsOn(one, other)) found.set(other.object.metadata.uid, other);
   }
   return [...found.values()].filter((one, i) => i < targets.length || isStopped(one.object));
+}
+
+/** Adds the running workloads that depend on the targets with `restart: true`. Dependencies come first. */
+export function withRestartedDependents(targets: readonly Target[], all: readonly Target[]): Target[] {
+  const found = new Map(targets.map((one) => [one.object.metadata.uid, one]));
+  for (const one of found.values()) {
+    for (const other of all.filter((it) => dependsOn(it, one) && !isStopped(it.object))) {
+      const { annotations, uid } = other.object.metadata;
+      if (annotations?.[RESTARTS_WITH]?.split(",").includes(one.object.metadata.name)) found.set(uid, other);
+    }
+  }
+  return stopOrder([...found.values()])
+    .toReversed()
+    .flat();
 }
 
 /** Sends a merge patch, if there is one, and returns the workload. */

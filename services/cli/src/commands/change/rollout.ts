@@ -5,7 +5,7 @@ import { deadlineAfter } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
 import { waitFor } from "../../objects/follow.ts";
 import { formatRows, formatYaml, printLine } from "../../objects/output.ts";
-import { type Target, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
+import { type Target, listApplications, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
 import {
   findRevision,
   hasRollouts,
@@ -14,7 +14,7 @@ import {
   setPaused,
   undoRollout,
 } from "../../objects/rollout.ts";
-import { isStopped } from "../../stack/stop.ts";
+import { isStopped, withRestartedDependents } from "../../stack/stop.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { startStopped } from "./stop.ts";
@@ -62,7 +62,7 @@ export function rolloutCommands(): Command[] {
   return [rollout, withAction(restart, restartRollout, true)];
 }
 
-/** With `isCompose`, a word never names a whole kind, and stopped services are started afterwards. */
+/** With `isCompose`, a word never names a whole kind, dependents are included, and stopped services are started afterwards. */
 function withAction(command: Command, action: Action, isCompose: boolean): Command {
   return withScope(command, { selector: true }).action((words: string[], options: RolloutOptions) =>
     inScope(options, async (scope) => {
@@ -82,7 +82,10 @@ function withAction(command: Command, action: Action, isCompose: boolean): Comma
               : "name a Deployment, StatefulSet or DaemonSet",
         });
       }
-      for (const target of found.filter(hasRollouts)) {
+      const all = isCompose
+        ? withRestartedDependents(found, await listApplications({ ...scope, selectors: {} }))
+        : found;
+      for (const target of all.filter(hasRollouts)) {
         const outcome = await action(scope.client, target, options, deadline);
         if (outcome !== undefined) printLine(`${nameOf(target)} ${outcome}`);
       }

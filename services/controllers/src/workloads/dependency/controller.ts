@@ -40,12 +40,16 @@ export class DependencyController implements ReconcilerSpec {
     const { namespace, name } = splitKey(key);
     const pod = pods.get(namespace, name);
     if (pod === undefined || !isGated(pod)) return;
-    const decision = decideGate(pod, {
+    const state = {
       pods: pods.list(namespace),
       jobs: jobs.list(namespace),
       workloads: [...deployments.list(namespace), ...statefulSets.list(namespace)],
-    });
-    if (decision.type === "wait") return this.report(pod, decision.message);
+    };
+    const decision = decideGate(pod, state, this.context.clock.now());
+    if (decision.type === "wait") {
+      await this.report(pod, decision.message);
+      return decision.recheckMs === undefined ? undefined : { requeueAfterMs: decision.recheckMs };
+    }
     // A cache that is older than the pod may still hold the previous version's completed migration Job.
     const isStale = [jobs, deployments, statefulSets].some(
       (one) => one.revision < Number(pod.metadata.resourceVersion),

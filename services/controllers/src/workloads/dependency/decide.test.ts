@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { DEPENDS_ON, NAME_LABEL } from "@trireme/extensions";
+import { DEPENDS_ON, NAME_LABEL, STOPPED } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { type DependencyState, decideGate } from "./decide.ts";
 
@@ -14,9 +14,11 @@ const update = (observedGeneration: number, updatedReplicas: number, spec = {}) 
   workloads: [{ metadata, spec, status: { observedGeneration, updatedReplicas } }],
 });
 
-function decide(annotation: string, state: object) {
-  const pod = { metadata: { annotations: { [DEPENDS_ON]: annotation } } } as unknown as Pod;
-  return decideGate(pod, { pods: [], jobs: [], workloads: [], ...state } satisfies DependencyState);
+function decide(annotation: string, state: object, now = 0) {
+  const pod = {
+    metadata: { creationTimestamp: "1970-01-01T00:00:00Z", annotations: { [DEPENDS_ON]: annotation } },
+  } as unknown as Pod;
+  return decideGate(pod, { pods: [], jobs: [], workloads: [], ...state } satisfies DependencyState, now);
 }
 
 it.each<[string, object, string[]]>([
@@ -36,6 +38,12 @@ it.each<[string, object, string[]]>([
 ])("%s meets the expected conditions", (_, state, met) => {
   const conditions = ["started", "healthy", "completed"];
   expect(conditions.filter((condition) => decide(`db=${condition}`, state).type === "release")).toEqual(met);
+});
+
+it("waits only briefly for a service that the user has stopped", () => {
+  const state = { workloads: [{ metadata: { ...metadata, annotations: { [STOPPED]: "1" } }, spec: { replicas: 0 } }] };
+  expect(decide("db", state, 4000)).toMatchObject({ type: "wait", recheckMs: 6000 });
+  expect([decide("db", state, 10_000).type, decide("db,cache", state, 10_000).type]).toEqual(["release", "wait"]);
 });
 
 it("names the unmet dependencies", () => {

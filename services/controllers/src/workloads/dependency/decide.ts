@@ -1,5 +1,5 @@
 import { type Deployment, type Job, type KubeObject, type Pod, type StatefulSet, isConditionTrue } from "@trireme/api";
-import { DEPENDS_ON, type Dependency, NAME_LABEL, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, type Dependency, NAME_LABEL, isStopped, parseDependencies } from "@trireme/extensions";
 import { isReady } from "../../shared/ownership.ts";
 
 /** The objects in the namespace of a gated pod. */
@@ -9,7 +9,9 @@ export interface DependencyState {
   readonly workloads: readonly (Deployment | StatefulSet)[];
 }
 
-export type GateDecision = { readonly type: "release" } | { readonly type: "wait"; readonly message: string };
+export type GateDecision =
+  | { readonly type: "release" }
+  | { readonly type: "wait"; readonly message: string; readonly recheckMs?: number };
 
 export function isGated({ metadata, spec }: Pod): boolean {
   return (
@@ -17,14 +19,22 @@ export function isGated({ metadata, spec }: Pod): boolean {
   );
 }
 
-/** Decides whether a gated pod may be scheduled. */
-export function decideGate(pod: Pod, state: DependencyState): GateDecision {
+/** How long a stopped service holds a new pod, in case the command that has created the pod starts it too. */
+const STOPPED_GRACE_MS = 10_000;
+
+/** Decides whether a gated pod may be scheduled. `now` is in milliseconds since the epoch. */
+export function decideGate(pod: Pod, state: DependencyState, now = 0): GateDecision {
   const dependencies = parseDependencies(pod.metadata.annotations?.[DEPENDS_ON] ?? "");
   if (dependencies === undefined) return { type: "wait", message: `Annotation ${DEPENDS_ON} is malformed` };
   const unmet = dependencies.filter((dependency) => !isMet(dependency, state, isReplacement(pod, state)));
   if (unmet.length === 0) return { type: "release" };
   const list = unmet.map(({ service, condition }) => `${service} (${condition})`);
-  return { type: "wait", message: `Waiting for ${list.join(", ")}` };
+  const message = `Waiting for ${list.join(", ")}`;
+  // As in compose, a service restarts without a dependency that the user has stopped.
+  const stopped = state.workloads.filter(isStopped).map(({ metadata }) => metadata.labels?.[NAME_LABEL]);
+  if (!unmet.every(({ service }) => stopped.includes(service))) return { type: "wait", message };
+  const recheckMs = Date.parse(pod.metadata.creationTimestamp ?? "") + STOPPED_GRACE_MS - now;
+  return recheckMs > 0 ? { type: "wait", message, recheckMs } : { type: "release" };
 }
 
 /** Whether a dependency is met. One replica is enough, so that a degraded service does not block its clients' pods. */
