@@ -1,5 +1,5 @@
 import type { Container, ContainerStatus, Pod } from "@trireme/api";
-import { isPinnedImageName, registryOf, onSuccessOf } from "@trireme/extensions";
+import { isPinnedImageName, registryOf, stopsAfter } from "@trireme/extensions";
 import { amountsOf } from "@trireme/scheduling";
 import { isPullFailure, withoutRuntimePrefix } from "./container-status.ts";
 import { type Diagnosis, type Fix, formatAmount, problem } from "./diagnosis.ts";
@@ -96,7 +96,7 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
   }
   if (reason === "StartError")
     return explain("cannot run its command", [setCommand("Set a command that exists in the image")]);
-  if (exitCode === 0 && status?.state?.terminated !== undefined && onSuccessOf(pod, container.name) === "stop") {
+  if (stopsAfter(pod, container.name, status?.state?.terminated?.exitCode)) {
     const fixes = [
       fixIn(pod, "Start it again", sh`tri delete pod ${pod.metadata.name}`),
       {
@@ -105,7 +105,7 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
       },
     ];
     const log = { pod: pod.metadata.name, container: container.name, previous: false };
-    return problem(pod, `has ended: ${name} exited with code 0, and is not restarted`, { fixes, log });
+    return problem(pod, `has ended: ${name} exited with code ${exitCode}, and is not restarted`, { fixes, log });
   }
   const killedBy = diagnoseProbe(subject, "livenessProbe", outcome) ?? diagnoseProbe(subject, "startupProbe", outcome);
   if (killedBy !== undefined && STOPPED_CODES.includes(exitCode)) return killedBy;

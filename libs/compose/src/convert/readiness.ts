@@ -42,7 +42,7 @@ export function convertHealthcheck(context: Context, service: Service): void {
   container.readinessProbe = probe;
   allowForStart(service, startPeriod + probe.periodSeconds * probe.failureThreshold);
   // Docker neither restarts an unhealthy container nor withholds its traffic.
-  if (isInherited) pod.annotations[SERVE_UNREADY] = "true";
+  if (!source.isTrue("x-trireme.restart_unhealthy")) pod.annotations[SERVE_UNREADY] = "true";
   else container.livenessProbe = assign<Probe>({ ...probe }, { initialDelaySeconds: startPeriod || undefined });
 }
 

@@ -1,5 +1,6 @@
 import {
   CONFIG_CHECKSUM,
+  ON_FAILURE,
   ON_SUCCESS,
   RESTARTS_WITH,
   WARM_UP_SECONDS,
@@ -50,7 +51,7 @@ function isServer(context: Context, service: Service): boolean {
   const { container, source } = service;
   return (
     containerPorts(source).length > 0 ||
-    container.livenessProbe !== undefined ||
+    (container.readinessProbe?.exec !== undefined && source.list("healthcheck.test").length > 1) ||
     service.routed.length > 0 ||
     awaitedConditions(context, service).has("healthy")
   );
@@ -98,17 +99,20 @@ function declaredKind(context: Context, service: Service): WorkloadKind | undefi
 }
 
 /**
- * Lets a container that is not in a Job stay ended after exit code 0, unless it always restarts. The file does not show
+ * Lets a container that is not in a Job stay ended, unless its policy restarts it. The file does not show
  * whether a service without ports is a task or a worker, so both get a workload with rolling updates.
  */
 export function convertRestart(context: Context, service: Service, routed: readonly Port[]): void {
   const { container, note, pod, source } = service;
   const { key, policy } = restartOf(source);
+  if (source.isTrue("x-trireme.restart_unhealthy") && container.livenessProbe === undefined)
+    note("x-trireme.restart_unhealthy", "ignored", "the service has no healthcheck");
   if (policy === "always") return;
   pod.annotations[ON_SUCCESS + container.name] = routed.length > 0 || isServer(context, service) ? "stop" : "complete";
+  if (policy !== "on-failure" && !context.isPortable) pod.annotations[ON_FAILURE + container.name] = "stop";
   if (policy === undefined) return;
   if (context.isPortable) note(key, "adapted", "other clusters always restart it; for a task, set x-trireme.kind: Job");
-  else if (policy === "no") note(key, "adapted", "it stays ended after exit code 0, but restarts after a failure");
+  else if (policy === "no") note(key, "adapted", "it restarts if a signal kills it, or if its node restarts");
 }
 
 /** The keys that only some kinds support. */
@@ -204,6 +208,8 @@ function jobSpec({ container, note, pod, source }: Service): object {
     delete container.readinessProbe;
   }
   delete container.livenessProbe;
+  if (source.get("x-trireme.restart_unhealthy"))
+    note("x-trireme.restart_unhealthy", "ignored", "it does not apply to a Job");
   const count = replicasOf(source) === 1 ? undefined : replicasOf(source);
   return { completions: count, parallelism: count, backoffLimit: retries ? attempts || UNLIMITED_RETRIES : 0 };
 }

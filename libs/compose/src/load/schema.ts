@@ -207,6 +207,7 @@ export const SERVICE = object({
     writers: honoured("one or many pods on its volumes"),
     host: honoured("Ingress", texts),
     ...all("port https", honoured("Ingress")),
+    restart_unhealthy: honoured("a failing healthcheck restarts the container"),
     ready_port: honoured("the port that shows readiness"),
     backup: honoured("commands around each backup", object(all("before after", words))),
     host_access: honoured("false forbids access to the node"),

@@ -22,7 +22,7 @@ export const WARM_UP_SECONDS = "trireme.dev/warm-up-seconds";
 /** How many seconds the pod's health checks allow for its start. Only clients read it. */
 export const START_SECONDS = "trireme.dev/start-seconds";
 
-/** If "true", the running pod receives traffic while no pod of the Service is ready. Set if its probes were inferred. */
+/** If "true", the running pod receives traffic while no pod of the Service is ready. */
 export const SERVE_UNREADY = "trireme.dev/serve-unready";
 
 /** Prefix of a key that ends in a container's name. Its TCP probes pass if one of these ports is open: `80,9229`. */
@@ -33,6 +33,18 @@ export const PROBE_PORTS = "probe-ports.trireme.dev/";
  * in the phase Running, so that no controller replaces it. With `complete` it counts as ready, with `stop` it does not.
  */
 export const ON_SUCCESS = "on-success.trireme.dev/";
+
+/** Like {@link ON_SUCCESS} with `stop`, for the exit codes 1 to 127. A container that a signal has killed restarts. */
+export const ON_FAILURE = "on-failure.trireme.dev/";
+
+/** Prefix of a key that ends in a container's name. Its volumes in memory are emptied when it restarts. */
+export const EMPTY_TMPFS = "empty-tmpfs.trireme.dev/";
+
+/** Whether a container that has exited by itself with this code is neither restarted nor ready. */
+export function stopsAfter(pod: Pod, container: string, exitCode: number | undefined): boolean {
+  if (exitCode === undefined || exitCode < 0 || exitCode > 127) return false;
+  return pod.metadata.annotations?.[(exitCode === 0 ? ON_SUCCESS : ON_FAILURE) + container] === "stop";
+}
 
 export function onSuccessOf({ metadata }: Pod, container: string): "complete" | "stop" | undefined {
   const value = metadata.annotations?.[ON_SUCCESS + container];

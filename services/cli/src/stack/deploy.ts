@@ -163,7 +163,14 @@ async function deployApplication(access: Access, plan: Plan, options: DeployOpti
   const rollOut = async (fallback?: Revision): Promise<void> => {
     const applied = await apply(client, rollout);
     await resetOverrides(client, applied);
-    await restartEnded(client, name, changes);
+    const unchanged = changes.filter(
+      ({ manifest, result }) => result === "unchanged" && manifest.resource.group === "apps",
+    );
+    await restartEnded(
+      client,
+      name,
+      unchanged.map(({ manifest }) => manifest.object.metadata.name),
+    );
     await awaitStack(access, applied, options, { settleMs: SETTLE_MS, ...expectationsOf(plan, previous, fallback) });
   };
   await removeImages(client, name, expired);

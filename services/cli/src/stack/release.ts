@@ -1,13 +1,12 @@
 /** A release is the rollout of one revision. It ends as good, or as failed and with a return to the last good one. */
 import { isDeepStrictEqual } from "node:util";
-import { PODS, type Pod } from "@trireme/api";
+import { PODS, type Pod, controllerOf } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { isSameVersion } from "@trireme/compose";
-import { NAME_LABEL, onSuccessOf } from "@trireme/extensions";
+import { NAME_LABEL, stopsAfter } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 import { problemsOf } from "../errors/classify.ts";
 import { CliError } from "../errors/problem.ts";
-import type { Change } from "../manifests/apply.ts";
 import { resolveManifests } from "../manifests/resolve.ts";
 import { printLine, printNote } from "../objects/output.ts";
 import { type Application, type Revision, markRevision, readRevisions } from "./releases/history.ts";
@@ -119,18 +118,15 @@ async function reportingInterrupt(state: string, work: () => Promise<void>): Pro
   }
 }
 
-/** Replaces the pods of unchanged servers that have ended with 0, as `docker compose up` starts them again. */
-export async function restartEnded(client: ApiClient, name: string, changes: readonly Change[]): Promise<void> {
-  const unchanged = changes.flatMap(({ manifest, result }) =>
-    result === "unchanged" && manifest.resource.group === "apps" ? manifest.object.metadata.name : [],
-  );
-  if (unchanged.length === 0) return;
+/** Replaces the pods of services that have ended, as `docker compose up` and `start` start them again. */
+export async function restartEnded(client: ApiClient, name: string, services: readonly string[]): Promise<void> {
+  if (services.length === 0) return;
   const pods = client.resource<Pod>(PODS, name);
-  for (const pod of (await pods.list({ labelSelector: `${NAME_LABEL} in (${unchanged.join(",")})` })).items) {
-    const hasEnded = pod.status?.containerStatuses?.some(
-      (one) => one.state?.terminated?.exitCode === 0 && onSuccessOf(pod, one.name) === "stop",
+  for (const pod of (await pods.list({ labelSelector: `${NAME_LABEL} in (${services.join(",")})` })).items) {
+    const hasEnded = pod.status?.containerStatuses?.some((one) =>
+      stopsAfter(pod, one.name, one.state?.terminated?.exitCode),
     );
-    if (!hasEnded || pod.metadata.deletionTimestamp !== undefined) continue;
+    if (!hasEnded || controllerOf(pod) === undefined || pod.metadata.deletionTimestamp !== undefined) continue;
     await ignoreNotFound(pods.delete(pod.metadata.name));
     printLine(`pod/${pod.metadata.name} had ended, and is replaced (${name})`);
   }

@@ -11,7 +11,14 @@ import type {
   PodSpec,
   Service,
 } from "@trireme/api";
-import { CONFIG_CHECKSUM, DEPENDS_ON, NAME_LABEL, VOLUME_ANNOTATIONS, shownImageName } from "@trireme/extensions";
+import {
+  CONFIG_CHECKSUM,
+  DEPENDS_ON,
+  NAME_LABEL,
+  ON_FAILURE,
+  VOLUME_ANNOTATIONS,
+  shownImageName,
+} from "@trireme/extensions";
 import { structuredPatch } from "diff";
 import { type Paint, plainLine } from "../colour.ts";
 import { type Change, desiredState } from "../manifests/apply.ts";
@@ -193,6 +200,10 @@ function compareService(old: State | undefined, next: State | undefined, changes
     // A checksum is all that the cluster has of the machine's files, and of a dependency with `restart: true`.
     lines.push({ text: `a mounted file${DEPENDS_ON in annotationsOf(next) ? " or a dependency" : ""} changed` });
   }
+  const endsOnError = (state: State): boolean =>
+    Object.keys(annotationsOf(state)).some((key) => key.startsWith(ON_FAILURE));
+  if (endsOnError(next) && !endsOnError(old))
+    lines.push({ text: "stays ended after an error, since it has no `restart`" });
   if (lines.length === 0 && changed.length > 0 && !isReplaced) {
     const fields = changed.flatMap((change) =>
       changedFields(change).map((it) => `${change.manifest.resource.kind}${it}`),

@@ -1,5 +1,6 @@
 import { type Node, type Pod, internalIpv4, isNodeReady, parseIpv4 } from "@trireme/api";
 import { fqdnOf, hostnameOf } from "../model/spec/cri-config.ts";
+import { WARM_UP_SECONDS } from "@trireme/extensions";
 
 /** Renders a pod's /etc/hosts as kubelet does. `nodeHosts` is the node's own file, used for host-network pods. */
 export function hostsFile(pod: Pod, ip: string, clusterDomain: string, nodeHosts = ""): string {
@@ -18,6 +19,11 @@ export function hostsFile(pod: Pod, ip: string, clusterDomain: string, nodeHosts
   const full = fqdnOf(pod, clusterDomain);
   if (ip !== "" && !pod.spec.hostNetwork)
     lines.push(`${ip}\t${[...(full === undefined ? [] : [full]), name].join(" ")}`);
+  // The name of a compose service resolves to its Service elsewhere, but a server cannot listen on that address.
+  const isCompose = pod.metadata.annotations?.[WARM_UP_SECONDS] !== undefined && ip !== "" && !pod.spec.hostNetwork;
+  const taken = [name, "localhost", ...(pod.spec.hostAliases ?? []).flatMap(({ hostnames = [] }) => hostnames)];
+  for (const own of isCompose ? pod.spec.containers : [])
+    if (!taken.includes(own.name)) lines.push(`${ip}\t${own.name}`);
   const aliases = pod.spec.hostAliases ?? [];
   if (aliases.length > 0) lines.push("", "# Entries added by HostAliases.");
   for (const alias of aliases) {

@@ -1,6 +1,6 @@
 import type { VolumeMount } from "@trireme/api";
 import { ownValue } from "@trireme/base";
-import { ANONYMOUS_VOLUMES, PART_OF_LABEL, VOLUME_ANNOTATIONS, repositoryOf } from "@trireme/extensions";
+import { ANONYMOUS_VOLUMES, EMPTY_TMPFS, PART_OF_LABEL, VOLUME_ANNOTATIONS, repositoryOf } from "@trireme/extensions";
 import { baseName, isWithin } from "../../files.ts";
 import { checksum, dnsLabel, sortedByKey } from "../../names.ts";
 import { type Value, definitionOf } from "../../value.ts";
@@ -130,6 +130,7 @@ function volumeOf(context: Context, service: Service, item: Listed, hasNested: b
   if (boundPath(context, mount)) return bindMount(context, service, mount, hasNested);
   if (type === "tmpfs") {
     const size = mount.given("tmpfs.size");
+    if (!context.isPortable) pod.annotations[EMPTY_TMPFS + service.container.name] = "true";
     return {
       volume: addVolume(pod, unnamed, { emptyDir: { medium: "Memory", ...(size && { sizeLimit: quantityOf(size) }) } }),
     };

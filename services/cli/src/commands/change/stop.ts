@@ -1,3 +1,4 @@
+import { isConverted } from "@trireme/compose";
 import { Command, Option } from "commander";
 import { parseDuration } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
@@ -19,6 +20,7 @@ import { collect } from "../options/cluster-option.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { readProject } from "../../compose/read.ts";
+import { restartEnded } from "../../stack/release.ts";
 
 interface Options extends ScopeOptions, WaitOptions {
   readonly file?: string[];
@@ -86,7 +88,8 @@ export async function startStopped(scope: Scope, named: readonly Target[]): Prom
 async function start(scope: Scope, named: Target[], options: Options, isNamed: boolean): Promise<void> {
   const started = [];
   for (const target of await startStopped(scope, named)) {
-    const { name } = target.object.metadata;
+    const { name, namespace = "" } = target.object.metadata;
+    if (isConverted(target)) await restartEnded(scope.client, namespace, [name]);
     if (!isFinished(target.object)) started.push({ ...target, place: nameOf(target) });
     else if (isNamed) printNote(`${name} has ended and is not started again; \`tri run ${name}\` runs it once more`);
   }

@@ -13,7 +13,7 @@ import {
   rolloutState,
 } from "@trireme/api";
 import { isPullFailure, withoutRuntimePrefix } from "@trireme/diagnosis";
-import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted, onSuccessOf } from "@trireme/extensions";
+import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted, onSuccessOf, stopsAfter } from "@trireme/extensions";
 import type { ErrorId } from "../../errors/catalogue.ts";
 import { startsFirst, writtenBy } from "../deletions.ts";
 
@@ -60,6 +60,10 @@ const ENDED = {
   id: "not-ready",
   graceMs: 2_000,
   fix: "a service with ports or a healthcheck must keep running: start its program in the foreground,\nor declare it as a task with `x-trireme: {kind: Job}`",
+} as const;
+const FAILED = {
+  ...ENDED,
+  fix: "correct the file and apply it again; if it only has to try again, add `restart: unless-stopped`",
 } as const;
 const ENDED_AT_ONCE = {
   ...FINAL,
@@ -213,8 +217,9 @@ function diagnoseContainer(pod: Pod, { name, state, lastState, restartCount }: C
     const status = port === undefined ? "Started, not healthy yet" : `Started, not listening on port ${port} yet`;
     return { phase: "starting", status, isProbing: true };
   }
-  if (state?.terminated?.exitCode === 0 && onSuccessOf(pod, name) === "stop")
-    return { phase: "failing", status: "Exited with code 0", failure: ENDED };
+  const { exitCode } = state?.terminated ?? {};
+  if (stopsAfter(pod, name, exitCode))
+    return { phase: "failing", status: `Exited with code ${exitCode}`, failure: exitCode === 0 ? ENDED : FAILED };
   const { reason = "", message = "" } = state?.waiting ?? {};
   const status = `${reason}: ${withoutRuntimePrefix(message)}`;
   if (message.endsWith(": no users found"))

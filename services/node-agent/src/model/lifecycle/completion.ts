@@ -1,5 +1,5 @@
 import type { ContainerStatus, Pod } from "@trireme/api";
-import { isContainerCompleted, onSuccessOf } from "@trireme/extensions";
+import { isContainerCompleted, onSuccessOf, stopsAfter } from "@trireme/extensions";
 import type { ContainerFact, PodFacts } from "../facts.ts";
 
 /** Returns the reported status of a container that has completed. It outlasts the sandbox, and thus a reboot. */
@@ -8,14 +8,15 @@ export function reportedCompletion({ status }: Pod, name: string): ContainerStat
 }
 
 /**
- * Whether an exited container stays ended because of `ON_SUCCESS`. Many programs exit with 0 on SIGTERM, so this does
- * not apply if the agent killed the container, or if it stopped with its sandbox.
+ * Whether an exited container stays ended because of `ON_SUCCESS` or `ON_FAILURE`. Many programs exit on SIGTERM, so
+ * this does not apply if the agent killed the container, or if it stopped with its sandbox.
  */
 export function staysEnded(
   { killing, pod, runtime }: Pick<PodFacts, "killing" | "runtime"> & { readonly pod: Pod },
   ended: ContainerFact,
 ): boolean {
-  if (ended.state !== "exited" || ended.exitCode !== 0 || onSuccessOf(pod, ended.name) === undefined) return false;
+  const hasCompleted = ended.exitCode === 0 && onSuccessOf(pod, ended.name) === "complete";
+  if (ended.state !== "exited" || !(hasCompleted || stopsAfter(pod, ended.name, ended.exitCode))) return false;
   if (reportedCompletion(pod, ended.name) !== undefined) return true;
   return killing[ended.id] === undefined && runtime.sandboxes.some(({ id, ready }) => ready && id === ended.sandboxId);
 }

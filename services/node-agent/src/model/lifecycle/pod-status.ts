@@ -128,7 +128,7 @@ function statusOf(
   const reported = known.find((status) => newest !== undefined && status.containerID === `containerd://${newest.id}`);
   let ended = role === "init" && newest?.state === "exited" && newest.exitCode === 0;
   const completes = role === "main" && onSuccessOf(facts.pod, container.name) === "complete" && !isEnding(facts);
-  if (completes && newest !== undefined && staysEnded(facts, newest)) ended = true;
+  if (completes && newest?.exitCode === 0 && staysEnded(facts, newest)) ended = true;
   // A deleted pod stays ready while its containers do, so that it serves if its Service has no other endpoint.
   const isShutDown = facts.ended?.graceSeconds !== undefined;
   const out: ContainerStatus = {

@@ -1,7 +1,9 @@
 import { mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { type Container, type Pod, containersOf } from "@trireme/api";
+import { type Container, type Pod, containersOf, parseQuantity } from "@trireme/api";
 import type { DeepPartial, Mount } from "@trireme/cri";
+import { EMPTY_TMPFS } from "@trireme/extensions";
+import { mountTmpfs, unmountAll } from "../../storage/volumes/mounts.ts";
 import { mountsOf } from "../../model/spec/cri-config.ts";
 import type { RuntimePod } from "../../model/facts.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
@@ -58,6 +60,8 @@ export class PodVolumes {
       ),
     };
     const prepared = this.prepared.get(uid) ?? new Map<string, PreparedVolume>();
+    if (attempt > 0 && pod.metadata.annotations?.[EMPTY_TMPFS + container.name] === "true")
+      await this.emptyTmpfs(pod, container, prepared);
     const subPaths = await volumes.bindSubPaths(uid, container, prepared, env);
     await this.makeLogDirectory(pod, container);
     return mountsOf(container, prepared, subPaths, files);
@@ -71,6 +75,22 @@ export class PodVolumes {
     await archive.keepLogs(uid);
     await rm(host.logDirectory(namespace, name, uid), { recursive: true, force: true });
     this.prepared.delete(uid);
+  }
+
+  /** Mounts a new tmpfs for each volume in memory that only this container has. */
+  private async emptyTmpfs(
+    pod: Pod,
+    container: Container,
+    prepared: ReadonlyMap<string, PreparedVolume>,
+  ): Promise<void> {
+    for (const { name, emptyDir } of pod.spec.volumes ?? []) {
+      const users = containersOf(pod).filter(({ volumeMounts }) => volumeMounts?.some((mount) => mount.name === name));
+      const path = prepared.get(name)?.path;
+      if (emptyDir?.medium !== "Memory" || path === undefined || users.map((one) => one.name).join() !== container.name)
+        continue;
+      await unmountAll(path);
+      await mountTmpfs(path, emptyDir.sizeLimit ? { sizeBytes: parseQuantity(emptyDir.sizeLimit).value } : {});
+    }
   }
 
   private async makeLogDirectory({ metadata }: Pod, container: { readonly name: string }): Promise<void> {
