@@ -16,6 +16,8 @@ export interface LoadOptions {
   readonly environment: Variables;
   readonly name?: string | undefined;
   readonly profiles?: readonly string[] | undefined;
+  /** The services that the command names. Their profiles are active too. */
+  readonly services?: readonly string[] | undefined;
   /** Absolute paths of the files that replace `.env`. */
   readonly envFiles?: readonly string[] | undefined;
   /**
@@ -88,7 +90,11 @@ function loadFiles(options: LoadOptions): Project {
   const { files, paths } = options;
   const { loader, directory, variables, name } = identify(options);
   const root = loader.project(paths, { directory, variables: variables.set("COMPOSE_PROJECT_NAME", name) }, []);
-  const profiles = options.profiles ?? variables.get("COMPOSE_PROFILES")?.split(/\s*,\s*/) ?? [];
+  const named = root.entries("services").filter(([key]) => options.services?.includes(key));
+  const profiles = [
+    ...(options.profiles ?? variables.get("COMPOSE_PROFILES")?.split(/\s*,\s*/) ?? []),
+    ...named.flatMap(([, service]) => service.list("profiles").map(({ text }) => text)),
+  ];
   const active = root.entries("services").filter(([, service]) => {
     const own = service.list("profiles");
     return own.length === 0 || profiles.includes("*") || own.some(({ text }) => profiles.includes(text));

@@ -24,6 +24,8 @@ import { confinedFiles, readInFolder, stat } from "../project-files.ts";
 export interface ComposeOptions {
   readonly projectName?: string;
   readonly profile?: readonly string[];
+  /** The services that the command names. Default: all. */
+  readonly services?: readonly string[];
   readonly envFile?: readonly string[];
   readonly strict?: boolean;
   readonly secrets?: LoadOptions["secrets"];
@@ -151,6 +153,7 @@ function loadOptions(given: readonly string[], options: ComposeOptions): LoadOpt
     environment,
     name,
     profiles,
+    services: options.services,
     envFiles,
     secrets: options.secrets,
   };

@@ -86,6 +86,13 @@ export function printLine(line: string): void {
   process.stdout.write(`${printable(line)}\n`);
 }
 
+/** Runs a preparation whose output is not part of the command's result. */
+export async function printingNotes<T>(work: () => Promise<T>): Promise<T> {
+  const write = process.stdout.write.bind(process.stdout);
+  process.stdout.write = process.stderr.write.bind(process.stderr);
+  return work().finally(() => (process.stdout.write = write));
+}
+
 /** Prints a line that is not part of a command's result. */
 export function printNote(line: string): void {
   process.stderr.write(`${printable(line)}\n`);

@@ -1,4 +1,6 @@
+import { resolve } from "node:path";
 import {
+  HOSTNAME_LABEL,
   type Container,
   type CronJob,
   type Pod,
@@ -9,8 +11,9 @@ import {
   isPodTerminal,
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
+import { type Storage, dnsLabel } from "@trireme/compose";
 import { isPullFailure } from "@trireme/diagnosis";
-import { ANONYMOUS_VOLUMES, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { ANONYMOUS_VOLUMES, RUN_AS_USERNAME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
@@ -72,6 +75,40 @@ export function oneOffPod(target: Target, services: readonly Service[]): Pod {
       readinessGates: [{ conditionType: ONE_OFF }],
     },
   };
+}
+
+/** Replaces the user of a one-off pod by `USER[:GID]`. */
+export function setUser({ metadata, spec }: Pod, text: string): void {
+  const [, user, group] = /^([\w.-]+)(?::(\d+))?$/.exec(text) ?? [];
+  if (user === undefined) throw cliError("usage", `--user ${text} is not a user with an optional numeric group`);
+  const container = spec.containers[0]!;
+  const id = user === "root" ? 0 : /^\d+$/.test(user) ? Number(user) : undefined;
+  Object.assign((container.securityContext ??= {}), { runAsUser: id, runAsGroup: group && Number(group) });
+  Object.assign((metadata.annotations ??= {}), {
+    [RUN_AS_USERNAME + container.name]: id === undefined ? user : undefined,
+  });
+}
+
+/** Adds the mount `SOURCE:PATH[:ro]` to a one-off pod. A path of the caller's `machine` ties the pod to that node. */
+export function addMount({ spec }: Pod, text: string, machine: Storage["machine"]): void {
+  const [, source, mountPath = "", mode] = /^([^:]+):(\/[^:]*)(?::(ro|rw))?$/.exec(text) ?? [];
+  if (source === undefined) throw cliError("usage", `--volume ${text} is not SOURCE:/PATH or SOURCE:/PATH:ro`);
+  const isPath = /^[./]/.test(source);
+  if (isPath && machine === undefined) {
+    throw cliError("usage", `${source} cannot be mounted, because the cluster's pods do not run on this machine`, {
+      fix: "pass the data through standard input or output, or use `tri cp`",
+    });
+  }
+  if (isPath && machine?.node !== undefined)
+    spec.nodeSelector = { ...spec.nodeSelector, [HOSTNAME_LABEL]: machine.node };
+  const container = spec.containers[0]!;
+  const name = `run-${(spec.volumes ??= []).length}`;
+  spec.volumes.push({
+    name,
+    ...(isPath ? { hostPath: { path: resolve(source) } } : { persistentVolumeClaim: { claimName: dnsLabel(source) } }),
+  });
+  const others = (container.volumeMounts ?? []).filter((one) => one.mountPath !== mountPath);
+  container.volumeMounts = [...others, { name, mountPath, readOnly: mode === "ro" }];
 }
 
 /** Waits until a new pod has started, connects it to the standard streams, and returns its exit code. */

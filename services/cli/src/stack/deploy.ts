@@ -11,7 +11,7 @@ import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { projectIdentity } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
-import { type FillOptions, fillVolumes, planFills } from "./fill.ts";
+import { type Fill, type FillOptions, fillVolumes, planFills } from "./fill.ts";
 import { stagesOf } from "./deletions.ts";
 import { type Expectations, expectationsOf } from "./progress/expectations.ts";
 import { markSavedFolders } from "./folder-backups.ts";
@@ -143,16 +143,11 @@ async function deployApplication(access: Access, plan: Plan, options: DeployOpti
   const { application, changes, conversion } = plan;
   const { cause, progress, timeoutMs } = options;
   const { name } = application;
-  const { namespaces, claims, rollout, cleanup } = stagesOf(changes, timeoutMs !== undefined);
+  const { rollout, cleanup } = stagesOf(changes, timeoutMs !== undefined);
   const fills = await planFills(client, name, plan, options);
   await printChanges(client, name, changes);
 
-  await apply(client, namespaces);
-  if (conversion !== undefined) await createFolderVolumes(client, conversion);
-  await apply(client, claims);
-  // A service that is not applied may be the one that writes a folder.
-  if (conversion !== undefined) await markSavedFolders(client, { ...conversion, objects: application.objects });
-  await fillVolumes(fills, changes, progress);
+  await provideVolumes(client, plan, fills, progress);
 
   const lastGood = await lastGoodRevision(client, name);
   const good = lastGood && withCurrentVolumes(lastGood, application);
@@ -187,6 +182,22 @@ async function deployApplication(access: Access, plan: Plan, options: DeployOpti
   await apply(client, cleanup);
   await pruneVersions(client, name, application.objects);
   await removeUnusedPins(client, name, application);
+}
+
+/** Creates the namespace and the new volumes of a plan, and fills them. */
+export async function provideVolumes(
+  client: Access["client"],
+  { application, changes, conversion }: Plan,
+  fills: readonly Fill[],
+  progress: Progress,
+): Promise<void> {
+  const { namespaces, claims } = stagesOf(changes, false);
+  await apply(client, namespaces);
+  if (conversion !== undefined) await createFolderVolumes(client, conversion);
+  await apply(client, claims);
+  // A service that is not applied may be the one that writes a folder.
+  if (conversion !== undefined) await markSavedFolders(client, { ...conversion, objects: application.objects });
+  await fillVolumes(fills, changes, progress);
 }
 
 /** Applies changes, and prints those that the summary of the project does not cover. */

@@ -37,9 +37,7 @@ export interface Source {
 export interface SourceOptions extends ComposeOptions {
   readonly namespace?: string | undefined;
   readonly dryRun?: unknown;
-  /** The services to apply. Default: all. */
-  readonly services?: readonly string[];
-  /** With false, their dependencies are not applied. */
+  /** With false, the dependencies of `services` are not applied. */
   readonly deps?: boolean;
 }
 

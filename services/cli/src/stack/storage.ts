@@ -56,7 +56,7 @@ export async function readMountedFolders({ client }: Access): Promise<string[]> 
   return list?.items.flatMap(({ spec }) => (spec.hostPath ?? spec.local)?.path ?? []) ?? [];
 }
 
-async function findMachine(access: Access): Promise<Storage["machine"]> {
+export async function findMachine(access: Access): Promise<Storage["machine"]> {
   const { client } = access;
   if (localClusterOf(access) !== undefined) return { node: undefined, canShare: await mayCreateVolumes(client) };
   const nodes = (await ignoreForbidden(client.resource<Node>(NODES).list()))?.items ?? [];

@@ -3,8 +3,8 @@ import { constants } from "node:os";
 import { type Deployment, PODS, type Pod, SERVICES, type Service } from "@trireme/api";
 import { DEPENDS_ON, exclusiveVolumes, isDatabaseImage, startsDatabase } from "@trireme/extensions";
 import { Command, Option } from "commander";
-import { ignoreNotFound } from "../../access/access.ts";
-import { deadlineAfter } from "../../access/duration.ts";
+import { type Access, ignoreNotFound } from "../../access/access.ts";
+import { deadlineAfter, parseDuration } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
 import {
   type OutputOptions,
@@ -13,12 +13,13 @@ import {
   outputOption,
   printLine,
   printNote,
+  printingNotes,
 } from "../../objects/output.ts";
 import { nameOf, resolveOne } from "../../objects/resolve.ts";
-import type { Scope } from "../../objects/scope.ts";
+import { type Scope, createScope } from "../../objects/scope.ts";
 import type { Interaction } from "../../pods/exec.ts";
-import { attachToNew, oneOffPod } from "../../pods/run.ts";
-import { count } from "../options/cluster-option.ts";
+import { addMount, attachToNew, oneOffPod, setUser } from "../../pods/run.ts";
+import { collect, count } from "../options/cluster-option.ts";
 import {
   type ProcessOptions,
   commandLineOf,
@@ -26,16 +27,22 @@ import {
   variablesOf,
   withProcess,
 } from "../options/container-options.ts";
-import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+import { findMachine } from "../../stack/storage.ts";
+import { withClient } from "../options/access-options.ts";
+import { type OneOff, type ServiceOptions, planOneOff } from "./run-service.ts";
 
 const HELP = `
 Examples:
-  tri run --rm api npm run migrate           as in compose: a copy of an application's pod
+  tri run --rm api npm run migrate           as in compose: a service as its file has it now
   tri run test --rm -it --image busybox sh   as in kubectl: a pod with this name and image`;
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
-interface RunOptions extends ScopeOptions, ProcessOptions, OutputOptions {
+interface RunOptions extends ScopeOptions, ServiceOptions, ProcessOptions, OutputOptions {
+  readonly user?: string;
+  readonly volume?: string[];
+  readonly name?: string;
   readonly image?: string;
   readonly rm?: boolean;
   readonly attach?: boolean;
@@ -57,6 +64,13 @@ export function runCommand(): Command {
     .argument("<name>", "an application, or with --image the name of the pod")
     .argument("[command...]", "arguments for the image's entrypoint")
     .option("--image <image>", "image of the pod")
+    .option("-f, --file <file>", "compose file or folder of the service; repeatable", collect)
+    .option("--profile <name>", "also use the services of this compose profile; repeatable", collect)
+    .option("--env-file <file>", "read variables from this file instead of .env; repeatable", collect)
+    .option("--build", "build the image, even if the service is deployed")
+    .option("--name <name>", "name of the pod of a service")
+    .option("-u, --user <user[:gid]>", "run as this user")
+    .option("-v, --volume <source:path[:ro]>", "also mount a claim, or a path of this machine; repeatable", collect)
     .option("--rm", "wait for the command, then delete the pod")
     .option("--attach", "wait for the command and print its output (default without --image)")
     .option("-d, --detach", "do not wait for the command")
@@ -71,7 +85,7 @@ export function runCommand(): Command {
     .option("--entrypoint <program>", "replace the image's entrypoint")
     .option("-l, --labels <labels>", "labels of the pod, e.g. a=1,b=2")
     .option("--port <port>", "port that the container listens on", count(1))
-    .option("--no-deps", "do not wait for the services in depends_on")
+    .option("--no-deps", "neither start nor wait for the services in depends_on")
     .option("-q, --quiet", "do not report the deletion of the pod")
     .option("--pod-running-timeout <duration>", "maximum time for the pod to start", "5m")
     .addOption(new Option("--dry-run [mode]", "do not create the pod").choices(["none", "client"]))
@@ -83,27 +97,42 @@ export function runCommand(): Command {
     const line = isVerbatim ? words : commandLineOf(command, words).line;
     const options = command.opts<RunOptions>();
     if (options.rm && options.detach) throw cliError("usage", "--rm cannot be combined with --detach");
-    return inScope(options, (scope) => run(scope, name, line, options));
+    return withClient(options, (access) => run(access, name, line, options));
   });
 }
 
-async function run(scope: Scope, name: string, line: string[], options: RunOptions): Promise<void> {
+async function run(access: Access, name: string, line: string[], options: RunOptions): Promise<void> {
+  const scope = createScope(access, options);
   const { image, detach, output, dryRun = "none" } = options;
   const interaction = interactionOf(options, image === undefined && !detach);
   const isAttached = !detach && (interaction.stdin || options.attach || options.rm);
-  const deadline = deadlineAfter(options.podRunningTimeout);
+  // Rejects a mistyped duration before anything is created.
+  parseDuration(options.podRunningTimeout);
+  const service =
+    image === undefined
+      ? await printingNotes(() => planOneOff(access, name, { ...options, dryRun: dryRun !== "none" }))
+      : undefined;
   const pod: Pod =
     image === undefined
-      ? await copyOf(scope, name, options.entrypoint || line[0], options.rm === true)
+      ? await copyOf(
+          scope,
+          service ?? (await deployed(scope, name)),
+          options.entrypoint || line[0],
+          options.rm === true,
+        )
       : {
           metadata: { name, labels: { run: name } },
           spec: { containers: [{ name: name.replaceAll(".", "-"), image }] },
         };
   pod.spec.restartPolicy = options.restart ?? (isAttached || image === undefined ? "Never" : "Always");
   applyOptions(pod, line, options, interaction);
+  if (options.user !== undefined) setUser(pod, options.user);
+  for (const mount of options.volume ?? []) addMount(pod, mount, await findMachine(access));
   const pods = scope.client.resource<Pod>(PODS, pod.metadata.namespace ?? scope.namespace);
   const manifest = { apiVersion: "v1", kind: "Pod", ...pod };
-  const target = { resource: PODS, object: dryRun === "none" ? await pods.create(manifest) : manifest };
+  const create = (): Promise<Pod> => service?.create(manifest, (one) => pods.create(one)) ?? pods.create(manifest);
+  const target = { resource: PODS, object: dryRun === "none" ? await printingNotes(create) : manifest };
+  const deadline = deadlineAfter(options.podRunningTimeout);
   if (!isAttached || dryRun !== "none") {
     if (isTable(output)) printLine(`${nameOf(target)} created${dryRun === "none" ? "" : " (dry run)"}`);
     else process.stdout.write(formatObjects([target], output, true));
@@ -123,9 +152,20 @@ async function run(scope: Scope, name: string, line: string[], options: RunOptio
   }
 }
 
-async function copyOf(scope: Scope, name: string, program: string | undefined, isTemporary: boolean): Promise<Pod> {
+async function deployed(scope: Scope, name: string): Promise<Pick<OneOff, "live" | "target">> {
   const target = await resolveOne(scope, [name]);
-  const { replicas, template } = (target.object as Partial<Deployment>).spec ?? {};
+  return { target, live: target.object };
+}
+
+async function copyOf(
+  scope: Scope,
+  { live, target }: Pick<OneOff, "live" | "target">,
+  program: string | undefined,
+  isTemporary: boolean,
+): Promise<Pod> {
+  const { name } = target.object.metadata;
+  const { template } = (target.object as Partial<Deployment>).spec ?? {};
+  const replicas = live === undefined ? 0 : (live as Partial<Deployment>).spec?.replicas;
   const isDatabase = template?.spec?.containers.some(({ image }) => isDatabaseImage(image));
   // A server that outlasts this command would still run when the service starts again.
   const isAlone = replicas === 0 && isTemporary;
@@ -157,5 +197,6 @@ function applyOptions({ metadata, spec }: Pod, line: string[], options: RunOptio
     const [key = "", value = ""] = label.split(/=(.*)/);
     metadata.labels = { ...metadata.labels, [key]: value };
   }
+  if (options.name !== undefined) metadata.name = options.name;
   if (!options.deps) delete metadata.annotations?.[DEPENDS_ON];
 }

@@ -1,0 +1,123 @@
+/** Prepares `tri run` for a service as the compose file has it now. The deployed version of the service is not changed. */
+import { randomUUID } from "node:crypto";
+import { type KubeObject, type Pod, SECRETS, type Secret, podSpecOf } from "@trireme/api";
+import { serviceName } from "@trireme/compose";
+import { isStopped } from "@trireme/extensions";
+import type { Access } from "../../access/access.ts";
+import { currentProject, readProject, requireProjectFiles, selectServices } from "../../compose/read.ts";
+import { cliError } from "../../errors/problem.ts";
+import { type Change, applyChanges } from "../../manifests/apply.ts";
+import type { Target } from "../../objects/resolve.ts";
+import { createProgress } from "../../progress.ts";
+import { planStack, provideVolumes } from "../../stack/deploy.ts";
+import { planFills } from "../../stack/fill.ts";
+import { prepareStack } from "../../stack/prepare.ts";
+import { DEFAULT_TIMEOUT_MS } from "../../stack/progress/verdict.ts";
+import { listMembers } from "../../stack/prune.ts";
+import { readSource } from "../../stack/source.ts";
+import { type FileOptions, deployFiles } from "../options/deploy-options.ts";
+
+export interface ServiceOptions extends FileOptions {
+  readonly build?: boolean;
+}
+
+export interface OneOff {
+  /** The workload whose template the pod gets. */
+  readonly target: Target;
+  /** Its deployed version. */
+  readonly live: KubeObject | undefined;
+  /** Creates the pod with all that it needs. */
+  readonly create: (pod: Pod, submit: (pod: Pod) => Promise<Pod>) => Promise<Pod>;
+}
+
+/** The kinds that a one-off pod does not need. Their ports and hosts may be in use. */
+const UNUSED = new Set(["HorizontalPodAutoscaler", "Ingress", "Service"]);
+
+/** Starts the dependencies that do not run. Returns undefined if no compose file of the project has the service. */
+export async function planOneOff(access: Access, key: string, given: ServiceOptions): Promise<OneOff | undefined> {
+  const { client } = access;
+  const current = given.file === undefined ? currentProject() : undefined;
+  const selected = given.namespace ?? (access.namespace === "default" ? current : access.namespace);
+  if (given.file === undefined && (current === undefined || current !== selected)) return undefined;
+  const files = given.file ?? requireProjectFiles();
+  const progress = createProgress();
+  const named = given.namespace === undefined ? {} : { projectName: given.namespace };
+  const options = { ...given, ...named, dryRun: undefined, services: [key], deps: false, progress };
+  const project = readProject(files, { ...options, secrets: "unknown" });
+  if (given.file === undefined && !project.services.has(key)) return undefined;
+  const dependencies = selectServices(project, [key], given.deps).slice(1);
+  const members = (await listMembers(client, project.name)).map(({ object }) => object);
+  const liveOf = (service: string) =>
+    members.find((one) => podSpecOf(one) && one.metadata.name === serviceName(service));
+  const services = dependencies.filter((one) => liveOf(one) === undefined || isStopped(liveOf(one)!));
+  // This comes first, because an apply removes the images and files that no deployed service uses.
+  if (services.length > 0 && !given.dryRun) {
+    await deployFiles(access, readSource(files, { ...options, services }), {
+      ...options,
+      detach: false,
+      timeout: DEFAULT_TIMEOUT_MS,
+      waitsForManifests: false,
+    });
+  }
+
+  const build = given.build ?? liveOf(key) === undefined;
+  const stack = await prepareStack(access, readSource(files, options), {
+    ...options,
+    build,
+    isPlan: Boolean(given.dryRun),
+  });
+  const conversion = {
+    ...stack.conversion!,
+    objects: stack.conversion!.objects.filter(({ kind = "" }) => !UNUSED.has(kind)),
+  };
+  const planned = await planStack(access, { ...stack, conversion, manifests: [], isPartial: true }, options);
+  const changes = planned.filter(({ result }) => result !== "deleted");
+  const target = changes.find(
+    ({ manifest: { object } }) => podSpecOf(object) && object.metadata.name === serviceName(key),
+  )?.manifest;
+  if (target === undefined) throw cliError("usage", `service ${key} has no pod of its own`, { fix: "use `tri exec`" });
+  const create: OneOff["create"] = async (pod, submit) => {
+    const plan = { manifests: [], application: stack.application!, changes, conversion };
+    await provideVolumes(client, plan, await planFills(client, project.name, plan, options), progress);
+    const missing = changes.filter(
+      ({ manifest, result }) =>
+        result === "created" && /^(?:ConfigMap|NetworkPolicy|Secret)$/.test(manifest.resource.kind),
+    );
+    await applyChanges(client, missing, () => {});
+    return submitWithSecrets(client, pod, changes, submit);
+  };
+  return { target, live: liveOf(key), create };
+}
+
+/** Gives the pod its own copies of the Secrets that differ from the deployed ones, and deletes them with it. */
+async function submitWithSecrets(
+  client: Access["client"],
+  pod: Pod,
+  changes: readonly Change[],
+  submit: (pod: Pod) => Promise<Pod>,
+): Promise<Pod> {
+  const secrets = client.resource<Secret>(SECRETS, pod.metadata.namespace);
+  const copies = new Map<unknown, string>();
+  try {
+    for (const { after, result } of changes) {
+      if (after?.kind !== "Secret" || result === "created" || result === "unchanged") continue;
+      const metadata = { name: `${after.metadata.name}-run-${randomUUID().slice(0, 8)}` };
+      await secrets.create({ metadata, data: (after as Secret).data ?? {} });
+      copies.set(after.metadata.name, metadata.name);
+    }
+    const rename = (key: string, value: { name?: string }): unknown => {
+      if (key === "secretName") return copies.get(value) ?? value;
+      return /^secret(?:Ref|KeyRef)?$/.test(key) && copies.has(value.name)
+        ? { ...value, name: copies.get(value.name) }
+        : value;
+    };
+    const created = await submit({ ...pod, spec: JSON.parse(JSON.stringify(pod.spec), rename) as Pod["spec"] });
+    const ownerReferences = [{ apiVersion: "v1", kind: "Pod", name: created.metadata.name, uid: created.metadata.uid }];
+    for (const name of copies.values())
+      await secrets.patch(name, { type: "merge", body: { metadata: { ownerReferences } } });
+    return created;
+  } catch (thrown) {
+    for (const name of copies.values()) await secrets.delete(name);
+    throw thrown;
+  }
+}
