@@ -36,6 +36,8 @@ export interface PublishedUrls {
   readonly of: (workload: KubeObject) => string[];
   /** Waits for all URLs to respond and returns them, with a hint for those that a browser cannot open. */
   confirmed(): Promise<string[]>;
+  /** Requests each URL once, and returns the status codes of those that respond in HTTP. */
+  statuses(): Promise<Map<string, number>>;
 }
 
 /** The address and port at which this machine reaches a URL. */
@@ -85,10 +87,7 @@ export async function publishedUrls(
         object = await reload(target);
         continue;
       }
-      // Many NAT routers do not forward a connection from the inside to their own public address.
-      const behindNat = nodes.find((one) => externalIpv4(one) === endpoint.address);
-      const inside = behindNat && internalIpv4(behindNat);
-      const scheme = (await probe(url, endpoint)) ?? (inside && (await probe(url, { ...endpoint, address: inside })));
+      const { scheme } = (await reach(url, endpoint, nodes)) ?? {};
       if (scheme === undefined && !isLate) continue;
       if (endpoint.port !== url.port) progress.note(await describeConflict(url.port, endpoint.port));
       return scheme === undefined
@@ -106,6 +105,16 @@ export async function publishedUrls(
         const endpoint = endpointOf(object, url);
         return endpoint === undefined ? [] : [format(url, endpoint)];
       }),
+    async statuses() {
+      const requests = exposed.flatMap(({ object }) =>
+        urlsOf(object).map(async (url): Promise<[string, number][]> => {
+          const endpoint = endpointOf(object, url);
+          const status = endpoint && (await reach(url, endpoint, nodes))?.status;
+          return endpoint && status ? [[format(url, endpoint), status]] : [];
+        }),
+      );
+      return new Map((await Promise.all(requests)).flat());
+    },
     confirmed: () =>
       Promise.all(
         withoutSubpaths(exposed.flatMap((one) => urlsOf(one.object).map((url) => ({ one, url })))).map(({ one, url }) =>
@@ -172,6 +181,18 @@ function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {
   }
 }
 
+interface Answer {
+  readonly scheme: string;
+  readonly status?: number | undefined;
+}
+
+/** Many NAT routers do not forward a connection from the inside to their own public address. */
+async function reach(url: PublishedUrl, endpoint: Endpoint, nodes: readonly Node[]): Promise<Answer | undefined> {
+  const behindNat = nodes.find((one) => externalIpv4(one) === endpoint.address);
+  const address = behindNat && internalIpv4(behindNat);
+  return (await probe(url, endpoint)) ?? (address === undefined ? undefined : probe(url, { ...endpoint, address }));
+}
+
 /**
  * Returns the URL scheme that a server responds to, or undefined if it does not respond. Any status code counts, except
  * from an ingress proxy that has not loaded the route yet.
@@ -179,8 +200,8 @@ function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {
 async function probe(
   { scheme, host, path = "/" }: PublishedUrl,
   { address, port }: Endpoint,
-): Promise<string | undefined> {
-  if (!scheme.startsWith("http")) return scheme;
+): Promise<Answer | undefined> {
+  if (!scheme.startsWith("http")) return { scheme };
   return new Promise((resolve) => {
     const options = {
       host: address,
@@ -194,12 +215,15 @@ async function probe(
     const tls = { ...options, servername: host ?? "", rejectUnauthorized: false };
     const request = scheme === "https" ? getHttps(tls) : getHttp(options);
     request.on("response", (response) => {
-      if (response.statusCode !== 404) resolve(scheme);
-      response.once("data", (part: Buffer) => resolve(String(part) === NO_INGRESS_TEXT ? undefined : scheme));
-      response.on("close", () => resolve(scheme));
+      const answer = { scheme, status: response.statusCode };
+      if (response.statusCode !== 404) resolve(answer);
+      response.once("data", (part: Buffer) => resolve(String(part) === NO_INGRESS_TEXT ? undefined : answer));
+      response.on("close", () => resolve(answer));
     });
     request.on("timeout", () => request.destroy());
     // A parse error means that the server has responded in another protocol.
-    request.on("error", ({ code }: NodeJS.ErrnoException) => resolve(code?.startsWith("HPE_") ? "tcp" : undefined));
+    request.on("error", ({ code }: NodeJS.ErrnoException) =>
+      resolve(code?.startsWith("HPE_") ? { scheme: "tcp" } : undefined),
+    );
   });
 }

@@ -33,6 +33,7 @@ import { createFolderVolumes } from "./storage.ts";
 import { withRepeatedTasks } from "./tasks.ts";
 import { readStates, waitForServices } from "./progress/wait.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
+import { checkUrls, workingUrls } from "./progress/http-errors.ts";
 
 /** The desired state: manifests, a compose application, or both. */
 export interface Stack {
@@ -153,6 +154,8 @@ async function deployApplication(access: Access, plan: Plan, options: DeployOpti
   const good = lastGood && withCurrentVolumes(lastGood, application);
   const existing = changes.flatMap(({ before, manifest }) => (before === undefined ? [] : manifest));
   const previous = await readStates(client, existing);
+  const working =
+    timeoutMs === undefined || conversion === undefined ? [] : await workingUrls(access, changes, progress);
   // The revision is stored before the rollout, so that an interrupted one can be rolled back.
   const expired = await recordRevision(client, application, cause, progress);
   const rollOut = async (fallback?: Revision): Promise<void> => {
@@ -166,7 +169,11 @@ async function deployApplication(access: Access, plan: Plan, options: DeployOpti
       name,
       unchanged.map(({ manifest }) => manifest.object.metadata.name),
     );
-    await awaitStack(access, applied, options, { settleMs: SETTLE_MS, ...expectationsOf(plan, previous, fallback) });
+    await awaitStack(access, applied, options, {
+      settleMs: SETTLE_MS,
+      working,
+      ...expectationsOf(plan, previous, fallback),
+    });
   };
   await removeImages(client, name, expired);
   if (conversion !== undefined && !plan.isPartial) await deletePulled(client, name);
@@ -230,7 +237,7 @@ async function awaitStack(
   access: Access,
   applied: readonly Change[],
   { progress, timeoutMs, isRecovery }: DeployOptions,
-  expectations: Expectations & { readonly settleMs: number },
+  expectations: Expectations & { readonly settleMs: number; readonly working?: readonly string[] },
 ): Promise<void> {
   if (timeoutMs === undefined) return;
   const { client } = access;
@@ -243,7 +250,9 @@ async function awaitStack(
     outcome: "the objects are applied",
   });
   if (isRecovery) return;
-  printUrls(await urls.confirmed(), live, urls.of);
+  const confirmed = await urls.confirmed();
+  await checkUrls(urls, expectations.working ?? [], progress);
+  printUrls(confirmed, live, urls.of);
   const note = await certificateNote(
     client,
     live.map(({ object }) => object),
