@@ -101,6 +101,18 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
       expect(await expectExit(1, apply("releases-silent", { services }))).toMatch(/not listening[^]*rolled back/);
     }));
 
+  it("returns from a release that listens, but responds with a server error", async () => {
+    const project = (status: number): object => {
+      const script = `mkdir -p /site/cgi-bin; cd /site; printf '#!/bin/sh\\necho Status: ${status} X; echo' >cgi-bin/index.cgi`;
+      return { services: { web: site(8_617, { command: shell(`${script}; chmod +x cgi-bin/*; httpd -f -p 8080`) }) } };
+    };
+    await expectExit(0, apply("releases-errors", project(200)));
+    expect(await expectExit(1, apply("releases-errors", project(500)))).toMatch(
+      /HTTP 500[^]*rolled back to revision 1/,
+    );
+    await fetchText(`http://${address}:8617/`);
+  });
+
   it("loses no request when a StatefulSet becomes a Deployment that has a port that never opens", async () => {
     const name = "releases-kinds";
     await expectExit(0, apply(name, { services: { web: site(8_615, { "x-trireme": { kind: "StatefulSet" } }) } }));

@@ -24,8 +24,8 @@ import { confinedFiles, readInFolder, stat } from "../project-files.ts";
 export interface ComposeOptions {
   readonly projectName?: string;
   readonly profile?: readonly string[];
-  /** The services that the command names. Default: all. */
-  readonly services?: readonly string[];
+  /** The services that the command names, whose profiles are active. */
+  readonly named?: readonly string[];
   readonly envFile?: readonly string[];
   readonly strict?: boolean;
   readonly secrets?: LoadOptions["secrets"];
@@ -153,7 +153,7 @@ function loadOptions(given: readonly string[], options: ComposeOptions): LoadOpt
     environment,
     name,
     profiles,
-    services: options.services,
+    services: options.named,
     envFiles,
     secrets: options.secrets,
   };

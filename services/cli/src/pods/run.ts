@@ -89,8 +89,8 @@ export function setUser({ metadata, spec }: Pod, text: string): void {
   });
 }
 
-/** Adds the mount `SOURCE:PATH[:ro]` to a one-off pod. A path of the caller's `machine` ties the pod to that node. */
-export function addMount({ spec }: Pod, text: string, machine: Storage["machine"]): void {
+/** Adds the mount `SOURCE:PATH[:ro]` to a one-off pod. Returns the source if it is a path of the caller's `machine`. */
+export function addMount({ spec }: Pod, text: string, machine: Storage["machine"]): string | undefined {
   const [, source, mountPath = "", mode] = /^([^:]+):(\/[^:]*)(?::(ro|rw))?$/.exec(text) ?? [];
   if (source === undefined) throw cliError("usage", `--volume ${text} is not SOURCE:/PATH or SOURCE:/PATH:ro`);
   const isPath = /^[./]/.test(source);
@@ -109,6 +109,7 @@ export function addMount({ spec }: Pod, text: string, machine: Storage["machine"
   });
   const others = (container.volumeMounts ?? []).filter((one) => one.mountPath !== mountPath);
   container.volumeMounts = [...others, { name, mountPath, readOnly: mode === "ro" }];
+  return isPath ? resolve(source) : undefined;
 }
 
 /** Waits until a new pod has started, connects it to the standard streams, and returns its exit code. */

@@ -6,6 +6,7 @@ import { localClusterOf } from "../local/api.ts";
 import type { ManifestObject } from "../manifests/parse.ts";
 import type { Progress } from "../progress.ts";
 import type { Source } from "./source.ts";
+import { printNote } from "../objects/output.ts";
 
 function mountsOf(manifests: readonly ManifestObject[], conversion: Conversion | undefined): Mounts {
   return {
@@ -29,4 +30,11 @@ export function checkSharedMounts(
 ): void {
   const plan = localClusterOf(access);
   if (plan?.shape.driver === "docker") checkMounts(readShares(plan), mountsOf(manifests, conversion), progress.note);
+}
+
+/** Like {@link checkSharedMounts}, for one path. */
+export function checkSharedFolder(access: Access, path: string | undefined): void {
+  const plan = localClusterOf(access);
+  if (path && plan?.shape.driver === "docker")
+    checkMounts(readShares(plan), { binds: [path], hostPaths: [] }, printNote);
 }

@@ -3,7 +3,7 @@ import type { ApiClient } from "@trireme/client";
 import { DEVICES, HOST_IP, NAME_LABEL, NETWORKS } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import type { Progress } from "../progress.ts";
-import { warnOfOldNodes } from "./old-nodes.ts";
+import { warnOfOldNodes } from "./releases/old-nodes.ts";
 
 const service = (name: string, annotations: Record<string, string>): KubeObject => ({
   metadata: { name: `${name}-published`, labels: { [NAME_LABEL]: name }, annotations },

@@ -7,7 +7,7 @@ import { localClusterOf } from "../local/api.ts";
 import type { Stack } from "./deploy.ts";
 import { readRevisions } from "./releases/history.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
-import { warnOfOldNodes } from "./old-nodes.ts";
+import { warnOfOldNodes } from "./releases/old-nodes.ts";
 import { readStoredSecrets } from "./secrets.ts";
 import { revisionObjects, skippedServices, withoutSkipped } from "./selection.ts";
 import type { Source } from "./source.ts";

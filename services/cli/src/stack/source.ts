@@ -37,7 +37,9 @@ export interface Source {
 export interface SourceOptions extends ComposeOptions {
   readonly namespace?: string | undefined;
   readonly dryRun?: unknown;
-  /** With false, the dependencies of `services` are not applied. */
+  /** The services to apply. Default: all. */
+  readonly services?: readonly string[];
+  /** With false, their dependencies are not applied. */
   readonly deps?: boolean;
 }
 
@@ -48,7 +50,13 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
   const load = (secrets: ComposeOptions["secrets"], mounted?: readonly string[]) =>
     composePaths.length === 0
       ? undefined
-      : readProject(composePaths, { ...options, secrets, mounted, ...(projectName && { projectName }) });
+      : readProject(composePaths, {
+          ...options,
+          named: services,
+          secrets,
+          mounted,
+          ...(projectName && { projectName }),
+        });
   // A dry run consults no cluster, so it cannot postpone the error for a missing variable.
   const project = load(options.dryRun ? undefined : "unknown");
   const others = paths.filter((path) => !composePaths.includes(path));

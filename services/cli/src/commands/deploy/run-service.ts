@@ -34,16 +34,20 @@ export interface OneOff {
 const UNUSED = new Set(["HorizontalPodAutoscaler", "Ingress", "Service"]);
 
 /** Starts the dependencies that do not run. Returns undefined if no compose file of the project has the service. */
-export async function planOneOff(access: Access, key: string, given: ServiceOptions): Promise<OneOff | undefined> {
+export async function planOneOff(
+  access: Access,
+  key: string,
+  { dryRun, ...given }: ServiceOptions,
+): Promise<OneOff | undefined> {
   const { client } = access;
   const current = given.file === undefined ? currentProject() : undefined;
   const selected = given.namespace ?? (access.namespace === "default" ? current : access.namespace);
   if (given.file === undefined && (current === undefined || current !== selected)) return undefined;
   const files = given.file ?? requireProjectFiles();
   const progress = createProgress();
-  const named = given.namespace === undefined ? {} : { projectName: given.namespace };
-  const options = { ...given, ...named, dryRun: undefined, services: [key], deps: false, progress };
-  const project = readProject(files, { ...options, secrets: "unknown" });
+  const name = given.namespace === undefined ? {} : { projectName: given.namespace };
+  const options = { ...given, ...name, services: [key], deps: false, progress };
+  const project = readProject(files, { ...options, named: [key], secrets: "unknown" });
   if (given.file === undefined && !project.services.has(key)) return undefined;
   const dependencies = selectServices(project, [key], given.deps).slice(1);
   const members = (await listMembers(client, project.name)).map(({ object }) => object);
@@ -51,7 +55,7 @@ export async function planOneOff(access: Access, key: string, given: ServiceOpti
     members.find((one) => podSpecOf(one) && one.metadata.name === serviceName(service));
   const services = dependencies.filter((one) => liveOf(one) === undefined || isStopped(liveOf(one)!));
   // This comes first, because an apply removes the images and files that no deployed service uses.
-  if (services.length > 0 && !given.dryRun) {
+  if (services.length > 0 && !dryRun) {
     await deployFiles(access, readSource(files, { ...options, services }), {
       ...options,
       detach: false,
@@ -64,7 +68,7 @@ export async function planOneOff(access: Access, key: string, given: ServiceOpti
   const stack = await prepareStack(access, readSource(files, options), {
     ...options,
     build,
-    isPlan: Boolean(given.dryRun),
+    isPlan: Boolean(dryRun),
   });
   const conversion = {
     ...stack.conversion!,
@@ -77,7 +81,9 @@ export async function planOneOff(access: Access, key: string, given: ServiceOpti
   )?.manifest;
   if (target === undefined) throw cliError("usage", `service ${key} has no pod of its own`, { fix: "use `tri exec`" });
   const create: OneOff["create"] = async (pod, submit) => {
-    const plan = { manifests: [], application: stack.application!, changes, conversion };
+    // The deployed version may write a folder that the file now mounts read-only, so its backups continue.
+    const application = { ...stack.application!, objects: [...stack.application!.objects, ...members] };
+    const plan = { manifests: [], application, changes, conversion };
     await provideVolumes(client, plan, await planFills(client, project.name, plan, options), progress);
     const missing = changes.filter(
       ({ manifest, result }) =>

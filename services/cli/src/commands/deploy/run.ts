@@ -31,6 +31,7 @@ import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 import { findMachine } from "../../stack/storage.ts";
 import { withClient } from "../options/access-options.ts";
 import { type OneOff, type ServiceOptions, planOneOff } from "./run-service.ts";
+import { checkSharedFolder } from "../../stack/mounts.ts";
 
 const HELP = `
 Examples:
@@ -127,7 +128,7 @@ async function run(access: Access, name: string, line: string[], options: RunOpt
   pod.spec.restartPolicy = options.restart ?? (isAttached || image === undefined ? "Never" : "Always");
   applyOptions(pod, line, options, interaction);
   if (options.user !== undefined) setUser(pod, options.user);
-  for (const mount of options.volume ?? []) addMount(pod, mount, await findMachine(access));
+  for (const mount of options.volume ?? []) checkSharedFolder(access, addMount(pod, mount, await findMachine(access)));
   const pods = scope.client.resource<Pod>(PODS, pod.metadata.namespace ?? scope.namespace);
   const manifest = { apiVersion: "v1", kind: "Pod", ...pod };
   const create = (): Promise<Pod> => service?.create(manifest, (one) => pods.create(one)) ?? pods.create(manifest);
