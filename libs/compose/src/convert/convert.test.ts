@@ -42,7 +42,7 @@ describe("workloads", () => {
     ],
     ["user: 1000:root", { securityContext: { runAsUser: 1000, runAsGroup: 0 } }],
     [
-      "healthcheck: {test: ok, interval: 1m, retries: 2}",
+      "healthcheck: {test: ok, interval: 1m, retries: 2}, x-trireme: {restart_unhealthy: true}",
       {
         startupProbe: { periodSeconds: 5, failureThreshold: 1_000_000 },
         livenessProbe: { exec: { command: ["/bin/sh", "-c", "ok"] }, periodSeconds: 60, failureThreshold: 2 },
