@@ -41,7 +41,7 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
       web: service(SERVE, { environment: { PASSWORD: "${WORD:-one}" }, depends_on: ["db"] }),
       tool: service("id -u; cat /mnt/.env", { profiles: ["tools"] }),
     });
-    expect(await sh("tri run --rm web sh -c 'nc -z db 8080 && echo $PASSWORD'")).toBe("one\n");
+    expect(await sh("tri run --rm web sh -c 'wget -qO /dev/null db:8080/hosts && echo $PASSWORD'")).toBe("one\n");
     await sh("tri apply; echo WORD=two >.env");
     const secrets = () => kubectl("get", "secrets", "-n", "like-run", "-o", "jsonpath={.items[*].data}");
     const before = await secrets();
@@ -51,7 +51,7 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
   });
 
   it("depends_on orders down and restart", async () => {
-    const last = "trap 'sleep 3; nc -z -w 2 db 8080 && echo >>/notes/saved; exit' TERM";
+    const last = "trap 'sleep 3; wget -qO /dev/null db:8080/hosts && echo >>/notes/saved; exit' TERM";
     const { count, sh } = project("like-order", {
       db: service(SERVE),
       app: service(`echo >>/notes/starts; ${last}; sleep 9999 & wait`, {
@@ -78,7 +78,7 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     await sh("tri apply; touch notes/go");
     await eventually("the restarts", () => expect([count("locked") > 2, count("healed")]).toEqual([true, 2]));
     expect([count("job"), count("busy")]).toEqual([1, 1]);
-    await sh("tri exec healed nc -z busy 8080; tri exec busy httpd -p busy:9092");
+    await sh("tri exec healed wget -qO /dev/null busy:8080/hosts; tri exec busy httpd -p busy:9092");
     await sh("rm notes/go; tri start job");
     expect(count("job")).toBe(2);
   });

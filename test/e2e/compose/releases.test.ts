@@ -103,8 +103,9 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
 
   it("returns from a release that listens, but responds with a server error", async () => {
     const project = (status: number): object => {
-      const script = `mkdir -p /site/cgi-bin; cd /site; printf '#!/bin/sh\\necho Status: ${status} X; echo' >cgi-bin/index.cgi`;
-      return { services: { web: site(8_617, { command: shell(`${script}; chmod +x cgi-bin/*; httpd -f -p 8080`) }) } };
+      const environment = { CGI: `#!/bin/sh\nprintf 'Status: ${status} X\\r\\n\\r\\n'` };
+      const script = 'mkdir -p /site/cgi-bin; cd /site; printf %s "$$CGI" >cgi-bin/index.cgi; chmod +x cgi-bin/*';
+      return { services: { web: site(8_617, { environment, command: shell(`${script}; httpd -f -p 8080`) }) } };
     };
     await expectExit(0, apply("releases-errors", project(200)));
     expect(await expectExit(1, apply("releases-errors", project(500)))).toMatch(

@@ -1,5 +1,5 @@
 import type { Container, Pod } from "@trireme/api";
-import { ON_SUCCESS } from "@trireme/extensions";
+import { ON_FAILURE, ON_SUCCESS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { crashDelayMs, restartOf } from "./crash-delay.ts";
 import type { ContainerFact, PodFacts, SandboxFact } from "../facts.ts";
@@ -523,6 +523,15 @@ describe("a container that stays ended after success", () => {
     ["restarts if it stopped with its sandbox", { containers: [done], sandboxes: rebooted }, "startContainer"],
     ["does not run again after a reboot", { pod: completed, sandboxes: rebooted }, "wait"],
   ])("%s", (_, change, type) => expect(nextStep(facts({ pod: task, ...change }), NOW).type).toBe(type));
+});
+
+it.each([
+  ["an error", { containers: [exited({ exitCode: 1 })] }, "wait"],
+  ["a signal", { containers: [exited({ exitCode: 137 })] }, "startContainer"],
+  ["a kill by the agent", { containers: [exited({ exitCode: 1 })], killing: { "c-0": NOW } }, "startContainer"],
+])("a container without a restart policy, after %s", (_, change, type) => {
+  const once = pod({}, { annotations: { [`${ON_FAILURE}c`]: "stop" } });
+  expect(nextStep(facts({ pod: once, ...change }), NOW).type).toBe(type);
 });
 
 it("treats a container and an image named constructor like any other", () => {
