@@ -3,6 +3,7 @@
 services:
   web:
     image: trireme.local/hello:${TAG:-1}
+    restart: unless-stopped
     ports:
       - "8080:8080"
     deploy:
@@ -16,4 +17,5 @@ services:
 
   api:
     image: trireme.local/hello:1
+    restart: unless-stopped
     healthcheck: *healthcheck
