@@ -3,8 +3,10 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import {
   CONFIGMAPS,
+  DEPLOYMENTS,
   type KubeObject,
   NAMESPACES,
+  NETWORKPOLICIES,
   NODES,
   type Node,
   PERSISTENTVOLUMECLAIMS,
@@ -303,6 +305,17 @@ it("run leaves no second server on the volume of a database", async () => {
   await run("tri run --dry-run=client pg psql");
   await run(await advice(run("tri run --dry-run=client --rm pg postgres"), /tri stop pg/));
   await run(`tri run --dry-run=client ${await advice(run("tri run --detach pg"), /--rm/)} pg`);
+  await run("tri run --detach pg repair");
+  writeFileSync("compose.yaml", "{services: {pg: {image: postgres}, web: {image: web, depends_on: [pg]}}}");
+  await run(`tri run --detach ${await advice(run("tri run --detach web"), /--no-deps/)} web`);
+});
+
+it("run changes neither the network nor the endpoints of the deployed service", async () => {
+  const web = "image: web, healthcheck: {test: ok}";
+  await apply("", "", "", `web: {${web}}`);
+  writeFileSync("compose.yaml", `services: {web: {${web}, networks: [closed]}}\nnetworks: {closed: {internal: true}}`);
+  expect(await run("tri run --detach -o yaml web")).not.toContain("serve-unready");
+  expect(await names(NETWORKPOLICIES)).toEqual([]);
 });
 
 describe("a file with the same project name", () => {
@@ -315,9 +328,19 @@ describe("a file with the same project name", () => {
     const [flag] = /\S+(?= removes it)/.exec(await run("tri apply --detach --volumes")) ?? [];
     await down("--volumes");
     expect([await names(), await names(STATEFULSETS)]).toEqual([["data"], ["db"]]);
-    expect(await names(SECRETS)).toContain("tri.revision.1");
+    expect(await run("tri rollback --history")).toMatch(/^3 .* down .* wiki$/m);
     await run(`tri apply --detach ${flag}`);
     expect([await names(), await names(STATEFULSETS)]).toEqual([["data"], []]);
+  });
+
+  it("records a revision whose rollback leaves one workload for the other service", async () => {
+    await applyData();
+    for (const services of ["wiki: {image: wiki}", "db: {image: db, hostname: h, volumes: [data:/data]}"]) {
+      useFile(services, "data: {}");
+      await run("tri apply --detach");
+    }
+    await run("tri rollback --to-revision 2 --detach");
+    expect([await names(STATEFULSETS), await names(DEPLOYMENTS)]).toEqual([["db"], ["wiki"]]);
   });
 
   it("does not delete the volumes of a project that is down", async () => {
@@ -341,4 +364,16 @@ describe("a file with the same project name", () => {
       `tri apply --detach ${await advice(run("tri apply --detach"), new RegExp(`(?<=share ${reason}[^]*add )[\\w-]+`))}`,
     );
   });
+});
+
+it("run does not take the place of the release that carries over a copied configuration", async () => {
+  const nodes = client.resource<KubeObject>(NODES);
+  await nodes.create({ metadata: { name: "second" } });
+  onTestFinished(async () => void (await nodes.delete("second")));
+  writeFileSync("app.ini", "a=1");
+  await apply("./app.ini:/app.ini");
+  const pod = () => run("tri run --detach -o yaml db true");
+  expect(await pod()).toContain("claimName");
+  writeFileSync("app.ini", "a=2");
+  expect(await pod()).not.toContain("claimName");
 });

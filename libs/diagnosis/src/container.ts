@@ -96,7 +96,7 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
   }
   if (reason === "StartError")
     return explain("cannot run its command", [setCommand("Set a command that exists in the image")]);
-  if (stopsAfter(pod, container.name, status?.state?.terminated?.exitCode)) {
+  if (stopsAfter(pod, container.name, status?.state?.terminated?.exitCode, status?.restartCount)) {
     const fixes = [
       fixIn(pod, "Start it again", sh`tri delete pod ${pod.metadata.name}`),
       {

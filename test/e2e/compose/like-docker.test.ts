@@ -45,7 +45,7 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     await sh("tri apply; echo WORD=two >.env");
     const secrets = () => kubectl("get", "secrets", "-n", "like-run", "-o", "jsonpath={.items[*].data}");
     const before = await secrets();
-    expect(await sh("tri run --rm web sh -c 'echo $PASSWORD'")).toBe("two\n");
+    expect(await sh("tri run --rm web sh -c 'wget -qO /dev/null web:8080/hosts && echo $PASSWORD'")).toBe("two\n");
     await eventually("only the deployed Secrets are left", async () => expect(await secrets()).toBe(before));
     expect(await sh("tri run --rm -u 1000 -v .:/mnt tool")).toBe("1000\nWORD=two\n");
   });
@@ -78,7 +78,8 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     await sh("tri apply; touch notes/go");
     await eventually("the restarts", () => expect([count("locked") > 2, count("healed")]).toEqual([true, 2]));
     expect([count("job"), count("busy")]).toEqual([1, 1]);
-    await sh("tri exec healed wget -qO /dev/null busy:8080/hosts; tri exec busy httpd -p busy:9092");
+    await sh("tri exec healed wget -qO /dev/null busy:8080/hosts");
+    await sh("tri exec busy sh -c 'wget -O /dev/null busy:8080/hosts 2>&1 | grep -F $(hostname -i):8080'");
     await sh("rm notes/go; tri start job");
     expect(count("job")).toBe(2);
   });

@@ -78,7 +78,7 @@ describe.concurrent("volumes", { timeout: TIMEOUT_MS }, () => {
 
     const renamed = { pg: service({ volumes: ["named:/data"] }) };
     expect(await outputOf(1, apply(name, renamed))).toContain("--reuse-volume db-data");
-    expect(await down(name)).toContain("anonymous");
+    expect(await down(name, "--remove-orphans")).toContain("anonymous");
     await outputOf(0, apply(name, renamed, "--reuse-volume", "db-data"));
     expect(await shell(name, "cat /data/rows")).toBe("rows");
     await down(name, "--volumes");

@@ -34,15 +34,18 @@ export const PROBE_PORTS = "probe-ports.trireme.dev/";
  */
 export const ON_SUCCESS = "on-success.trireme.dev/";
 
-/** Like {@link ON_SUCCESS} with `stop`, for the exit codes 1 to 127. A container that a signal has killed restarts. */
+/**
+ * Like {@link ON_SUCCESS} with `stop`, for the exit codes 1 to 127. A container that a signal or a reboot has ended
+ * restarts, and then also after errors: nothing orders that start behind the services that it depends on.
+ */
 export const ON_FAILURE = "on-failure.trireme.dev/";
 
 /** Prefix of a key that ends in a container's name. Its volumes in memory are emptied when it restarts. */
 export const EMPTY_TMPFS = "empty-tmpfs.trireme.dev/";
 
 /** Whether a container that has exited by itself with this code is neither restarted nor ready. */
-export function stopsAfter(pod: Pod, container: string, exitCode: number | undefined): boolean {
-  if (exitCode === undefined || exitCode < 0 || exitCode > 127) return false;
+export function stopsAfter(pod: Pod, container: string, exitCode: number | undefined, restarts = 0): boolean {
+  if (exitCode === undefined || exitCode < 0 || exitCode > 127 || (exitCode > 0 && restarts > 0)) return false;
   return pod.metadata.annotations?.[(exitCode === 0 ? ON_SUCCESS : ON_FAILURE) + container] === "stop";
 }
 

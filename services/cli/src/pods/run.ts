@@ -13,7 +13,7 @@ import {
 import { hasCode } from "@trireme/base";
 import { type Storage, dnsLabel } from "@trireme/compose";
 import { isPullFailure } from "@trireme/diagnosis";
-import { ANONYMOUS_VOLUMES, RUN_AS_USERNAME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { ANONYMOUS_VOLUMES, RUN_AS_USERNAME, SERVE_UNREADY, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
@@ -60,13 +60,14 @@ export function oneOffPod(target: Target, services: readonly Service[]): Pod {
   const volumes = [...(spec.volumes ?? []), ...claims].map((one) =>
     anonymous.includes(one.name) ? { name: one.name, emptyDir: {} } : one,
   );
+  const { [SERVE_UNREADY]: _serves, ...annotations } = template.metadata?.annotations ?? {};
   return {
     metadata: {
       name: "",
       generateName: `${name}-run-`,
       namespace,
       labels: Object.fromEntries(labels),
-      annotations: template.metadata?.annotations ?? {},
+      annotations,
     },
     spec: {
       ...spec,

@@ -9,7 +9,7 @@ import { readRevisions } from "./releases/history.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
 import { warnOfOldNodes } from "./releases/old-nodes.ts";
 import { readStoredSecrets } from "./secrets.ts";
-import { revisionObjects, skippedServices, withoutSkipped } from "./selection.ts";
+import { ownerOf, revisionObjects, skippedServices, withoutSkipped } from "./selection.ts";
 import type { Source } from "./source.ts";
 import { type StorageOptions, readMountedFolders, readStorage } from "./storage.ts";
 import { listMembers } from "./prune.ts";
@@ -45,10 +45,11 @@ export async function prepareStack(access: Access, files: Source, options: Prepa
   const storage = await readStorage(access, draft.name, { ...options, switchVolumes });
   const whole = source.convert(target, { images: new Map([...kept, ...images]), storage })!;
   const { name } = whole;
-  const inactive = [...whole.inactive, ...undeclared];
   const latest = (await readRevisions(access.client, name)).at(-1)?.application;
   printReportIfNew(whole, latest?.report, options);
   const objects = revisionObjects(whole, skipped, latest?.objects ?? []);
+  // A rollback prunes nothing of an inactive service, so this lists only those that the revision lacks.
+  const inactive = [...whole.inactive, ...undeclared.filter((one) => !objects.some((it) => ownerOf(it) === one))];
   const conversion = withoutSkipped(whole, skipped);
   checkUndeclared(members, conversion);
   await warnOfOldNodes(access.client, conversion.objects, stored.pins === undefined, options.progress);

@@ -67,10 +67,11 @@ export async function runRelease(
     );
   } catch (cause) {
     if (!(cause instanceof CliError)) throw cause;
+    // A revision that has been good is not the cause of a later failure.
+    const hasFailed = !(cause instanceof InconclusiveError) || cause.hasFailed;
+    if (hasFailed && latest !== undefined && latest.outcome !== "good") await markRevision(client, latest, "failed");
     if (cause instanceof InconclusiveError)
       throw withOutcome(cause, `nothing was rolled back, because ${cause.reason}${undo}`);
-    // A revision that has been good is not the cause of a later failure.
-    if (latest !== undefined && latest.outcome !== "good") await markRevision(client, latest, "failed");
     if (target === undefined || recovery === undefined)
       throw withOutcome(cause, `${cause.outcome ?? "the release has failed"}${undo}`);
     throw await rollBack(cause, target, recovery);
@@ -124,7 +125,7 @@ export async function restartEnded(client: ApiClient, name: string, services: re
   const pods = client.resource<Pod>(PODS, name);
   for (const pod of (await pods.list({ labelSelector: `${NAME_LABEL} in (${services.join(",")})` })).items) {
     const hasEnded = pod.status?.containerStatuses?.some((one) =>
-      stopsAfter(pod, one.name, one.state?.terminated?.exitCode),
+      stopsAfter(pod, one.name, one.state?.terminated?.exitCode, one.restartCount),
     );
     if (!hasEnded || controllerOf(pod) === undefined || pod.metadata.deletionTimestamp !== undefined) continue;
     await ignoreNotFound(pods.delete(pod.metadata.name));

@@ -9,11 +9,12 @@ import { createProgress } from "../progress.ts";
 import { removeCopyPods } from "../volumes/copy-pod.ts";
 import { PROJECT_BINDING } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
-import { deleteRevisions, imagesOnlyIn, readRevisions } from "./releases/history.ts";
+import { deleteRevisions, imagesOnlyIn, readRevisions, recordRevision } from "./releases/history.ts";
 import { deletePulled, removeUnusedPins } from "./releases/pins.ts";
 import { listMembers } from "./prune.ts";
 import { deleteFolderVolumes, keepClaim } from "./storage.ts";
 import { podSpecOf } from "../volumes/mounts.ts";
+import { usedBy } from "./selection.ts";
 import { stopOrder } from "./stop.ts";
 import { undeclaredMembers, undeclaredNote, undeclaredServices } from "./undeclared.ts";
 
@@ -61,7 +62,12 @@ export async function removeApplication(
     name,
     targets.filter(isVolume).map(({ object }) => object),
   );
-  if (remaining.length > 0) return;
+  if (remaining.length > 0) {
+    const latest = history.at(-1)?.application;
+    // Without this revision, the next failed release would return to the removed services.
+    const rest = latest && { ...latest, objects: usedBy(latest.objects, (one) => remaining.includes(one)) };
+    return removeImages(client, name, rest ? await recordRevision(client, rest, "down", progress) : []);
+  }
   await removeImages(client, name, imagesOnlyIn(history, []));
   await deleteRevisions(client, name, history);
   await removeUnusedPins(client, name);

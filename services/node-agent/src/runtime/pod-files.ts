@@ -20,9 +20,10 @@ export function hostsFile(pod: Pod, ip: string, clusterDomain: string, nodeHosts
   if (ip !== "" && !pod.spec.hostNetwork)
     lines.push(`${ip}\t${[...(full === undefined ? [] : [full]), name].join(" ")}`);
   // The name of a compose service resolves to its Service elsewhere, but a server cannot listen on that address.
-  const isCompose = pod.metadata.annotations?.[WARM_UP_SECONDS] !== undefined && ip !== "" && !pod.spec.hostNetwork;
+  // The pod of `tri run` has a readiness gate, and is a client of its service.
+  const isService = pod.metadata.annotations?.[WARM_UP_SECONDS] !== undefined && !pod.spec.readinessGates?.length;
   const taken = [name, "localhost", ...(pod.spec.hostAliases ?? []).flatMap(({ hostnames = [] }) => hostnames)];
-  for (const own of isCompose ? pod.spec.containers : [])
+  for (const own of isService && ip !== "" && !pod.spec.hostNetwork ? pod.spec.containers : [])
     if (!taken.includes(own.name)) lines.push(`${ip}\t${own.name}`);
   const aliases = pod.spec.hostAliases ?? [];
   if (aliases.length > 0) lines.push("", "# Entries added by HostAliases.");

@@ -1,8 +1,17 @@
 /** Prepares `tri run` for a service as the compose file has it now. The deployed version of the service is not changed. */
 import { randomUUID } from "node:crypto";
-import { type KubeObject, type Pod, SECRETS, type Secret, podSpecOf } from "@trireme/api";
+import {
+  type KubeObject,
+  PODS,
+  type Pod,
+  SECRETS,
+  type Secret,
+  controllerOf,
+  isPodTerminal,
+  podSpecOf,
+} from "@trireme/api";
 import { serviceName } from "@trireme/compose";
-import { isStopped } from "@trireme/extensions";
+import { NAME_LABEL, VOLUME_ANNOTATIONS, isStopped } from "@trireme/extensions";
 import type { Access } from "../../access/access.ts";
 import { currentProject, readProject, requireProjectFiles, selectServices } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
@@ -14,7 +23,9 @@ import { planFills } from "../../stack/fill.ts";
 import { prepareStack } from "../../stack/prepare.ts";
 import { DEFAULT_TIMEOUT_MS } from "../../stack/progress/verdict.ts";
 import { listMembers } from "../../stack/prune.ts";
+import { restartEnded } from "../../stack/release.ts";
 import { readSource } from "../../stack/source.ts";
+import { mountsOf } from "../../volumes/mounts.ts";
 import { type FileOptions, deployFiles } from "../options/deploy-options.ts";
 
 export interface ServiceOptions extends FileOptions {
@@ -53,23 +64,22 @@ export async function planOneOff(
   const members = (await listMembers(client, project.name)).map(({ object }) => object);
   const liveOf = (service: string) =>
     members.find((one) => podSpecOf(one) && one.metadata.name === serviceName(service));
-  const services = dependencies.filter((one) => liveOf(one) === undefined || isStopped(liveOf(one)!));
   // This comes first, because an apply removes the images and files that no deployed service uses.
-  if (services.length > 0 && !dryRun) {
-    await deployFiles(access, readSource(files, { ...options, services }), {
+  if (!dryRun) {
+    const services = dependencies.filter((one) => liveOf(one) === undefined || isStopped(liveOf(one)!));
+    await checkNoOneOffs(client, project.name, services);
+    await restartEnded(client, project.name, dependencies.map(serviceName));
+    const release = {
       ...options,
       detach: false,
+      rollback: false,
       timeout: DEFAULT_TIMEOUT_MS,
       waitsForManifests: false,
-    });
+    };
+    if (services.length > 0) await deployFiles(access, readSource(files, { ...options, services }), release);
   }
 
-  const build = given.build ?? liveOf(key) === undefined;
-  const stack = await prepareStack(access, readSource(files, options), {
-    ...options,
-    build,
-    isPlan: Boolean(dryRun),
-  });
+  const stack = await prepareStack(access, readSource(files, options), { ...options, isPlan: Boolean(dryRun) });
   const conversion = {
     ...stack.conversion!,
     objects: stack.conversion!.objects.filter(({ kind = "" }) => !UNUSED.has(kind)),
@@ -80,19 +90,60 @@ export async function planOneOff(
     ({ manifest: { object } }) => podSpecOf(object) && object.metadata.name === serviceName(key),
   )?.manifest;
   if (target === undefined) throw cliError("usage", `service ${key} has no pod of its own`, { fix: "use `tri exec`" });
+  const live = liveOf(key);
   const create: OneOff["create"] = async (pod, submit) => {
     // The deployed version may write a folder that the file now mounts read-only, so its backups continue.
     const application = { ...stack.application!, objects: [...stack.application!.objects, ...members] };
     const plan = { manifests: [], application, changes, conversion };
-    await provideVolumes(client, plan, await planFills(client, project.name, plan, options), progress);
+    const { stale = [], fills = [] } = Object.groupBy(await planFills(client, project.name, plan, options), (one) =>
+      one.isRefresh ? "stale" : "fills",
+    );
+    for (const { claim } of stale) progress.note(`warning: volume ${claim.name} has the files of the last apply`);
+    await provideVolumes(client, plan, fills, progress);
+    // A policy would also select the deployed pods.
+    const kinds = ["ConfigMap", "Secret", ...(live === undefined ? ["NetworkPolicy"] : [])];
     const missing = changes.filter(
-      ({ manifest, result }) =>
-        result === "created" && /^(?:ConfigMap|NetworkPolicy|Secret)$/.test(manifest.resource.kind),
+      ({ manifest, result }) => result === "created" && kinds.includes(manifest.resource.kind),
     );
     await applyChanges(client, missing, () => {});
-    return submitWithSecrets(client, pod, changes, submit);
+    return submitWithSecrets(
+      client,
+      live === undefined ? pod : withTemporaryCopies(pod, live, members),
+      changes,
+      submit,
+    );
   };
-  return { target, live: liveOf(key), create };
+  return { target, live, create };
+}
+
+/** Throws if a one-off pod runs in place of one of the services, such as the server of a database under repair. */
+async function checkNoOneOffs(client: Access["client"], project: string, services: readonly string[]): Promise<void> {
+  if (services.length === 0) return;
+  const labelSelector = `${NAME_LABEL} in (${services.map(serviceName).join()})`;
+  const { items } = await client.resource<Pod>(PODS, project).list({ labelSelector });
+  const other = items.find((pod) => !isPodTerminal(pod) && controllerOf(pod) === undefined);
+  if (other === undefined) return;
+  throw cliError("conflict", `pod ${other.metadata.name} runs in place of a stopped dependency`, {
+    fix: "wait until it has ended, or add --no-deps",
+  });
+}
+
+/**
+ * The first pod with a new version of a writable configuration carries over what the service has written. That has to
+ * be a pod of the release, so a one-off pod gets a temporary copy.
+ */
+function withTemporaryCopies(pod: Pod, live: KubeObject, members: readonly KubeObject[]): Pod {
+  const copies = members.filter(({ metadata }) =>
+    metadata.annotations?.[VOLUME_ANNOTATIONS.source]?.startsWith("configuration:"),
+  );
+  const version = (spec: Pod["spec"] | undefined, claim: string) => mountsOf(spec, claim)[0]?.subPath;
+  const changed = copies
+    .map(({ metadata }) => metadata.name)
+    .filter((claim) => version(pod.spec, claim) !== version(podSpecOf(live), claim));
+  const volumes = (pod.spec.volumes ?? []).map((one) =>
+    changed.includes(one.persistentVolumeClaim?.claimName ?? "") ? { name: one.name, emptyDir: {} } : one,
+  );
+  return { ...pod, spec: { ...pod.spec, volumes } };
 }
 
 /** Gives the pod its own copies of the Secrets that differ from the deployed ones, and deletes them with it. */

@@ -27,8 +27,11 @@ export async function workingUrls(access: Access, changes: readonly Change[], pr
 /** Throws if one of `working` keeps responding with a server error. */
 export async function checkUrls(urls: PublishedUrls, working: readonly string[], progress: Progress): Promise<void> {
   const start = performance.now();
+  // A URL that stops responding keeps its last status.
+  const statuses = new Map<string, number>();
   for (let round = 0; working.length > 0; round++) {
-    const failing = [...(await urls.statuses())].filter(([url, status]) => status >= 500 && working.includes(url));
+    for (const [url, status] of await urls.statuses()) statuses.set(url, status);
+    const failing = [...statuses].filter(([url, status]) => status >= 500 && working.includes(url));
     if (failing.length === 0) return;
     const problems = failing.map(([place, status]): Problem => ({
       id: "not-ready",
@@ -41,7 +44,12 @@ export async function checkUrls(urls: PublishedUrls, working: readonly string[],
     if (performance.now() - start > graceMs) {
       const outcome = "the objects are applied";
       if (failing.every(([, status]) => status !== 503)) throw new CliError(problems, { outcome });
-      throw new InconclusiveError("a service that responds with 503 may be migrating its data", problems, outcome);
+      throw new InconclusiveError(
+        "a service that responds with 503 may be migrating its data",
+        problems,
+        outcome,
+        true,
+      );
     }
     await sleep(POLL_MS);
   }

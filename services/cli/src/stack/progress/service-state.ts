@@ -218,7 +218,7 @@ function diagnoseContainer(pod: Pod, { name, state, lastState, restartCount }: C
     return { phase: "starting", status, isProbing: true };
   }
   const { exitCode } = state?.terminated ?? {};
-  if (stopsAfter(pod, name, exitCode))
+  if (stopsAfter(pod, name, exitCode, restartCount))
     return { phase: "failing", status: `Exited with code ${exitCode}`, failure: exitCode === 0 ? ENDED : FAILED };
   const { reason = "", message = "" } = state?.waiting ?? {};
   const status = `${reason}: ${withoutRuntimePrefix(message)}`;

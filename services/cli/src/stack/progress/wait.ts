@@ -43,10 +43,13 @@ interface Tracked extends Watched, Role {
 /** The wait has failed in a way that a rollback would not repair, or might make worse. */
 export class InconclusiveError extends CliError {
   readonly reason: string;
+  /** Set if the state of the pods does not show the failure, so that a later command would call the release good. */
+  readonly hasFailed: boolean;
 
-  constructor(reason: string, problems: readonly Problem[], outcome: string) {
+  constructor(reason: string, problems: readonly Problem[], outcome: string, hasFailed = false) {
     super(problems, { outcome });
     this.reason = reason;
+    this.hasFailed = hasFailed;
   }
 }
 

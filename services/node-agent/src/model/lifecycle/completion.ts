@@ -16,7 +16,8 @@ export function staysEnded(
   ended: ContainerFact,
 ): boolean {
   const hasCompleted = ended.exitCode === 0 && onSuccessOf(pod, ended.name) === "complete";
-  if (ended.state !== "exited" || !(hasCompleted || stopsAfter(pod, ended.name, ended.exitCode))) return false;
+  if (ended.state !== "exited" || !(hasCompleted || stopsAfter(pod, ended.name, ended.exitCode, ended.attempt)))
+    return false;
   if (reportedCompletion(pod, ended.name) !== undefined) return true;
   return killing[ended.id] === undefined && runtime.sandboxes.some(({ id, ready }) => ready && id === ended.sandboxId);
 }

@@ -527,6 +527,7 @@ describe("a container that stays ended after success", () => {
 
 it.each([
   ["an error", { containers: [exited({ exitCode: 1 })] }, "wait"],
+  ["an error that follows a reboot", { containers: [exited({ exitCode: 1, attempt: 1 })] }, "startContainer"],
   ["a signal", { containers: [exited({ exitCode: 137 })] }, "startContainer"],
   ["a kill by the agent", { containers: [exited({ exitCode: 1 })], killing: { "c-0": NOW } }, "startContainer"],
 ])("a container without a restart policy, after %s", (_, change, type) => {
