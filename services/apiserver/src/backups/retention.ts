@@ -14,8 +14,8 @@ const TIERS = [
   { age: Infinity, interval: DAY },
 ];
 
-/** A move needs its draft until the target has downloaded it. */
-const DRAFT_MS = DAY;
+/** A move needs its draft until the target has downloaded it, which may take this long. */
+const DRAFT_MS = 12 * HOUR;
 
 type Dated = Pick<HeldSnapshot, "at" | "arrivedAt" | "tags">;
 
