@@ -36,7 +36,7 @@ Pods with their temporary volumes, and other objects without data:
   - libs/controller/src/drain.ts
   - services/apiserver/src/bootstrap/*.ts
   - services/apiserver/src/trust/{certificates/request-signer,join/server-list}.ts
-  - services/cli/src/{access/tokens,commands/deploy/run,users/accounts,volumes/copy-pod}.ts
+  - services/cli/src/{access/tokens,commands/deploy/run*,users/accounts,volumes/copy-pod}.ts
   - services/cli/src/{access/remove,recovery/cluster,stack/release}.ts
   - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
   - services/controllers/src/network/**/*.ts

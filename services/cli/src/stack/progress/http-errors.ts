@@ -12,7 +12,7 @@ const POLL_MS = 500;
 /** How long an error must last. A proxy responds with 502 to 504 while the program behind it starts. */
 const GRACE_MS = { error: 10_000, unavailable: 60_000 };
 
-/** Returns the URLs that work before a release, or none if healthchecks judge all services that it changes. */
+/** Returns the URLs that work before a release, or none if healthchecks cover all services that it changes. */
 export async function workingUrls(access: Access, changes: readonly Change[], progress: Progress): Promise<string[]> {
   const isUnchecked = ({ after, manifest, result }: Change): boolean =>
     manifest.resource.group === "apps" &&
