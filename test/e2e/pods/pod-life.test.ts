@@ -389,11 +389,11 @@ describe("the pod lifecycle:", () => {
       stderr: expect.stringContaining("the connection to the container was lost"),
     });
     await eventually("the agent is back", () => exec("works", "true"));
-    // The next test needs a ready pod.
+    // The next test needs a ready pod. The kill of the agent may have interrupted the first restart.
     await eventually("the container is restarted", async () => {
       const { containerStatuses } = (await get("works")).status;
       expect(containerStatuses).toContainEqual(
-        expect.objectContaining({ name: "mortal", restartCount: 1, ready: true }),
+        expect.objectContaining({ name: "mortal", restartCount: expect.toBeOneOf([1, 2]), ready: true }),
       );
     });
   });

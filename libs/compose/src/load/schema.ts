@@ -163,7 +163,7 @@ export const SERVICE = object({
   secrets: honoured("files from Secrets", FILE_MOUNTS),
   depends_on: honoured("pods start when the conditions hold", short(asNames, mapOf(DEPENDENCY))),
   healthcheck: adapted(
-    "probes; a container that was healthy restarts when it becomes unhealthy",
+    "probes; while a replica is healthy, the others receive no traffic",
     object({
       test: short(asTest, words),
       ...all("interval timeout retries start_period start_interval disable", text),
