@@ -83,7 +83,7 @@ describe("down", () => {
     await applyData();
     await claims().create({ metadata: { name: "foreign", labels: { [PART_OF_LABEL]: project } }, spec: SPEC });
     await apply("data:/data", "data: {external: true}", "--volumes");
-    await down("--volumes");
+    await down("--volumes --remove-orphans");
     expect(await names()).toEqual(["data", "foreign"]);
   });
 
