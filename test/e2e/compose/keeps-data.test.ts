@@ -24,7 +24,7 @@ async function exitsWith(expected: number, ...args: string[]): Promise<string> {
 
 function apply(project: object): Promise<string> {
   writeFileSync(join(work, "compose.yaml"), stringify({ name: NS, ...project }));
-  return exitsWith(0, "apply");
+  return exitsWith(0, "apply", "--remove-orphans");
 }
 
 function release(version: string): Promise<string> {
