@@ -28,16 +28,16 @@ services/cli/src/pods/post-mortems.ts:
   tri undo: null
 services/cli/src/recovery/steps.ts:
   tri delete pvc: test/e2e/operations/lost-data.test.ts
-services/cli/src/stack/deploy.ts:
+services/cli/src/project/deploy.ts:
   --volumes: test/guards/commands.test.ts
-services/cli/src/stack/fill.ts:
+services/cli/src/project/fill.ts:
   tri volume import: test/e2e/compose/transfer.test.ts
   tar -c: test/e2e/compose/transfer.test.ts
-services/cli/src/stack/releases/rollback-data.ts:
+services/cli/src/project/releases/rollback-data.ts:
   tri rollback: test/guards/commands.test.ts
-services/cli/src/stack/remove.ts:
+services/cli/src/project/remove.ts:
   --volumes: test/guards/commands.test.ts
-services/cli/src/stack/storage.ts:
+services/cli/src/project/storage.ts:
   --volumes: test/guards/commands.test.ts
   --reuse-volume: test/guards/commands.test.ts
 services/cli/src/uninstall/files.ts:

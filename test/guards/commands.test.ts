@@ -25,7 +25,7 @@ import {
 import { IMPORT_READ_ONLY, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_NAMESPACE } from "@trireme/extensions";
 import { afterAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { deleteTargets } from "../../services/cli/src/objects/delete.ts";
-import { listMembers } from "../../services/cli/src/stack/prune.ts";
+import { listMembers } from "../../services/cli/src/project/prune.ts";
 import { run, startCluster } from "./cluster.ts";
 
 const { client, enter, stop } = await startCluster();

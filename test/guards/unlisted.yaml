@@ -8,7 +8,7 @@ Temporary files, locks and markers of its own:
   - services/cli/src/local/{keeper,network/uplink,runtime-leftovers,shared-folders}.ts
   - services/cli/src/backup/{store-files,to-repository,unpack}.ts
   - services/cli/src/commands/data/{backup,restore}.ts
-  - services/cli/src/{machine/install-release,machine/shutdown,recovery/save-state,stack/build}.ts
+  - services/cli/src/{machine/install-release,machine/shutdown,recovery/save-state,project/build}.ts
   - services/node-agent/src/storage/{repositories/snapshot-store,volumes/claim-links}.ts
   - services/node-agent/src/{node/fencing/watchdog,runtime/pod-pauses}.ts
   - services/state-store/src/wal/reserve.ts
@@ -26,7 +26,7 @@ Configuration, caches and credentials that are generated again:
 
 Logs, events and histories, which expire by design:
   - services/apiserver/src/{audit/log-files,history/archive,history/recorder,history/segments,relay/event-expiry}.ts
-  - services/cli/src/stack/{prune,releases/history,releases/pins}.ts
+  - services/cli/src/project/{prune,releases/history,releases/pins}.ts
   - services/node-agent/src/pods/records/{pod-archive,usage-recorder}.ts
   - services/node-agent/src/runtime/logs/{log-files,rotation}.ts
   - services/supervisor/src/supervisor.ts
@@ -37,7 +37,7 @@ Pods with their temporary volumes, and other objects without data:
   - services/apiserver/src/bootstrap/*.ts
   - services/apiserver/src/trust/{certificates/request-signer,join/server-list}.ts
   - services/cli/src/{access/tokens,commands/deploy/run*,users/accounts,volumes/copy-pod}.ts
-  - services/cli/src/{access/remove,recovery/cluster,stack/release}.ts
+  - services/cli/src/{access/remove,recovery/cluster,project/release}.ts
   - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
   - services/controllers/src/network/**/*.ts
   - services/controllers/src/workloads/{cronjob/controller,deployment/controller,pod-controller,revisions}.ts

@@ -1,4 +1,4 @@
-- file: services/cli/src/stack/remove.ts
+- file: services/cli/src/project/remove.ts
   destroys: a project's claims, releases and namespace
   test: test/guards/commands.test.ts
   guards:
@@ -21,7 +21,7 @@
       code: "hasClaims || "
       without: ""
 
-- file: services/cli/src/stack/deploy.ts
+- file: services/cli/src/project/deploy.ts
   destroys: claims that have left the compose file, or have changed
   test: test/guards/commands.test.ts
   guards:
@@ -70,7 +70,7 @@
       code: "!lacksFolderVolume(claim, machine)"
       without: "true"
 
-- file: services/cli/src/stack/releases/rollback-data.ts
+- file: services/cli/src/project/releases/rollback-data.ts
   destroys: the link between a service and its data
   test: test/guards/commands.test.ts
   guards:
@@ -149,9 +149,9 @@
       code: driftOf(step.current!, live).length > 0
       without: "false"
 
-- file: services/cli/src/stack/fill.ts
+- file: services/cli/src/project/fill.ts
   destroys: the files of a volume, by a copy of a local folder
-  test: services/cli/src/stack/fill.test.ts
+  test: services/cli/src/project/fill.test.ts
   guards:
     - it: treats
       code: " && !hasPods"
@@ -185,7 +185,7 @@
       code: "!isVolume(asMember(object))"
       without: "true"
 
-- file: services/cli/src/stack/fill.ts
+- file: services/cli/src/project/fill.ts
   destroys: the copy of a read-only folder
   test: test/guards/commands.test.ts
   guards:
@@ -193,7 +193,7 @@
       code: " || found.isEmpty) return"
       without: ") return"
 
-- file: services/cli/src/stack/storage.ts
+- file: services/cli/src/project/storage.ts
   destroys: the PersistentVolumes of folders
   test: test/guards/commands.test.ts
   guards:
@@ -220,7 +220,7 @@
       code: "!options.yes"
       without: "false"
 
-- file: services/cli/src/stack/undeclared.ts
+- file: services/cli/src/project/undeclared.ts
   destroys: the services and volumes of another file with the same project name
   test: test/guards/commands.test.ts
   guards:

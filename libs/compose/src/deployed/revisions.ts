@@ -14,7 +14,7 @@ import type { Pin } from "./images.ts";
 import { MEMBER_KINDS } from "./members.ts";
 
 /** A compose project, converted to objects. */
-export interface Application {
+export interface ProjectVersion {
   /** The name of the project and of its Namespace. */
   readonly name: string;
   readonly objects: readonly KubeObject[];
@@ -32,7 +32,7 @@ export interface Revision {
   readonly revision: number;
   readonly time: string;
   readonly cause: string;
-  readonly application: Application;
+  readonly application: ProjectVersion;
   /** Undefined until a command has seen its services start or fail. */
   readonly outcome?: "good" | "failed" | undefined;
 }
@@ -102,12 +102,12 @@ function problemOf(project: string, object: KubeObject): string | undefined {
   return undefined;
 }
 
-function storedForm(application: Application): Application {
+function storedForm(application: ProjectVersion): ProjectVersion {
   const objects = application.objects.filter(({ kind }) => kind !== "Namespace");
-  return JSON.parse(JSON.stringify({ ...application, objects })) as Application;
+  return JSON.parse(JSON.stringify({ ...application, objects })) as ProjectVersion;
 }
 
-export function isSameVersion(a: Application, b: Application): boolean {
+export function isSameVersion(a: ProjectVersion, b: ProjectVersion): boolean {
   return jsonEqual(storedForm(a), storedForm(b));
 }
 

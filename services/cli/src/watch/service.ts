@@ -12,7 +12,7 @@ import { printLine } from "../objects/output.ts";
 import { type Target, clientFor } from "../objects/resolve.ts";
 import { hasRollouts, restartRollout } from "../objects/rollout.ts";
 import { ONE_OFF, statusOfContainer } from "../pods/containers.ts";
-import { WATCH_MANAGER } from "../stack/overrides.ts";
+import { WATCH_MANAGER } from "../project/overrides.ts";
 import { GATE_ENTERED, GATE_OPEN, gateOf, gatedWorkload } from "./gate.ts";
 import { Journal } from "./journal.ts";
 import { type Destination, runIn, runTool, syncPaths } from "./sync.ts";

@@ -16,8 +16,8 @@ import {
   resolveReference,
 } from "../../objects/resolve.ts";
 import { type Scope, narrowed } from "../../objects/scope.ts";
-import { removeApplication, withoutVolumes } from "../../stack/remove.ts";
-import { readSource } from "../../stack/source.ts";
+import { removeProject, withoutVolumes } from "../../project/remove.ts";
+import { readSource } from "../../project/source.ts";
 import { collect, count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
@@ -119,7 +119,7 @@ export async function deleteFiles(scope: Scope, files: readonly string[], option
   }
   const due = options.isDown && !options.volumes ? await withoutVolumes(scope.client, targets) : targets;
   await deleteFound(scope, due, missing, options);
-  if (application) await removeApplication(scope.client, application, deletionOf(options), options);
+  if (application) await removeProject(scope.client, application, deletionOf(options), options);
 }
 
 async function deleteFound(scope: Scope, targets: Target[], missing: string[], options: DeleteOptions): Promise<void> {

@@ -7,15 +7,15 @@ import { nameOf, resolveOne } from "../../objects/resolve.ts";
 import { hasRollouts, undoRollout } from "../../objects/rollout.ts";
 import { type Scope, createScope, ignoreForbidden } from "../../objects/scope.ts";
 import { createProgress } from "../../progress.ts";
-import { deployStack, planStack } from "../../stack/deploy.ts";
-import { type Revision, changedNames, previousRevision, readRevisions } from "../../stack/releases/history.ts";
-import { withCurrentVolumes } from "../../stack/releases/old-revisions.ts";
-import { printPlan } from "../../stack/plan-output.ts";
-import { listMembers } from "../../stack/prune.ts";
-import { checkHostAccess } from "../../stack/releases/revision.ts";
-import { checkRollbackData } from "../../stack/releases/rollback-data.ts";
-import { readSource } from "../../stack/source.ts";
-import { waitForServices } from "../../stack/progress/wait.ts";
+import { deploy, planDeploy } from "../../project/deploy.ts";
+import { type Revision, changedNames, previousRevision, readRevisions } from "../../project/releases/history.ts";
+import { withCurrentVolumes } from "../../project/releases/old-revisions.ts";
+import { printPlan } from "../../project/plan-output.ts";
+import { listMembers } from "../../project/prune.ts";
+import { checkHostAccess } from "../../project/releases/revision.ts";
+import { checkRollbackData } from "../../project/releases/rollback-data.ts";
+import { readSource } from "../../project/source.ts";
+import { waitForServices } from "../../project/progress/wait.ts";
 import { formatTable } from "../../table.ts";
 import { withClient } from "../options/access-options.ts";
 import { collect, count } from "../options/cluster-option.ts";
@@ -61,7 +61,7 @@ export function rollbackCommand(): Command {
       const mayBeWorkload = words.length > 0 && !options.history && !options.dryRun;
       const request = mayBeProject ? readRevisions(access.client, name) : Promise.resolve([]);
       const history = (await (mayBeWorkload ? ignoreForbidden(request) : request)) ?? [];
-      if (history.length > 0) return rollBackApplication(access, name, history, options);
+      if (history.length > 0) return rollBackProject(access, name, history, options);
       if (mayBeWorkload) return rollBackWorkload(createScope(access, options), words, options);
       const fix = "name a compose project that `tri` has applied; for one workload see `tri rollout history`";
       throw cliError("not-found", `there is no application "${name}" with a history`, { fix });
@@ -75,7 +75,7 @@ function projectOf({ namespace }: Access, { file = isCompose(".") ? ["."] : [] }
   throw cliError("usage", "no application is named", { fix: "name a project or workload, or a compose file with -f" });
 }
 
-async function rollBackApplication(
+async function rollBackProject(
   access: Access,
   name: string,
   history: readonly Revision[],
@@ -94,7 +94,7 @@ async function rollBackApplication(
   const stack = { manifests: [], application: target.application };
   const progress = createProgress();
   if (options.dryRun) {
-    await printPlan(access.client, await planStack(access, stack, { progress, dryRun: true }));
+    await printPlan(access.client, await planDeploy(access, stack, { progress, dryRun: true }));
     return;
   }
   const current = (await listMembers(access.client, name)).map(({ object }) => object);
@@ -103,7 +103,7 @@ async function rollBackApplication(
     checkRollbackData(current, target);
   }
   printLine(`rolling back ${name} to revision ${target.revision}`);
-  await deployStack(access, stack, {
+  await deploy(access, stack, {
     progress,
     timeoutMs: waitTimeout(options),
     cause: `rollback to ${target.revision}`,

@@ -14,7 +14,7 @@ import {
   setPaused,
   undoRollout,
 } from "../../objects/rollout.ts";
-import { isStopped, withRestartedDependents } from "../../stack/stop.ts";
+import { isStopped, withRestartedDependents } from "../../project/stop.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { startStopped } from "./stop.ts";

@@ -14,13 +14,13 @@ import {
   stopPatch,
   waitUntilStopped,
   withStoppedDependencies,
-} from "../../stack/stop.ts";
-import { waitForServices } from "../../stack/progress/wait.ts";
+} from "../../project/stop.ts";
+import { waitForServices } from "../../project/progress/wait.ts";
 import { collect } from "../options/cluster-option.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { readProject } from "../../compose/read.ts";
-import { restartEnded } from "../../stack/release.ts";
+import { restartEnded } from "../../project/release.ts";
 
 interface Options extends ScopeOptions, WaitOptions {
   readonly file?: string[];

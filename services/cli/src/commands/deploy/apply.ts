@@ -7,11 +7,11 @@ import { PROBES } from "../../local/drivers/probes.ts";
 import { buildImages, permittedFolders } from "../../local/folder-images.ts";
 import type { Change } from "../../manifests/apply.ts";
 import { createProgress } from "../../progress.ts";
-import { planStack, pushArchives } from "../../stack/deploy.ts";
-import { describeFills, planFills } from "../../stack/fill.ts";
-import { prepareStack } from "../../stack/prepare.ts";
-import { type Source, readSource } from "../../stack/source.ts";
-import { printPlan } from "../../stack/plan-output.ts";
+import { planDeploy, pushArchives } from "../../project/deploy.ts";
+import { describeFills, planFills } from "../../project/fill.ts";
+import { prepareDeploy } from "../../project/prepare.ts";
+import { type Source, readSource } from "../../project/source.ts";
+import { printPlan } from "../../project/plan-output.ts";
 import { withClient } from "../options/access-options.ts";
 import {
   type ApplyOptions,
@@ -72,8 +72,8 @@ export async function planFiles(
   options: FileOptions & ScopeOptions,
 ): Promise<Change[]> {
   const progress = createProgress();
-  const stack = await prepareStack(access, source, { ...options, progress, isPlan: true });
-  const changes = await planStack(access, stack, { ...options, progress });
+  const stack = await prepareDeploy(access, source, { ...options, progress, isPlan: true });
+  const changes = await planDeploy(access, stack, { ...options, progress });
   const { name } = stack.application ?? {};
   const fills = name ? await planFills(access.client, name, { ...stack, changes }, { ...options, progress }) : [];
   for (const line of describeFills(fills)) progress.note(line);

@@ -14,8 +14,8 @@ import { printReport } from "../../compose/report.ts";
 import { cliError } from "../../errors/problem.ts";
 import { printLine, printNote } from "../../objects/output.ts";
 import { createProgress } from "../../progress.ts";
-import { resolveImages } from "../../stack/images.ts";
-import { readStoredSecrets } from "../../stack/secrets.ts";
+import { resolveImages } from "../../project/images.ts";
+import { readStoredSecrets } from "../../project/secrets.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { collect } from "../options/cluster-option.ts";
 

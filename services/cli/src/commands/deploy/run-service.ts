@@ -18,13 +18,13 @@ import { cliError } from "../../errors/problem.ts";
 import { type Change, applyChanges } from "../../manifests/apply.ts";
 import type { Target } from "../../objects/resolve.ts";
 import { createProgress } from "../../progress.ts";
-import { planStack, provideVolumes } from "../../stack/deploy.ts";
-import { planFills } from "../../stack/fill.ts";
-import { prepareStack } from "../../stack/prepare.ts";
-import { DEFAULT_TIMEOUT_MS } from "../../stack/progress/verdict.ts";
-import { listMembers } from "../../stack/prune.ts";
-import { restartEnded } from "../../stack/release.ts";
-import { readSource } from "../../stack/source.ts";
+import { planDeploy, provideVolumes } from "../../project/deploy.ts";
+import { planFills } from "../../project/fill.ts";
+import { prepareDeploy } from "../../project/prepare.ts";
+import { DEFAULT_TIMEOUT_MS } from "../../project/progress/verdict.ts";
+import { listMembers } from "../../project/prune.ts";
+import { restartEnded } from "../../project/release.ts";
+import { readSource } from "../../project/source.ts";
 import { mountsOf } from "../../volumes/mounts.ts";
 import { type FileOptions, deployFiles } from "../options/deploy-options.ts";
 
@@ -79,12 +79,12 @@ export async function planOneOff(
     if (services.length > 0) await deployFiles(access, readSource(files, { ...options, services }), release);
   }
 
-  const stack = await prepareStack(access, readSource(files, options), { ...options, isPlan: Boolean(dryRun) });
+  const stack = await prepareDeploy(access, readSource(files, options), { ...options, isPlan: Boolean(dryRun) });
   const conversion = {
     ...stack.conversion!,
     objects: stack.conversion!.objects.filter(({ kind = "" }) => !UNUSED.has(kind)),
   };
-  const planned = await planStack(access, { ...stack, conversion, manifests: [], isPartial: true }, options);
+  const planned = await planDeploy(access, { ...stack, conversion, manifests: [], isPartial: true }, options);
   const changes = planned.filter(({ result }) => result !== "deleted");
   const target = changes.find(
     ({ manifest: { object } }) => podSpecOf(object) && object.metadata.name === serviceName(key),

@@ -28,10 +28,10 @@ import {
   withProcess,
 } from "../options/container-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
-import { findMachine } from "../../stack/storage.ts";
+import { findMachine } from "../../project/storage.ts";
 import { withClient } from "../options/access-options.ts";
 import { type OneOff, type ServiceOptions, planOneOff } from "./run-service.ts";
-import { checkSharedFolder } from "../../stack/mounts.ts";
+import { checkSharedFolder } from "../../project/mounts.ts";
 
 const HELP = `
 Examples:

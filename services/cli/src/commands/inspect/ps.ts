@@ -14,7 +14,7 @@ import { listApplications, selectPods } from "../../objects/resolve.ts";
 import { type Scope, needsNamespaceColumn } from "../../objects/scope.ts";
 import { rowsOf } from "../../objects/tables.ts";
 import { isRunning } from "../../pods/containers.ts";
-import { isStopped } from "../../stack/stop.ts";
+import { isStopped } from "../../project/stop.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 interface PsOptions extends ScopeOptions, OutputOptions {

@@ -14,7 +14,7 @@ import { type ClusterStatus, statusOf } from "../../local/status.ts";
 import { listApplications } from "../../objects/resolve.ts";
 import { printLine } from "../../objects/output.ts";
 import { createScope, ignoreForbidden } from "../../objects/scope.ts";
-import { type HealthFacts, describeHealth } from "../../stack/health.ts";
+import { type HealthFacts, describeHealth } from "../../project/health.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { backupWarnings } from "../../volumes/backup-notice.ts";
 

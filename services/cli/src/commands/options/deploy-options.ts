@@ -7,12 +7,12 @@ import { withComposeOptions } from "../../compose/read.ts";
 import { printReport } from "../../compose/report.ts";
 import { printLine } from "../../objects/output.ts";
 import type { Progress } from "../../progress.ts";
-import { deployStack } from "../../stack/deploy.ts";
-import { prepareStack } from "../../stack/prepare.ts";
-import { skippedServices, withoutSkipped } from "../../stack/selection.ts";
-import type { Source, SourceOptions } from "../../stack/source.ts";
-import { DEFAULT_TIMEOUT_MS } from "../../stack/progress/verdict.ts";
-import type { StorageOptions } from "../../stack/storage.ts";
+import { deploy } from "../../project/deploy.ts";
+import { prepareDeploy } from "../../project/prepare.ts";
+import { skippedServices, withoutSkipped } from "../../project/selection.ts";
+import type { Source, SourceOptions } from "../../project/source.ts";
+import { DEFAULT_TIMEOUT_MS } from "../../project/progress/verdict.ts";
+import type { StorageOptions } from "../../project/storage.ts";
 import { collect } from "./cluster-option.ts";
 
 export interface FileOptions extends SourceOptions, StorageOptions {
@@ -110,7 +110,7 @@ export async function deployFiles(
   source: Source,
   options: ApplyOptions & { readonly progress: Progress; readonly waitsForManifests: boolean },
 ): Promise<void> {
-  const stack = await prepareStack(access, source, options);
+  const stack = await prepareDeploy(access, source, options);
   const timeoutMs = waitTimeout(options, options.waitsForManifests || stack.application !== undefined);
-  await deployStack(access, stack, { ...options, timeoutMs, cause: "apply" });
+  await deploy(access, stack, { ...options, timeoutMs, cause: "apply" });
 }

@@ -8,7 +8,7 @@ import { type Access, ignoreNotFound } from "../../access/access.ts";
 import { currentProject } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
 import { formatRows, printLine, printNote } from "../../objects/output.ts";
-import { listManagedSecrets } from "../../stack/secrets.ts";
+import { listManagedSecrets } from "../../project/secrets.ts";
 import { readInput } from "../../stdin.ts";
 import { createNamespace } from "../../users/accounts.ts";
 import { withClient } from "../options/access-options.ts";

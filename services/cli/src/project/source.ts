@@ -13,7 +13,7 @@ import { cliError } from "../errors/problem.ts";
 import { imageFolders } from "../local/folder-images.ts";
 import type { ManifestObject } from "../manifests/parse.ts";
 import { readManifests } from "../manifests/read.ts";
-import type { Application } from "./releases/history.ts";
+import type { ProjectVersion } from "./releases/history.ts";
 
 /** The content of the files that a command names with `-f`. */
 export interface Source {
@@ -94,7 +94,7 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
 
 /** Returns the objects of an application. With a conversion, errors point into the compose file. */
 export function manifestsOf(
-  { name, objects }: Pick<Application, "name" | "objects">,
+  { name, objects }: Pick<ProjectVersion, "name" | "objects">,
   conversion?: Conversion,
 ): ManifestObject[] {
   return objects.map((object) => {

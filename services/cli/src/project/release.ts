@@ -9,7 +9,7 @@ import { problemsOf } from "../errors/classify.ts";
 import { CliError } from "../errors/problem.ts";
 import { resolveManifests } from "../manifests/resolve.ts";
 import { printLine, printNote } from "../objects/output.ts";
-import { type Application, type Revision, markRevision, readRevisions } from "./releases/history.ts";
+import { type ProjectVersion, type Revision, markRevision, readRevisions } from "./releases/history.ts";
 import { manifestsOf } from "./source.ts";
 import { InconclusiveError, readStates } from "./progress/wait.ts";
 
@@ -33,7 +33,7 @@ export async function lastGoodRevision(client: ApiClient, name: string): Promise
 }
 
 export interface Release {
-  readonly application: Application;
+  readonly application: ProjectVersion;
   readonly good: Revision | undefined;
   /** Undefined if a failed release stays in place. */
   readonly recovery: Recovery | undefined;

@@ -16,7 +16,7 @@ import { ImageApi, isOlderRelease } from "../images/image-api.ts";
 import { printable } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { buildForCluster, buildForProject } from "./build.ts";
-import { type Application, type Pin, readRevisions } from "./releases/history.ts";
+import { type ProjectVersion, type Pin, readRevisions } from "./releases/history.ts";
 import { readPulled } from "./releases/pins.ts";
 
 export interface ImageOptions {
@@ -34,7 +34,7 @@ export interface ImageOptions {
 export interface ResolvedImages {
   /** By the key of the service. */
   readonly images: ReadonlyMap<string, ImageInfo>;
-  readonly stored: Pick<Application, "images" | "pins">;
+  readonly stored: Pick<ProjectVersion, "images" | "pins">;
 }
 
 /** Number of concurrent inspections, as many as a node pulls at once. */
@@ -75,7 +75,7 @@ export async function resolveImages(
 export async function knownPins(
   client: ApiClient,
   project: string,
-  applications: readonly Application[],
+  applications: readonly ProjectVersion[],
 ): Promise<Map<string, Pin>> {
   return pinsByImage(applications, await readPulled(client, project));
 }
@@ -176,7 +176,7 @@ function platformProblem(service: ServiceImage, nodes: readonly string[], found?
 async function resolveOnOlderRelease(
   client: ApiClient,
   { name, builds, images, inactive }: Conversion,
-  latest: Application | undefined,
+  latest: ProjectVersion | undefined,
   options: ImageOptions,
 ): Promise<ResolvedImages> {
   const { build = true, isPlan = false, progress, pull } = options;

@@ -22,7 +22,7 @@ import { undeclaredMembers, undeclaredNote, undeclaredServices } from "./undecla
  * Removes an application with its history, as `docker compose down` does. Also deletes its namespace if it is then
  * empty.
  */
-export async function removeApplication(
+export async function removeProject(
   client: ApiClient,
   conversion: Conversion,
   deletion: Deletion,

@@ -4,7 +4,7 @@ import { PULLED, isPin, pulledPins } from "@trireme/compose";
 import { isPinnedImageName } from "@trireme/extensions";
 import { ignoreNotFound } from "../../access/access.ts";
 import { ImageApi, isOlderRelease } from "../../images/image-api.ts";
-import { type Application, type Pin, readRevisions } from "./history.ts";
+import { type ProjectVersion, type Pin, readRevisions } from "./history.ts";
 
 /** Returns the results of `tri pull` that no apply has used yet. */
 export async function readPulled(client: ApiClient, project: string): Promise<Pin[]> {
@@ -26,7 +26,7 @@ export async function deletePulled(client: ApiClient, project: string): Promise<
 }
 
 /** Removes the pinned versions of pushed images that neither a revision nor `current` uses. */
-export async function removeUnusedPins(client: ApiClient, project: string, current?: Application): Promise<void> {
+export async function removeUnusedPins(client: ApiClient, project: string, current?: ProjectVersion): Promise<void> {
   const api = new ImageApi(client, project);
   const applications = [current, ...(await readRevisions(client, project)).map(({ application }) => application)];
   const pins = applications.flatMap((application) => Object.values(application?.pins ?? {})).filter(isPin);

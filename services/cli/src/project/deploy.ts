@@ -15,7 +15,7 @@ import { type Fill, type FillOptions, fillVolumes, planFills } from "./fill.ts";
 import { stagesOf } from "./deletions.ts";
 import { type Expectations, expectationsOf } from "./progress/expectations.ts";
 import { markSavedFolders } from "./folder-backups.ts";
-import { type Application, type Revision, recordRevision } from "./releases/history.ts";
+import { type ProjectVersion, type Revision, recordRevision } from "./releases/history.ts";
 import { withCurrentVolumes } from "./releases/old-revisions.ts";
 import { checkSharedMounts } from "./mounts.ts";
 import { resetOverrides } from "./overrides.ts";
@@ -36,9 +36,9 @@ import { backupWarnings } from "../volumes/backup-notice.ts";
 import { checkUrls, workingUrls } from "./progress/http-errors.ts";
 
 /** The desired state: manifests, a compose application, or both. */
-export interface Stack {
+export interface DesiredState {
   readonly manifests: readonly ManifestObject[];
-  readonly application?: Application | undefined;
+  readonly application?: ProjectVersion | undefined;
   /** The conversion that produced the application. Undefined if it was read from the history. */
   readonly conversion?: Conversion | undefined;
   /** Whether the conversion has only some of the services. The others are left as they are. */
@@ -82,9 +82,9 @@ export async function pushArchives(
 }
 
 /** Returns the changes that bring the cluster to the desired state, or throws if a check fails. Changes no service. */
-export async function planStack(
+export async function planDeploy(
   access: Access,
-  { manifests, application, conversion, isPartial }: Stack,
+  { manifests, application, conversion, isPartial }: DesiredState,
   options: PlanOptions,
 ): Promise<Change[]> {
   const { client } = access;
@@ -126,20 +126,20 @@ export async function planStack(
 }
 
 /** Applies the desired state and waits for its services. If they fail, returns to the last good revision and throws. */
-export async function deployStack(access: Access, stack: Stack, options: DeployOptions): Promise<void> {
+export async function deploy(access: Access, stack: DesiredState, options: DeployOptions): Promise<void> {
   const { application } = stack;
-  const changes = await planStack(access, stack, options);
-  if (application !== undefined) return deployApplication(access, { ...stack, application, changes }, options);
-  await awaitStack(access, await apply(access.client, changes), options, { settleMs: 0 });
+  const changes = await planDeploy(access, stack, options);
+  if (application !== undefined) return deployProject(access, { ...stack, application, changes }, options);
+  await awaitServices(access, await apply(access.client, changes), options, { settleMs: 0 });
 }
 
 /** A stack with a compose application, and the changes that it needs. */
-interface Plan extends Stack {
-  readonly application: Application;
+interface Plan extends DesiredState {
+  readonly application: ProjectVersion;
   readonly changes: readonly Change[];
 }
 
-async function deployApplication(access: Access, plan: Plan, options: DeployOptions): Promise<void> {
+async function deployProject(access: Access, plan: Plan, options: DeployOptions): Promise<void> {
   const { client } = access;
   const { application, changes, conversion } = plan;
   const { cause, progress, timeoutMs } = options;
@@ -169,7 +169,7 @@ async function deployApplication(access: Access, plan: Plan, options: DeployOpti
       name,
       unchanged.map(({ manifest }) => manifest.object.metadata.name),
     );
-    await awaitStack(access, applied, options, {
+    await awaitServices(access, applied, options, {
       settleMs: SETTLE_MS,
       working,
       ...expectationsOf(plan, previous, fallback),
@@ -223,7 +223,7 @@ function checkRecovery(changes: readonly Change[], revision: Revision): void {
 
 function recover(access: Access, target: Revision, timeoutMs: number, progress: Progress): Promise<void> {
   const stack = { manifests: [], application: target.application };
-  return deployStack(access, stack, {
+  return deploy(access, stack, {
     progress,
     timeoutMs: Math.max(timeoutMs, MIN_ROLLBACK_MS),
     cause: `rollback to ${target.revision}`,
@@ -233,7 +233,7 @@ function recover(access: Access, target: Revision, timeoutMs: number, progress: 
 }
 
 /** Waits for the services among the applied objects, and prints their URLs. Returns at once without a timeout. */
-async function awaitStack(
+async function awaitServices(
   access: Access,
   applied: readonly Change[],
   { progress, timeoutMs, isRecovery }: DeployOptions,

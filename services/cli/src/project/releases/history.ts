@@ -3,7 +3,7 @@ import { gzipSync } from "node:zlib";
 import { type KubeObject, SECRETS, type Secret, formatTime } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import {
-  type Application,
+  type ProjectVersion,
   MAX_REVISION_BYTES,
   OUTCOME_LABEL,
   type Pin,
@@ -23,7 +23,7 @@ import { printNote } from "../../objects/output.ts";
 import type { Progress } from "../../progress.ts";
 import { parseRevision } from "./revision.ts";
 
-export type { Application, Pin, Revision };
+export type { ProjectVersion, Pin, Revision };
 
 /** Returns the revisions of an application, oldest first. Skips malformed and forged ones, with a warning. */
 export async function readRevisions(client: ApiClient, name: string): Promise<Revision[]> {
@@ -50,8 +50,8 @@ function decodeHistory(name: string, secrets: readonly [number, Secret][]): Revi
 }
 
 /** Returns the names of the services and other objects that differ between two versions. */
-export function changedNames(a: Application, b: Application): string[] {
-  const onlyIn = (one: Application, other: Application): KubeObject[] =>
+export function changedNames(a: ProjectVersion, b: ProjectVersion): string[] {
+  const onlyIn = (one: ProjectVersion, other: ProjectVersion): KubeObject[] =>
     one.objects.filter((object) => !other.objects.some((it) => isDeepStrictEqual(it, object)));
   const names = [...onlyIn(a, b), ...onlyIn(b, a)].map(
     ({ metadata }) => metadata.labels?.[NAME_LABEL] ?? metadata.name,
@@ -62,7 +62,7 @@ export function changedNames(a: Application, b: Application): string[] {
 /** Stores a revision unless it equals the latest. Returns the images that only expired revisions used. */
 export async function recordRevision(
   client: ApiClient,
-  application: Application,
+  application: ProjectVersion,
   cause: string,
   progress: Progress,
 ): Promise<string[]> {

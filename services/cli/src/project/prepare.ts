@@ -4,7 +4,7 @@ import { announceAccess } from "../compose/announce.ts";
 import type { ComposeOptions } from "../compose/read.ts";
 import { printReportIfNew, reportDigest } from "../compose/report.ts";
 import { localClusterOf } from "../local/api.ts";
-import type { Stack } from "./deploy.ts";
+import type { DesiredState } from "./deploy.ts";
 import { readRevisions } from "./releases/history.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
 import { warnOfOldNodes } from "./releases/old-nodes.ts";
@@ -20,7 +20,7 @@ export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOpt
 }
 
 /** Returns the desired state of the files on this cluster, and prints the report. Changes no running application. */
-export async function prepareStack(access: Access, files: Source, options: PrepareOptions): Promise<Stack> {
+export async function prepareDeploy(access: Access, files: Source, options: PrepareOptions): Promise<DesiredState> {
   const source = files.projectName
     ? files.inCluster(await readStoredSecrets(access, files.projectName), await readMountedFolders(access))
     : files;

@@ -1,5 +1,5 @@
 import type { Change } from "../../manifests/apply.ts";
-import { type Application, type Revision, changedNames } from "../releases/history.ts";
+import { type ProjectVersion, type Revision, changedNames } from "../releases/history.ts";
 import { type ServiceState, isRunning } from "./service-state.ts";
 
 /** What the state before a release means for its wait. The lists contain names of workloads. */
@@ -15,7 +15,7 @@ export interface Expectations {
 }
 
 interface Release {
-  readonly application: Application;
+  readonly application: ProjectVersion;
   readonly changes: readonly Change[];
   /** Undefined for a rollback. */
   readonly conversion?: object | undefined;

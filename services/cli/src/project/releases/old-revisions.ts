@@ -1,7 +1,7 @@
 import type { Deployment, KubeObject } from "@trireme/api";
 import { imageInfoOf, isPin } from "@trireme/compose";
 import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
-import type { Application, Revision } from "./history.ts";
+import type { ProjectVersion, Revision } from "./history.ts";
 
 const isWorkload = (object: KubeObject): object is Deployment =>
   (object as Partial<Deployment>).spec?.template?.spec !== undefined;
@@ -10,7 +10,7 @@ const isWorkload = (object: KubeObject): object is Deployment =>
  * Returns the target of a rollback with the claims that the `current` revision has for anonymous volumes and for each
  * VOLUME. Release 0.2.0 kept that data in the pod, so its revisions would start a database empty. Pure.
  */
-export function withCurrentVolumes(revision: Revision, current: Application): Revision {
+export function withCurrentVolumes(revision: Revision, current: ProjectVersion): Revision {
   const target = revision.application;
   if (target.pins !== undefined) return revision;
   const claims = current.objects.filter(({ kind }) => kind === "PersistentVolumeClaim");
