@@ -32,4 +32,5 @@ export * from "./groups/rbac/schema.ts";
 export * from "./groups/resource/schema.ts";
 export * from "./groups/scheduling/schema.ts";
 export * from "./groups/storage/schema.ts";
+export * from "./groups/trireme/schema.ts";
 export * from "./schema/meta.ts";

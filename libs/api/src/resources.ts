@@ -25,6 +25,7 @@ import { RBAC_RESOURCES } from "./groups/rbac/resources.ts";
 import { RESOURCE_RESOURCES } from "./groups/resource/resources.ts";
 import { SCHEDULING_RESOURCES } from "./groups/scheduling/resources.ts";
 import { STORAGE_RESOURCES } from "./groups/storage/resources.ts";
+import { TRIREME_RESOURCES } from "./groups/trireme/resources.ts";
 import { type Resource, apiVersionOf } from "./schema/resource.ts";
 
 export * from "./groups/admissionregistration/resources.ts";
@@ -49,6 +50,7 @@ export * from "./groups/rbac/resources.ts";
 export * from "./groups/resource/resources.ts";
 export * from "./groups/scheduling/resources.ts";
 export * from "./groups/storage/resources.ts";
+export * from "./groups/trireme/resources.ts";
 
 /** Access and authentication reviews. They are never stored; the result is returned in the create response. */
 export const REVIEW_RESOURCES: readonly Resource[] = [
@@ -83,6 +85,7 @@ export const RESOURCES: readonly Resource[] = [
   ...ADMISSIONREGISTRATION_RESOURCES,
   ...APIREGISTRATION_RESOURCES,
   ...RESOURCE_RESOURCES,
+  ...TRIREME_RESOURCES,
 ];
 
 /**

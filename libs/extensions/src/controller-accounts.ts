@@ -19,6 +19,7 @@ export const CONTROLLER_ACCOUNTS = [
   "namespace-controller",
   "node-controller",
   "persistent-volume-binder",
+  "project-controller",
   "replicaset-controller",
   "replication-controller",
   "resourcequota-controller",

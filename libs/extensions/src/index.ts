@@ -21,6 +21,7 @@ export * from "./volumes/writers.ts";
 export * from "./compose/converted.ts";
 export * from "./compose/depends-on.ts";
 export * from "./compose/labels.ts";
+export * from "./compose/projects.ts";
 export * from "./compose/published-ports.ts";
 export * from "./compose/published-urls.ts";
 export * from "./compose/releases.ts";

@@ -83,6 +83,13 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
     ruleFor("update", CORE, "persistentvolumes/status", "persistentvolumeclaims/status"),
     ruleFor("delete get list", CORE, "pods"),
   ],
+  // The members of a project are written as its own user (auth/project-user.ts).
+  "project-controller": [
+    ruleFor("get list watch", "trireme.dev", "projects"),
+    ruleFor("patch update", "trireme.dev", "projects/status"),
+    ruleFor("patch", CORE, "pods/status"),
+    ruleFor("create patch update", CORE, "events"),
+  ],
   "replicaset-controller": [
     ruleFor("get", "apps", "replicasets"),
     ruleFor("update", "apps", "replicasets/status"),

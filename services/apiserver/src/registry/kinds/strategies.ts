@@ -59,6 +59,7 @@ export const STRATEGIES: ReadonlyMap<string, Strategy> = new Map(
     "flowschemas.flowcontrol.apiserver.k8s.io": { hasGeneration: true, statusResets: "metadata" },
     "leases.coordination.k8s.io": leases,
     "prioritylevelconfigurations.flowcontrol.apiserver.k8s.io": { hasGeneration: true, statusResets: "metadata" },
+    "projects.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
     "resourceslices.resource.k8s.io": { hasGeneration: true, fields: fieldsAt("spec.nodeName", "spec.driver") },
     "runtimeclasses.node.k8s.io": { createsOnUpdate: true },
     "volumeattachments.storage.k8s.io": { statusResets: "metadata" },

@@ -1,0 +1,86 @@
+/** Projects. `kubectl explain project` describes the fields. */
+import { type Infer, anything, bool, int32, int64, list, packageOf, ref, str, time } from "../../schema/message.ts";
+import { Condition, ObjectMeta } from "../../schema/meta.ts";
+
+const trireme = packageOf("dev.trireme.v1", "trireme.dev", "v1");
+
+const ProjectSource = trireme.atomic("ProjectSource", {
+  secretName: str(1).required(),
+  digest: str(2).required(),
+});
+
+const ProjectOrigin = trireme.atomic("ProjectOrigin", {
+  folder: str(1).neverOmitted().always(),
+  machine: str(2).neverOmitted().always(),
+});
+
+export const ProjectSpec = trireme("ProjectSpec", {
+  source: ref(1, ProjectSource),
+  objects: list(2, "any"),
+  requestID: str(3),
+  cause: str(4),
+  author: str(5),
+  timeoutSeconds: int32(6).explicit(),
+  onFailure: str(7).oneOf("RollBack", "Keep"),
+  suspend: bool(8),
+  skipServices: list(9, "string"),
+  removeOrphans: bool(10),
+  deleteVolumes: list(11, "string"),
+  origin: ref(12, ProjectOrigin),
+});
+export interface ProjectSpec extends Infer<typeof ProjectSpec> {}
+
+export const ProjectRevision = trireme("ProjectRevision", {
+  revision: int64(1).neverOmitted().always(),
+  secretName: str(2).neverOmitted().always(),
+  digest: str(3).neverOmitted().always(),
+  time: time(4).always(),
+  cause: str(5).neverOmitted().always(),
+  author: str(6),
+  outcome: str(7).oneOf("good", "failed"),
+});
+export interface ProjectRevision extends Infer<typeof ProjectRevision> {}
+
+export const ProjectService = trireme("ProjectService", {
+  name: str(1).neverOmitted().always(),
+  kind: str(2).neverOmitted().always(),
+  phase: str(3).neverOmitted().always(),
+  status: str(4).neverOmitted().always(),
+  ready: int32(5).neverOmitted().always(),
+  desired: int32(6).neverOmitted().always(),
+  log: str(7),
+});
+export interface ProjectService extends Infer<typeof ProjectService> {}
+
+export const ProjectProblem = trireme("ProjectProblem", {
+  id: str(1).neverOmitted().always(),
+  message: str(2).neverOmitted().always(),
+  kind: str(3),
+  name: str(4),
+  field: str(5),
+  fix: str(6),
+});
+export interface ProjectProblem extends Infer<typeof ProjectProblem> {}
+
+export const ProjectStatus = trireme("ProjectStatus", {
+  observedGeneration: int64(1),
+  phase: str(2),
+  message: str(3),
+  conditions: list(4, Condition).by("type"),
+  revisions: list(5, ProjectRevision),
+  services: list(6, ProjectService),
+  problems: list(7, ProjectProblem),
+  volumes: list(8, "string"),
+  hosts: list(9, "string"),
+  images: list(10, "string"),
+  gatedServices: list(11, "string"),
+  release: anything(12),
+});
+export interface ProjectStatus extends Infer<typeof ProjectStatus> {}
+
+export const Project = trireme.kind("Project", {
+  metadata: ref(1, ObjectMeta).always(),
+  spec: ref(2, ProjectSpec).always(),
+  status: ref(3, ProjectStatus),
+});
+export interface Project extends Infer<typeof Project> {}
