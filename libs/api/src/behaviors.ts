@@ -22,6 +22,7 @@ import { RBAC_BEHAVIORS } from "./groups/rbac/behavior.ts";
 import { RESOURCE_BEHAVIORS } from "./groups/resource/behavior.ts";
 import { SCHEDULING_BEHAVIORS } from "./groups/scheduling/behavior.ts";
 import { STORAGE_BEHAVIORS } from "./groups/storage/behavior.ts";
+import { TRIREME_BEHAVIORS } from "./groups/trireme/behavior.ts";
 import type { Resource } from "./schema/resource.ts";
 
 const BEHAVIORS: ReadonlyMap<string, Behavior> = new Map([
@@ -48,6 +49,7 @@ const BEHAVIORS: ReadonlyMap<string, Behavior> = new Map([
   ...RESOURCE_BEHAVIORS,
   ...SCHEDULING_BEHAVIORS,
   ...STORAGE_BEHAVIORS,
+  ...TRIREME_BEHAVIORS,
 ]);
 
 /** Returns the defaults, validation, warnings and columns of a built-in kind. */

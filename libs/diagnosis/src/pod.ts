@@ -2,6 +2,7 @@ import { type Pod, controllerOf, findCondition, isNodeReady, isPodReady } from "
 import {
   DEPENDS_ON,
   NAME_LABEL,
+  SERVES_GATE,
   fencedPodsOf,
   fencingPeriodOf,
   isPodCompleted,
@@ -73,6 +74,8 @@ export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): D
   if (isPodReady(pod)) return crashOf(facts, pod) ?? healthy(pod, `is ready on ${spec.nodeName}`);
   const gate = spec.readinessGates?.find((one) => findCondition(status, one.conditionType)?.status !== "True");
   if (gate === undefined) return problem(pod, "is about to become ready");
+  if (gate.conditionType === SERVES_GATE)
+    return problem(pod, "is not ready: the release has not verified its response");
   const description = "Install the controller that sets this condition, or remove the gate";
   return problem(pod, `is not ready: its readiness gate ${gate.conditionType} is not True`, {
     fixes: [changePod(facts, pod, { description, patch: { readinessGates: null } })],

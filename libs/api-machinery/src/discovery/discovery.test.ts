@@ -38,6 +38,7 @@ it("returns the core group at /api and named groups at /apis", () => {
     "admissionregistration.k8s.io",
     "apiregistration.k8s.io",
     "resource.k8s.io",
+    "trireme.dev",
     "events.k8s.io",
     "authorization.k8s.io",
     "authentication.k8s.io",

@@ -1,9 +1,11 @@
 /** The descriptions that `kubectl explain` shows. `./tri` extracts those of Kubernetes into `gen/`. */
 import type { Message } from "@trireme/api";
 import { descriptions } from "./gen/descriptions.ts";
+import { TRIREME_DESCRIPTIONS } from "./own-descriptions.ts";
 
 /** Descriptions of the types and fields that the published package lacks. */
 const OWN: Readonly<Record<string, string>> = {
+  ...TRIREME_DESCRIPTIONS,
   ContainerMetrics: "Current resource usage of a container.",
   "ContainerMetrics.name": "Name of the container.",
   "ContainerMetrics.usage": "CPU and memory usage.",

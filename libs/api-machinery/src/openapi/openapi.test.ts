@@ -30,6 +30,7 @@ describe("OpenAPI v3", () => {
       "apis/admissionregistration.k8s.io/v1",
       "apis/apiregistration.k8s.io/v1",
       "apis/resource.k8s.io/v1",
+      "apis/trireme.dev/v1",
       "apis/events.k8s.io/v1",
       "apis/authorization.k8s.io/v1",
       "apis/authentication.k8s.io/v1",

@@ -99,8 +99,8 @@ describe("declarations", () => {
 });
 
 describe("published definitions", () => {
-  // The metrics API is published separately.
-  const core = messages.filter((m) => !m.package.startsWith("io.k8s.metrics.") && !NOT_IN_MODELS.has(m.name));
+  // The metrics API is published separately, and trireme.dev not at all.
+  const core = messages.filter((m) => /^io\.k8s\.(?!metrics\.)/.test(m.package) && !NOT_IN_MODELS.has(m.name));
   const published = core.filter((m) => modelName(m, models) !== undefined);
 
   it("cover nearly everything that is declared", () => {

@@ -19,6 +19,7 @@ import { podSecurityLabels } from "./plugins/pod-security-labels.ts";
 import { type AuditedViolation, podSecurity } from "./plugins/pod-security.ts";
 import { portConflicts } from "./plugins/port-conflicts.ts";
 import { priority } from "./plugins/priority.ts";
+import { projectAuthor, projectStatus, servesGate } from "./projects.ts";
 import { rbacEscalation } from "./plugins/rbac-escalation.ts";
 import { resourceQuota } from "./plugins/resource-quota.ts";
 import { runtimeClass } from "./plugins/runtime-class.ts";
@@ -49,12 +50,15 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     schemaFields,
     nodeRestriction,
     rbacEscalation(authorizer),
+    projectAuthor(authorizer),
+    projectStatus(authorizer),
     paramPermissions(authorizer, parts.catalog),
     certificateApproval(authorizer),
     certificateSigning(authorizer),
     serviceAccount,
     defaultTolerationSeconds,
     dependsOn,
+    servesGate,
     convertedProjects,
     storageObjectInUseProtection,
     defaultStorageClass,

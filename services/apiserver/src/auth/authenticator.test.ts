@@ -1,5 +1,6 @@
 import type { TLSSocket } from "node:tls";
 import { ManualClock } from "@trireme/base";
+import { projectUser } from "@trireme/extensions";
 import { ConnectionGuard } from "@trireme/overload";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it } from "vitest";
@@ -31,4 +32,21 @@ it("limits the connections of all ServiceAccounts of a namespace together", asyn
   await connect("alice");
   expect(open.size).toBe(4);
   expect(open).toContain("alice");
+});
+
+it.each([
+  ["token", {}],
+  ["certificate", { subject: { CN: projectUser("shop") } }],
+])("rejects a %s for the user of a project", async (_, certificate) => {
+  const guard = new ConnectionGuard({ unauthenticated: 1, authenticated: 1, perUser: 1 });
+  const tokens = { authenticate: async (name: string) => ({ user: { name, groups: [] } }) };
+  const authenticator = new Authenticator(
+    tokens as unknown as TokenAuthority,
+    () => {},
+    guard,
+    new ManualClock(),
+    silentLogger,
+  );
+  const socket = { authorized: true, getPeerCertificate: () => certificate } as unknown as TLSSocket;
+  await expect(authenticator.userOf(socket, `Bearer ${projectUser("shop")}`)).rejects.toThrow("is reserved");
 });

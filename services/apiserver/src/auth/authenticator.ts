@@ -1,6 +1,6 @@
 import type { TLSSocket } from "node:tls";
 import { type Clock, TriremeError, hasCode } from "@trireme/base";
-import { USERS_NAMESPACE } from "@trireme/extensions";
+import { USERS_NAMESPACE, projectOfUser } from "@trireme/extensions";
 import type { ConnectionGuard } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { ANONYMOUS, type User, accountNamespace, flowOf } from "../request/user.ts";
@@ -41,6 +41,9 @@ export class Authenticator {
   async userOf(socket: TLSSocket, authorization: string | undefined, allowsStale = false): Promise<User> {
     try {
       const user = await this.authenticate(socket, authorization, allowsStale);
+      if (projectOfUser(user.name) !== undefined) {
+        throw new TriremeError("Unauthorized", `Unauthorized: "${user.name}" is reserved for the project controller`);
+      }
       if (user === ANONYMOUS) this.connections.touch(socket);
       else this.connections.authenticate(socket, flowOf(user).key);
       return user;

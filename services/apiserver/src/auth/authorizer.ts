@@ -1,9 +1,11 @@
 import type { PolicyRule } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { projectOfUser } from "@trireme/extensions";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { authorizeNode } from "./node/node-authorizer.ts";
 import { NodeGraph } from "./node/node-graph.ts";
 import type { Attributes, Decision } from "../request/policy.ts";
+import { PROJECT_RULES } from "./project-user.ts";
 import { CachedPolicies } from "./rbac/cached-policies.ts";
 import type { PolicySource, Resolved } from "./rbac/policies.ts";
 import { revocationReason } from "./node/host-records.ts";
@@ -56,7 +58,7 @@ export class Authorizer {
     const node = nodeOf(user);
     const asNode = node === undefined ? undefined : authorizeNode(this.graph, node, attributes);
     if (asNode?.allowed === true) return asNode;
-    const { rules, errors } = this.policies.rulesOf(user, attributes.namespace ?? "");
+    const { rules, errors } = this.grantedTo(user, attributes.namespace ?? "");
     if (rules.some((rule) => ruleAllows(rule, attributes))) return { allowed: true };
     return this.refusal([asNode?.reason ?? "", ...rbacReason(errors)]);
   }
@@ -66,16 +68,23 @@ export class Authorizer {
     if (user.groups.includes(MASTERS)) return { allowed: true };
     const removed = revocationReason(this.cache, user);
     if (removed !== undefined) return this.refusal([removed]);
-    const { rules, errors } = this.policies.rulesOf(user, "");
+    const { rules, errors } = this.grantedTo(user, "");
     if (rules.some((rule) => ruleAllowsPath(rule, verb, path))) return { allowed: true };
     return this.refusal(rbacReason(errors));
   }
 
   rulesOf(user: User, namespace: string): RulesOfUser {
     if (user.groups.includes(MASTERS)) return { rules: EVERYTHING, errors: [] };
-    const resolved = this.policies.rulesOf(user, namespace);
+    const resolved = this.grantedTo(user, namespace);
     if (nodeOf(user) === undefined) return resolved;
     return { ...resolved, incomplete: "node authorizer does not support user rule resolution" };
+  }
+
+  /** Bindings do not apply to the user of a project: it could otherwise exceed the author of a release. */
+  private grantedTo(user: User, namespace: string): Resolved {
+    const project = projectOfUser(user.name);
+    if (project === undefined) return this.policies.rulesOf(user, namespace);
+    return { rules: namespace !== "" && namespace === project ? PROJECT_RULES : [], errors: [] };
   }
 
   private refusal(reasons: readonly string[]): Decision {

@@ -1,5 +1,6 @@
 import { unescape } from "node:querystring";
 import { TriremeError } from "@trireme/base";
+import { projectOfUser } from "@trireme/extensions";
 import type { Attributes } from "../request/policy.ts";
 import { AUTHENTICATED, ANONYMOUS, AUTHORITY, HOST_ID, type User } from "../request/user.ts";
 
@@ -42,9 +43,11 @@ function extraKey(header: string): string {
 export function impersonationRights(user: User): Attributes[] {
   const account = SERVICE_ACCOUNT.exec(user.name);
   const verb = "impersonate";
+  // RBAC cannot match a prefix of names, so the users of projects are a subresource.
+  const ofProject = projectOfUser(user.name) !== undefined && { subresource: "projects" };
   return [
     account === null
-      ? { verb, group: "", resource: "users", name: user.name }
+      ? { verb, group: "", resource: "users", ...ofProject, name: user.name }
       : { verb, group: "", resource: "serviceaccounts", namespace: account[1], name: account[2] },
     ...user.groups.map((name) => ({ verb, group: "", resource: "groups", name })),
     ...(user.uid === undefined ? [] : [{ verb, group: "authentication.k8s.io", resource: "uids", name: user.uid }]),

@@ -88,6 +88,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "list pods",
     "delete pods",
   ],
+  "project-controller": ["update projects.trireme.dev/status", "patch pods/status"],
   "replicaset-controller": ["create pods", "delete pods", "patch pods", "update replicasets.apps/status"],
   "replication-controller": ["create pods", "delete pods", "patch pods", "update replicationcontrollers/status"],
   "resourcequota-controller": ["update resourcequotas/status"],
@@ -116,6 +117,7 @@ const NEVER = [
   "create clusterrolebindings.rbac.authorization.k8s.io",
   "bind clusterroles.rbac.authorization.k8s.io",
   "update leases.coordination.k8s.io @kube-system",
+  "update projects.trireme.dev",
   "create nodes",
   "create services",
 ];

@@ -102,6 +102,7 @@ const VIEW: readonly PolicyRule[] = [
   ruleFor(READ_VERBS, "batch", ...withStatus("cronjobs", "jobs")),
   ruleFor(READ_VERBS, "policy", ...withStatus("poddisruptionbudgets")),
   ruleFor(READ_VERBS, "networking.k8s.io", ...withStatus("ingresses"), "networkpolicies"),
+  ruleFor(READ_VERBS, "trireme.dev", ...withStatus("projects")),
 ];
 
 const EDIT: readonly PolicyRule[] = [
@@ -142,6 +143,7 @@ const EDIT: readonly PolicyRule[] = [
   ruleFor(WRITE, "policy", "poddisruptionbudgets"),
   ruleFor(WRITE, "networking.k8s.io", "ingresses", "networkpolicies"),
   ruleFor(READ_WRITE, "coordination.k8s.io", "leases"),
+  ruleFor(WRITE, "trireme.dev", "projects"),
   ruleFor("create delete list", IMAGES_RESOURCE.group, IMAGES_RESOURCE.resource),
 ];
 
@@ -263,6 +265,7 @@ const COMPONENT_ROLES: readonly ClusterRole[] = [
   // For shared informers and events. Each controller acts as its own ServiceAccount (controller-roles.ts).
   clusterRole("system:kube-controller-manager", [
     ruleFor("list watch", "*", "*"),
+    ruleFor("impersonate", CORE, "users/projects"),
     paths(EMPTY_RESOURCES_PATH),
     ruleFor("get", "discovery.k8s.io", "endpointslices"),
     EVENTS,

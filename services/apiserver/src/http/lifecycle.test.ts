@@ -175,6 +175,7 @@ const OBJECTS: readonly [string, string, object, object?][] = [
     "ResourceSlice",
     { spec: { driver: "example.com", pool: { name: "p", generation: 1, resourceSliceCount: 1 }, nodeName: "n" } },
   ],
+  ["trireme.dev/v1", "Project", { metadata: { name: "default" }, spec: { cause: "apply" } }],
   ["node.k8s.io/v1", "RuntimeClass", { handler: "runc" }],
   ["flowcontrol.apiserver.k8s.io/v1", "FlowSchema", { spec: flows }],
   [
@@ -278,6 +279,7 @@ const ONLY_STATUS = [
   "FlowSchema",
   "PriorityLevelConfiguration",
   "ValidatingAdmissionPolicy",
+  "Project",
   "ServiceCIDR",
   "VolumeAttachment",
 ];

@@ -1,0 +1,86 @@
+import { behavior } from "../../behavior/behavior.ts";
+import { AGE, NAME, orNone, printer, text } from "../../behavior/column.ts";
+import { inRange } from "../../behavior/numbers.ts";
+import { apiVersionOf } from "../../schema/resource.ts";
+import type { Problems } from "../../values/field-error.ts";
+import { valueAt } from "../../values/json-path.ts";
+import { dnsSubdomainProblems } from "../../values/names.ts";
+import { MEMBER_KINDS, PROJECTS } from "./resources.ts";
+import type { Project } from "./schema.ts";
+
+const MAX_TIMEOUT_SECONDS = 86_400;
+/** Bounds the texts that the status repeats. */
+const MAX_TEXT_LENGTH = 1024;
+/** The role `view` may read Projects, but not Secrets. */
+const INLINE_KINDS = MEMBER_KINDS.filter(({ kind }) => kind !== "Secret");
+
+function defaultProject(project: Project): void {
+  const spec = (project.spec ??= {});
+  spec.timeoutSeconds ??= 300;
+  spec.onFailure ||= "RollBack";
+  if (spec.origin === undefined) return;
+  // The stored form has both fields, and any difference from it starts a release.
+  spec.origin.folder ??= "";
+  spec.origin.machine ??= "";
+}
+
+function validateProject({ metadata: { name, namespace }, spec }: Project, problems: Problems): void {
+  if (namespace && name !== namespace) {
+    problems.invalid("metadata.name", name, `must be the name of its namespace, "${namespace}"`);
+  }
+  inRange("spec.timeoutSeconds", spec.timeoutSeconds, 1, MAX_TIMEOUT_SECONDS, problems);
+  for (const key of ["requestID", "cause"] as const) {
+    if ((spec[key] ?? "").length > MAX_TEXT_LENGTH) problems.tooLong(`spec.${key}`, MAX_TEXT_LENGTH);
+  }
+  validateObjects(name, spec.objects ?? [], problems);
+  if (spec.source === undefined) return;
+  const { secretName, digest } = spec.source;
+  if (spec.objects !== undefined) problems.forbidden("spec.objects", "may not be set together with spec.source");
+  problems.each("spec.source.secretName", secretName, dnsSubdomainProblems(secretName));
+  if (!/^sha256:[\da-f]{64}$/.test(digest)) {
+    problems.invalid("spec.source.digest", digest, 'must be "sha256:" and 64 lower-case hexadecimal digits');
+  }
+}
+
+/** Validates the identity of each object. Its content is validated when the controller applies it. */
+function validateObjects(project: string, objects: readonly Record<string, unknown>[], problems: Problems): void {
+  const seen = new Set<string>();
+  for (const [index, { apiVersion, kind, metadata }] of objects.entries()) {
+    const path = `spec.objects[${index}]`;
+    const resource = INLINE_KINDS.find((one) => one.kind === kind);
+    if (resource === undefined) {
+      const kinds = INLINE_KINDS.map((one) => one.kind);
+      problems.notSupported(`${path}.kind`, kind, kinds);
+      continue;
+    }
+    const served = apiVersionOf(resource);
+    if (apiVersion !== served) problems.notSupported(`${path}.apiVersion`, apiVersion, [served]);
+    const namespace = valueAt(metadata, ["namespace"]) ?? project;
+    if (namespace !== project) problems.invalid(`${path}.metadata.namespace`, namespace, `must be "${project}"`);
+    const name = valueAt(metadata, ["name"]);
+    if (typeof name !== "string") {
+      problems.required(`${path}.metadata.name`);
+      continue;
+    }
+    problems.each(`${path}.metadata.name`, name, dnsSubdomainProblems(name));
+    if (seen.has(`${resource.kind}/${name}`)) problems.duplicate(`${path}.metadata.name`, name);
+    seen.add(`${resource.kind}/${name}`);
+  }
+}
+
+/** Returns the status, unless it describes an earlier spec. */
+function currentStatus({ metadata, status }: Project): Project["status"] {
+  return status?.observedGeneration === metadata.generation ? status : undefined;
+}
+
+const projectPrinter = printer<Project>([
+  NAME,
+  text("Phase", "Phase of the latest release.", (project: Project) => currentStatus(project)?.phase ?? "Pending"),
+  text("Revision", "Latest revision.", ({ status }: Project) => orNone(status?.revisions?.at(-1)?.revision.toString())),
+  text("Message", "Details of the phase.", (project: Project) => currentStatus(project)?.message ?? ""),
+  AGE,
+]);
+
+export const TRIREME_BEHAVIORS = [
+  behavior(PROJECTS, { defaults: defaultProject, validate: validateProject, printer: projectPrinter }),
+];

@@ -1,0 +1,60 @@
+import { PROJECTS, type Pod, type Project, type Resource, controllerOf, groupResource } from "@trireme/api";
+import { NAME_LABEL, SERVES_GATE } from "@trireme/extensions";
+import type { Authorizer } from "../auth/authorizer.ts";
+import { PROJECT_RULES } from "../auth/project-user.ts";
+import { describeRules, uncovered } from "../auth/rbac/cover.ts";
+import { deepEqual } from "../registry/equality.ts";
+import { forbidden } from "../registry/errors.ts";
+import { type AdmissionPlugin, isCreateOf } from "./plugin.ts";
+
+const isProject = (resource: Resource): boolean => groupResource(resource) === groupResource(PROJECTS);
+
+/** Records the author of a Project's spec, who must hold all permissions with which the controller releases it. */
+export function projectAuthor(authorizer: Authorizer): AdmissionPlugin {
+  return {
+    name: "ProjectAuthor",
+    appliesTo: ({ resource, subresource }) => isProject(resource) && subresource === undefined,
+    mutate({ object, old, user }) {
+      const { spec } = object as Project;
+      const before = (old as Project | undefined)?.spec;
+      const isUnchanged = deepEqual({ ...spec, author: before?.author }, before);
+      return { ...object, spec: isUnchanged ? before : { ...spec, author: user.name } };
+    },
+    validate({ object: { metadata }, old, resource, user }) {
+      if (old !== undefined && metadata.generation === old.metadata.generation) return [];
+      const missing = uncovered(authorizer.rulesOf(user, metadata.namespace!).rules, PROJECT_RULES);
+      if (missing.length === 0) return [];
+      const reason = `a release uses permissions that user "${user.name}" does not hold; grant the role "edit", or:`;
+      throw forbidden(resource, metadata.name, [reason, ...describeRules(missing)].join("\n"));
+    },
+  };
+}
+
+/** Components trust the status of a Project, so no permission within its namespace suffices to write it. */
+export function projectStatus(authorizer: Authorizer): AdmissionPlugin {
+  return {
+    name: "ProjectStatus",
+    appliesTo: ({ resource, subresource }) => isProject(resource) && subresource === "status",
+    validate({ object, resource, subresource, user }) {
+      const everywhere = { verb: "update", group: resource.group, resource: resource.resource, subresource };
+      if (authorizer.authorize(user, everywhere).allowed) return [];
+      throw forbidden(resource, object.metadata.name, "only the project controller writes the status");
+    },
+  };
+}
+
+/** Adds {@link SERVES_GATE} to new pods of the services that a release verifies. In a template it would restart pods. */
+export const servesGate: AdmissionPlugin = {
+  name: "ServesGate",
+  appliesTo: isCreateOf("pods"),
+  mutate({ cluster, object }) {
+    const pod = object as Pod;
+    const { namespace = "", labels } = pod.metadata;
+    const owner = controllerOf(pod);
+    if (owner === undefined || owner.kind === "Job") return pod;
+    const project = cluster.peek(PROJECTS as Resource, namespace, namespace) as Project | undefined;
+    if (project?.spec.suspend || !project?.status?.gatedServices?.includes(labels?.[NAME_LABEL] ?? "")) return pod;
+    const others = (pod.spec.readinessGates ?? []).filter(({ conditionType }) => conditionType !== SERVES_GATE);
+    return { ...pod, spec: { ...pod.spec, readinessGates: [...others, { conditionType: SERVES_GATE }] } };
+  },
+};

@@ -1,0 +1,11 @@
+import { MEMBER_KINDS, PROJECTS, type PolicyRule } from "@trireme/api";
+import { ruleFor } from "./rbac/rules.ts";
+
+/** All permissions of a project's user, in its namespace. The author of a release must hold them too. */
+export const PROJECT_RULES: readonly PolicyRule[] = [
+  ...MEMBER_KINDS.map(({ group, resource }) => ruleFor("create delete get list patch update", group, resource)),
+  ruleFor("delete get list", "", "pods"),
+  ruleFor("get", "", "pods/log", "pods/proxy"),
+  ruleFor("get list", "apps", "controllerrevisions", "replicasets"),
+  ruleFor("get", PROJECTS.group, PROJECTS.resource),
+];
