@@ -5,7 +5,12 @@ import type { KubeObject } from "./schema/resource.ts";
 /** Returns the spec of a pod, or that of a workload's pods. */
 export function podSpecOf(object: KubeObject): PodSpec | undefined {
   if (object.kind === "Pod") return (object as Pod).spec;
-  return (((object as CronJob).spec?.jobTemplate ?? object) as Partial<Deployment>).spec?.template?.spec;
+  return podTemplateOf(object)?.spec;
+}
+
+/** Returns the pod template of a workload of any kind. */
+export function podTemplateOf(object: KubeObject): Deployment["spec"]["template"] | undefined {
+  return (((object as CronJob).spec?.jobTemplate ?? object) as Partial<Deployment>).spec?.template;
 }
 
 export function claimsOf(spec: PodSpec | undefined): string[] {
