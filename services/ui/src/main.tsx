@@ -7,8 +7,8 @@ import { queries } from "./api/access.ts";
 import { token } from "./api/session.ts";
 import { connect } from "./api/watches.ts";
 import { deferred } from "./components/deferred.tsx";
-import { ApplicationPage } from "./pages/application/application.tsx";
-import { ApplicationsPage } from "./pages/applications.tsx";
+import { ProjectPage } from "./pages/project/project.tsx";
+import { ProjectsPage } from "./pages/projects.tsx";
 import { ClusterPage } from "./pages/cluster/cluster.tsx";
 import { Crash, Layout, NotFound } from "./pages/layout.tsx";
 import { LoginPage } from "./pages/login.tsx";
@@ -21,8 +21,8 @@ import { TimelinePage } from "./pages/timeline.tsx";
 /** Each page receives the parameters of its path as properties. */
 const PAGES: Record<string, (params: never) => ReactNode> = {
   "/": OverviewPage,
-  "/apps": ApplicationsPage,
-  "/apps/$namespace/$name/{-$tab}": ApplicationPage,
+  "/projects": ProjectsPage,
+  "/projects/$namespace/$name/{-$tab}": ProjectPage,
   "/deploy": deferred(async () => (await import("./pages/deploy/deploy.tsx")).DeployPage),
   "/map/{-$tab}": MapPage,
   "/timeline": TimelinePage,

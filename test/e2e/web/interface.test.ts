@@ -125,7 +125,7 @@ it("loads its first page in less than 400 kB", async () => {
   await fresh.close();
 });
 
-it("leads from a failing application to the log of its removed pod, to the change, and to its undo", async () => {
+it("leads from a failing project to the log of its removed pod, to the change, and to its undo", async () => {
   const health = page.getByRole("status", { name: "Health" });
   await shows("healthy", health);
   const removed = await breakCheckout();
@@ -192,7 +192,7 @@ it("restores a deleted Deployment, and scales it", async () => {
   await activate(button("Restore…"));
   await activate(button("Restore"));
   await shows("Deployment pages is restored.");
-  await goTo("wiki application");
+  await goTo("wiki project");
   await activate(button("Scale pages"));
   await tabTo(page.getByLabel("Replicas"));
   await page.keyboard.type("3\n");
@@ -253,11 +253,11 @@ it("shows a user of one project that project, no errors, and why buttons are dis
     expect(await user.page.locator("main").innerText(), path).not.toMatch(/\bwiki\b|hello|forbidden/i);
     expect(await user.page.getByRole("alert").count(), path).toBe(0);
   }
-  await user.open(PAGES["application-logs"]!);
+  await user.open(PAGES["project-logs"]!);
   await shows("GET /products", user.page);
   await user.open("/timeline");
   await shows("changed Deployment checkout", user.page);
-  await user.open(PAGES.application!);
+  await user.open(PAGES.project!);
   await user.page
     .getByRole("button", { name: "Restart storefront" })
     .and(user.page.locator("[aria-disabled=true]"))

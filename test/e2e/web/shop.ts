@@ -1,4 +1,4 @@
-/** The applications that the tests and the screenshots of the web interface show. */
+/** The projects that the tests and the screenshots of the web interface show. */
 import { BUSYBOX_IMAGE, NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
 import { applyText, freshNamespace, kubectl, livePods } from "../cluster.ts";
 import { eventually, expectThat } from "../process.ts";
@@ -93,12 +93,12 @@ export async function breakCheckout(): Promise<string> {
 /** The address of each page, by a name for its screenshot. */
 export const PAGES: Readonly<Record<string, string>> = {
   overview: "/",
-  applications: "/apps",
-  application: `/apps/${SHOP}/${SHOP}`,
+  projects: "/projects",
+  project: `/projects/${SHOP}/${SHOP}`,
   ...Object.fromEntries(
     ["logs", "usage", "rollout", "timeline", "yaml", "terminal"].map((tab) => [
-      `application-${tab}`,
-      `/apps/${SHOP}/${SHOP}/${tab}`,
+      `project-${tab}`,
+      `/projects/${SHOP}/${SHOP}/${tab}`,
     ]),
   ),
   deploy: "/deploy",

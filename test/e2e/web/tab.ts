@@ -5,7 +5,7 @@ export interface Tab {
   readonly page: Page;
   /** Errors of scripts, violations of the content security policy, failed requests, and requests to other sites. */
   readonly failures: string[];
-  /** Loads a page, such as `/apps`, and waits until it has its data. */
+  /** Loads a page, such as `/projects`, and waits until it has its data. */
   open(path: string): Promise<void>;
 }
 

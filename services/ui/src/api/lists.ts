@@ -1,6 +1,6 @@
 import type { KubeObject } from "@trireme/api";
 import { useMemo, useSyncExternalStore } from "react";
-import { type Application, WORKLOAD_KINDS, applicationsOf } from "../model/applications.ts";
+import { type ProjectView, WORKLOAD_KINDS, projectsOf } from "../model/projects.ts";
 import { INGRESSES, type Kind, SERVICES } from "../model/kinds.ts";
 import type { Traffic } from "../model/traffic.ts";
 import { can, useScope } from "./access.ts";
@@ -67,11 +67,11 @@ export function useList<T extends KubeObject>(kind: Kind<T>, options: Omit<Selec
 /** Statuses depend on how long pods have not been ready. */
 const STATUS_STEP_MS = 10_000;
 
-export function useApplications(): Listed<Application> {
+export function useProjects(): Listed<ProjectView> {
   const listed = useLists(WORKLOAD_KINDS.map((kind) => ({ kind })));
   const now = useNow(STATUS_STEP_MS);
   return useMemo(
-    () => ({ ...listed, items: listed.state === "ready" ? applicationsOf(listed.items, now) : [] }),
+    () => ({ ...listed, items: listed.state === "ready" ? projectsOf(listed.items, now) : [] }),
     [listed, now],
   );
 }

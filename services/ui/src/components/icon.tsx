@@ -1,7 +1,7 @@
 /** Outlines on a grid of 16 by 16. */
 const PATHS = {
   overview: "M1.5 8h3l2-5 3 10 2-5h3",
-  applications: "M8 1.8 14 5v6l-6 3.2L2 11V5zM2 5l6 3.2L14 5M8 8.2v6",
+  projects: "M8 1.8 14 5v6l-6 3.2L2 11V5zM2 5l6 3.2L14 5M8 8.2v6",
   map: "M2 2h5v5H2zM9 2h5v5H9zM2 9h5v5H2zM9 9h5v5H9z",
   timeline: "M2.2 6.5A6 6 0 1 1 2.5 10.4M2 3v3.5h3.5M8 5v3.3l2 1.2",
   cluster: "M2 2.5h12v4.5H2zM2 9h12v4.5H2zM4.5 4.75h.01M4.5 11.25h.01",

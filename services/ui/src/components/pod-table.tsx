@@ -1,7 +1,7 @@
 import { Link } from "@tanstack/react-router";
 import { summarizePod } from "@trireme/api";
 import { type Amounts, MEASURES, amountsOfPod } from "../model/amounts.ts";
-import type { PodView } from "../model/applications.ts";
+import type { PodView } from "../model/projects.ts";
 import { PODS } from "../model/kinds.ts";
 import { objectLink } from "../model/links.ts";
 import { urgencyOf } from "../model/status.ts";

@@ -4,10 +4,10 @@ import type { Diagnosis, Fix } from "@trireme/diagnosis";
 import { type Change, type PostMortem, needsRollback, suspectsOf } from "@trireme/history";
 import type { ReactNode } from "react";
 import { useDiagnosis, useHistory, usePostMortems } from "../api/records.ts";
-import { type Application, type Workload, podQueryOf } from "../model/applications.ts";
+import { type ProjectView, type Workload, podQueryOf } from "../model/projects.ts";
 import { formatBytes, printable } from "../model/format.ts";
 import type { Kind } from "../model/kinds.ts";
-import { applicationLink, command as commandLine } from "../model/links.ts";
+import { projectLink, command as commandLine } from "../model/links.ts";
 import { type Status, isProblem } from "../model/status.ts";
 import { ChangeLine, ChangeLink } from "./change.tsx";
 import { Icon } from "./icon.tsx";
@@ -95,8 +95,8 @@ export function Problem({ title, kind, object, status, suspect, children }: Prob
 }
 
 /** Adds the latest post-mortem of a workload, and the changes that may have caused its failure. */
-export function WorkloadProblem({ application, workload }: { application: Application; workload: Workload }) {
-  const { namespace, name } = application;
+export function WorkloadProblem({ project, workload }: { project: ProjectView; workload: Workload }) {
+  const { namespace, name } = project;
   const { kind, object, status, pods } = workload;
   const ended = usePostMortems({ namespace, ...podQueryOf([workload]), last: PERIODS["1h"] }).data?.items;
   // A failure of an earlier revision does not explain this one.
@@ -115,7 +115,7 @@ export function WorkloadProblem({ application, workload }: { application: Applic
         .slice(0, 1);
   const title = (
     <>
-      <Link to={applicationLink(application)}>{name}</Link>
+      <Link to={projectLink(project)}>{name}</Link>
       {object.metadata.name !== name && ` / ${object.metadata.name}`}
     </>
   );
@@ -127,7 +127,7 @@ export function WorkloadProblem({ application, workload }: { application: Applic
           <dd>
             <p>
               <Age of={latest.finishedAt} ago />, {describeEnd(latest)}.{" "}
-              <Link to={applicationLink(application, "logs")} search={{ pod: latest.pod }}>
+              <Link to={projectLink(project, "logs")} search={{ pod: latest.pod }}>
                 Read the log of {latest.pod}
               </Link>
             </p>

@@ -1,4 +1,4 @@
-import type { PodView } from "../model/applications.ts";
+import type { PodView } from "../model/projects.ts";
 import { type Status, type Tone, urgencyOf } from "../model/status.ts";
 
 /** Each tone has a shape of its own, so that colour is never the only difference. */

@@ -1,7 +1,7 @@
 import { type Deployment, type KubeObject, restartPatch } from "@trireme/api";
 import { useState } from "react";
 import { patch } from "../api/http.ts";
-import { hasRollouts } from "../model/applications.ts";
+import { hasRollouts } from "../model/projects.ts";
 import { counted } from "../model/format.ts";
 import { type Kind, pathOf } from "../model/kinds.ts";
 import { command } from "../model/links.ts";

@@ -10,7 +10,14 @@ import {
   resourceForKind,
   rolloutState,
 } from "@trireme/api";
-import { type Application, type Conversion, type Revision, isSameVersion, isVolume, orphansOf } from "@trireme/compose";
+import {
+  type ProjectVersion,
+  type Conversion,
+  type Revision,
+  isSameVersion,
+  isVolume,
+  orphansOf,
+} from "@trireme/compose";
 import { IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT, isStopped } from "@trireme/extensions";
 import { desiredOf } from "./editing.ts";
 import { listed } from "./format.ts";
@@ -41,7 +48,7 @@ export interface Deployed {
 
 export interface Plan {
   readonly conversion: Conversion;
-  readonly application: Application;
+  readonly application: ProjectVersion;
   readonly deployed: Deployed;
   /** Deletions come first. */
   readonly writes: readonly Write[];

@@ -1,6 +1,6 @@
 import type { Node } from "@trireme/api";
 import type { ServerStatus } from "@trireme/extensions";
-import type { Application } from "./applications.ts";
+import type { ProjectView } from "./projects.ts";
 import { counted, listed } from "./format.ts";
 import { type Status, isProblem, nodeStatus } from "./status.ts";
 
@@ -20,18 +20,17 @@ export function quorumOf(servers: readonly ServerStatus[]): Status {
 }
 
 export interface HealthFacts {
-  readonly applications: readonly Application[];
+  readonly projects: readonly ProjectView[];
   /** Empty if the user may not read them. */
   readonly nodes: readonly Node[];
   readonly servers: readonly ServerStatus[];
 }
 
 /** Returns one sentence on the health of all that the user can see. */
-export function healthOf({ applications, nodes, servers }: HealthFacts): Status {
+export function healthOf({ projects, nodes, servers }: HealthFacts): Status {
   const named = (names: readonly string[], state: string): string[] =>
     names.length === 0 ? [] : [`${listed([...new Set(names)])} ${new Set(names).size === 1 ? "is" : "are"} ${state}`];
-  const withTone = (tone: string): string[] =>
-    applications.flatMap((one) => (one.status.tone === tone ? one.name : []));
+  const withTone = (tone: string): string[] => projects.flatMap((one) => (one.status.tone === tone ? one.name : []));
   const down = [
     ...servers.flatMap(({ name, raft }) => (raft === undefined ? name : [])),
     ...nodes.flatMap((node) => (nodeStatus(node).tone === "failed" ? node.metadata.name : [])),
@@ -48,8 +47,8 @@ export function healthOf({ applications, nodes, servers }: HealthFacts): Status 
     return { tone: isFailed ? "failed" : "warning", label: `${problems.join(", and ")}.` };
   }
   if (withTone("busy").length > 0) return { tone: "busy", label: `${named(withTone("busy"), "in progress")[0]}.` };
-  const running = applications.filter(({ status }) => !isProblem(status) && status.tone !== "idle");
-  if (running.length === 0) return { tone: "ok", label: "Ready, and no application is running." };
-  const subject = running.length === 1 ? `${running[0]!.name} is` : `All ${running.length} applications are`;
+  const running = projects.filter(({ status }) => !isProblem(status) && status.tone !== "idle");
+  if (running.length === 0) return { tone: "ok", label: "Ready, and no project is running." };
+  const subject = running.length === 1 ? `${running[0]!.name} is` : `All ${running.length} projects are`;
   return { tone: "ok", label: `${subject} healthy.` };
 }

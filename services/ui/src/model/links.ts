@@ -4,8 +4,8 @@ import type { Addressable } from "./kinds.ts";
 /** Stands for the namespace of a cluster-scoped object in a link. */
 export const NO_NAMESPACE = "-";
 
-export function applicationLink({ namespace, name }: { namespace: string; name: string }, tab?: string): string {
-  return `/apps/${namespace}/${encodeURIComponent(name)}${tab === undefined ? "" : `/${tab}`}`;
+export function projectLink({ namespace, name }: { namespace: string; name: string }, tab?: string): string {
+  return `/projects/${namespace}/${encodeURIComponent(name)}${tab === undefined ? "" : `/${tab}`}`;
 }
 
 export function listLink(kind: Addressable): string {

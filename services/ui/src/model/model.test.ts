@@ -2,7 +2,7 @@ import type { KubeObject, Node, Pod } from "@trireme/api";
 import type { ServerStatus } from "@trireme/extensions";
 import type { LogLine } from "@trireme/history";
 import { describe, expect, it } from "vitest";
-import { applicationsOf, podQueryOf } from "./applications.ts";
+import { projectsOf, podQueryOf } from "./projects.ts";
 import { previewDrain } from "./drain.ts";
 import { desiredOf, masked, mergePatch } from "./editing.ts";
 import { transitionsOf } from "./elections.ts";
@@ -46,11 +46,11 @@ function servers(...roles: (string | undefined)[]): ServerStatus[] {
   );
 }
 
-describe("applications", () => {
+describe("projects", () => {
   const partOf = { "app.kubernetes.io/part-of": "shop" };
 
   it("groups workloads by label, with their pods, and puts failures first", () => {
-    const applications = applicationsOf(
+    const projects = projectsOf(
       [
         ...[deployment("admin", 1, 1), deployment("web", 1, 1, partOf), deployment("api", 1, 0, partOf)],
         ...[pod("web-abc-1", "ReplicaSet/web-abc", READY), pod("api-abc-1", "ReplicaSet/api-abc", CRASHING)],
@@ -58,19 +58,19 @@ describe("applications", () => {
       ],
       NOW,
     );
-    expect(applications.map(({ name, status }) => `${name} ${status.label}`)).toEqual([
+    expect(projects.map(({ name, status }) => `${name} ${status.label}`)).toEqual([
       "shop Failing",
       "admin Healthy",
       "debug Running",
     ]);
-    expect(applications[0]!.workloads.map(({ pods }) => pods.length)).toEqual([1, 1]);
-    expect(podQueryOf(applications[0]!.workloads)).toEqual({ labelSelector: ["app=api", "app=web"] });
-    expect(healthOf({ applications, nodes: [], servers: [] })).toEqual({ tone: "failed", label: "shop is failing." });
+    expect(projects[0]!.workloads.map(({ pods }) => pods.length)).toEqual([1, 1]);
+    expect(podQueryOf(projects[0]!.workloads)).toEqual({ labelSelector: ["app=api", "app=web"] });
+    expect(healthOf({ projects, nodes: [], servers: [] })).toEqual({ tone: "failed", label: "shop is failing." });
   });
 
   it("reports a pod that does not become ready only after two minutes", () => {
     const objects = [deployment("web", 2, 1), pod("web-abc-1", "ReplicaSet/web-abc", { phase: "Pending" })];
-    expect([NOW, NOW + 100_000].map((now) => applicationsOf(objects, now)[0]!.status.label)).toEqual([
+    expect([NOW, NOW + 100_000].map((now) => projectsOf(objects, now)[0]!.status.label)).toEqual([
       "Updating",
       "Degraded",
     ]);
@@ -78,7 +78,7 @@ describe("applications", () => {
 
   it("groups the pods of an unknown controller by its name", () => {
     const pods = ["db-1", "db-2"].map((name) => pod(name, "Cluster/db", READY));
-    expect(applicationsOf(pods, NOW).map(({ name, workloads }) => [name, workloads.length])).toEqual([["db", 2]]);
+    expect(projectsOf(pods, NOW).map(({ name, workloads }) => [name, workloads.length])).toEqual([["db", 2]]);
   });
 });
 

@@ -1,6 +1,6 @@
 import { type Ingress, type Service, labelSelectorMatches } from "@trireme/api";
 import { urlsOf } from "@trireme/extensions";
-import type { Workload } from "./applications.ts";
+import type { Workload } from "./projects.ts";
 
 export function selects({ metadata, spec }: Service, { object, template }: Workload): boolean {
   const matchLabels = spec.selector ?? {};

@@ -20,7 +20,7 @@ const Palette = deferred(async () => (await import("./palette.tsx")).Palette, nu
 
 const SECTIONS = [
   { to: "/", label: "Overview", icon: "overview" },
-  { to: "/apps", label: "Applications", icon: "applications" },
+  { to: "/projects", label: "Projects", icon: "projects" },
   { to: "/map", label: "Map", icon: "map" },
   { to: "/timeline", label: "Timeline", icon: "timeline" },
   { to: "/cluster", label: "Cluster", icon: "cluster" },

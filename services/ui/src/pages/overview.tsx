@@ -1,17 +1,17 @@
 import { Link } from "@tanstack/react-router";
 import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
 import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, stateNotice } from "@trireme/extensions";
-import { useApplications, useList } from "../api/lists.ts";
+import { useProjects, useList } from "../api/lists.ts";
 import { useCluster, useHistory, useUsage } from "../api/records.ts";
 import { useNow } from "../api/store.ts";
-import { ApplicationTable, NoApplications } from "../components/application-table.tsx";
+import { ProjectTable, NoProjects } from "../components/project-table.tsx";
 import { Capacity } from "../components/capacity.tsx";
 import { ChangeLine } from "../components/change.tsx";
 import { Card, Command, Empty, Loading, Notice, Page, Problems } from "../components/page.tsx";
 import { Problem, WorkloadProblem } from "../components/problem.tsx";
 import { Shape } from "../components/status.tsx";
 import { allocatableOf, amountsOfPod, sum } from "../model/amounts.ts";
-import type { Application } from "../model/applications.ts";
+import type { ProjectView } from "../model/projects.ts";
 import { counted } from "../model/format.ts";
 import { healthOf, quorumOf } from "../model/health.ts";
 import { CONFIGMAPS, NODES, VOLUMES } from "../model/kinds.ts";
@@ -20,18 +20,16 @@ import { isProblem, nodeStatus } from "../model/status.ts";
 
 /** Each problem makes requests of its own. */
 const MAX_PROBLEMS = 4;
-const MAX_APPLICATIONS = 10;
+const MAX_PROJECTS = 10;
 const MAX_CHANGES = 6;
 
 export function OverviewPage() {
-  const { items: applications, state, error } = useApplications();
+  const { items: projects, state, error } = useProjects();
   const nodes = useList(NODES).items;
   const servers = useCluster(3000).data?.servers ?? [];
   const isLoading = state === "loading";
-  const health = healthOf({ applications, nodes, servers });
-  const workloads = applications.flatMap((application) =>
-    application.workloads.map((workload) => ({ application, workload })),
-  );
+  const health = healthOf({ projects, nodes, servers });
+  const workloads = projects.flatMap((project) => project.workloads.map((workload) => ({ project, workload })));
   const problems = [
     ...nodes
       .filter((node) => isProblem(nodeStatus(node)))
@@ -73,26 +71,28 @@ export function OverviewPage() {
           {problems.length > 0 && (
             <Card
               title="Problems"
-              aside={problems.length > MAX_PROBLEMS && <Link to="/apps">{problems.length - MAX_PROBLEMS} more</Link>}
+              aside={
+                problems.length > MAX_PROBLEMS && <Link to="/projects">{problems.length - MAX_PROBLEMS} more</Link>
+              }
             >
               {problems.slice(0, MAX_PROBLEMS)}
             </Card>
           )}
           <Card
-            title="Applications"
-            aside={applications.length > MAX_APPLICATIONS && <Link to="/apps">All {applications.length}</Link>}
+            title="Projects"
+            aside={projects.length > MAX_PROJECTS && <Link to="/projects">All {projects.length}</Link>}
           >
             {isLoading ? (
               <Loading />
-            ) : applications.length === 0 ? (
-              <NoApplications />
+            ) : projects.length === 0 ? (
+              <NoProjects />
             ) : (
-              <ApplicationTable applications={applications.slice(0, MAX_APPLICATIONS)} />
+              <ProjectTable projects={projects.slice(0, MAX_PROJECTS)} />
             )}
           </Card>
         </div>
         <div className="stack">
-          {nodes.length > 0 && <ClusterCapacity nodes={nodes.filter(isNodeReady)} applications={applications} />}
+          {nodes.length > 0 && <ClusterCapacity nodes={nodes.filter(isNodeReady)} projects={projects} />}
           <RecentChanges />
         </div>
       </div>
@@ -114,10 +114,10 @@ function MissingBackups() {
   );
 }
 
-function ClusterCapacity({ nodes, applications }: { nodes: readonly Node[]; applications: readonly Application[] }) {
+function ClusterCapacity({ nodes, projects }: { nodes: readonly Node[]; projects: readonly ProjectView[] }) {
   const usage = useUsage(NODES);
   const names = new Set(nodes.map(({ metadata }) => metadata.name));
-  const pods = applications
+  const pods = projects
     .flatMap(({ workloads }) => workloads)
     .flatMap((one) => one.pods)
     .filter(({ pod }) => names.has(pod.spec.nodeName ?? ""));

@@ -4,11 +4,11 @@ import { useNavigate } from "@tanstack/react-router";
 import { qualifiedResource } from "@trireme/history";
 import { useState } from "react";
 import { useKinds } from "../api/discovery.ts";
-import { useApplications, useList } from "../api/lists.ts";
+import { useProjects, useList } from "../api/lists.ts";
 import { Shape } from "../components/status.tsx";
 import { filtered } from "../components/table.tsx";
 import { CONFIGMAPS, NODES, PODS, SERVICES } from "../model/kinds.ts";
-import { applicationLink, listLink, objectLink } from "../model/links.ts";
+import { projectLink, listLink, objectLink } from "../model/links.ts";
 import { type Status, nodeStatus } from "../model/status.ts";
 
 interface Target {
@@ -21,22 +21,22 @@ interface Target {
 const MAX_SHOWN = 30;
 
 function useTargets(): Target[] {
-  const applications = useApplications().items;
+  const projects = useProjects().items;
   const others = [
     { kind: SERVICES, items: useList(SERVICES).items },
     { kind: CONFIGMAPS, items: useList(CONFIGMAPS, { table: true }).items },
   ];
   return [
     { to: "/deploy", label: "Deploy a compose file", detail: "Action" },
-    ...applications.map((one) => ({
-      to: applicationLink(one),
+    ...projects.map((one) => ({
+      to: projectLink(one),
       label: one.name,
-      detail: `Application in ${one.namespace}`,
+      detail: `Project in ${one.namespace}`,
       status: one.status,
     })),
     ...["Logs", "Terminal", "Rollout"].flatMap((tab) =>
-      applications.map((one) => ({
-        to: applicationLink(one, tab.toLowerCase()),
+      projects.map((one) => ({
+        to: projectLink(one, tab.toLowerCase()),
         label: `${tab} of ${one.name}`,
         detail: one.namespace,
       })),
@@ -59,7 +59,7 @@ function useTargets(): Target[] {
         detail: `${kind.kind} in ${metadata.namespace}`,
       })),
     ),
-    ...applications
+    ...projects
       .flatMap(({ workloads }) => workloads.flatMap(({ pods }) => pods))
       .map(({ pod: { metadata }, status }) => ({
         to: objectLink(PODS, metadata),
@@ -104,7 +104,7 @@ export function Palette({
             onValueChange={setText}
             itemToStringValue={({ label }) => label}
           >
-            <Autocomplete.Input aria-label="Go to" placeholder="An application, pod, node, kind or status…" />
+            <Autocomplete.Input aria-label="Go to" placeholder="A project, pod, node, kind or status…" />
             <Autocomplete.Empty>
               <p className="empty">Nothing has this name.</p>
             </Autocomplete.Empty>

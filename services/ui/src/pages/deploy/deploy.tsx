@@ -9,7 +9,7 @@ import { Notice, Page, Problems } from "../../components/page.tsx";
 import { type Plan, obstaclesOf } from "../../model/deploy-plan.ts";
 import { printable } from "../../model/format.ts";
 import { DEPLOYMENTS } from "../../model/kinds.ts";
-import { applicationLink } from "../../model/links.ts";
+import { projectLink } from "../../model/links.ts";
 import { type Pasted, applyCommand, declaredName, describeComposeError } from "../../model/pasted-project.ts";
 import { planProject } from "./plan.ts";
 import { Review } from "./review.tsx";
@@ -47,7 +47,7 @@ export function DeployPage() {
     </span>
   );
   return (
-    <Page title="Deploy" parent={{ to: "/apps", label: "Applications" }} command={applyCommand(pasted)}>
+    <Page title="Deploy" parent={{ to: "/projects", label: "Projects" }} command={applyCommand(pasted)}>
       <div className="stack deploy">
         <ProjectName value={project} onChange={setTyped} />
         <Editor label="Compose file" initial="" example={EXAMPLE} onChange={setFile} />
@@ -88,7 +88,7 @@ export function DeployPage() {
               onClick={() => {
                 const { name } = plan.application;
                 deploying.mutate(plan, {
-                  onSuccess: () => void navigate({ to: applicationLink({ namespace: name, name }) }),
+                  onSuccess: () => void navigate({ to: projectLink({ namespace: name, name }) }),
                 });
               }}
             >

@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { useApplications } from "../../api/lists.ts";
+import { useProjects } from "../../api/lists.ts";
 import { Loading, Page, Search, Tabs } from "../../components/page.tsx";
 import { Placement } from "./placement.tsx";
 import { Paths } from "./paths.tsx";
@@ -10,14 +10,14 @@ const TABS = [
 ];
 
 export function MapPage({ tab }: { tab?: string }) {
-  const { items: applications, state } = useApplications();
+  const { items: projects, state } = useProjects();
   const [filter, setFilter] = useState("");
   const View = tab === "traffic" ? Paths : Placement;
   return (
     <Page title="Map" command={tab === "traffic" ? "tri get ingress,services,pvc -A" : "tri get pods -A -o wide"}>
       <Tabs tabs={TABS} />
       <Search label="Filter by name or status" value={filter} onChange={setFilter} />
-      {state === "loading" ? <Loading /> : <View {...{ applications, filter }} />}
+      {state === "loading" ? <Loading /> : <View {...{ projects, filter }} />}
     </Page>
   );
 }

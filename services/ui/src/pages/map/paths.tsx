@@ -5,39 +5,39 @@ import { useList, useTraffic } from "../../api/lists.ts";
 import { Empty } from "../../components/page.tsx";
 import { PodCount, StatusLabel } from "../../components/status.tsx";
 import { filtered } from "../../components/table.tsx";
-import { type Application, type Workload, referencedNames } from "../../model/applications.ts";
+import { type ProjectView, type Workload, referencedNames } from "../../model/projects.ts";
 import { counted, listed } from "../../model/format.ts";
 import { CLAIMS, INGRESSES, type Kind, SERVICES } from "../../model/kinds.ts";
-import { applicationLink, objectLink } from "../../model/links.ts";
+import { projectLink, objectLink } from "../../model/links.ts";
 import { trafficTo } from "../../model/traffic.ts";
 
-const MAX_APPLICATIONS = 20;
+const MAX_PROJECTS = 20;
 const MAX_PER_STAGE = 4;
 
 /** For each workload, the Ingresses and Services that lead to it, and the volumes behind it. */
-export function Paths({ applications, filter }: { applications: readonly Application[]; filter: string }) {
-  const shown = filtered(applications, filter, ({ name, namespace, status }) => `${name} ${namespace} ${status.label}`);
-  if (shown.length === 0) return <Empty title={filter ? "Nothing matches the filter." : "No applications yet"} />;
+export function Paths({ projects, filter }: { projects: readonly ProjectView[]; filter: string }) {
+  const shown = filtered(projects, filter, ({ name, namespace, status }) => `${name} ${namespace} ${status.label}`);
+  if (shown.length === 0) return <Empty title={filter ? "Nothing matches the filter." : "No projects yet"} />;
   return (
     <>
-      {shown.slice(0, MAX_APPLICATIONS).map((application) => (
-        <section className="card" key={applicationLink(application)}>
+      {shown.slice(0, MAX_PROJECTS).map((project) => (
+        <section className="card" key={projectLink(project)}>
           <div className="card-head">
             <h2>
-              <Link to={applicationLink(application)}>{application.name}</Link>
+              <Link to={projectLink(project)}>{project.name}</Link>
             </h2>
-            <StatusLabel status={application.status} />
+            <StatusLabel status={project.status} />
           </div>
           <div className="paths">
-            {application.workloads.slice(0, MAX_APPLICATIONS).map((workload) => (
+            {project.workloads.slice(0, MAX_PROJECTS).map((workload) => (
               <Path key={workload.object.metadata.uid} workload={workload} />
             ))}
           </div>
         </section>
       ))}
-      {shown.length > MAX_APPLICATIONS && (
+      {shown.length > MAX_PROJECTS && (
         <p className="muted">
-          The first {MAX_APPLICATIONS} of {counted(shown.length, "application")}. Use the filter for the others.
+          The first {MAX_PROJECTS} of {counted(shown.length, "project")}. Use the filter for the others.
         </p>
       )}
     </>

@@ -9,7 +9,7 @@ import { Empty } from "../../components/page.tsx";
 import { Shape, StatusLabel } from "../../components/status.tsx";
 import { filtered } from "../../components/table.tsx";
 import { type Amounts, allocatableOf, amountsOfPod, sum } from "../../model/amounts.ts";
-import type { Application, PodView } from "../../model/applications.ts";
+import type { ProjectView, PodView } from "../../model/projects.ts";
 import { counted } from "../../model/format.ts";
 import { NODES, PODS } from "../../model/kinds.ts";
 import { objectLink } from "../../model/links.ts";
@@ -21,17 +21,17 @@ const NODES_PER_PAGE = 12;
 
 interface Placed extends PodView {
   readonly workload: string;
-  readonly application: string;
+  readonly project: string;
 }
 
-export function Placement({ applications, filter }: { applications: readonly Application[]; filter: string }) {
+export function Placement({ projects, filter }: { projects: readonly ProjectView[]; filter: string }) {
   const nodes = new Map(useList(NODES).items.map((node) => [node.metadata.name, node]));
   const usage = useUsage(NODES);
   const [count, setCount] = useState(NODES_PER_PAGE);
-  const placed = applications
+  const placed = projects
     .flatMap(({ name, workloads }) =>
       workloads.flatMap(({ object, pods }) =>
-        pods.map((one): Placed => ({ ...one, workload: object.metadata.name, application: name })),
+        pods.map((one): Placed => ({ ...one, workload: object.metadata.name, project: name })),
       ),
     )
     .filter(({ status }) => status.tone !== "idle");
@@ -41,8 +41,8 @@ export function Placement({ applications, filter }: { applications: readonly App
     filtered(
       placed,
       filter,
-      ({ pod, application, status }) =>
-        `${pod.metadata.namespace} ${application} ${pod.metadata.name} ${pod.spec.nodeName} ${status.label}`,
+      ({ pod, project, status }) =>
+        `${pod.metadata.namespace} ${project} ${pod.metadata.name} ${pod.spec.nodeName} ${status.label}`,
     ),
   );
   // A user of a project sees only the names of the nodes that run its pods.
@@ -86,9 +86,7 @@ function NodeCard({ name, node, used, all, shown }: NodeProps) {
   const tiles = shown
     .toSorted((a, b) => urgencyOf(b.status) - urgencyOf(a.status))
     .slice(0, MAX_TILES)
-    .toSorted(
-      (a, b) => a.application.localeCompare(b.application) || a.pod.metadata.name.localeCompare(b.pod.metadata.name),
-    );
+    .toSorted((a, b) => a.project.localeCompare(b.project) || a.pod.metadata.name.localeCompare(b.pod.metadata.name));
   return (
     <section className={`card node${name === "" ? " unplaced" : ""}`}>
       <div className="card-head">
@@ -99,24 +97,22 @@ function NodeCard({ name, node, used, all, shown }: NodeProps) {
         <Capacity used={used} requested={sum(all.map(({ pod }) => amountsOfPod(pod)))} total={allocatableOf(node)} />
       )}
       <dl className="tiles">
-        {[...Map.groupBy(tiles, ({ pod, application }) => `${pod.metadata.namespace}/${application}`)].map(
-          ([key, pods]) => (
-            <div key={key}>
-              <dt>{pods[0]!.application}</dt>
-              <dd>
-                {pods.map(({ pod: { metadata }, workload, status }) => (
-                  <Tile
-                    key={metadata.uid}
-                    to={objectLink(PODS, metadata)}
-                    text={workload}
-                    label={`${metadata.name}: ${status.label}`}
-                    tone={status.tone}
-                  />
-                ))}
-              </dd>
-            </div>
-          ),
-        )}
+        {[...Map.groupBy(tiles, ({ pod, project }) => `${pod.metadata.namespace}/${project}`)].map(([key, pods]) => (
+          <div key={key}>
+            <dt>{pods[0]!.project}</dt>
+            <dd>
+              {pods.map(({ pod: { metadata }, workload, status }) => (
+                <Tile
+                  key={metadata.uid}
+                  to={objectLink(PODS, metadata)}
+                  text={workload}
+                  label={`${metadata.name}: ${status.label}`}
+                  tone={status.tone}
+                />
+              ))}
+            </dd>
+          </div>
+        ))}
       </dl>
       <div className="card-foot">
         <span className="muted">

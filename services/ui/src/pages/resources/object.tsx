@@ -4,7 +4,7 @@ import { qualifiedResource } from "@trireme/history";
 import type { ReactNode } from "react";
 import { describeDenial } from "../../api/access.ts";
 import { request } from "../../api/http.ts";
-import { useApplications, useList } from "../../api/lists.ts";
+import { useProjects, useList } from "../../api/lists.ts";
 import { useNow } from "../../api/store.ts";
 import { Confirm, DialogButton } from "../../components/action.tsx";
 import { ObjectEditor } from "../../components/deferred.tsx";
@@ -17,7 +17,7 @@ import { WorkloadActions } from "../../components/workload-actions.tsx";
 import { type Kind, pathOf } from "../../model/kinds.ts";
 import {
   NO_NAMESPACE,
-  applicationLink,
+  projectLink,
   command,
   inNamespace,
   listLink,
@@ -102,7 +102,7 @@ function ObjectView({ kind, namespace, name, tab = "summary" }: Address & { kind
 
 function Origin({ namespace, object }: { namespace: string; object: KubeObject | undefined }) {
   const isIt = ({ metadata }: KubeObject): boolean => metadata.uid === object?.metadata.uid;
-  const application = useApplications().items.find(
+  const project = useProjects().items.find(
     (one) =>
       one.namespace === namespace &&
       one.workloads.some((workload) => isIt(workload.object) || workload.pods.some(({ pod }) => isIt(pod))),
@@ -110,9 +110,9 @@ function Origin({ namespace, object }: { namespace: string; object: KubeObject |
   return (
     <span>
       In the namespace {namespace}
-      {application && (
+      {project && (
         <>
-          , part of <Link to={applicationLink(application)}>{application.name}</Link>
+          , part of <Link to={projectLink(project)}>{project.name}</Link>
         </>
       )}
     </span>

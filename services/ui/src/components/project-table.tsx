@@ -1,8 +1,8 @@
 import { Link } from "@tanstack/react-router";
 import { useTraffic } from "../api/lists.ts";
-import type { Application } from "../model/applications.ts";
+import type { ProjectView } from "../model/projects.ts";
 import { counted } from "../model/format.ts";
-import { applicationLink } from "../model/links.ts";
+import { projectLink } from "../model/links.ts";
 import { urgencyOf } from "../model/status.ts";
 import { publishedUrls, trafficTo } from "../model/traffic.ts";
 import { Icon } from "./icon.tsx";
@@ -10,16 +10,16 @@ import { Command, Empty } from "./page.tsx";
 import { PodCount, StatusLabel } from "./status.tsx";
 import { type Column, Table } from "./table.tsx";
 
-const total = ({ workloads }: Application, key: "ready" | "wanted"): number =>
+const total = ({ workloads }: ProjectView, key: "ready" | "wanted"): number =>
   workloads.reduce((sum, one) => sum + one[key], 0);
 
-const COLUMNS: readonly Column<Application>[] = [
+const COLUMNS: readonly Column<ProjectView>[] = [
   {
-    name: "Application",
+    name: "Project",
     sortBy: ({ name }) => name,
     cell: (one) => (
       <>
-        <Link className="strong" to={applicationLink(one)}>
+        <Link className="strong" to={projectLink(one)}>
           {one.name}
         </Link>
         {one.namespace !== one.name && <span className="muted"> in {one.namespace}</span>}
@@ -48,33 +48,26 @@ const COLUMNS: readonly Column<Application>[] = [
   { name: "Address", className: "optional", cell: (one) => <Urls of={one} limit={1} /> },
 ];
 
-const SOURCE: Column<Application> = {
+const SOURCE: Column<ProjectView> = {
   name: "Made of",
   width: "14rem",
   className: "optional",
   cell: (one) => <span className="muted">{describeSource(one)}</span>,
 };
 
-export function describeSource({ source, workloads }: Application): string {
+export function describeSource({ source, workloads }: ProjectView): string {
   if (source === "compose") return `Compose project, ${counted(workloads.length, "service")}`;
   if (source === "helm") return `Helm release, ${counted(workloads.length, "workload")}`;
   return workloads.length === 1 ? workloads[0]!.kind.kind : counted(workloads.length, "workload");
 }
 
-export function ApplicationTable({ applications, wide }: { applications: readonly Application[]; wide?: boolean }) {
-  return (
-    <Table
-      label="Applications"
-      columns={wide ? [...COLUMNS, SOURCE] : COLUMNS}
-      rows={applications}
-      keyOf={applicationLink}
-    />
-  );
+export function ProjectTable({ projects, wide }: { projects: readonly ProjectView[]; wide?: boolean }) {
+  return <Table label="Projects" columns={wide ? [...COLUMNS, SOURCE] : COLUMNS} rows={projects} keyOf={projectLink} />;
 }
 
-export function NoApplications() {
+export function NoProjects() {
   return (
-    <Empty title="No applications yet">
+    <Empty title="No projects yet">
       <p>
         <Link to="/deploy">Paste a compose file</Link>, or run this in the folder of your project:
       </p>
@@ -83,7 +76,7 @@ export function NoApplications() {
   );
 }
 
-export function Urls({ of, limit }: { of: Application; limit: number }) {
+export function Urls({ of, limit }: { of: ProjectView; limit: number }) {
   const urls = publishedUrls(trafficTo(of.workloads, useTraffic()), location.hostname);
   return (
     <>

@@ -8,7 +8,7 @@ import { WorkloadProblem } from "../../components/problem.tsx";
 import { PodCount, StatusLabel } from "../../components/status.tsx";
 import { type Column, Table } from "../../components/table.tsx";
 import { WorkloadActions } from "../../components/workload-actions.tsx";
-import { type Application, type Workload, referencedNames } from "../../model/applications.ts";
+import { type ProjectView, type Workload, referencedNames } from "../../model/projects.ts";
 import { CLAIMS, CONFIGMAPS, INGRESSES, type Kind, PODS, SECRETS, SERVICES } from "../../model/kinds.ts";
 import { objectLink } from "../../model/links.ts";
 import { isProblem } from "../../model/status.ts";
@@ -42,8 +42,8 @@ const COLUMNS: readonly Column<Workload>[] = [
   { name: "Actions", width: "10.5rem", className: "number", cell: (workload) => <WorkloadActions {...workload} /> },
 ];
 
-export function Summary({ application }: { application: Application }) {
-  const { namespace, workloads } = application;
+export function Summary({ project }: { project: ProjectView }) {
+  const { namespace, workloads } = project;
   const usage = useUsage(PODS, namespace);
   const { services, ingresses } = trafficTo(workloads, useTraffic());
   const problems = workloads.filter(({ status }) => isProblem(status)).slice(0, MAX_PROBLEMS);
@@ -84,7 +84,7 @@ export function Summary({ application }: { application: Application }) {
       {problems.length > 0 && (
         <Card title="Problems">
           {problems.map((workload) => (
-            <WorkloadProblem key={workload.object.metadata.uid} {...{ application, workload }} />
+            <WorkloadProblem key={workload.object.metadata.uid} {...{ project, workload }} />
           ))}
         </Card>
       )}

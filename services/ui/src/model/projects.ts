@@ -33,8 +33,8 @@ export interface Workload {
   readonly wanted: number;
 }
 
-/** The workloads of a compose project, a helm release or one `part-of` label. Any other workload is an application. */
-export interface Application {
+/** The workloads of a compose project, a helm release or one `part-of` label. Any other workload is a project. */
+export interface ProjectView {
   readonly namespace: string;
   readonly name: string;
   readonly source: "compose" | "helm" | "manifest";
@@ -48,13 +48,13 @@ export const WORKLOAD_KINDS: readonly Kind[] = [DEPLOYMENTS, STATEFULSETS, DAEMO
 const HELM_RELEASE = "meta.helm.sh/release-name";
 const INSTANCE_LABEL = "app.kubernetes.io/instance";
 
-/** Returns the name of the application that an object is labelled with. */
-export function applicationNameOf({ labels, annotations }: KubeObject["metadata"]): string | undefined {
+/** Returns the name of the project that an object is labelled with. */
+export function projectNameOf({ labels, annotations }: KubeObject["metadata"]): string | undefined {
   return annotations?.[HELM_RELEASE] || labels?.[PART_OF_LABEL] || labels?.[INSTANCE_LABEL] || undefined;
 }
 
-/** Groups objects of {@link WORKLOAD_KINDS} into applications, the most urgent first. */
-export function applicationsOf(objects: readonly KubeObject[], now: number): Application[] {
+/** Groups objects of {@link WORKLOAD_KINDS} into projects, the most urgent first. */
+export function projectsOf(objects: readonly KubeObject[], now: number): ProjectView[] {
   const known = new Set(objects.map(keyOf));
   const owned = Map.groupBy(objects, (object) => {
     const owner = ownerKeyOf(object);
@@ -72,11 +72,11 @@ export function applicationsOf(objects: readonly KubeObject[], now: number): App
       return toWorkload(object, pods, jobs);
     });
   const nameOf = ({ object }: Workload): string =>
-    applicationNameOf(object.metadata) ??
+    projectNameOf(object.metadata) ??
     (object.kind === "Pod" ? ownerOf(object)?.name : undefined) ??
     object.metadata.name;
   return [...Map.groupBy(workloads, (one) => `${one.object.metadata.namespace}/${nameOf(one)}`).values()]
-    .map((group): Application => {
+    .map((group): ProjectView => {
       const { metadata } = group[0]!.object;
       const isCompose = group.some((one) =>
         one.object.metadata.managedFields?.some((it) => it.manager === COMPOSE_MANAGER),
@@ -93,7 +93,7 @@ export function applicationsOf(objects: readonly KubeObject[], now: number): App
 }
 
 /** Only problems change the order, so that rows do not move during a rollout. */
-const rankOf = ({ status }: Application): number => ["warning", "failed"].indexOf(status.tone);
+const rankOf = ({ status }: ProjectView): number => ["warning", "failed"].indexOf(status.tone);
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 const keyOf = ({ kind, metadata }: KubeObject): string => `${metadata.namespace}/${kind}/${metadata.name}`;
 

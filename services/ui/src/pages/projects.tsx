@@ -1,14 +1,14 @@
 import { Link } from "@tanstack/react-router";
 import { useState } from "react";
-import { useApplications } from "../api/lists.ts";
-import { ApplicationTable, NoApplications } from "../components/application-table.tsx";
+import { useProjects } from "../api/lists.ts";
+import { ProjectTable, NoProjects } from "../components/project-table.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Empty, Loading, Page, Problems, Search } from "../components/page.tsx";
 import { filtered } from "../components/table.tsx";
 import { counted } from "../model/format.ts";
 
-export function ApplicationsPage() {
-  const { items, state, error } = useApplications();
+export function ProjectsPage() {
+  const { items, state, error } = useProjects();
   const [filter, setFilter] = useState("");
   const shown = filtered(items, filter, ({ name, namespace, status, source, workloads }) =>
     [name, namespace, status.label, source, ...workloads.map(({ object }) => object.metadata.name)].join(" "),
@@ -20,11 +20,11 @@ export function ApplicationsPage() {
     </Link>
   );
   return (
-    <Page title="Applications" command="tri ps -A" actions={deploy}>
+    <Page title="Projects" command="tri ps -A" actions={deploy}>
       <div className="toolbar">
         <Search label="Filter by name or status" value={filter} onChange={setFilter} />
         <span className="muted" role="status">
-          {state === "ready" && counted(shown.length, "application")}
+          {state === "ready" && counted(shown.length, "project")}
         </span>
       </div>
       <Problems error={error} />
@@ -32,11 +32,11 @@ export function ApplicationsPage() {
         {state === "loading" ? (
           <Loading />
         ) : items.length === 0 ? (
-          <NoApplications />
+          <NoProjects />
         ) : shown.length === 0 ? (
-          <Empty title="No application matches the filter." />
+          <Empty title="No project matches the filter." />
         ) : (
-          <ApplicationTable wide applications={shown} />
+          <ProjectTable wide projects={shown} />
         )}
       </div>
     </Page>

@@ -14,7 +14,7 @@ import { Diff } from "../../components/deferred.tsx";
 import { Age, Card, Empty, Loading } from "../../components/page.tsx";
 import { PodCount, StatusLabel } from "../../components/status.tsx";
 import { type Column, Table } from "../../components/table.tsx";
-import type { Workload } from "../../model/applications.ts";
+import type { Workload } from "../../model/projects.ts";
 import { mergePatch } from "../../model/editing.ts";
 import { DEPLOYMENTS, REPLICASETS, REVISIONS, pathOf } from "../../model/kinds.ts";
 import { command } from "../../model/links.ts";

@@ -1,8 +1,8 @@
 import { Link, useSearch } from "@tanstack/react-router";
 import type { HistoryEntry } from "@trireme/history";
 import { type ReactNode, useState } from "react";
-import { useApplications } from "../../api/lists.ts";
-import { Urls, describeSource } from "../../components/application-table.tsx";
+import { useProjects } from "../../api/lists.ts";
+import { Urls, describeSource } from "../../components/project-table.tsx";
 import { ObjectEditor } from "../../components/deferred.tsx";
 import { Logs } from "../../components/logs.tsx";
 import { Card, Loading, Notice, Page, type Period, PeriodChoice, Select, Tabs } from "../../components/page.tsx";
@@ -12,43 +12,35 @@ import { Timeline } from "../../components/timeline.tsx";
 import { UsageCharts } from "../../components/usage.tsx";
 import { amountsOfPod } from "../../model/amounts.ts";
 import {
-  type Application,
+  type ProjectView,
   type Workload,
-  applicationNameOf,
+  projectNameOf,
   hasRollouts,
   podQueryOf,
   referencedNames,
-} from "../../model/applications.ts";
-import { applicationLink, command, triCommand } from "../../model/links.ts";
+} from "../../model/projects.ts";
+import { projectLink, command, triCommand } from "../../model/links.ts";
 import { Rollout } from "./rollout.tsx";
 import { Summary } from "./summary.tsx";
 
 const TABS = ["Summary", "Logs", "Usage", "Rollout", "Timeline", "YAML", "Terminal"];
-const PARENT = { to: "/apps", label: "Applications" };
+const PARENT = { to: "/projects", label: "Projects" };
 /** Each has requests and charts of its own. */
 const MAX_WORKLOADS = 8;
 
-export function ApplicationPage({
-  namespace,
-  name,
-  tab = "summary",
-}: {
-  namespace: string;
-  name: string;
-  tab?: string;
-}) {
-  const { items, state } = useApplications();
-  const application = items.find((one) => one.namespace === namespace && one.name === name);
+export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: string; name: string; tab?: string }) {
+  const { items, state } = useProjects();
+  const project = items.find((one) => one.namespace === namespace && one.name === name);
   const { pod }: { pod?: string } = useSearch({ strict: false });
   const [chosen, setChosen] = useState("");
-  if (application === undefined) {
+  if (project === undefined) {
     return (
       <Page title={name} parent={PARENT} command={command("tri", "history", "-n", namespace)}>
         {state === "loading" ? <Loading /> : <Missing {...{ namespace, name }} />}
       </Page>
     );
   }
-  const candidates = application.workloads.filter(({ kind }) => tab !== "rollout" || hasRollouts(kind));
+  const candidates = project.workloads.filter(({ kind }) => tab !== "rollout" || hasRollouts(kind));
   const isSingle = tab === "yaml" || tab === "terminal";
   const running = tab === "terminal" ? candidates.find(({ ready }) => ready > 0) : undefined;
   const selected =
@@ -63,19 +55,19 @@ export function ApplicationPage({
       options={isSingle ? options : [["", "All workloads"], ...options]}
     />
   );
-  const { verb, content } = viewOf(tab, { application, workloads, selected, choice, pod });
+  const { verb, content } = viewOf(tab, { project, workloads, selected, choice, pod });
   return (
     <Page
       title={name}
       parent={PARENT}
-      status={<StatusLabel status={application.status} pill />}
+      status={<StatusLabel status={project.status} pill />}
       command={triCommand(verb, namespace)}
-      subtitle={<Subtitle of={application} />}
+      subtitle={<Subtitle of={project} />}
     >
       <Tabs
         tabs={TABS.map((label, i) => ({
           label,
-          to: applicationLink(application, i === 0 ? undefined : label.toLowerCase()),
+          to: projectLink(project, i === 0 ? undefined : label.toLowerCase()),
         }))}
       />
       {content}
@@ -84,7 +76,7 @@ export function ApplicationPage({
 }
 
 interface View {
-  readonly application: Application;
+  readonly project: ProjectView;
   /** The selected workload, or all that the tab applies to. */
   readonly workloads: readonly Workload[];
   readonly selected: Workload | undefined;
@@ -96,8 +88,8 @@ interface View {
 
 /** Returns the content of a tab, and the arguments with which `tri` shows the same. */
 function viewOf(tab: string, view: View): { verb: readonly string[]; content: ReactNode } {
-  const { application, workloads, selected, choice, pod } = view;
-  const { namespace, name, source } = application;
+  const { project, workloads, selected, choice, pod } = view;
+  const { namespace, name, source } = project;
   const [first] = workloads;
   const targets = source === "compose" && !selected ? [name] : workloads.slice(0, MAX_WORKLOADS).map(referenceTo);
   switch (tab) {
@@ -116,10 +108,10 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
         content: <Rollout workloads={workloads.slice(0, MAX_WORKLOADS)} controls={choice} />,
       };
     case "timeline": {
-      const pods = { namespace, ...podQueryOf(application.workloads) };
+      const pods = { namespace, ...podQueryOf(project.workloads) };
       return {
         verb: ["history"],
-        content: <Timeline query={{ namespace }} pods={pods} includes={concerns(application)} />,
+        content: <Timeline query={{ namespace }} pods={pods} includes={concerns(project)} />,
       };
     }
     case "yaml":
@@ -133,13 +125,13 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
         content: <Shell namespace={namespace} pods={first!.pods.map((one) => one.pod)} controls={choice} />,
       };
     default:
-      return { verb: ["ps"], content: <Summary application={application} /> };
+      return { verb: ["ps"], content: <Summary project={project} /> };
   }
 }
 
 const referenceTo = ({ kind, object }: Workload): string => `${kind.kind.toLowerCase()}/${object.metadata.name}`;
 
-function Subtitle({ of }: { of: Application }) {
+function Subtitle({ of }: { of: ProjectView }) {
   return (
     <>
       <span>
@@ -155,26 +147,26 @@ function Missing({ namespace, name }: { namespace: string; name: string }) {
   return (
     <>
       <Notice tone="idle">
-        There is no application {name} in {namespace}. If it was deleted, open the deletion below to restore it.{" "}
-        <Link to="/apps">All applications</Link>
+        There is no project {name} in {namespace}. If it was deleted, open the deletion below to restore it.{" "}
+        <Link to="/projects">All projects</Link>
       </Notice>
       <Timeline query={{ namespace }} pods={undefined} />
     </>
   );
 }
 
-/** Returns whether an entry is about a workload of the application, an object that it refers to, or one named after it. */
-function concerns({ name, workloads }: Application): (entry: HistoryEntry) => boolean {
+/** Returns whether an entry is about a workload of the project, an object that it refers to, or one named after it. */
+function concerns({ name, workloads }: ProjectView): (entry: HistoryEntry) => boolean {
   const own = [name, ...workloads.map(({ object }) => object.metadata.name)];
   const names = new Set([...own, ...workloads.flatMap((one) => Object.values(referencedNames(one)).flat())]);
   return (entry) => {
-    const label = entry.type === "change" ? applicationNameOf({ name, labels: entry.labels }) : undefined;
+    const label = entry.type === "change" ? projectNameOf({ name, labels: entry.labels }) : undefined;
     if (label === name || names.has(entry.object.name)) return true;
     return label === undefined && own.some((prefix) => entry.object.name.startsWith(`${prefix}-`));
   };
 }
 
-function Usage({ application: { namespace }, workloads, choice }: View) {
+function Usage({ project: { namespace }, workloads, choice }: View) {
   const [period, setPeriod] = useState<Period>("1h");
   const marksOf = ({ object: { metadata }, template }: Workload) => {
     const pod = { metadata, spec: template.spec! };
