@@ -149,4 +149,4 @@ export { closest } from "./values/suggest.ts";
 export { formatMicroTime, formatTime, parseTime } from "./values/time.ts";
 export { parseWarnings } from "./values/warning-header.ts";
 export { YAML_OPTIONS, repeatedKeys } from "./values/yaml.ts";
-export { claimsOf, finishedCondition, isFailedJob, podSpecOf, podTemplateOf } from "./workloads.ts";
+export { claimsOf, finishedCondition, isFailedJob, podSpecOf, podTemplateOf, scheduleOf } from "./workloads.ts";

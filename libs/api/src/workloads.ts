@@ -25,3 +25,9 @@ export function finishedCondition(status: Job["status"]): JobCondition | undefin
 export function isFailedJob(object: KubeObject): boolean {
   return object.kind === "Job" && isConditionTrue((object as Job).status, "Failed");
 }
+
+/** Returns the schedule of a CronJob with its time zone, or undefined for other kinds. */
+export function scheduleOf(object: KubeObject): string | undefined {
+  const { schedule, timeZone } = (object as Partial<CronJob>).spec ?? {};
+  return timeZone === undefined ? schedule : `${schedule} ${timeZone}`;
+}

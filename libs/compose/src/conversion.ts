@@ -96,7 +96,7 @@ export interface Conversion {
   readonly warnings: readonly string[];
 }
 
-export type WorkloadKind = "Deployment" | "StatefulSet" | "DaemonSet" | "Job";
+export type WorkloadKind = "Deployment" | "StatefulSet" | "DaemonSet" | "Job" | "CronJob";
 
 export interface ConvertedService {
   /** The name in the file. */

@@ -7,7 +7,7 @@ import { addClaims, colocate } from "./storage/claims.ts";
 import { convertContainer } from "./container.ts";
 import { Context, type Draft, type Service } from "./context.ts";
 import { checkData } from "./storage/data-checks.ts";
-import { convertDependencies, isReplicated, networkOwner, startOrder } from "./dependencies.ts";
+import { convertDependencies, isReplicated, isScheduled, networkOwner, startOrder } from "./dependencies.ts";
 import { addServices, convertResolver } from "./discovery.ts";
 import { convertEnvironment } from "./environment.ts";
 import { convertKernelSettings } from "./host.ts";
@@ -70,7 +70,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
     services: owners.map(({ key, name, pod, source }) => ({
       key,
       name,
-      kind: kinds.get(pod)!,
+      kind: isScheduled(source) ? "CronJob" : kinds.get(pod)!,
       place: source.origin.keyPlace,
     })),
     volumes,

@@ -84,6 +84,14 @@ export function convertDependencies(context: Context, service: Service, kinds: R
         note("depends_on", "ignored", `${key}: the container starts with the pod of ${pod.name}`, source);
       continue;
     }
+    if (isScheduled(other.source)) {
+      if (condition !== "started")
+        source.fail(
+          `${key} runs only on its schedule`,
+          "wait for a second service that extends it without the schedule",
+        );
+      continue;
+    }
     if (replicasOf(other.source) === 0) continue;
     if (condition === "healthy" && other.container.startupProbe === undefined) {
       const port = containerPorts(other.source).find(({ protocol }) => protocol === "TCP")?.port;
@@ -112,6 +120,8 @@ export function convertDependencies(context: Context, service: Service, kinds: R
 
 export const replicasOf = (source: Value): number =>
   (source.given("deploy.replicas") ?? source.given("scale"))?.integer() ?? 1;
+
+export const isScheduled = (source: Value): boolean => source.given("x-trireme.schedule") !== undefined;
 
 export const isReplicated = (source: Value): boolean =>
   replicasOf(source) > 1 || source.get("x-trireme.autoscale") !== undefined;

@@ -1,5 +1,12 @@
 /** What the cluster holds from earlier applies. */
-import type { KubeObject, PersistentVolumeClaim, StatefulSet, Volume } from "@trireme/api";
+import {
+  type KubeObject,
+  type PersistentVolumeClaim,
+  type StatefulSet,
+  type Volume,
+  controllerOf,
+  podSpecOf,
+} from "@trireme/api";
 import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import type { ConvertOptions, NodeFolder, Storage } from "../conversion.ts";
 import { isWithin } from "../files.ts";
@@ -34,9 +41,11 @@ export const isSameMount = (a: MountPoint, b: MountPoint): boolean => a.service 
 
 export function liveMounts(workloads: readonly KubeObject[]): LiveMount[] {
   return workloads.flatMap((workload) => {
+    // The past runs of a scheduled service have the mounts of earlier versions.
+    if (controllerOf(workload)?.kind === "CronJob") return [];
     const service = workload.metadata.name;
-    const { template, volumeClaimTemplates = [] } = (workload as StatefulSet).spec;
-    const { containers, volumes = [] } = template.spec;
+    const { volumeClaimTemplates = [] } = (workload as StatefulSet).spec;
+    const { containers, volumes = [] } = podSpecOf(workload)!;
     const ofFirstReplica = volumeClaimTemplates.map(({ metadata: { name } }) => ({
       name,
       persistentVolumeClaim: { claimName: `${name}-${service}-0` },

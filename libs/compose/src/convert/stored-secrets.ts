@@ -1,5 +1,5 @@
 /** Connects the pods of a project to the Secrets that exist in its namespace. */
-import type { Container, Deployment, EnvVar, KubeObject, PodSpec, Secret } from "@trireme/api";
+import { type Container, type EnvVar, type KubeObject, type PodSpec, type Secret, podTemplateOf } from "@trireme/api";
 import { ComposeError } from "../error.ts";
 import type { Project } from "../load/load.ts";
 import { MARKER, markedNames, markerOf } from "../load/stored-secrets.ts";
@@ -23,7 +23,7 @@ export function withStoredSecrets(project: Project, converted: readonly KubeObje
   const own = new Set(objects.filter(({ kind }) => kind === "Secret").map(({ metadata }) => metadata.name));
   const missing = new Set<string>();
   for (const object of objects) {
-    const template = (object as Partial<Deployment>).spec?.template;
+    const template = podTemplateOf(object);
     if (template?.spec === undefined) continue;
     for (const container of containersOf(template.spec)) replaceMarkers(container);
     const versions = referencesOf(template.spec).flatMap((reference) => {

@@ -12,7 +12,7 @@ import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, annotationsOf, unlessEmpty } from "./context.ts";
-import { awaitedConditions, edgesOf, isReplicated, replicasOf } from "./dependencies.ts";
+import { awaitedConditions, edgesOf, isReplicated, isScheduled, replicasOf } from "./dependencies.ts";
 import { variablesOf } from "./environment.ts";
 import { ownsData, ownsNode } from "./exclusive.ts";
 import { isDatabase } from "./images.ts";
@@ -57,7 +57,7 @@ function isServer(context: Context, service: Service): boolean {
   );
 }
 
-/** Chooses the kind of workload. The volumes of all services must have been converted. */
+/** Chooses the kind of workload; `Job` includes scheduled ones. The volumes of all services must have been converted. */
 export function kindOf(context: Context, service: Service): WorkloadKind {
   const { pod, source } = service;
   const isStateful = writesAlone(context, service) || isDatabase(source);
@@ -86,6 +86,7 @@ function declaredKind(context: Context, service: Service): WorkloadKind | undefi
   const chosen = source.given("x-trireme.kind");
   if (chosen && chosen.text !== "Job" && awaited.has("completed"))
     chosen.invalid("Job, because another service waits for its completion");
+  if (isScheduled(source)) return chosen?.oneOf("Job") ?? "Job";
   if (chosen) return chosen.oneOf("Deployment", "StatefulSet", "DaemonSet", "Job");
   const mode = source.given("deploy.mode")?.oneOf("replicated", "global", "replicated-job", "global-job");
   if (awaited.has("completed") || mode?.endsWith("-job")) return "Job";
@@ -126,6 +127,8 @@ const SUPPORTED: Readonly<Record<string, readonly WorkloadKind[]>> = {
   "deploy.update_config.monitor": ["Deployment", "StatefulSet", "DaemonSet"],
   "x-trireme.autoscale": ["Deployment", "StatefulSet"],
   "x-trireme.writers": ["Deployment", "StatefulSet"],
+  "x-trireme.schedule": ["Job"],
+  "x-trireme.timezone": ["Job"],
   hostname: ["Deployment", "DaemonSet", "Job"],
 };
 
@@ -152,20 +155,31 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
   if (pod.spec.initContainers || pod.spec.containers.length > 1)
     pod.annotations["kubectl.kubernetes.io/default-container"] = name;
   const metadata = { labels: { ...context.selector(pod), ...pod.labels }, annotations: unlessEmpty(pod.annotations) };
-  context.add(kind, name, service, {
+  const whole = { ...spec, template: { metadata, spec: pod.spec } };
+  context.add(isScheduled(source) ? "CronJob" : kind, name, service, {
     annotations: {
       ...annotationsOf(service, "deploy.labels"),
       ...sharing,
       ...restartsWith(context, service),
       ...(kind === "Job" && jobDefinition(service)),
     },
-    spec: { ...spec, template: { metadata, spec: pod.spec } },
+    spec: isScheduled(source) ? cronJobSpec(source, whole) : whole,
   });
   if (autoscaler)
     context.add("HorizontalPodAutoscaler", name, service, {
       ...(sharing && { annotations: sharing }),
       spec: autoscaler,
     });
+}
+
+function cronJobSpec(source: Value, spec: object): object {
+  return {
+    schedule: source.require("x-trireme.schedule").text,
+    timeZone: source.given("x-trireme.timezone")?.text,
+    // Two runs would write the same volumes.
+    concurrencyPolicy: "Forbid",
+    jobTemplate: { spec },
+  };
 }
 
 function restartsWith({ project, services }: Context, { source }: Service): Record<string, string> {

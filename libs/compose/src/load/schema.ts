@@ -204,6 +204,7 @@ export const SERVICE = object({
   "x-trireme": object({
     kind: honoured("kind of the workload"),
     autoscale: honoured("HorizontalPodAutoscaler", object(all("min max cpu memory", text))),
+    ...all("schedule timezone", honoured("CronJob")),
     writers: honoured("one or many pods on its volumes"),
     host: honoured("Ingress", texts),
     ...all("port https", honoured("Ingress")),

@@ -2,7 +2,6 @@ import { readFileSync } from "node:fs";
 import { get as getHttp } from "node:http";
 import { get as getHttps } from "node:https";
 import {
-  type Deployment,
   type Ingress,
   type KubeObject,
   NODES,
@@ -12,6 +11,7 @@ import {
   internalIpv4,
   isNodeReady,
   labelSelectorMatches,
+  podTemplateOf,
   publishedIpv4,
 } from "@trireme/api";
 import { sleep } from "@trireme/base";
@@ -142,7 +142,7 @@ function partLeadingTo(workload: KubeObject, object: KubeObject, all: readonly T
         one.kind === "Service" && one.metadata.name === name && one.metadata.namespace === metadata.namespace,
     );
     const matchLabels = (service?.object as Service | undefined)?.spec.selector;
-    const labels = (workload as Deployment).spec.template.metadata?.labels;
+    const labels = podTemplateOf(workload)?.metadata?.labels;
     return (
       metadata.namespace === workload.metadata.namespace &&
       matchLabels !== undefined &&

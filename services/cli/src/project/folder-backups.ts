@@ -1,11 +1,11 @@
 import {
-  type Deployment,
   HOSTNAME_LABEL,
   NODES,
   type Node,
   PERSISTENTVOLUMES,
   type PersistentVolume,
   isNodeReady,
+  podTemplateOf,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import type { Conversion } from "@trireme/compose";
@@ -21,7 +21,7 @@ export async function markSavedFolders(client: ApiClient, { name, objects, volum
   const own = await ignoreForbidden(api.list({ labelSelector: `${PART_OF_LABEL}=${name}` }));
   const nodes = (await ignoreForbidden(client.resource<Node>(NODES).list()))?.items ?? [];
   const ready = nodes.filter(isNodeReady).map(({ metadata }) => metadata.name);
-  const written = objects.flatMap((one) => (one as Partial<Deployment>).spec?.template?.spec ?? []).flatMap(writtenBy);
+  const written = objects.flatMap((one) => podTemplateOf(one)?.spec ?? []).flatMap(writtenBy);
   for (const { metadata, spec } of own?.items ?? []) {
     const { name: claim = "", namespace } = spec.claimRef ?? {};
     const [mark, node] = [metadata.annotations?.[BACKUP_FOLDER], metadata.labels?.[HOSTNAME_LABEL]];

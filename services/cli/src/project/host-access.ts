@@ -1,11 +1,11 @@
 import {
   CONFIGMAPS,
   type ConfigMap,
-  type Deployment,
   type PodLike,
   describeViolations,
   formatLevel,
   podSecurityViolations,
+  podTemplateOf,
 } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
@@ -30,7 +30,7 @@ export async function checkPodSecurity(client: ApiClient, changes: readonly Chan
   const settings = isNew ? await readSettings(client) : undefined;
   const problems: Problem[] = [];
   for (const { manifest, result } of changes) {
-    const { metadata, spec } = (manifest.object as Partial<Deployment>).spec?.template ?? {};
+    const { metadata, spec } = podTemplateOf(manifest.object) ?? {};
     if (spec === undefined || result === "unchanged" || result === "deleted") continue;
     const pod = { annotations: metadata?.annotations ?? {}, spec };
     const violation = isNew ? defaultViolation(settings, project, pod) : await rejection(client, project, pod);

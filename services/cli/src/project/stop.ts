@@ -1,4 +1,12 @@
-import { type Deployment, type Job, type KubeObject, PODS, type Pod, finishedCondition } from "@trireme/api";
+import {
+  type Deployment,
+  type Job,
+  type KubeObject,
+  PODS,
+  type Pod,
+  finishedCondition,
+  podTemplateOf,
+} from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { DEPENDS_ON, RESTARTS_WITH, STOPPED, isStopped, parseDependencies } from "@trireme/extensions";
 import { cliError } from "../errors/problem.ts";
@@ -41,7 +49,7 @@ export function resumePatch(live: KubeObject, applied: KubeObject): object | und
 }
 
 function dependsOn({ object }: Target, other: Target): boolean {
-  const text = (object as Partial<Deployment>).spec?.template?.metadata?.annotations?.[DEPENDS_ON] ?? "";
+  const text = podTemplateOf(object)?.metadata?.annotations?.[DEPENDS_ON] ?? "";
   const { name, namespace } = other.object.metadata;
   return namespace === object.metadata.namespace && (parseDependencies(text) ?? []).some((it) => it.service === name);
 }

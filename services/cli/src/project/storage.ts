@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import {
+  CRONJOBS,
   DAEMONSETS,
   DEPLOYMENTS,
   HOSTNAME_LABEL,
@@ -37,7 +38,7 @@ export async function readStorage(access: Access, namespace: string, options: St
   const [machine, claims, ...workloads] = await Promise.all([
     findMachine(access),
     client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list(),
-    ...[DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS].map((resource) =>
+    ...[DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, CRONJOBS].map((resource) =>
       client.resource<KubeObject>(resource, namespace).list({ labelSelector }),
     ),
   ]);

@@ -1,15 +1,17 @@
 /** Describes planned changes in the terms of a compose file. Pure. Never shows a variable's value or a secret. */
 import { isDeepStrictEqual } from "node:util";
-import type {
-  ConfigMap,
-  Container,
-  Deployment,
-  HorizontalPodAutoscaler,
-  Ingress,
-  KubeObject,
-  PersistentVolumeClaim,
-  PodSpec,
-  Service,
+import {
+  type ConfigMap,
+  type Container,
+  type Deployment,
+  type HorizontalPodAutoscaler,
+  type Ingress,
+  type KubeObject,
+  type PersistentVolumeClaim,
+  type PodSpec,
+  type Service,
+  podTemplateOf,
+  scheduleOf,
 } from "@trireme/api";
 import {
   CONFIG_CHECKSUM,
@@ -36,7 +38,7 @@ export interface Difference {
   readonly diff?: readonly string[];
 }
 
-const WORKLOADS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job"]);
+const WORKLOADS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"]);
 const NOUNS: Readonly<Record<string, string>> = { PersistentVolumeClaim: "volume" };
 const RESULTS = { created: "new", configured: "changed", replaced: "replaced", deleted: "removed", unchanged: "" };
 /** Maximum number of changed lines for which a file's difference is computed. */
@@ -141,7 +143,7 @@ type Line = Omit<Difference, "subject">;
 function stateOf(name: string, all: readonly KubeObject[]) {
   const own = all.filter(({ metadata }) => metadata.labels?.[NAME_LABEL] === name);
   const workload = own.find(({ kind = "" }) => WORKLOADS.has(kind)) as Deployment | undefined;
-  const pod = workload?.spec.template.spec;
+  const pod = workload && podTemplateOf(workload)?.spec;
   if (workload === undefined || pod === undefined) return undefined;
   const ofKind = <T>(wanted: string): T[] => own.filter(({ kind }) => kind === wanted) as T[];
   const [autoscaler] = ofKind<HorizontalPodAutoscaler>("HorizontalPodAutoscaler");
@@ -183,6 +185,7 @@ function compareService(old: State | undefined, next: State | undefined, changes
     ...list("hosts"),
     ...list("volumes"),
     ...(wasStopped ? [] : arrow("replicas", old.replicas ?? 1, next.replicas ?? 1)),
+    ...arrow("schedule", scheduleOf(old.workload) ?? "", scheduleOf(next.workload) ?? ""),
     ...arrow("kind", old.workload.kind, next.workload.kind),
     ...changedSettings(old, next).map((key) => `${key} changed`),
   ];
@@ -195,7 +198,7 @@ function compareService(old: State | undefined, next: State | undefined, changes
   const isWatched = watchManagersOf(old.workload).length > 0;
   if (isWatched) lines.push({ text: "returns from the files of `tri watch` to those of its image" });
   const restarts =
-    isReplaced || isWatched || !isDeepStrictEqual(old.workload.spec.template, next.workload.spec.template);
+    isReplaced || isWatched || !isDeepStrictEqual(podTemplateOf(old.workload), podTemplateOf(next.workload));
   if (lines.length === 0 && annotationsOf(old)[CONFIG_CHECKSUM] !== annotationsOf(next)[CONFIG_CHECKSUM]) {
     // A checksum is all that the cluster has of the machine's files, and of a dependency with `restart: true`.
     lines.push({ text: `a mounted file${DEPENDS_ON in annotationsOf(next) ? " or a dependency" : ""} changed` });
@@ -219,6 +222,7 @@ function restartOf(workload: Deployment, isReplaced: boolean): string {
     spec: { replicas = 1, strategy },
   } = workload;
   if (replicas === 0) return "has no pods";
+  if (kind === "CronJob") return "changes from its next run on";
   if (kind === "Job") return "runs again";
   if (isReplaced || strategy?.type === "Recreate") return "restarts, with downtime";
   if (kind === "DaemonSet") return "restarts, one node after the other";
@@ -246,7 +250,7 @@ function changedKeys<T>(old: ReadonlyMap<string, T>, next: ReadonlyMap<string, T
 
 const fieldsOf = (value: object = {}): Map<string, unknown> => new Map(Object.entries(value));
 
-const annotationsOf = ({ workload }: State) => workload.spec.template.metadata?.annotations ?? {};
+const annotationsOf = ({ workload }: State) => podTemplateOf(workload)?.metadata?.annotations ?? {};
 
 function changedSettings(old: State, next: State): string[] {
   const differing = (a?: object, b?: object): string[] =>
@@ -280,7 +284,7 @@ function fileChanges(old: State, next: State): Line[] {
 }
 
 function podsOf(object: KubeObject): PodSpec[] {
-  const pod = (object as Partial<Deployment>).spec?.template?.spec;
+  const pod = podTemplateOf(object)?.spec;
   return pod === undefined ? [] : [pod];
 }
 

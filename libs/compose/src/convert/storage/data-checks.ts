@@ -98,7 +98,7 @@ const isPerReplica = ({ pod }: Service, claim: Claim): boolean =>
 /** Fails if a new claim would replace data that a running service keeps in its container or in a path of its node. */
 function checkUnclaimedData(context: Context, service: Service): void {
   const workload = context.storage!.workloads.find(({ metadata }) => metadata.name === service.name);
-  if (workload === undefined || workload.kind === "Job") return;
+  if (workload === undefined || workload.kind === "Job" || workload.kind === "CronJob") return;
   const live = liveMounts([workload]);
   const { metadata, spec } = (workload as Deployment).spec.template;
   const images = spec?.containers.map(({ image }) => image) ?? [];

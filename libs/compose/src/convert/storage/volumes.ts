@@ -8,7 +8,7 @@ import { boundPath, targetOf } from "./bind-sources.ts";
 import { type Mounted, bindMount } from "./binds.ts";
 import { claimFor, claimSpec, describeClaim, nameFor } from "./claims.ts";
 import { type Claim, type Context, type Service, annotationsOf, assign, quantityOf } from "../context.ts";
-import { awaitedConditions, isReplicated, replicasOf } from "../dependencies.ts";
+import { awaitedConditions, isReplicated, isScheduled, replicasOf } from "../dependencies.ts";
 import type { MountPoint } from "../existing.ts";
 import { deviceMounts } from "../host.ts";
 import { type Seed, populateVolumes } from "./populate.ts";
@@ -175,7 +175,7 @@ function anonymousVolume(context: Context, service: Service, item: Listed): Clai
     service.note(key, "adapted", `${subject}: ${describeClaim(claim)}, used until down`, mount);
     return claim;
   }
-  const isJob = awaitedConditions(context, owner).has("completed");
+  const isJob = awaitedConditions(context, owner).has("completed") || isScheduled(source);
   if (mode !== "replicated" || (kind ?? "StatefulSet") !== "StatefulSet" || isJob) {
     service.note(
       key,

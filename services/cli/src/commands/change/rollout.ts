@@ -77,7 +77,7 @@ function withAction(command: Command, action: Action, isCompose: boolean): Comma
       if (unsupported !== undefined) {
         throw cliError("invalid-request", `${nameOf(unsupported)} has no rollouts`, {
           fix:
-            unsupported.resource.kind === "Job"
+            unsupported.resource.group === "batch"
               ? `\`tri run ${unsupported.object.metadata.name}\` runs a task once more`
               : "name a Deployment, StatefulSet or DaemonSet",
         });

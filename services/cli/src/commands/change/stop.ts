@@ -1,5 +1,6 @@
 import { isConverted } from "@trireme/compose";
 import { Command, Option } from "commander";
+import { type CronJob, JOBS } from "@trireme/api";
 import { parseDuration } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
 import { printLine, printNote } from "../../objects/output.ts";
@@ -21,6 +22,7 @@ import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deplo
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { readProject } from "../../compose/read.ts";
 import { restartEnded } from "../../project/release.ts";
+import { ignoreNotFound } from "../../access/access.ts";
 
 interface Options extends ScopeOptions, WaitOptions {
   readonly file?: string[];
@@ -64,7 +66,12 @@ async function findWorkloads(scope: Scope, words: readonly string[]): Promise<Ta
 async function stop({ client }: Scope, targets: Target[], { timeout }: Options, _isNamed: boolean): Promise<void> {
   for (const group of stopOrder(targets)) {
     const stopping = group.map(async (target) => {
-      await patchWorkload(client, target, stopPatch(target.object));
+      const { kind, metadata, status } = (await patchWorkload(client, target, stopPatch(target.object))) as CronJob;
+      // A suspended CronJob lets its current run continue.
+      for (const { name = "" } of (kind === "CronJob" && status?.active) || [])
+        await ignoreNotFound(
+          client.resource(JOBS, metadata.namespace).delete(name, { propagationPolicy: "Background" }),
+        );
       await waitUntilStopped(client, target, timeout);
       printLine(`${target.object.metadata.name}: ${isFinished(target.object) ? "has already ended" : "stopped"}`);
     });

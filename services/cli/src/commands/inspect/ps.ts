@@ -1,4 +1,4 @@
-import { type KubeObject, PODS, type Pod } from "@trireme/api";
+import { type KubeObject, PODS, type Pod, scheduleOf } from "@trireme/api";
 import { Command } from "commander";
 import { podUrls } from "../../manifests/pod-urls.ts";
 import {
@@ -44,7 +44,7 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
   const { pods: all, targets } = await selectPods(scope, words);
   const isListing = !options.quiet && !options.services && isTable(options.output);
   const workloads = !isListing ? [] : words.length > 0 ? targets : await listApplications(scope);
-  const stopped = workloads.map(({ object }) => object).filter(isStopped);
+  const idle = workloads.map(({ object }) => object).filter((one) => isStopped(one) || scheduleOf(one));
   const pods = all.filter(({ status }) => options.all || words.length > 0 || status?.phase !== "Succeeded");
   if (options.services) for (const name of new Set(pods.map(serviceOf))) printLine(name);
   else if (options.quiet) for (const { metadata } of pods) printLine(metadata.name);
@@ -55,8 +55,8 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
         options.output,
       ),
     );
-  else if (pods.length + stopped.length > 0)
-    process.stdout.write(formatRows(await tableOf(scope, pods, stopped, options.output === "wide"), options));
+  else if (pods.length + idle.length > 0)
+    process.stdout.write(formatRows(await tableOf(scope, pods, idle, options.output === "wide"), options));
   else
     printNote(
       all.length > 0
@@ -68,7 +68,7 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
 async function tableOf(
   scope: Scope,
   pods: readonly Pod[],
-  stopped: readonly KubeObject[],
+  idle: readonly KubeObject[],
   wide: boolean,
 ): Promise<string[][]> {
   const urlsOf = await podUrls(scope);
@@ -91,12 +91,14 @@ async function tableOf(
     ];
   });
   const header = ["NAMESPACE", "NAME", "SERVICE", ...state(titles), ...(wide ? ["IMAGE"] : []), "PORTS"];
-  const idle = stopped.map(({ metadata: { name, namespace = "" } }) => {
-    const known: Record<string, string> = { NAMESPACE: namespace, SERVICE: name, READY: "0/0", STATUS: "Stopped" };
+  const others = idle.map((workload) => {
+    const { name, namespace = "" } = workload.metadata;
+    const STATUS = isStopped(workload) ? "Stopped" : `Scheduled (${scheduleOf(workload)})`;
+    const known: Record<string, string> = { NAMESPACE: namespace, SERVICE: name, READY: "0/0", STATUS };
     return header.map((title) => known[title] ?? "-");
   });
-  const skipped = needsNamespaceColumn(scope, [...pods, ...stopped]) ? 0 : 1;
-  return [header, ...rows, ...idle].map((row) => row.slice(skipped));
+  const skipped = needsNamespaceColumn(scope, [...pods, ...idle]) ? 0 : 1;
+  return [header, ...rows, ...others].map((row) => row.slice(skipped));
 }
 
 /** Returns the name of a pod's application, as other commands accept it. */
