@@ -10,8 +10,12 @@ export interface Followed {
 }
 
 /** Looks up a name. A and AAAA queries follow ExternalName CNAMEs, because libc resolvers do not follow them. */
-export function resolveWithAliases(zone: Zone, question: { readonly name: string; readonly type: string }): Followed {
-  const first = resolve(zone, question);
+export function resolveWithAliases(
+  zone: Zone,
+  question: { readonly name: string; readonly type: string },
+  source = "",
+): Followed {
+  const first = resolve(zone, question, source);
   if (question.type !== "A" && question.type !== "AAAA") return { result: first };
   const chain: ZoneRecord[] = [];
   for (let result = first; ;) {

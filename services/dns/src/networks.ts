@@ -1,6 +1,6 @@
 /** Networks that compose projects share; see {@link NETWORKS}. Pure. */
 import type { Service } from "@trireme/api";
-import { DNS_ALIASES, NETWORKS } from "@trireme/extensions";
+import { ALL_PORTS, DNS_ALIASES, NETWORKS, POD_ADDRESSES } from "@trireme/extensions";
 
 /** Maximum number of aliases, and of networks, of one Service. */
 const MAX_NAMES = 16;
@@ -8,7 +8,15 @@ const MAX_NAMES = 16;
 const listOf = ({ metadata }: Service, annotation: string): string[] =>
   metadata.annotations?.[annotation]?.toLowerCase().split(",", MAX_NAMES) ?? [];
 
-export const aliasesOf = (service: Service): string[] => listOf(service, DNS_ALIASES);
+/** Whether a Service is a name of a compose service whose pods have addresses of their own. */
+export const isComposeName = ({ metadata: { annotations = {} } }: Service): boolean =>
+  ALL_PORTS in annotations || POD_ADDRESSES in annotations;
+
+/** Returns the further names of a Service, including that of Docker's first container. */
+export function aliasesOf(service: Service): string[] {
+  const { name, namespace } = service.metadata;
+  return [...listOf(service, DNS_ALIASES), ...(isComposeName(service) ? [`${namespace}-${name}-1`] : [])];
+}
 
 /** Returns the namespaces that may own a network: compose names the networks of a project `PROJECT_NAME`. */
 const ownersOf = (network: string): string[] =>

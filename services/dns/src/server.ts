@@ -118,7 +118,7 @@ export class DnsServer {
     const { metrics } = this.options;
     const started = performance.now();
     metrics.request(protocol, bytes.length);
-    const { packet, target } = this.localResponse(query);
+    const { packet, target } = this.localResponse(query, source);
     const complete = packet && target ? await this.withAddresses(query, packet, target, protocol, source) : packet;
     const response =
       complete === undefined
@@ -132,12 +132,12 @@ export class DnsServer {
    * Answers from the cluster zone. `packet` is unset if the query must be forwarded. `target` is an external CNAME
    * target that still needs resolving.
    */
-  private localResponse(query: Query): { readonly packet?: Packet; readonly target?: string } {
+  private localResponse(query: Query, source: string): { readonly packet?: Packet; readonly target?: string } {
     const opcode = ((query.packet.flags ?? 0) >> 11) & 0xf;
     if (opcode !== 0) return { packet: responseWithCode(query, RCODE.NOTIMP) };
     const zone = this.options.zone();
     if (zone === undefined) return { packet: responseWithCode(query, RCODE.SERVFAIL) };
-    const { result, ...target } = resolveWithAliases(zone, query.question);
+    const { result, ...target } = resolveWithAliases(zone, query.question, source);
     return result.type === "notzone" ? {} : { packet: responseOf(query, result, this.rotation++), ...target };
   }
 

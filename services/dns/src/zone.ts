@@ -1,5 +1,13 @@
 import { type Endpoint, type EndpointSlice, type Ipv4, type Service, keyOf, parseIpv4 } from "@trireme/api";
 import { type PeerLookup, aliasesOf, peerLookup } from "./networks.ts";
+import {
+  type Container,
+  type Containers,
+  type Member,
+  indexContainers,
+  plainName,
+  usesPodAddresses,
+} from "./containers.ts";
 
 /** A DNS record in dns-packet's format. */
 export type ZoneRecord =
@@ -38,12 +46,10 @@ export type Resolution =
 export const TTL_SECONDS = 5;
 const SERVICE_LABEL = "kubernetes.io/service-name";
 
-interface Backend {
-  readonly ip: string;
+interface Backend extends Member {
   /** First DNS label of the endpoint: its hostname, or its IP with dots replaced by dashes. */
   readonly label: string;
   readonly ports: readonly { readonly name: string; readonly protocol: string; readonly port: number }[];
-  readonly ready: boolean;
 }
 
 interface Entry {
@@ -59,6 +65,7 @@ export interface Zone {
   readonly entries: ReadonlyMap<string, Entry>;
   /** Entries by namespace and alias. Service names take precedence. */
   readonly aliases: ReadonlyMap<string, Entry>;
+  readonly containers: Containers;
   readonly peerOf: PeerLookup;
   readonly namespaces: ReadonlySet<string>;
   /** PTR names by IP address. */
@@ -110,7 +117,12 @@ export function buildZone(
     if (isIPv4(ip)) addReverse(ip, base);
     else for (const backend of found) addReverse(backend.ip, `${backend.label}.${base}`);
   }
-  return { domain, serial, entries, aliases, peerOf: peerLookup(services, isTrusted), namespaces, reverse };
+  const containers = indexContainers(entries.values());
+  for (const [ip, { namespace, pod }] of containers.byAddress) {
+    const name = `${pod}.${namespace}.svc.${domain}`;
+    if (!reverse.has(ip) && isWireName(name)) addReverse(ip, name);
+  }
+  return { domain, serial, entries, aliases, containers, peerOf: peerLookup(services, isTrusted), namespaces, reverse };
 }
 
 /** Whether a name is valid in DNS (RFC 1035, 2.3.4). Kubernetes allows longer labels in an ExternalName. */
@@ -121,7 +133,7 @@ function isWireName(name: string): boolean {
 
 const LABEL = /^[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?$/;
 
-function backendOf(ip: Ipv4, { hostname = "", conditions }: Endpoint, slice: EndpointSlice): Backend {
+function backendOf(ip: Ipv4, { hostname = "", conditions, targetRef }: Endpoint, slice: EndpointSlice): Backend {
   return {
     ip,
     label: LABEL.test(hostname) ? hostname : ip.replaceAll(".", "-"),
@@ -129,19 +141,29 @@ function backendOf(ip: Ipv4, { hostname = "", conditions }: Endpoint, slice: End
       p.port === undefined ? [] : [{ name: p.name ?? "", protocol: (p.protocol ?? "TCP").toLowerCase(), port: p.port }],
     ),
     ready: conditions?.ready ?? true,
+    terminating: conditions?.terminating ?? false,
+    pod: targetRef?.name,
   };
 }
 
 const isIPv4 = (text: string): boolean => parseIpv4(text) !== undefined;
 
-/** Looks up a name case-insensitively. The returned records preserve the question's casing. */
-export function resolve(zone: Zone, question: { readonly name: string; readonly type: string }): Resolution {
+/** Looks up a name case-insensitively. The returned records preserve the question's casing. `source` is the client. */
+export function resolve(
+  zone: Zone,
+  question: { readonly name: string; readonly type: string },
+  source = "",
+): Resolution {
   const name = question.name.toLowerCase().replace(/\.$/, "");
   if (name.endsWith(".in-addr.arpa")) return resolveReverse(zone, question, name);
-  if (name !== zone.domain && !name.endsWith(`.${zone.domain}`)) return { type: "notzone" };
+  const client = zone.containers.byAddress.get(source);
+  const isInZone = name === zone.domain || name.endsWith(`.${zone.domain}`);
+  if (!isInZone && client === undefined) return { type: "notzone" };
   const soa = soaOf(zone);
-  const records = lookup(zone, name, question.name, question.type);
-  if (records === undefined) return { type: "nxdomain", soa };
+  // Resolvers such as that of nginx have no search list.
+  const full = isInZone ? name : `${name}.${client?.namespace}.svc.${zone.domain}`;
+  const records = lookup(zone, full, question.name, question.type, client);
+  if (records === undefined) return isInZone ? { type: "nxdomain", soa } : { type: "notzone" };
   if (records.answers.length === 0) return { type: "nodata", soa };
   return { type: "records", records: records.answers, additionals: records.additionals };
 }
@@ -166,7 +188,7 @@ const found = (answers: readonly ZoneRecord[], additionals: readonly ZoneRecord[
 });
 
 /** Returns undefined if the name does not exist, or an empty answer list if it has no record of this type. */
-function lookup(zone: Zone, name: string, qname: string, type: string): Found | undefined {
+function lookup(zone: Zone, name: string, qname: string, type: string, client?: Container): Found | undefined {
   const labels = name === zone.domain ? [] : name.slice(0, -zone.domain.length - 1).split(".");
   const kind = labels.at(-1);
   if (kind === undefined) {
@@ -182,14 +204,39 @@ function lookup(zone: Zone, name: string, qname: string, type: string): Found | 
   if (kind !== "svc") return undefined;
   if (namespace === undefined) return found([]);
   if (!zone.namespaces.has(namespace)) return undefined;
-  const serviceName = labels.at(-3);
-  if (serviceName === undefined) return found([]);
-  const entry = zone.entries.get(`${namespace}/${serviceName}`);
+  if (labels.length === 2) return found([]);
   const host = labels.slice(0, -2).join(".");
-  const peer = entry === undefined ? zone.peerOf(namespace, host) : undefined;
-  const alias = zone.aliases.get(`${namespace}/${host}`) ?? (peer && zone.entries.get(keyOf(peer)));
-  const own = entry && resolveService(zone, entry, labels.slice(0, -3), qname, type);
-  return own ?? (alias && resolveService(zone, alias, [], qname, type));
+  const peer = client?.namespace === namespace ? client : undefined;
+  const find = (one: string): Found | undefined => resolveHost(zone, namespace, one, { qname, type, peer });
+  return (
+    find(host) ??
+    (host.includes("_") && zone.containers.namespaces.has(namespace) ? find(plainName(host, namespace)) : undefined)
+  );
+}
+
+/** Resolves a name within a namespace. `peer` is the client, if it is a container of that namespace. */
+function resolveHost(
+  zone: Zone,
+  namespace: string,
+  host: string,
+  { qname, type, peer }: { qname: string; type: string; peer: Container | undefined },
+): Found | undefined {
+  const addresses = (ips: readonly string[] = []): Found | undefined =>
+    ips.length === 0 ? undefined : found(type === "A" || type === "ANY" ? ips.map((ip) => a(qname, ip)) : []);
+  const ofService = (one: Entry | undefined, rest: readonly string[] = []): Found | undefined => {
+    if (one === undefined) return undefined;
+    const isDirect = type === "A" && rest.length === 0 && peer?.usesPodAddresses && usesPodAddresses(one.service);
+    const pods = isDirect ? one.backends.flatMap(({ ip, ready }) => (ready ? ip : [])) : [];
+    return addresses(pods) ?? resolveService(zone, one, rest, qname, type);
+  };
+  const labels = host.split(".");
+  const entry = zone.entries.get(`${namespace}/${labels.at(-1)}`);
+  const shared = entry === undefined ? zone.peerOf(namespace, host) : undefined;
+  return (
+    ofService(entry, labels.slice(0, -1)) ??
+    addresses(zone.containers.byName.get(`${namespace}/${host}`)) ??
+    ofService(zone.aliases.get(`${namespace}/${host}`) ?? (shared && zone.entries.get(keyOf(shared))))
+  );
 }
 
 /** Resolves `10-244-1-5.<namespace>.pod.<domain>` for any address, as CoreDNS does. */

@@ -147,6 +147,7 @@ export class Kubelet {
       hostDns: parseResolvConf(readResolvConf()),
       allocatable: this.allocatable,
       nodes: api.nodes,
+      services: api.services,
     });
     this.settings = new LiveConfig({
       watcher: api.watcher,

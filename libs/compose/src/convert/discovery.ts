@@ -1,5 +1,5 @@
 import type { PodSpec } from "@trireme/api";
-import { ALL_PORTS, DNS_ALIASES } from "@trireme/extensions";
+import { ALL_PORTS, DNS_ALIASES, POD_ADDRESSES } from "@trireme/extensions";
 import { dnsLabel, serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, assign, hasHostAccess } from "./context.ts";
@@ -27,6 +27,13 @@ export function addServices(context: Context, service: Service, routed: readonly
     source.given("deploy.endpoint_mode")?.oneOf("vip", "dnsrr") === "dnsrr" ||
     pod.spec.hostNetwork === true ||
     (context.isPortable && (declared.length === 0 || ports.length > MAX_PORTS));
+  // Without any sign of a port, a service is neither such a proxy nor updated without downtime.
+  const isPortless =
+    declared.length === 0 &&
+    service.image?.ports.length === 0 &&
+    !source.get("x-trireme.ready_port") &&
+    !/nginx|openresty|proxy/.test(`${service.key} ${source.get("image")?.text}`);
+  const hasPodAddresses = (isPortless || isHeadless) && !context.isPortable && !pod.spec.hostNetwork;
   const checksItself = wordsIn(source.get("healthcheck.test")).some((word) => names.has(word.split(":")[0]!));
   const listed = ports.length === 0 && !isHeadless ? [PLACEHOLDER] : ports.slice(0, MAX_PORTS);
   const spec = {
@@ -52,6 +59,7 @@ export function addServices(context: Context, service: Service, routed: readonly
     const annotations = {
       ...networkAnnotation(context, service),
       ...(!isHeadless && { [ALL_PORTS]: "true" }),
+      ...(hasPodAddresses && { [POD_ADDRESSES]: String(isPortless) }),
       ...(invalid.length > 0 && { [DNS_ALIASES]: invalid.map(([host]) => host).join(",") }),
     };
     context.add("Service", name, service, { annotations, spec });

@@ -6,6 +6,15 @@
  */
 export const ALL_PORTS = "trireme.dev/all-ports";
 
+/**
+ * Service annotation. Among the Services of a namespace on which it is "true", a name resolves to the ready pods rather
+ * than to the cluster IP. With any value, as with {@link ALL_PORTS}, the pods have the names of Docker's containers.
+ */
+export const POD_ADDRESSES = "trireme.dev/pod-addresses";
+
+/** The readiness gate of pods from `tri run`. No controller sets it, so they receive no traffic from Services. */
+export const ONE_OFF = "trireme.dev/one-off";
+
 /** Service annotation with additional DNS names within its namespace, such as `my_db,db.internal`. */
 export const DNS_ALIASES = "trireme.dev/dns-aliases";
 

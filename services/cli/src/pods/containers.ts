@@ -1,11 +1,9 @@
 import { type ContainerStatus, type Pod, type PodTemplateSpec, isPodReady } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { ONE_OFF } from "@trireme/extensions";
 import { cliError } from "../errors/problem.ts";
 import { printNote } from "../objects/output.ts";
 import { type Target, nameOf, podsOf } from "../objects/resolve.ts";
-
-/** The readiness gate of pods from `tri run`. No controller sets it, so they receive no traffic from Services. */
-export const ONE_OFF = "trireme.dev/one-off";
 
 /** One container of a pod. */
 export interface ContainerRef {

@@ -13,14 +13,14 @@ import {
 import { hasCode } from "@trireme/base";
 import { type Storage, dnsLabel } from "@trireme/compose";
 import { isPullFailure } from "@trireme/diagnosis";
-import { ANONYMOUS_VOLUMES, RUN_AS_USERNAME, SERVE_UNREADY, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { ANONYMOUS_VOLUMES, ONE_OFF, RUN_AS_USERNAME, SERVE_UNREADY, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
 import { printNote } from "../objects/output.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
 import { write } from "./channels.ts";
-import { type ContainerRef, ONE_OFF, defaultContainer, statusOfContainer } from "./containers.ts";
+import { type ContainerRef, defaultContainer, statusOfContainer } from "./containers.ts";
 import { type Interaction, connect, relay, standardStreams } from "./exec.ts";
 import { logPath } from "./logs.ts";
 

@@ -1,9 +1,15 @@
-import { type Node, type Pod, internalIpv4, isNodeReady, parseIpv4 } from "@trireme/api";
+import { type Node, type Pod, type Service, internalIpv4, isNodeReady, parseIpv4 } from "@trireme/api";
 import { fqdnOf, hostnameOf } from "../model/spec/cri-config.ts";
-import { WARM_UP_SECONDS } from "@trireme/extensions";
+import { ALL_PORTS, DNS_ALIASES, NAME_LABEL, ONE_OFF, PART_OF_LABEL, WARM_UP_SECONDS } from "@trireme/extensions";
 
 /** Renders a pod's /etc/hosts as kubelet does. `nodeHosts` is the node's own file, used for host-network pods. */
-export function hostsFile(pod: Pod, ip: string, clusterDomain: string, nodeHosts = ""): string {
+export function hostsFile(
+  pod: Pod,
+  ip: string,
+  clusterDomain: string,
+  nodeHosts = "",
+  services: readonly Service[] = [],
+): string {
   const lines = pod.spec.hostNetwork
     ? ["# Kubernetes-managed hosts file (host network).", nodeHosts.trimEnd()]
     : [
@@ -20,11 +26,13 @@ export function hostsFile(pod: Pod, ip: string, clusterDomain: string, nodeHosts
   if (ip !== "" && !pod.spec.hostNetwork)
     lines.push(`${ip}\t${[...(full === undefined ? [] : [full]), name].join(" ")}`);
   // The name of a compose service resolves to its Service elsewhere, but a server cannot listen on that address.
-  // The pod of `tri run` has a readiness gate, and is a client of its service.
-  const isService = pod.metadata.annotations?.[WARM_UP_SECONDS] !== undefined && !pod.spec.readinessGates?.length;
+  // The pod of `tri run` is a client of its service.
+  const isService =
+    pod.metadata.annotations?.[WARM_UP_SECONDS] !== undefined &&
+    !pod.spec.readinessGates?.some(({ conditionType }) => conditionType === ONE_OFF);
   const taken = [name, "localhost", ...(pod.spec.hostAliases ?? []).flatMap(({ hostnames = [] }) => hostnames)];
-  for (const own of isService && ip !== "" && !pod.spec.hostNetwork ? pod.spec.containers : [])
-    if (!taken.includes(own.name)) lines.push(`${ip}\t${own.name}`);
+  for (const own of isService && ip !== "" && !pod.spec.hostNetwork ? ownNames(pod, services) : [])
+    if (!taken.includes(own)) lines.push(`${ip}\t${own}`);
   const aliases = pod.spec.hostAliases ?? [];
   if (aliases.length > 0) lines.push("", "# Entries added by HostAliases.");
   for (const alias of aliases) {
@@ -32,6 +40,41 @@ export function hostsFile(pod: Pod, ip: string, clusterDomain: string, nodeHosts
     if (words.every(isWord)) lines.push(words.join("\t"));
   }
   return `${lines.join("\n")}\n`;
+}
+
+/** Returns the names of a pod's compose services, with `container_name` and their aliases. */
+function ownNames({ metadata: { labels = {}, namespace }, spec }: Pod, services: readonly Service[]): Set<string> {
+  const aliases = services
+    .filter((one) => one.metadata.namespace === namespace && one.spec.selector?.[NAME_LABEL] === labels[NAME_LABEL])
+    .flatMap(({ metadata: { annotations = {}, name } }) =>
+      ALL_PORTS in annotations ? [name, ...(annotations[DNS_ALIASES]?.split(",") ?? [])] : [],
+    );
+  return new Set([...spec.containers.map(({ name }) => name), ...aliases.filter(isWord)]);
+}
+
+/**
+ * Returns the nftables rules for the network namespace of a compose pod that forward Docker's resolver address, which
+ * configurations of nginx and HAProxy contain, to `server`. They need `route_localnet`, so they also close the pod's
+ * loopback to its neighbours (CVE-2020-8558).
+ */
+export function dockerResolverRules({ metadata, spec }: Pod, server: string): string | undefined {
+  const isCompose = spec.enableServiceLinks === false && metadata.labels?.[PART_OF_LABEL] === metadata.namespace;
+  if (!isCompose || spec.hostNetwork || spec.runtimeClassName) return undefined;
+  return `table ip trireme-resolver {
+    chain output {
+      type nat hook output priority -100;
+      ip daddr 127.0.0.11 meta l4proto { tcp, udp } th dport 53 dnat to ${server}
+    }
+    chain postrouting {
+      type nat hook postrouting priority 100;
+      ip saddr 127.0.0.0/8 ip daddr ${server} masquerade
+    }
+    chain prerouting {
+      type filter hook prerouting priority raw;
+      iif != lo ip daddr 127.0.0.0/8 drop
+      iif != lo ip saddr 127.0.0.0/8 drop
+    }
+  }\n`;
 }
 
 /** Whether a string is non-empty printable ASCII without spaces. Pods from older releases may have invalid names. */

@@ -1,6 +1,6 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { Node, Pod } from "@trireme/api";
+import type { Node, Pod, Service } from "@trireme/api";
 import type { DeepPartial, PodSandboxConfig } from "@trireme/cri";
 import { type DnsSettings, dnsServersFor, dnsSettings, hostsFile } from "./pod-files.ts";
 import { logDirectoryName, sandboxConfig } from "../model/spec/cri-config.ts";
@@ -20,6 +20,7 @@ export interface PodHostOptions {
   readonly hostDns: DnsSettings;
   readonly allocatable: EnvironmentSources["allocatable"];
   readonly nodes: { list(): readonly Node[] };
+  readonly services: { list(): readonly Service[] };
 }
 
 /** Node-specific pod settings: addresses, directories, cgroups and DNS. */
@@ -65,6 +66,6 @@ export class PodHost {
   /** The content of the pod's /etc/hosts. */
   async hostsFile(pod: Pod, podIP: string): Promise<string> {
     const nodeHosts = pod.spec.hostNetwork ? await readFile("/etc/hosts", "utf8").catch(() => "") : "";
-    return hostsFile(pod, podIP, this.options.clusterDomain, nodeHosts);
+    return hostsFile(pod, podIP, this.options.clusterDomain, nodeHosts, this.options.services.list());
   }
 }

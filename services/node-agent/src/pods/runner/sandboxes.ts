@@ -1,7 +1,7 @@
 import type { Pod } from "@trireme/api";
 import { type Clock, Semaphore, TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { writeIfChanged } from "@trireme/machine";
+import { runTool, writeIfChanged } from "@trireme/machine";
 import type { SandboxFact } from "../../model/facts.ts";
 import type { PodCgroups } from "../../runtime/pod-cgroups.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
@@ -9,6 +9,7 @@ import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import { SANDBOX_SECCOMP } from "../../runtime/sandbox-seccomp.ts";
 import type { RuntimeHandlers } from "./runtime-handlers.ts";
 import type { PodVolumes } from "./pod-volumes.ts";
+import { dockerResolverRules } from "../../runtime/pod-files.ts";
 
 export interface SandboxRunnerOptions {
   readonly cri: Cri;
@@ -48,6 +49,12 @@ export class SandboxRunner {
     index.add(id, { uid: pod.metadata.uid ?? "", sandboxId: id });
     const ip = pod.spec.hostNetwork ? host.node.address : ((await cri.podSandboxStatus(id)).network?.ip ?? "");
     await volumes.writeHosts(pod, ip);
+    const rules = dockerResolverRules(pod, host.node.address);
+    if (rules !== undefined) {
+      const { pid } = await cri.podSandboxProcess(id);
+      const script = "nft -f - && echo 1 >/proc/sys/net/ipv4/conf/eth0/route_localnet";
+      await runTool("nsenter", [`--net=/proc/${pid}/ns/net`, "sh", "-c", script], rules);
+    }
     return { id, attempt, ready: true, ip, createdAt: clock.now() };
   }
 
