@@ -142,16 +142,25 @@ export function objectName(key: string, definition: Value): string {
   return dnsLabel(given?.text ?? key);
 }
 
-/** Returns the mounts for the key `configs` or `secrets`, and adds their objects. */
+/** Returns the mounts for the key `configs` or `secrets`, and adds their objects. `share` mounts a file itself, if it can. */
 export function fileMounts(
   context: Context,
   { note, pod, source }: Service,
   section: "configs" | "secrets",
+  share: (file: Value, mountPath: string) => VolumeMount | undefined,
 ): VolumeMount[] {
+  const shared: VolumeMount[] = [];
   const kind = section === "secrets" ? "Secret" : "ConfigMap";
-  const files = source.list(section).map((item) => {
+  const files = source.list(section).flatMap((item) => {
     const key = item.require("source").text;
     const definition = definitionOf(context.project.root, section, item.require("source"));
+    const mountPath = resolvePath(kind === "Secret" ? SECRETS_FOLDER : "/", item.given("target")?.text ?? key);
+    const path = ["mode", "uid", "gid"].some((one) => item.given(one)) ? undefined : definition.given("file");
+    const itself = path && share(path, mountPath);
+    if (itself !== undefined) {
+      shared.push(itself);
+      return [];
+    }
     let name = objectName(key, definition);
     const file = { path: key, mode: modeOf(item) };
     if (isExternal(definition)) note(section, "adapted", `needs the ${kind} ${name} with the key ${keyOf(key)}`, item);
@@ -165,12 +174,14 @@ export function fileMounts(
         pod.inputs.push(data);
       }
     }
-    const mountPath = resolvePath(kind === "Secret" ? SECRETS_FOLDER : "/", item.given("target")?.text ?? key);
     return { name, file, mountPath };
   });
   // Secrets share one projected volume, unless another mount targets the secrets folder.
   const others = [...source.list("volumes"), ...source.list("configs")].map((item) => item.get("target")?.text ?? "");
-  const canProject = kind === "Secret" && !others.some((target) => target.includes(SECRETS_FOLDER));
+  const canProject =
+    kind === "Secret" &&
+    !shared.some(({ mountPath }) => mountPath.startsWith(SECRETS_FOLDER)) &&
+    !others.some((target) => target.includes(SECRETS_FOLDER));
   const { projected = [], single = [] } = Object.groupBy(files, ({ mountPath }) =>
     canProject && mountPath.startsWith(`${SECRETS_FOLDER}/`) ? "projected" : "single",
   );
@@ -180,7 +191,7 @@ export function fileMounts(
     subPath: file.path,
     readOnly: true,
   }));
-  if (projected.length === 0) return mounts;
+  if (projected.length === 0) return [...shared, ...mounts];
   const sources = projected.map(({ file, mountPath, name }) => ({
     secret: {
       name,
@@ -188,6 +199,7 @@ export function fileMounts(
     },
   }));
   return [
+    ...shared,
     ...mounts,
     { name: addVolume(pod, "secrets", { projected: { sources } }), mountPath: SECRETS_FOLDER, readOnly: true },
   ];

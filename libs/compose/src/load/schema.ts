@@ -209,6 +209,7 @@ export const SERVICE = object({
     host: honoured("Ingress", texts),
     ...all("port https", honoured("Ingress")),
     restart_unhealthy: honoured("a failing healthcheck restarts the container"),
+    copy_files: honoured("read-only files are copies, which a rollback restores"),
     ready_port: honoured("the port that shows readiness"),
     backup: honoured("commands around each backup", object(all("before after", words))),
     host_access: honoured("false forbids access to the node"),

@@ -30,6 +30,8 @@ export interface Mounted {
 }
 
 const FILE_NAME = /[^/]\.[a-z]{2,6}$|file$|\/\.env$/i;
+/** Files such as /etc/localtime, which a cluster in a container cannot share. */
+const MACHINE_FILE = /^\/(?:etc\/[^/]+$|etc\/ssl\/certs\/ca-|usr\/)/;
 const SECRET_FILE = /\.(?:env|key|pem|p12|pfx|jks)\b|secret|passw|credential|token|shadow|\.ssh|\bid_|acme/i;
 
 /** Converts a bind mount, or returns undefined if it is ignored. `hasNested` is set if it contains other mounts. */
@@ -45,6 +47,15 @@ export function bindMount(context: Context, service: Service, mount: Value, hasN
   if (!hasHostAccess(service, "volumes", path, mount)) return undefined;
   service.note("volumes", "adapted", `${path}: hostPath on the pod's node`, mount);
   return { volume: addVolume(service.pod, `${baseName(path) || "project"}-${checksum(path)}`, { hostPath: { path } }) };
+}
+
+/** Returns the file of a config or secret itself, or undefined if the service gets a copy. */
+export function sharedFile(context: Context, service: Service, source: Value, target: string): Mounted | undefined {
+  return new BindMount(
+    context,
+    service,
+    source.withFields({ type: "bind", source, target, read_only: "true" }),
+  ).sharedFile();
 }
 
 /** One mount of a bind in one service. */
@@ -76,8 +87,14 @@ class BindMount {
       throw info.refusal;
     const isData = this.isData(bind);
     const isCopy = existing === undefined && !isData && content !== undefined && !this.prefersImage(content);
-    if (isCopy && isFile && writers.length === 0 && !isState(baseName(bind.path)))
-      return this.readOnlyCopy(content, false);
+    if (
+      isFile &&
+      content &&
+      writers.length === 0 &&
+      !isState(baseName(bind.path)) &&
+      (isCopy || (existing?.folder && !isData))
+    )
+      return this.sharedFile() ?? this.readOnlyCopy(content, false);
     const isShared = context.storage?.machine?.canShare && !(isCopy && this.isCopiedNow);
     if (existing ? existing.folder : isShared) return this.folder(isData);
     if (existing === undefined && info === undefined && (!isData || FILE_NAME.test(targetOf(mount))))
@@ -87,6 +104,27 @@ class BindMount {
       );
     if (isCopy) return writers.length === 0 ? this.readOnlyCopy(content, hasNested) : this.writableCopy(content);
     return this.claim();
+  }
+
+  /** Returns a read-only file itself if the node has it, unless the service has or needs a copy. */
+  sharedFile(): Mounted | undefined {
+    const { bind, context, mount, service } = this;
+    const { machine, switched = [], workloads = [] } = context.storage ?? {};
+    const { existing, info } = bind;
+    if (service.source.isTrue("x-trireme.copy_files") || info?.refusal) return undefined;
+    const isCopied = liveMounts(workloads).some(
+      ({ service: name, target, volume }) =>
+        name === service.pod.name &&
+        (volume.projected
+          ? isWithin(targetOf(mount), target)
+          : target === targetOf(mount) && !volume.persistentVolumeClaim),
+    );
+    if (isCopied && !switched.includes(service.pod.name)) return undefined;
+    if (existing !== undefined) return existing.folder && this.folder(this.isData(bind));
+    if (!machine?.canShare || info?.type !== "file" || MACHINE_FILE.test(bind.path)) return undefined;
+    const user = (service.source.given("user")?.text ?? service.image?.user ?? "").split(":")[0]!;
+    const isReadable = (info.mode & 0o004) !== 0 || ["", "0", "root", String(info.uid)].includes(user);
+    return isReadable ? this.folder(this.isData(bind)) : undefined;
   }
 
   /** Whether a service writes data to the path, to a part of it, or to a folder around it other than the project. */

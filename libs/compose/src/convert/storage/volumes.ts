@@ -5,7 +5,7 @@ import { baseName, isWithin } from "../../files.ts";
 import { checksum, dnsLabel, sortedByKey } from "../../names.ts";
 import { type Value, definitionOf } from "../../value.ts";
 import { boundPath, targetOf } from "./bind-sources.ts";
-import { type Mounted, bindMount } from "./binds.ts";
+import { type Mounted, bindMount, sharedFile } from "./binds.ts";
 import { claimFor, claimSpec, describeClaim, nameFor } from "./claims.ts";
 import { type Claim, type Context, type Service, annotationsOf, assign, quantityOf } from "../context.ts";
 import { awaitedConditions, isReplicated, isScheduled, replicasOf } from "../dependencies.ts";
@@ -50,9 +50,13 @@ function imageVolumes({ image, source }: Service): readonly string[] {
 
 /** Converts all keys that mount something into the container. */
 export function convertVolumes(context: Context, service: Service): void {
+  const share = (file: Value, mountPath: string): VolumeMount | undefined => {
+    const { volume } = sharedFile(context, service, file, mountPath) ?? {};
+    return volume ? { name: attach(service, volume, mountPath, true), mountPath, readOnly: true } : undefined;
+  };
   const mounts = [
-    ...fileMounts(context, service, "configs"),
-    ...fileMounts(context, service, "secrets"),
+    ...fileMounts(context, service, "configs", share),
+    ...fileMounts(context, service, "secrets", share),
     ...deviceMounts(context, service),
   ];
   const listed = mountsOf(context, service);
