@@ -48,16 +48,31 @@ export interface Storage {
    * are its folders rather than copies.
    */
   readonly machine?: { readonly node: string | undefined; readonly canShare: boolean } | undefined;
+  /** The named volumes of all projects that can share them. */
+  readonly shared?: readonly SharedVolume[] | undefined;
   /** Claims that stay behind their mounts, although the file now names another volume or folder. */
   readonly reuse?: readonly string[] | undefined;
   /** Workloads that may start without the data that they have now. */
   readonly switched?: readonly string[] | undefined;
 }
 
+export interface SharedVolume {
+  readonly project: string;
+  readonly claim: string;
+  readonly name: string;
+  /** Whether its name in Docker starts with that of the project, which `name` then lacks. */
+  readonly hasPrefix: boolean;
+  readonly folder: NodeFolder;
+  /** Whether a common database of that project runs on it. */
+  readonly hasDatabase: boolean;
+}
+
 /** A file or folder of a node. `node` is undefined if all nodes run on one machine. */
 export interface NodeFolder {
   readonly path: string;
   readonly node: string | undefined;
+  /** Set for the folder of a named volume that another project has created. */
+  readonly isBorrowed?: true;
 }
 
 /** A claim of the project. */

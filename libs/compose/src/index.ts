@@ -12,6 +12,7 @@ export { type MountPoint, isSameMount, liveMounts } from "./convert/existing.ts"
 export * from "./deployed/images.ts";
 export * from "./deployed/members.ts";
 export * from "./deployed/revisions.ts";
+export { sharedVolumesOf } from "./deployed/shared-volumes.ts";
 export { ComposeError, type ComposeErrorKind, type Place } from "./error.ts";
 export type { FileInfo, Files } from "./files.ts";
 export { configOf } from "./load/config.ts";

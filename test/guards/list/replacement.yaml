@@ -66,6 +66,9 @@
   destroys: the folder of a deleted volume
   test: services/node-agent/src/storage/volumes/reclaimer.test.ts
   guards:
+    - it: while another project has a claim for it
+      code: if (this.isBorrowed(path))
+      without: if (false)
     - it: none that a claim or a pod has
       code: inUse.has(path)
       without: "false"

@@ -63,21 +63,23 @@ export function liveMounts(workloads: readonly KubeObject[]): LiveMount[] {
  * Whether a claim for a folder of this machine has no volume, as after an undo. It is then converted like a new one, so
  * that the path of its volume comes from the file.
  */
-function lacksFolderVolume({ metadata, status }: PersistentVolumeClaim, machine: Storage["machine"]): boolean {
+function lacksFolderVolume({ metadata, status }: PersistentVolumeClaim, { machine, shared = [] }: Storage): boolean {
   const { [VOLUME_ANNOTATIONS.folder]: path, [VOLUME_ANNOTATIONS.node]: node } = metadata.annotations ?? {};
   const isUnbound = status?.phase === "Pending" || status?.phase === "Lost";
+  if (isUnbound && shared.some(({ folder }) => folder.path === path)) return true;
   return isUnbound && path !== undefined && machine?.canShare === true && machine.node === node;
 }
 
 /** Returns the claims that are mounted, followed by the others from the newest to the oldest. */
-export function existingClaims({ claims, machine, workloads }: Storage): ExistingClaim[] {
+export function existingClaims(storage: Storage): ExistingClaim[] {
+  const { claims, workloads } = storage;
   const live = liveMounts(workloads);
   const mountsOf = (name: string): LiveMount[] =>
     live.filter(({ volume }) => volume.persistentVolumeClaim?.claimName === name);
   const rank = ({ metadata }: KubeObject): string =>
     `${Math.sign(mountsOf(metadata.name).length)} ${metadata.creationTimestamp}`;
   return claims
-    .filter((claim) => !lacksFolderVolume(claim, machine))
+    .filter((claim) => !lacksFolderVolume(claim, storage))
     .toSorted((a, b) => (rank(a) > rank(b) ? -1 : Number(rank(a) < rank(b))))
     .map(({ metadata: { annotations = {}, name }, spec }) => {
       const linesOf = (key: string): string[] => annotations[key]?.split("\n") ?? [];
@@ -96,7 +98,14 @@ export function existingClaims({ claims, machine, workloads }: Storage): Existin
         name,
         sources,
         mounts: sources[0] === ORPHANED_VOLUME ? recorded : mounts,
-        folder: path === undefined ? undefined : { path, node: annotations[VOLUME_ANNOTATIONS.node] },
+        folder:
+          path === undefined
+            ? undefined
+            : {
+                path,
+                node: annotations[VOLUME_ANNOTATIONS.node],
+                ...(/^(?:volume|docker):/.test(sources[0] ?? "") && { isBorrowed: true as const }),
+              },
         checksum: annotations[VOLUME_ANNOTATIONS.checksum],
         size: spec.resources?.requests?.["storage"],
         isImported: sources.length === 0 && mounts.length === 0,
@@ -115,5 +124,5 @@ export function isReplacedBy(
 }
 
 /** Returns whether the caller's machine is the one that has the folder. */
-export const isHere = ({ storage }: Pick<ConvertOptions, "storage">, { node }: NodeFolder): boolean =>
-  storage?.machine !== undefined && storage.machine.node === node;
+export const isHere = ({ storage }: Pick<ConvertOptions, "storage">, { isBorrowed, node }: NodeFolder): boolean =>
+  !isBorrowed && storage?.machine !== undefined && storage.machine.node === node;

@@ -10,7 +10,7 @@ import { printNote } from "../objects/output.ts";
 
 function mountsOf(manifests: readonly ManifestObject[], conversion: Conversion | undefined): Mounts {
   return {
-    binds: conversion?.volumes.flatMap(({ folder }) => folder?.path ?? []) ?? [],
+    binds: conversion?.volumes.flatMap(({ folder }) => (folder && !folder.isBorrowed ? folder.path : [])) ?? [],
     hostPaths: hostPathsIn([manifests.map(({ object }) => object), conversion?.objects]),
   };
 }

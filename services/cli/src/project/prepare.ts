@@ -42,7 +42,8 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
     return skipped.includes(service) && isPin(pin) ? [[key, imageInfoOf(pin)] as const] : [];
   });
   const switchVolumes = [...(options.switchVolumes ?? []), ...skipped];
-  const storage = await readStorage(access, draft.name, { ...options, switchVolumes });
+  const hasNamedVolumes = draft.volumes.some(({ origin }) => origin && "dockerVolume" in origin);
+  const storage = await readStorage(access, draft.name, { ...options, hasNamedVolumes, switchVolumes });
   const whole = source.convert(target, { images: new Map([...kept, ...images]), storage })!;
   const { name } = whole;
   const latest = (await readRevisions(access.client, name)).at(-1)?.application;

@@ -8,26 +8,39 @@ import {
   HOSTNAME_LABEL,
   JOBS,
   type KubeObject,
+  NAMESPACES,
   NODES,
   type Node,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
+  PODS,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  type Pod,
+  type ResourceType,
   SELFSUBJECTACCESSREVIEWS,
   STATEFULSETS,
   type SelfSubjectAccessReview,
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { type Conversion, type NodeFolder, type Storage, serviceName } from "@trireme/compose";
-import { LOCAL_PATH_ROOT, ORPHANED_VOLUME, PART_OF_LABEL, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { type Conversion, type NodeFolder, type Storage, serviceName, sharedVolumesOf } from "@trireme/compose";
+import {
+  LOCAL_PATH_ROOT,
+  ORPHANED_VOLUME,
+  PART_OF_LABEL,
+  VOLUME_ANNOTATIONS,
+  clusterSettings,
+  defaultPodSecurity,
+} from "@trireme/extensions";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { localClusterOf } from "../local/api.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { warnOfNestedFolders } from "../users/pod-security.ts";
+import { readSettings } from "./host-access.ts";
 
 export interface StorageOptions {
+  readonly hasNamedVolumes?: boolean;
   readonly reuseVolume?: readonly string[];
   readonly switchVolumes?: readonly string[];
 }
@@ -35,8 +48,9 @@ export interface StorageOptions {
 export async function readStorage(access: Access, namespace: string, options: StorageOptions): Promise<Storage> {
   const { client } = access;
   const labelSelector = `${PART_OF_LABEL}=${namespace}`;
-  const [machine, claims, ...workloads] = await Promise.all([
+  const [machine, shared, claims, ...workloads] = await Promise.all([
     findMachine(access),
+    options.hasNamedVolumes ? ignoreForbidden(readSharedVolumes(client)) : undefined,
     client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list(),
     ...[DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, CRONJOBS].map((resource) =>
       client.resource<KubeObject>(resource, namespace).list({ labelSelector }),
@@ -44,11 +58,28 @@ export async function readStorage(access: Access, namespace: string, options: St
   ]);
   return {
     machine,
+    shared,
     claims: claims.items,
     workloads: workloads.flatMap(({ items }) => items),
     reuse: options.reuseVolume,
     switched: options.switchVolumes?.map(serviceName),
   };
+}
+
+/** Only administrators share volumes between projects. */
+async function readSharedVolumes(client: ApiClient): Promise<Storage["shared"]> {
+  const all = async <T extends KubeObject>(resource: ResourceType, labelSelector = "") =>
+    (await client.resource<T>(resource).list({ labelSelector })).items;
+  const [claims, volumes, pods, namespaces, settings, isAllowed] = await Promise.all([
+    all<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, PART_OF_LABEL),
+    all<PersistentVolume>(PERSISTENTVOLUMES),
+    all<Pod>(PODS, PART_OF_LABEL),
+    all(NAMESPACES),
+    readSettings(client),
+    mayCreateVolumes(client),
+  ]);
+  const defaults = defaultPodSecurity(settings ?? clusterSettings(undefined));
+  return isAllowed ? sharedVolumesOf({ claims, volumes, pods, namespaces, defaults }) : [];
 }
 
 /** Returns the folders of all PersistentVolumes, in which pods may have left links. Empty without the permission. */
@@ -112,7 +143,7 @@ export async function createFolderVolumes(client: ApiClient, { name, objects, vo
 function folderVolume(
   project: string,
   { metadata, spec }: PersistentVolumeClaim,
-  { node, path }: NodeFolder,
+  { isBorrowed, node, path }: NodeFolder,
 ): PersistentVolume {
   const matchExpressions = [{ key: HOSTNAME_LABEL, operator: "In", values: [node ?? ""] }];
   return {
@@ -125,7 +156,7 @@ function folderVolume(
       capacity: spec.resources!.requests!,
       claimRef: { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace: project, name: metadata.name },
       persistentVolumeReclaimPolicy: "Retain",
-      hostPath: { path },
+      hostPath: { path, ...(isBorrowed && { type: "Directory" }) },
       ...(node !== undefined && { nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } } }),
     },
   };
@@ -153,7 +184,8 @@ export async function deleteFolderVolumes(
 export async function keepClaim(client: ApiClient, claim: KubeObject, isDryRun: boolean): Promise<string> {
   const { annotations = {}, name, namespace } = claim.metadata;
   const source = annotations[VOLUME_ANNOTATIONS.source] ?? "";
-  if (folderOf(claim) !== undefined) return `volume ${name} is a folder of the machine, which is never deleted`;
+  if (folderOf(claim) && !source.startsWith("docker:"))
+    return `volume ${name} is a folder of the machine, which is never deleted`;
   if (!source.startsWith("anonymous:")) return `volume ${name} is kept; --volumes deletes it`;
   const body = { metadata: { annotations: { [VOLUME_ANNOTATIONS.source]: ORPHANED_VOLUME } } };
   if (!isDryRun)

@@ -98,7 +98,7 @@ export function addClaims(context: Context): ProjectVolume[] {
       ...(folder?.node !== undefined && { [VOLUME_ANNOTATIONS.node]: folder.node }),
       ...(claim.checksum !== undefined && { [VOLUME_ANNOTATIONS.checksum]: claim.checksum }),
     };
-    if (!isExternal(definition)) {
+    if (!isExternal(definition) || folder?.isBorrowed) {
       const spec = claimSpec(claim, context.project.name);
       context.add("PersistentVolumeClaim", name, { source: definition }, { annotations, spec });
     }

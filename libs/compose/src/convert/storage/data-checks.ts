@@ -16,8 +16,8 @@ export function checkData(context: Context): void {
     const fix = `name a volume that the service has used at the same path; see \`tri get pvc -n ${project.name}\``;
     project.root.fail(`no mount can reuse the volume ${name}`, fix, "data");
   }
-  for (const { definition, existing, name, origin } of claims.values()) {
-    if (!isExternal(definition) || existing !== undefined) continue;
+  for (const { definition, existing, folder, name, origin } of claims.values()) {
+    if (!isExternal(definition) || existing !== undefined || folder !== undefined) continue;
     const from = origin && "dockerVolume" in origin ? origin.dockerVolume : name;
     const fix = `create it from a Docker volume, a folder or an archive: \`${importCommand(context, name, `docker:${from}`)}\``;
     definition.fail(`the external volume ${name} does not exist in the cluster`, fix, "data");
@@ -74,7 +74,7 @@ function failForSwitch(
   claim?: Claim,
 ): never {
   const describe = ({ folder, name }: Pick<Claim, "folder" | "name">): string =>
-    folder
+    folder && !folder.isBorrowed
       ? `the folder ${folder.path}${isHere(context, folder) ? "" : " of the cluster's machine"}`
       : `the volume ${name}`;
   const next = claim ? `${describe(claim)}${claim.existing || claim.folder ? "" : ", which is new"}` : "other content";
@@ -82,7 +82,7 @@ function failForSwitch(
   const keep =
     canReuse && !isPerReplica(service, claim)
       ? `to keep the data, add \`--reuse-volume ${old.name}\``
-      : old.folder
+      : old.folder && !old.folder.isBorrowed
         ? `to keep the data, mount ${old.folder.path} again, or stop the service and move the folder to the new path`
         : `to keep the data, undo the change, or save it first: \`tri volume export ${old.name} ./${old.name}.tar -n ${context.project.name}\``;
   return placeOf(service, mount).fail(

@@ -13,6 +13,7 @@ import type { MountPoint } from "../existing.ts";
 import { deviceMounts } from "../host.ts";
 import { type Seed, populateVolumes } from "./populate.ts";
 import { addVolume, fileMounts, isExternal, objectName } from "../stored-files.ts";
+import { borrowedFolder } from "./borrowed.ts";
 
 /** An item of `volumes`, and the service that lists it. */
 interface Listed {
@@ -227,7 +228,7 @@ export function volumeIdentity(composeName: string, key: string, definition: Val
   return { dockerVolume, source };
 }
 
-function namedClaim(context: Context, { note }: Service, reference: Value): Claim {
+function namedClaim(context: Context, service: Service, reference: Value): Claim {
   const { composeName, root } = context.project;
   const key = reference.text;
   const definition = definitionOf(root, "volumes", reference);
@@ -253,14 +254,16 @@ function namedClaim(context: Context, { note }: Service, reference: Value): Clai
     existing,
     holdsData: true,
     origin,
+    folder: borrowedFolder(context, service, reference, dockerVolume, existing),
     annotations,
     wanted,
     names: [name],
   });
-  const result = isExternal(definition)
-    ? `needs the PersistentVolumeClaim ${claim.name}`
-    : `${key}: ${describeClaim(claim)} on one node`;
-  note("volumes", "adapted", result, reference);
+  const result =
+    isExternal(definition) && !claim.folder
+      ? `needs the PersistentVolumeClaim ${claim.name}`
+      : `${key}: ${describeClaim(claim)} on one node`;
+  service.note("volumes", "adapted", result, reference);
   return claim;
 }
 

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HOSTNAME_LABEL, type PersistentVolume } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
-import { LOCAL_PATH_PROVISIONER, VOLUME_RELEASED_AT } from "@trireme/extensions";
+import { LOCAL_PATH_FINALIZER, LOCAL_PATH_PROVISIONER, VOLUME_RELEASED_AT } from "@trireme/extensions";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
 import { Reclaimer, type ReclaimerOptions } from "./reclaimer.ts";
@@ -39,4 +39,32 @@ it("discards the largest kept volumes until the disk has room, and none that a c
   const left = (): string[] => Object.keys(sizes).filter((name) => existsSync(join(root, name)));
   await reclaimer.discardKept(async () => left().length < 5);
   expect(left()).toEqual(["small", "used", "rebound", "bound"]);
+});
+
+it("keeps the folder of a deleted volume while another project has a claim for it", async () => {
+  const root = mkdtempSync(join(tmpdir(), "reclaimer-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const path = join(root, "lent");
+  mkdirSync(path);
+  const annotations = { "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER };
+  const deletion = { deletionTimestamp: "2026-01-01T00:00:00Z", finalizers: [LOCAL_PATH_FINALIZER] };
+  const object = {
+    metadata: { name: "lent", labels: { [HOSTNAME_LABEL]: "n1" }, annotations, ...deletion },
+    spec: { local: { path }, persistentVolumeReclaimPolicy: "Delete" },
+  };
+  const reclaim = (phase: string) =>
+    new Promise((info) => {
+      const list = () => [{ spec: { hostPath: { path } }, status: { phase } }];
+      new Reclaimer({
+        client: { resource: () => ({ patch: async () => {} }) },
+        informer: { list, get: () => object, onChange: (listener: (event: object) => void) => listener({ object }) },
+        volumes: { pathsInUse: async () => new Set(), onRemove() {} },
+        node: "n1",
+        localPathRoot: root,
+        clock: new ManualClock(),
+        log: { info },
+      } as unknown as ReclaimerOptions).start();
+    });
+  expect([await reclaim("Bound"), existsSync(path)]).toEqual(["volume not reclaimed yet", true]);
+  expect([await reclaim("Released"), existsSync(path)]).toEqual(["volume reclaimed", false]);
 });

@@ -76,7 +76,8 @@ export class Reclaimer {
     const kept: { volume: PersistentVolume; path: string; bytes: number }[] = [];
     for (const volume of informer.list().filter(isKeptForUndo)) {
       const path = localPathOf(volume, localPathRoot, node);
-      if (path !== undefined) kept.push({ volume, path, bytes: await diskUsage([path], "bytes").catch(() => 0) });
+      if (path !== undefined && !this.isBorrowed(path))
+        kept.push({ volume, path, bytes: await diskUsage([path], "bytes").catch(() => 0) });
     }
     for (const { volume, path, bytes } of kept.toSorted((a, b) => b.bytes - a.bytes)) {
       const { name, uid, resourceVersion } = volume.metadata;
@@ -129,11 +130,19 @@ export class Reclaimer {
     log.info("volume reclaimed", { volume: name, path });
   }
 
+  /** Whether another project mounts the folder as its named volume. */
+  private isBorrowed(path: string): boolean {
+    return this.options.informer
+      .list()
+      .some(({ spec, status }) => spec.hostPath?.path === path && status?.phase !== "Released");
+  }
+
   private async removeDirectory(path: string): Promise<void> {
     const found = await lstat(path).catch(() => undefined);
     if (found === undefined) return;
     const inUse = await this.options.volumes.pathsInUse();
     if (inUse.has(path)) throw new TriremeError("Conflict", `${path} may still be in use by a pod`);
+    if (this.isBorrowed(path)) throw new TriremeError("Conflict", `another project still has a claim for ${path}`);
     const mounts = await mountsBelow(path);
     if (mounts.length > 0)
       throw new TriremeError("Conflict", `the volume still contains mount points: ${mounts.join(", ")}`);
