@@ -26,7 +26,7 @@ Configuration, caches and credentials that are generated again:
 
 Logs, events and histories, which expire by design:
   - services/apiserver/src/{audit/log-files,history/archive,history/recorder,history/segments,relay/event-expiry}.ts
-  - services/cli/src/project/{prune,releases/history,releases/pins}.ts
+  - services/cli/src/project/{prune,releases/history,pins}.ts
   - services/node-agent/src/pods/records/{pod-archive,usage-recorder}.ts
   - services/node-agent/src/runtime/logs/{log-files,rotation}.ts
   - services/supervisor/src/supervisor.ts

@@ -35,7 +35,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   "services/cli": [
     ["commands"],
     ["recovery", "watch"],
-    ["history", "stack", "uninstall"],
+    ["history", "project", "uninstall"],
     ["backup", "cluster", "forecast", "images", "manifests", "trace", "users", "volumes"],
     ["pods"],
     ["docker", "objects"],

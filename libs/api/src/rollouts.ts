@@ -4,7 +4,7 @@ import type { KubeObject } from "./schema/resource.ts";
 
 const REVISION = "deployment.kubernetes.io/revision";
 const CHANGE_CAUSE = "kubernetes.io/change-cause";
-const RESTARTED_AT = "kubectl.kubernetes.io/restartedAt";
+export const RESTARTED_AT = "kubectl.kubernetes.io/restartedAt";
 
 /** A current or previous pod template of a workload. */
 export interface WorkloadRevision {

@@ -26,6 +26,7 @@ export {
 } from "./kubeconfig.ts";
 export { type LogLine, LogLines } from "./log-lines.ts";
 export { collectionPath, objectPath, queryString } from "./paths.ts";
+export { projectStore } from "./project-store.ts";
 export { pushedImageKey } from "./pushed-images.ts";
 export { ServerPool } from "./server-pool.ts";
 export { errorFromResponse, errorFromStatus } from "./status-error.ts";

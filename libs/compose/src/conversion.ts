@@ -96,6 +96,8 @@ export interface Conversion {
   readonly services: readonly ConvertedService[];
   /** Object names of the services whose profiles are not active. Their objects should not be pruned. */
   readonly inactive: readonly string[];
+  readonly directory: string;
+  readonly isNamedByFolder: boolean;
   /** All that the files name, whether it runs or not: object names of services, and sources of named volumes. */
   readonly declared: { readonly services: readonly string[]; readonly volumes: readonly string[] };
   readonly volumes: readonly ProjectVolume[];

@@ -39,6 +39,7 @@ import { NamespaceController } from "./cluster/namespace/controller.ts";
 import { NodeController } from "./cluster/node/controller.ts";
 import { TokenController } from "./cluster/serviceaccount/token-controller.ts";
 import { createVolumeControllers } from "./storage/persistentvolume/controller.ts";
+import { type ActorHost, ProjectController } from "./workloads/project/controller.ts";
 import { ReplicaSetController, ReplicationManager } from "./workloads/replicaset/controller.ts";
 import { ResourceQuotaController } from "./cluster/resourcequota/controller.ts";
 import {
@@ -98,12 +99,11 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
     defaultTolerationSeconds: options.defaultTolerationSeconds,
   });
   const custom = new CustomResources({ client, definitions: informers.definitions, clock, log });
-  const controllers = createControllers(
-    createReconcilers(contextOf, informers, custom, nodes, usage, options),
-    factory.synced(),
-    () => leadership.fenced(),
-    options,
-  );
+  const system = new ActorSystem({ component: "controllers", clock, log, registry });
+  const host: ActorHost = { system, onFenced: () => leadership.fenced() };
+  const projects = new ProjectController(contextOf("project-controller"), host);
+  const reconcilers = [...createReconcilers(contextOf, informers, custom, nodes, usage, options), projects];
+  const controllers = createControllers(reconcilers, factory.synced(), host, options);
   // Standby servers track node health too, so that a failover does not restart the grace period of a failed node.
   const standBy = (): void => {
     factory.stop();
@@ -164,10 +164,9 @@ function cachesBehind({ collected, definitions }: Informers, revision: number): 
 function createControllers(
   reconcilers: readonly ReconcilerSpec[],
   synced: Promise<void>,
-  onFenced: () => void,
+  { system, onFenced }: ActorHost,
   { clock, log, registry }: ControllersOptions,
 ): readonly Controller[] {
-  const system = new ActorSystem({ component: "controllers", clock, log, registry });
   const reportFenced = (thrown: unknown): never => {
     if (hasCode(thrown, "Fenced")) onFenced();
     throw thrown;

@@ -76,6 +76,8 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
     volumes,
     folders: foldersOf(whole),
     inactive: project.root.entries("services").flatMap(([key]) => (whole.services.has(key) ? [] : serviceName(key))),
+    directory: whole.directory,
+    isNamedByFolder: whole.isNamedByFolder,
     declared: {
       services: whole.root.entries("services").map(([key]) => serviceName(key)),
       volumes: whole.root

@@ -26,7 +26,7 @@ import {
 } from "@trireme/extensions";
 import type { StoredSecret } from "../load/stored-secrets.ts";
 
-interface Member {
+export interface Member {
   readonly resource: { readonly kind: string };
   readonly object: KubeObject;
 }
@@ -90,9 +90,10 @@ export function isExternalVolume(one: Member, objects: readonly KubeObject[]): b
 }
 
 /** Whether a member is a version of mounted files, which old pods may still use. */
-export const isVersion = ({ object }: Member): boolean => object.metadata.annotations?.[VERSION_OF] !== undefined;
+export const isVersion = ({ object }: Pick<Member, "object">): boolean =>
+  object.metadata.annotations?.[VERSION_OF] !== undefined;
 
-export function isConverted({ object }: Member): boolean {
+export function isConverted({ object }: Pick<Member, "object">): boolean {
   // A StatefulSet creates the claims of the replicas that `scale` adds.
   if (object.metadata.annotations?.[VOLUME_ANNOTATIONS.source] !== undefined) return true;
   return (object.metadata.managedFields ?? []).some(({ manager }) => manager === COMPOSE_MANAGER);

@@ -20,6 +20,8 @@ export interface ProjectVersion {
   readonly objects: readonly KubeObject[];
   /** Services whose profiles are not active. They are neither applied nor removed. */
   readonly inactive: readonly string[];
+  /** All services that the files name, including those without objects of their own. */
+  readonly declared?: readonly string[] | undefined;
   /** The images that were built for a cluster of release 0.2.0, by service. */
   readonly images: Readonly<Record<string, string>>;
   /** The digest of the report of its keys. */

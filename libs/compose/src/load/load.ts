@@ -32,6 +32,8 @@ export interface Project {
   readonly name: string;
   /** The name under docker compose, which may contain `_`. */
   readonly composeName: string;
+  /** Whether nothing but its folder names the project. */
+  readonly isNamedByFolder: boolean;
   readonly directory: string;
   /** The merged files in the long syntax. */
   readonly root: Value;
@@ -88,7 +90,7 @@ function loadAssumingSecrets(options: LoadOptions): Project {
 
 function loadFiles(options: LoadOptions): Project {
   const { files, paths } = options;
-  const { loader, directory, variables, name } = identify(options);
+  const { loader, directory, variables, name, isNamedByFolder } = identify(options);
   const root = loader.project(paths, { directory, variables: variables.set("COMPOSE_PROJECT_NAME", name) }, []);
   const named = root.entries("services").filter(([key]) => options.services?.includes(key));
   const profiles = [
@@ -106,7 +108,17 @@ function loadFiles(options: LoadOptions): Project {
       `${baseName(file)}:${line}: the variable ${variable} is not set; using an empty string`,
   );
   const reads = [...loader.paths].filter((path) => !paths.includes(path) && !options.envFiles?.includes(path));
-  return { name: dnsLabel(name), composeName: name, directory, root, services, files, reads, warnings };
+  return {
+    name: dnsLabel(name),
+    composeName: name,
+    isNamedByFolder,
+    directory,
+    root,
+    services,
+    files,
+    reads,
+    warnings,
+  };
 }
 
 /** Returns the name of a project, even if the variables that its services require are not set. */
@@ -119,17 +131,17 @@ function identify(options: LoadOptions) {
   const loader = new Loader(files);
   const directory = parentOf(paths[0]);
   const variables = loader.variables(directory, options.environment, options.envFiles);
+  const given =
+    options.name || variables.get("COMPOSE_PROJECT_NAME") || loader.declaredName(paths, { directory, variables });
   const name =
-    options.name ||
-    variables.get("COMPOSE_PROJECT_NAME") ||
-    loader.declaredName(paths, { directory, variables }) ||
+    given ||
     baseName(directory)
       .toLowerCase()
       .replaceAll(/[^a-z0-9_-]/g, "");
   if (!/[a-z0-9]/i.test(name)) {
     throw new ComposeError("value", undefined, `invalid project name "${name}"`, "set one with --project-name");
   }
-  return { loader, directory, variables, name };
+  return { loader, directory, variables, name, isNamedByFolder: !given };
 }
 
 /** Reads a file that an option or a value names. */

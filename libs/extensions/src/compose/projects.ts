@@ -10,3 +10,9 @@ export function projectOfUser(user: string): string | undefined {
 
 /** The readiness gate of new pods of a Project's `status.gatedServices`. The project controller sets its condition. */
 export const SERVES_GATE = "trireme.dev/serves";
+
+/**
+ * On a request to the proxy of a pod: the Host to send. The response is then 200 with the pod's status code as its body, so
+ * that a client neither downloads the page nor takes the pod's error for that of the server.
+ */
+export const PROBE_HEADER = "trireme-probe";

@@ -23,13 +23,17 @@ export function urlsOf(object: KubeObject): PublishedUrl[] {
   return object.kind === "Ingress" ? ingressUrls(object as Ingress) : [];
 }
 
+/** Returns the scheme that a container's port probably serves. */
+export function schemeOf(port: number, protocol = "TCP"): string {
+  return protocol !== "TCP" || NOT_HTTP.has(port) ? protocol.toLowerCase() : HTTPS.has(port) ? "https" : "http";
+}
+
 function serviceUrls({ spec }: Service): PublishedUrl[] {
   const isBalanced = spec?.type === "LoadBalancer" && !spec.loadBalancerClass;
-  return (spec?.ports ?? []).flatMap(({ nodePort = 0, port, targetPort, protocol = "TCP" }) => {
+  return (spec?.ports ?? []).flatMap(({ nodePort = 0, port, targetPort, protocol }) => {
     const published = isBalanced ? port : nodePort;
     const target = typeof targetPort === "number" ? targetPort : port;
-    const scheme =
-      protocol !== "TCP" || NOT_HTTP.has(target) ? protocol.toLowerCase() : HTTPS.has(target) ? "https" : "http";
+    const scheme = schemeOf(target, protocol);
     return published > 0 ? [{ scheme, port: published }] : [];
   });
 }

@@ -69,7 +69,7 @@ it("rejects invalid Projects", async () => {
 
 it("records the user who changed the spec, and no other", async () => {
   const [ann, bob] = [await bound("ann", "edit"), await bound("bob", "admin")];
-  const spec = { source: SOURCE, author: "forged", suspend: false, origin: { folder: "/a" } };
+  const spec = { source: SOURCE, author: "forged", suspend: false };
   const first = { metadata: { generation: 1 }, spec: { author: "ann" } };
   expect(await create({ spec }, ann)).toMatchObject(first);
   expect(await patch(bob, { metadata: { labels: { a: "b" } } })).toMatchObject(first);

@@ -1,4 +1,12 @@
-import { PROJECTS, type Pod, type Project, type Resource, controllerOf, groupResource } from "@trireme/api";
+import {
+  PROJECTS,
+  type Pod,
+  type Project,
+  type ProjectSpec,
+  type Resource,
+  controllerOf,
+  groupResource,
+} from "@trireme/api";
 import { NAME_LABEL, SERVES_GATE } from "@trireme/extensions";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { PROJECT_RULES } from "../auth/project-user.ts";
@@ -9,6 +17,24 @@ import { type AdmissionPlugin, isCreateOf } from "./plugin.ts";
 
 const isProject = (resource: Resource): boolean => groupResource(resource) === groupResource(PROJECTS);
 
+const REQUEST_FIELDS = ["requestID", "cause", "suspend", "skipServices", "removeOrphans", "deleteVolumes"] as const;
+
+/**
+ * Drops the options of an earlier request from a spec with a new version. A patch, as by `kubectl apply`, would otherwise
+ * inherit the `--volumes` or the `down` of the last `tri` command.
+ */
+function withoutLeftovers(spec: ProjectSpec, before: ProjectSpec | undefined): ProjectSpec {
+  const isInherited = (key: keyof ProjectSpec): boolean => deepEqual(spec[key], before?.[key]);
+  if (!before?.requestID || !isInherited("requestID") || (isInherited("source") && isInherited("objects"))) return spec;
+  const kept = { ...spec };
+  for (const key of [...REQUEST_FIELDS, "source", "objects"] as const) if (isInherited(key)) delete kept[key];
+  return {
+    ...kept,
+    ...(isInherited("onFailure") && { onFailure: "RollBack" }),
+    ...(isInherited("timeoutSeconds") && { timeoutSeconds: 300 }),
+  };
+}
+
 /** Records the author of a Project's spec, who must hold all permissions with which the controller releases it. */
 export function projectAuthor(authorizer: Authorizer): AdmissionPlugin {
   return {
@@ -18,7 +44,7 @@ export function projectAuthor(authorizer: Authorizer): AdmissionPlugin {
       const { spec } = object as Project;
       const before = (old as Project | undefined)?.spec;
       const isUnchanged = deepEqual({ ...spec, author: before?.author }, before);
-      return { ...object, spec: isUnchanged ? before : { ...spec, author: user.name } };
+      return { ...object, spec: isUnchanged ? before : { ...withoutLeftovers(spec, before), author: user.name } };
     },
     validate({ object: { metadata }, old, resource, user }) {
       if (old !== undefined && metadata.generation === old.metadata.generation) return [];

@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from "node:util";
-import { type KubeObject, isFailedJob, parseWarnings } from "@trireme/api";
+import { type KubeObject, parseWarnings } from "@trireme/api";
 import { type ErrorCode, errorFrom, hasCode, sleep } from "@trireme/base";
 import type { ApiClient, RawResponse } from "@trireme/client";
+import { desiredState } from "@trireme/release";
 import { ignoreNotFound } from "../access/access.ts";
-import { CliError, type Problem, cliError } from "../errors/problem.ts";
+import { CliError, type Problem } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
 import { clientFor, nameOf } from "../objects/resolve.ts";
-import { removeCopyPods } from "../volumes/copy-pod.ts";
 import { problemsIn } from "./parse.ts";
 import { type ResolvedManifest, namespaceOf, pathOf, resourcesDefinedBy } from "./resolve.ts";
 
@@ -63,7 +63,6 @@ async function planChange(
       parseWarnings([dryRun.headers.warning ?? []].flat().join()),
     ];
     if (before === undefined) return { manifest, result: "created", after, warnings };
-    if (manifest.isReplaceable && isFailedJob(before)) return { manifest, result: "replaced", before, after };
     const isSame = isDeepStrictEqual(desiredState(before), desiredState(after));
     return { manifest, result: isSame ? "unchanged" : "configured", before, after, warnings };
   } catch (thrown) {
@@ -85,31 +84,17 @@ async function planChange(
 
 const UNUSED_NAME = "tri-dry-run-replacement";
 
-const SERVER_METADATA = ["creationTimestamp", "generation", "managedFields", "resourceVersion", "uid"];
-
-/** Returns an object without its status and without the metadata that the server maintains. */
-export function desiredState(object: KubeObject): KubeObject {
-  const copy = structuredClone(object);
-  Reflect.deleteProperty(copy, "status");
-  for (const field of SERVER_METADATA) Reflect.deleteProperty(copy.metadata, field);
-  return copy;
-}
-
-/** Applies planned changes, and reports each when it is done. */
+/** Creates or updates objects, and reports each when it is done. Only a release deletes or replaces any. */
 export async function applyChanges(
   client: ApiClient,
   changes: readonly Change[],
   report: (change: Change) => void,
 ): Promise<Change[]> {
-  // Deletions come first: a renamed database must stop before its successor opens the same volume.
-  await Promise.all(
-    changes.filter(({ result }) => result === "deleted" || result === "replaced").map((one) => remove(client, one)),
-  );
   const applied: Change[] = [];
   for (const change of changes) {
     const { manifest, result } = change;
     try {
-      const isSkipped = result === "deleted" || (manifest.isCreateOnly && result === "unchanged");
+      const isSkipped = manifest.isCreateOnly && result === "unchanged";
       const after = isSkipped ? change.after : parseResponse<KubeObject>(await send(client, manifest, false));
       applied.push({ ...change, after });
       report(change);
@@ -123,27 +108,6 @@ export async function applyChanges(
 
 function readLive(client: ApiClient, manifest: ResolvedManifest): Promise<KubeObject | undefined> {
   return ignoreNotFound(clientFor(client, manifest).get(manifest.object.metadata.name));
-}
-
-const DELETE_TIMEOUT_MS = 300_000;
-
-/** Deletes an object, and waits until it and its pods are gone. */
-async function remove(client: ApiClient, { manifest, before }: Change): Promise<void> {
-  const { name, uid = "" } = (before ?? manifest.object).metadata;
-  const hasPods = ["apps", "batch"].includes(manifest.resource.group);
-  const propagationPolicy = hasPods ? "Foreground" : "Background";
-  await ignoreNotFound(clientFor(client, manifest).delete(name, { preconditions: { uid }, propagationPolicy }));
-  // Do not wait for a claim: it exists as long as pods use it, and a later change may be what stops them.
-  if (manifest.resource.kind === "PersistentVolumeClaim")
-    return removeCopyPods(client, namespaceOf(manifest.object), name);
-  const deadline = performance.now() + DELETE_TIMEOUT_MS;
-  while ((await readLive(client, manifest))?.metadata.uid === uid) {
-    if (performance.now() > deadline) {
-      const place = nameOf(manifest);
-      throw cliError("not-ready", `${place} is still terminating`, { place });
-    }
-    await sleep(RETRY_MS);
-  }
 }
 
 /** Server-side apply is idempotent, so it is retried while a server fails over. */
@@ -163,11 +127,10 @@ async function send(client: ApiClient, manifest: ResolvedManifest, dryRun: boole
     fieldValidation: "Strict",
   });
   if (dryRun) query.set("dryRun", "All");
-  const sender = manifest.asUser === undefined ? client : client.as(manifest.asUser);
   const deadline = performance.now() + SEND_TIMEOUT_MS;
   for (;;) {
     try {
-      const response = await sender.raw("PATCH", `${pathOf(manifest)}?${query.toString()}`, {
+      const response = await client.raw("PATCH", `${pathOf(manifest)}?${query.toString()}`, {
         body: manifest.object,
         headers: { "content-type": "application/apply-patch+yaml" },
       });

@@ -1,9 +1,10 @@
 import type { KubeObject, Secret } from "@trireme/api";
+import { desiredState } from "@trireme/release";
 import { structuredPatch } from "diff";
 import { stringify } from "yaml";
 import { type Paint, printable } from "../colour.ts";
 import { nameOf } from "../objects/resolve.ts";
-import { type Change, desiredState } from "./apply.ts";
+import { type Change } from "./apply.ts";
 import { namespaceOf } from "./resolve.ts";
 
 const RESULTS = ["created", "configured", "replaced", "deleted"] as const;

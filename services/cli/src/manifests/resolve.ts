@@ -12,8 +12,6 @@ export interface ResolvedManifest extends ManifestObject {
   readonly isReplaceable?: boolean;
   /** Whether an existing object is left as it is. */
   readonly isCreateOnly?: boolean;
-  /** The user to impersonate. */
-  readonly asUser?: string | undefined;
 }
 
 /** Returns the API resources defined by CRDs in the manifests. */

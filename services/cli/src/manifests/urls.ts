@@ -36,8 +36,6 @@ export interface PublishedUrls {
   readonly of: (workload: KubeObject) => string[];
   /** Waits for all URLs to respond and returns them, with a hint for those that a browser cannot open. */
   confirmed(): Promise<string[]>;
-  /** Requests each URL once, and returns the status codes of those that respond in HTTP. */
-  statuses(): Promise<Map<string, number>>;
 }
 
 /** The address and port at which this machine reaches a URL. */
@@ -105,16 +103,6 @@ export async function publishedUrls(
         const endpoint = endpointOf(object, url);
         return endpoint === undefined ? [] : [format(url, endpoint)];
       }),
-    async statuses() {
-      const requests = exposed.flatMap(({ object }) =>
-        urlsOf(object).map(async (url): Promise<[string, number][]> => {
-          const endpoint = endpointOf(object, url);
-          const status = endpoint && (await reach(url, endpoint, nodes))?.status;
-          return endpoint && status ? [[format(url, endpoint), status]] : [];
-        }),
-      );
-      return new Map((await Promise.all(requests)).flat());
-    },
     confirmed: () =>
       Promise.all(
         withoutSubpaths(exposed.flatMap((one) => urlsOf(one.object).map((url) => ({ one, url })))).map(({ one, url }) =>
@@ -183,7 +171,6 @@ function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {
 
 interface Answer {
   readonly scheme: string;
-  readonly status?: number | undefined;
 }
 
 /** Many NAT routers do not forward a connection from the inside to their own public address. */
@@ -215,7 +202,7 @@ async function probe(
     const tls = { ...options, servername: host ?? "", rejectUnauthorized: false };
     const request = scheme === "https" ? getHttps(tls) : getHttp(options);
     request.on("response", (response) => {
-      const answer = { scheme, status: response.statusCode };
+      const answer = { scheme };
       if (response.statusCode !== 404) resolve(answer);
       response.once("data", (part: Buffer) => resolve(String(part) === NO_INGRESS_TEXT ? undefined : answer));
       response.on("close", () => resolve(answer));

@@ -5,17 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { errorFrom } from "@trireme/base";
-import type { ApiClient } from "@trireme/client";
 import type { Build } from "@trireme/compose";
-import { ignoreNotFound } from "../access/access.ts";
 import { shownPlace } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
 import { withArchivedImages } from "../images/push-archive.ts";
 import type { ImageApi } from "../images/image-api.ts";
 import type { ArchivedImage } from "../images/image-archive.ts";
-import { architecturesOf, pushImage, readNodes } from "../images/push.ts";
-import { removePushedImage } from "../images/pushed-list.ts";
-import { ignoreForbidden } from "../objects/scope.ts";
 import type { Progress } from "../progress.ts";
 import { run, runOk } from "../shell.ts";
 
@@ -46,27 +41,6 @@ export async function buildForProject(api: ImageApi, builds: readonly Build[], p
   if (builds.length === 0) return;
   const { architectures } = await api.list();
   await buildAll(builds, architectures, progress, (image, build) => api.push(image, build.image, progress));
-}
-
-/**
- * Builds images and pushes them for all namespaces, as a cluster of release 0.2.0 requires. Returns a name for each
- * service that is derived from the content, so that pods restart exactly when the image changes.
- */
-export async function buildForCluster(
-  client: ApiClient,
-  project: string,
-  builds: readonly Build[],
-  progress: Progress,
-): Promise<Record<string, string>> {
-  if (builds.length === 0) return {};
-  const nodes = await readNodes(client);
-  const names: Record<string, string> = {};
-  await buildAll(builds, architecturesOf(nodes), progress, async (image, build) => {
-    const name = `${repositoryPrefix(project)}${build.service}:${image.config.digest.replace("sha256:", "").slice(0, 12)}`;
-    for (const one of [name, build.image]) await pushImage(image, one, { client, nodes, progress });
-    names[build.service] = name;
-  });
-  return names;
 }
 
 type Push = (image: ArchivedImage, build: Build) => Promise<unknown>;
@@ -130,19 +104,4 @@ async function runBuilder(builder: Builder, build: Build, progress: Progress): P
   await once(child, "close");
   if (child.exitCode !== 0)
     throw cliError("build-failed", `${builder} failed to build ${service}: ${lastError}`, { place: shownPlace(place) });
-}
-
-/**
- * Removes images of {@link buildForCluster}, if the caller is an administrator. Users of the namespace can edit its
- * history, so other names are skipped.
- */
-export async function removeImages(client: ApiClient, project: string, images: readonly string[]): Promise<void> {
-  for (const image of images) {
-    if (image.startsWith(repositoryPrefix(project)))
-      await ignoreForbidden(ignoreNotFound(removePushedImage(client, image)));
-  }
-}
-
-function repositoryPrefix(project: string): string {
-  return `trireme.local/${project}/`;
 }

@@ -10,8 +10,8 @@ import {
 import type { ApiClient } from "@trireme/client";
 import type { Conversion } from "@trireme/compose";
 import { BACKUP_FOLDER, PART_OF_LABEL } from "@trireme/extensions";
+import { writtenBy } from "@trireme/release";
 import { ignoreForbidden } from "../objects/scope.ts";
-import { writtenBy } from "./deletions.ts";
 
 /** Includes the folders that a service can write in the backups, and no others. Needs an administrator's rights. */
 export async function markSavedFolders(client: ApiClient, { name, objects, volumes }: Conversion): Promise<void> {

@@ -4,6 +4,8 @@ import {
   type Build,
   type Conversion,
   type ImageInfo,
+  type Pin,
+  type ProjectVersion,
   type ServiceImage,
   imageInfoOf,
   pinsByImage,
@@ -11,13 +13,13 @@ import {
 } from "@trireme/compose";
 import type { Inspection } from "@trireme/extensions";
 import { shownPlace } from "../compose/read.ts";
-import { CliError, type Problem, cliError } from "../errors/problem.ts";
+import { CliError, type Problem } from "../errors/problem.ts";
 import { ImageApi, isOlderRelease } from "../images/image-api.ts";
 import { printable } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
-import { buildForCluster, buildForProject } from "./build.ts";
-import { type ProjectVersion, type Pin, readRevisions } from "./releases/history.ts";
-import { readPulled } from "./releases/pins.ts";
+import { buildForProject } from "./build.ts";
+import { olderRelease } from "./release.ts";
+import { readPulled } from "./pins.ts";
 
 export interface ImageOptions {
   /** With false, the images that were last built are used. */
@@ -44,17 +46,17 @@ const PARALLEL = 3;
 export async function resolveImages(
   client: ApiClient,
   draft: Conversion,
+  versions: readonly ProjectVersion[],
   options: ImageOptions,
 ): Promise<ResolvedImages> {
   const { name, builds, inactive } = draft;
   const { build = true, isPlan = false, progress } = options;
-  const applications = (await readRevisions(client, name)).map(({ application }) => application);
-  const latest = applications.at(-1);
+  const latest = versions.at(-1);
   const api = new ImageApi(client, name);
   if (isPlan) for (const { service } of builds) progress.note(`the image of ${service} is not built for a plan`);
   try {
     if (build && !isPlan) await buildForProject(api, selected(builds, options), progress);
-    const known = await knownPins(client, name, applications);
+    const known = await knownPins(client, name, versions);
     const isUnbuilt = (image: string): boolean => isPlan && builds.some((one) => one.image === image);
     const pins = await inspectImages(api, draft.images, { ...options, known, isUnbuilt });
     const own = [...pins].map(([{ service }, pin]): [string, Pin] => [service, pin]);
@@ -66,8 +68,7 @@ export async function resolveImages(
       },
     };
   } catch (thrown) {
-    if (!isOlderRelease(thrown)) throw thrown;
-    return resolveOnOlderRelease(client, draft, latest, options);
+    throw isOlderRelease(thrown) ? olderRelease(thrown) : thrown;
   }
 }
 
@@ -75,9 +76,9 @@ export async function resolveImages(
 export async function knownPins(
   client: ApiClient,
   project: string,
-  applications: readonly ProjectVersion[],
+  versions: readonly ProjectVersion[],
 ): Promise<Map<string, Pin>> {
-  return pinsByImage(applications, await readPulled(client, project));
+  return pinsByImage(versions, await readPulled(client, project));
 }
 
 interface InspectOptions extends ImageOptions {
@@ -170,34 +171,6 @@ async function inspectImage(
 function platformProblem(service: ServiceImage, nodes: readonly string[], found?: Pin): Problem | undefined {
   const mismatch = platformMismatch(service, nodes, found);
   return mismatch && { id: "wrong-architecture", ...mismatch, place: shownPlace(service.place) };
-}
-
-/** Builds as release 0.2.0 did, for a cluster that cannot inspect images. */
-async function resolveOnOlderRelease(
-  client: ApiClient,
-  { name, builds, images, inactive }: Conversion,
-  latest: ProjectVersion | undefined,
-  options: ImageOptions,
-): Promise<ResolvedImages> {
-  const { build = true, isPlan = false, progress, pull } = options;
-  const reason = "the cluster runs an older release, which cannot inspect images";
-  // Without the images' configuration, a project that was inspected before would lose the claims of its volumes.
-  if (latest?.pins !== undefined || pull === "always") {
-    throw cliError("not-ready", reason, { fix: "finish its upgrade with `tri upgrade`, then try again" });
-  }
-  progress.note(
-    `warning: ${reason}: tags are not pinned, a HEALTHCHECK does not run, and data in an image's VOLUME is lost at a restart unless the file mounts a volume there; run \`tri upgrade\``,
-  );
-  const built = {
-    ...pick([...inactive, ...builds.map(({ service }) => service)], latest?.images),
-    ...(build && !isPlan && (await buildForCluster(client, name, selected(builds, options), progress))),
-  };
-  const renamed = new Map(builds.map(({ service, image }) => [image, built[service]]));
-  const infos = images.flatMap(({ image, key }): [string, ImageInfo][] => {
-    const reference = renamed.get(image);
-    return reference === undefined ? [] : [[key, imageInfoOf({ reference, architectures: [], config: {} })]];
-  });
-  return { images: new Map(infos), stored: { images: built } };
 }
 
 function selected(builds: readonly Build[], { only }: ImageOptions): Build[] {

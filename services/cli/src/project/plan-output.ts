@@ -31,7 +31,7 @@ export async function printPlan(client: ApiClient, changes: readonly Change[], a
 /** Prints what an apply is about to change in a compose project. */
 export async function printChanges(client: ApiClient, project: string, changes: readonly Change[]): Promise<void> {
   const lines = formatSummary(await differencesOf(client, changes.filter(isProjectChange)));
-  for (const line of lines.length > 0 ? lines : [`application ${project} unchanged`]) printLine(line);
+  for (const line of lines.length > 0 ? lines : [`project ${project} unchanged`]) printLine(line);
 }
 
 async function differencesOf(client: ApiClient, changes: readonly Change[]): Promise<Difference[]> {

@@ -1,19 +1,28 @@
 import { imageInfoOf, isPin } from "@trireme/compose";
+import {
+  ownerOf,
+  revisionObjects,
+  skippedServices,
+  undeclaredConflict,
+  undeclaredNote,
+  undeclaredServices,
+  withoutSkipped,
+} from "@trireme/release";
 import type { Access } from "../access/access.ts";
 import { announceAccess } from "../compose/announce.ts";
 import type { ComposeOptions } from "../compose/read.ts";
 import { printReportIfNew, reportDigest } from "../compose/report.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { DesiredState } from "./deploy.ts";
-import { readRevisions } from "./releases/history.ts";
+import { readHistory } from "./history.ts";
+import { claimOrigin } from "./origin.ts";
+import { rejectProblems } from "./release.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
-import { warnOfOldNodes } from "./releases/old-nodes.ts";
+import { warnOfOldNodes } from "./old-nodes.ts";
 import { readStoredSecrets } from "./secrets.ts";
-import { ownerOf, revisionObjects, skippedServices, withoutSkipped } from "./selection.ts";
 import type { Source } from "./source.ts";
 import { type StorageOptions, readMountedFolders, readStorage } from "./storage.ts";
 import { listMembers } from "./prune.ts";
-import { checkUndeclared, undeclaredNote, undeclaredServices } from "./undeclared.ts";
 
 export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOptions {
   readonly removeOrphans?: boolean | undefined;
@@ -30,12 +39,22 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const draft = source.convert(target);
   if (draft === undefined) return { manifests };
   announceAccess(draft);
-  const members = options.removeOrphans ? [] : await listMembers(access.client, draft.name);
+  const [all, record] = await Promise.all([
+    listMembers(access.client, draft.name),
+    readHistory(access.client, draft.name),
+  ]);
+  const origins = claimOrigin(
+    record.project,
+    all.map(({ object }) => object),
+    draft,
+  );
+  const versions = record.revisions.map(({ version }) => version);
+  const members = options.removeOrphans ? [] : all;
   const undeclared = undeclaredServices(members, draft);
   for (const service of undeclared) options.progress.note(undeclaredNote(service));
   const unselected = skippedServices(draft, source.selected);
   const skipped = [...unselected, ...undeclared];
-  const { images, stored } = await resolveImages(access.client, withoutSkipped(draft, skipped), options);
+  const { images, stored } = await resolveImages(access.client, withoutSkipped(draft, skipped), versions, options);
   // Skipped services keep their images and their volumes.
   const kept = draft.images.flatMap(({ key, service }) => {
     const pin = stored.pins?.[service];
@@ -46,18 +65,19 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const storage = await readStorage(access, draft.name, { ...options, hasNamedVolumes, switchVolumes });
   const whole = source.convert(target, { images: new Map([...kept, ...images]), storage })!;
   const { name } = whole;
-  const latest = (await readRevisions(access.client, name)).at(-1)?.application;
+  const latest = versions.at(-1);
   printReportIfNew(whole, latest?.report, options);
   const objects = revisionObjects(whole, skipped, latest?.objects ?? []);
   // A rollback prunes nothing of an inactive service, so this lists only those that the revision lacks.
   const inactive = [...whole.inactive, ...undeclared.filter((one) => !objects.some((it) => ownerOf(it) === one))];
   const conversion = withoutSkipped(whole, skipped);
-  checkUndeclared(members, conversion);
+  rejectProblems([undeclaredConflict(members, conversion) ?? []].flat());
   await warnOfOldNodes(access.client, conversion.objects, stored.pins === undefined, options.progress);
   return {
     manifests,
     conversion,
     isPartial: unselected.length > 0,
-    application: { name, objects, inactive, ...stored, report: reportDigest(whole) },
+    spec: { origins, skipServices: skipped, removeOrphans: options.removeOrphans === true },
+    version: { name, objects, inactive, declared: whole.declared.services, ...stored, report: reportDigest(whole) },
   };
 }

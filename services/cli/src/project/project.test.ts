@@ -2,12 +2,12 @@ import { DEPLOYMENTS, type KubeObject, PERSISTENTVOLUMECLAIMS, type Secret } fro
 import type { ApiClient } from "@trireme/client";
 import { orphansOf } from "@trireme/compose";
 import { NAME_LABEL } from "@trireme/extensions";
+import { type Dependents, serviceState } from "@trireme/release";
 import { describe, expect, it } from "vitest";
 import type { Target } from "../objects/resolve.ts";
 import { createProgress } from "../progress.ts";
 import { readRevisions, recordRevision } from "./releases/history.ts";
 import { COMPOSE_MANAGER } from "./prune.ts";
-import { type Dependents, serviceState } from "./progress/service-state.ts";
 import { type Row, createTree } from "./progress/tree.ts";
 
 describe("serviceState", () => {

@@ -1,111 +1,134 @@
-/** A release is the rollout of one revision. It ends as good, or as failed and with a return to the last good one. */
-import { isDeepStrictEqual } from "node:util";
-import { PODS, type Pod, controllerOf } from "@trireme/api";
-import type { ApiClient } from "@trireme/client";
-import { isSameVersion } from "@trireme/compose";
-import { NAME_LABEL, stopsAfter } from "@trireme/extensions";
-import { ignoreNotFound } from "../access/access.ts";
-import { problemsOf } from "../errors/classify.ts";
-import { CliError } from "../errors/problem.ts";
-import { resolveManifests } from "../manifests/resolve.ts";
+/** Requests a release from the project's controller, and follows it. */
+import { PROJECTS, type Project, type ProjectProblem, type ProjectSpec } from "@trireme/api";
+import { errorFrom, hasCode, sleep } from "@trireme/base";
+import { type ApiClient, projectStore } from "@trireme/client";
+import { releaseProgress, writeSpec } from "@trireme/release";
+import { plainLine } from "../colour.ts";
+import { CATALOGUE, type ErrorId } from "../errors/catalogue.ts";
+import { CliError, type Problem, cliError } from "../errors/problem.ts";
+import type { ManifestObject } from "../manifests/parse.ts";
+import { RETRY_MS, isTransient, waitFor } from "../objects/follow.ts";
 import { printLine, printNote } from "../objects/output.ts";
-import { type ProjectVersion, type Revision, markRevision, readRevisions } from "./releases/history.ts";
-import { manifestsOf } from "./source.ts";
-import { InconclusiveError, readStates } from "./progress/wait.ts";
+import { type Row, createTree } from "./progress/tree.ts";
 
-/**
- * Returns the last good revision. If nothing waited for the latest one, as with `--detach`, its outcome follows from
- * the present state of its services.
- */
-export async function lastGoodRevision(client: ApiClient, name: string): Promise<Revision | undefined> {
-  const history = await readRevisions(client, name);
-  const latest = history.at(-1);
-  if (latest !== undefined && latest.outcome === undefined) {
-    const manifests = await resolveManifests(client, manifestsOf(latest.application), name);
-    const states = [...(await readStates(client, manifests)).values()];
-    if (states.every(({ phase }) => phase === "ready")) {
-      await markRevision(client, latest, "good");
-      return latest;
+/** How long a request may wait for a server, and then for the controller. Enough for an election of each. */
+const ACCEPT_MS = 90_000;
+
+/** Sends an idempotent request for a Project, and repeats it while a server fails over. */
+export async function submit(request: () => Promise<Project>): Promise<Project> {
+  for (const deadline = performance.now() + ACCEPT_MS; ; await sleep(RETRY_MS)) {
+    try {
+      return await request();
+    } catch (cause) {
+      if (hasCode(cause, "NotFound") && errorFrom(cause).details.kind === undefined) throw olderRelease(cause);
+      if (!(isTransient(cause) || hasCode(cause, "Unknown")) || performance.now() > deadline) throw cause;
     }
-    if (states.some(({ failure }) => failure !== undefined)) await markRevision(client, latest, "failed");
   }
-  return history.findLast(({ outcome }) => outcome === "good");
 }
 
-export interface Release {
-  readonly application: ProjectVersion;
-  readonly good: Revision | undefined;
-  /** Undefined if a failed release stays in place. */
-  readonly recovery: Recovery | undefined;
+export function olderRelease(cause: unknown): CliError {
+  const fix = "finish its upgrade with `tri upgrade`, or use the `tri` of its release";
+  return cliError("not-ready", "the cluster runs an older release, which cannot release projects", { fix, cause });
 }
 
-interface Recovery {
-  /** Throws if the return to a revision is not safe. */
-  readonly check: (revision: Revision) => void;
-  /** Applies an earlier revision and waits for it. */
-  readonly returnTo: (revision: Revision) => Promise<void>;
-}
-
-/**
- * Runs `rollOut`, which applies the latest revision and waits for it, and records the outcome. `fallback` is the
- * revision to which a failure returns.
- */
-export async function runRelease(
+/** Waits until `isEnough` accepts the Project, or its release has ended. Throws if another request supersedes it. */
+async function follow(
   client: ApiClient,
-  { application, good, recovery }: Release,
-  rollOut: (fallback: Revision | undefined) => Promise<void>,
-): Promise<void> {
-  const { name } = application;
-  const latest = (await readRevisions(client, name)).at(-1);
-  const target = good && !isSameVersion(good.application, application) ? good : undefined;
-  const undo = target
-    ? `; \`tri rollback ${name} --to-revision ${target.revision}\` restores the last good version`
-    : "";
-  try {
-    await reportingInterrupt(`the update of ${name} continues in the cluster, and is not rolled back${undo}`, () =>
-      rollOut(recovery && target),
+  submitted: Project,
+  isEnough: (current: Project) => boolean,
+): Promise<Project> {
+  const { name } = submitted.metadata;
+  const ignored = new AbortController();
+  const timer = setTimeout(() => ignored.abort(), ACCEPT_MS);
+  const check = (current: Project | undefined): Project | CliError | undefined => {
+    const progress = releaseProgress(submitted, current);
+    if (progress === "pending") return undefined;
+    clearTimeout(timer);
+    if (progress !== "superseded") return isEnough(current!) || progress === "finished" ? current : undefined;
+    const { author = "another user", cause = "change" } = current?.spec ?? {};
+    return cliError(
+      "conflict",
+      plainLine(`a later request for ${name} has superseded this one: ${cause} by ${author}`),
+      {
+        fix: `see \`tri get project ${name} -n ${name}\`; run this command again if it should prevail`,
+      },
     );
+  };
+  try {
+    const result = await waitFor(client, { resource: PROJECTS, object: submitted }, check, ignored.signal);
+    if (result instanceof CliError) throw result;
+    return result;
   } catch (cause) {
-    if (!(cause instanceof CliError)) throw cause;
-    // A revision that has been good is not the cause of a later failure.
-    const hasFailed = !(cause instanceof InconclusiveError) || cause.hasFailed;
-    if (hasFailed && latest !== undefined && latest.outcome !== "good") await markRevision(client, latest, "failed");
-    if (cause instanceof InconclusiveError)
-      throw withOutcome(cause, `nothing was rolled back, because ${cause.reason}${undo}`);
-    if (target === undefined || recovery === undefined)
-      throw withOutcome(cause, `${cause.outcome ?? "the release has failed"}${undo}`);
-    throw await rollBack(cause, target, recovery);
+    if (!ignored.signal.aborted) throw cause;
+    const fix = "see `tri status`, and finish any upgrade; the request stays, and runs once a controller is up";
+    throw cliError("not-ready", `no controller has accepted the request for ${name}`, { fix, cause });
+  } finally {
+    clearTimeout(timer);
   }
-  if (latest !== undefined) await markRevision(client, latest, "good");
 }
 
-/** Returns to a revision after a failure. Returns the failure with the resulting state. */
-async function rollBack(cause: CliError, target: Revision, { check, returnTo }: Recovery): Promise<CliError> {
-  const { name } = target.application;
-  const revision = `revision ${target.revision}`;
-  try {
-    check(target);
-  } catch (obstacle) {
-    return withOutcome(cause, `nothing was rolled back, because the return to ${revision} is not safe`, obstacle);
-  }
-  printLine(`the release failed; rolling back ${name} to ${revision}`);
-  try {
-    await returnTo(target);
-  } catch (second) {
-    return withOutcome(cause, `the rollback to ${revision} failed as well; see \`tri why -n ${name}\``, second);
-  }
-  const outcome = `${name} was rolled back to ${revision}, which is running; volumes and mounted folders keep their content`;
-  return withOutcome(cause, outcome);
+/** Ends the release that is under way, if any. The controller writes no member after this has returned. */
+export async function suspendProject(client: ApiClient, name: string, spec: ProjectSpec): Promise<Project> {
+  return follow(
+    client,
+    await submit(() => writeSpec(projectStore(client, name), { ...spec, suspend: true })),
+    () => false,
+  );
 }
 
-function withOutcome(cause: CliError, outcome: string, second?: unknown): CliError {
-  const later = second === undefined ? [] : problemsOf(second, "tri rollback");
-  const added = later.filter((a) => !cause.problems.some((b) => isDeepStrictEqual(a, b)));
-  return new CliError([...cause.problems, ...added], { outcome, cause });
+/** Waits until the objects of a release are applied, or its rollback has begun. */
+export function awaitApplied(client: ApiClient, submitted: Project): Promise<Project> {
+  return follow(client, submitted, ({ status }) => status?.phase !== "Applying");
+}
+
+/** Shows a release until it has ended, and throws unless it has succeeded. `manifests` locate its problems. */
+export async function awaitRelease(
+  client: ApiClient,
+  submitted: Project,
+  applied: Project,
+  manifests: readonly ManifestObject[],
+  urlsOf: (service: string) => readonly string[],
+): Promise<void> {
+  const namespace = submitted.metadata.name;
+  let tree = createTree();
+  let isBack = false;
+  const rows = ({ status }: Project): Row[] =>
+    (status?.services ?? []).map(({ kind: _kind, ...one }) => ({ namespace, ...one, urls: urlsOf(one.name) }) as Row);
+  const show = (current: Project): boolean => {
+    if (current.status?.phase === "RollingBack" && !isBack) {
+      tree.finish(rows(current));
+      printLine(current.status.message ?? "");
+      [tree, isBack] = [createTree(), true];
+    } else tree.update(rows(current));
+    return false;
+  };
+  const isOver = releaseProgress(submitted, applied) === "finished";
+  const final = isOver ? applied : await follow(client, submitted, show);
+  tree.finish(rows(final));
+  const { phase, message: outcome = "", problems = [] } = final.status ?? {};
+  if (phase !== "Succeeded")
+    throw new CliError(
+      problems.map((one) => locatedProblem(one, manifests)),
+      { outcome },
+    );
+}
+
+/** Throws if a check has found problems. */
+export function rejectProblems(problems: readonly ProjectProblem[], place?: string): void {
+  if (problems.length > 0) throw new CliError(problems.map((one) => ({ ...locatedProblem(one, []), place })));
+}
+
+export function locatedProblem(
+  { id, message, fix, kind, name, field }: ProjectProblem,
+  manifests: readonly ManifestObject[],
+): Problem {
+  const manifest = manifests.find(({ object }) => object.kind === kind && object.metadata.name === name);
+  const place = manifest?.locate?.(field ?? "metadata.name") ?? manifest?.place;
+  return { id: Object.hasOwn(CATALOGUE, id) ? (id as ErrorId) : "not-ready", message, place, fix };
 }
 
 /** Prints `state` if the process is interrupted during `work`. The signal then has its usual effect. */
-async function reportingInterrupt(state: string, work: () => Promise<void>): Promise<void> {
+export async function reportingInterrupt<T>(state: string, work: () => Promise<T>): Promise<T> {
   const signals = ["SIGINT", "SIGTERM"] as const;
   const report = (signal: NodeJS.Signals): void => {
     printNote(`\ninterrupted: ${state}`);
@@ -113,22 +136,8 @@ async function reportingInterrupt(state: string, work: () => Promise<void>): Pro
   };
   for (const signal of signals) process.once(signal, report);
   try {
-    await work();
+    return await work();
   } finally {
     for (const signal of signals) process.off(signal, report);
-  }
-}
-
-/** Replaces the pods of services that have ended, as `docker compose up` and `start` start them again. */
-export async function restartEnded(client: ApiClient, name: string, services: readonly string[]): Promise<void> {
-  if (services.length === 0) return;
-  const pods = client.resource<Pod>(PODS, name);
-  for (const pod of (await pods.list({ labelSelector: `${NAME_LABEL} in (${services.join(",")})` })).items) {
-    const hasEnded = pod.status?.containerStatuses?.some((one) =>
-      stopsAfter(pod, one.name, one.state?.terminated?.exitCode, one.restartCount),
-    );
-    if (!hasEnded || controllerOf(pod) === undefined || pod.metadata.deletionTimestamp !== undefined) continue;
-    await ignoreNotFound(pods.delete(pod.metadata.name));
-    printLine(`pod/${pod.metadata.name} had ended, and is replaced (${name})`);
   }
 }

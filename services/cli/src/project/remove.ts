@@ -1,6 +1,15 @@
-import { BUILT_IN, type KubeObject, NAMESPACES, PERSISTENTVOLUMECLAIMS, RESOURCES } from "@trireme/api";
-import { type ApiClient, discoverResources } from "@trireme/client";
+import {
+  BUILT_IN,
+  type KubeObject,
+  NAMESPACES,
+  PERSISTENTVOLUMECLAIMS,
+  PROJECTS,
+  RESOURCES,
+  SECRETS,
+} from "@trireme/api";
+import { type ApiClient, discoverResources, projectStore } from "@trireme/client";
 import { type Conversion, isAmong, isConverted, isExternalVolume, isVolume } from "@trireme/compose";
+import { listVersionSecrets, undeclaredMembers, undeclaredNote, undeclaredServices } from "@trireme/release";
 import { ignoreNotFound } from "../access/access.ts";
 import { type Deletion, deleteTargets } from "../objects/delete.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
@@ -8,15 +17,15 @@ import { ignoreForbidden } from "../objects/scope.ts";
 import { createProgress } from "../progress.ts";
 import { removeCopyPods } from "../volumes/copy-pod.ts";
 import { PROJECT_BINDING } from "../users/project-identity.ts";
-import { removeImages } from "./build.ts";
-import { deleteRevisions, imagesOnlyIn, readRevisions, recordRevision } from "./releases/history.ts";
-import { deletePulled, removeUnusedPins } from "./releases/pins.ts";
+import { randomUUID } from "node:crypto";
+import { claimOrigin } from "./origin.ts";
+import { deletePulled } from "./pins.ts";
+import { suspendProject } from "./release.ts";
 import { listMembers } from "./prune.ts";
 import { deleteFolderVolumes, keepClaim } from "./storage.ts";
 import { podSpecOf } from "../volumes/mounts.ts";
-import { usedBy } from "./selection.ts";
+import { cliError } from "../errors/problem.ts";
 import { stopOrder } from "./stop.ts";
-import { undeclaredMembers, undeclaredNote, undeclaredServices } from "./undeclared.ts";
 
 /**
  * Removes an application with its history, as `docker compose down` does. Also deletes its namespace if it is then
@@ -30,12 +39,25 @@ export async function removeProject(
 ): Promise<void> {
   const { name, objects } = conversion;
   const progress = createProgress();
-  const members = (await listMembers(client, name)).filter(
-    (one) => (isConverted(one) || isAmong(one, objects)) && !isExternalVolume(one, objects),
-  );
+  const store = projectStore(client, name);
+  const list = async (): Promise<Target[]> =>
+    (await listMembers(client, name)).filter(
+      (one) => (isConverted(one) || isAmong(one, objects)) && !isExternalVolume(one, objects),
+    );
   // Throws if the caller has no access to the project, in which case it only appears to be empty.
-  const history = await readRevisions(client, name);
-  if (members.length === 0) return progress.note(`there is no application "${name}"`);
+  const project = await ignoreNotFound(store.projects.get(name));
+  const found = await list();
+  if (found.length === 0 && project === undefined) return progress.note(`there is no project "${name}"`);
+  const origins = claimOrigin(
+    project,
+    found.map(({ object }) => object),
+    conversion,
+  );
+  // A release that is under way would create members again.
+  if (project !== undefined && !deletion.dryRun)
+    await suspendProject(client, name, { origins, cause: "down", requestID: randomUUID() });
+  const members = await list();
+  const secrets = await listVersionSecrets(store);
   const undeclared = removeOrphans ? [] : undeclaredMembers(members, conversion);
   const own = members.filter((one) => !undeclared.includes(one));
   const kept = volumes ? [] : own.filter(isVolume);
@@ -62,16 +84,18 @@ export async function removeProject(
     name,
     targets.filter(isVolume).map(({ object }) => object),
   );
-  if (remaining.length > 0) {
-    const latest = history.at(-1)?.application;
-    // Without this revision, the next failed release would return to the removed services.
-    const rest = latest && { ...latest, objects: usedBy(latest.objects, (one) => remaining.includes(one)) };
-    return removeImages(client, name, rest ? await recordRevision(client, rest, "down", progress) : []);
-  }
-  await removeImages(client, name, imagesOnlyIn(history, []));
-  await deleteRevisions(client, name, history);
-  await removeUnusedPins(client, name);
+  if (remaining.length > 0) return;
+  const current = await ignoreNotFound(store.projects.get(name));
+  if (current !== undefined && !current.spec.suspend)
+    throw cliError("conflict", `${name} was applied again while it was removed`, {
+      fix: "run `tri down` or `tri up` again",
+    });
+  for (const { metadata } of secrets)
+    await ignoreNotFound(client.resource<KubeObject>(SECRETS, name).delete(metadata.name));
   await deletePulled(client, name);
+  // The record of whose they are lasts as long as the volumes.
+  if (current !== undefined && kept.length + undeclared.length === 0)
+    await ignoreNotFound(client.resource<KubeObject>(PROJECTS, name).delete(name));
   if (kept.length > 0 || name === "default" || name.startsWith("kube-")) return;
   const request = client.resource<KubeObject>(NAMESPACES).get(name);
   const [object, other] = await Promise.all([ignoreNotFound(request), findOtherContent(client, name)]);

@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { KubeObject } from "@trireme/api";
+import { revisionObjects, skippedServices, withoutSkipped } from "@trireme/release";
 import { expect, it, onTestFinished } from "vitest";
-import { revisionObjects, skippedServices, withoutSkipped } from "./selection.ts";
 import { type SourceOptions, readSource } from "./source.ts";
 
 function read(version: number, options: SourceOptions = {}) {

@@ -1,5 +1,12 @@
 import { resourceForKind } from "@trireme/api";
-import type { Conversion, ConvertOptions, ConvertedService, Place, StoredSecret } from "@trireme/compose";
+import type {
+  Conversion,
+  ConvertOptions,
+  ConvertedService,
+  Place,
+  ProjectVersion,
+  StoredSecret,
+} from "@trireme/compose";
 import { NAME_LABEL } from "@trireme/extensions";
 import {
   type ComposeOptions,
@@ -13,7 +20,6 @@ import { cliError } from "../errors/problem.ts";
 import { imageFolders } from "../local/folder-images.ts";
 import type { ManifestObject } from "../manifests/parse.ts";
 import { readManifests } from "../manifests/read.ts";
-import type { ProjectVersion } from "./releases/history.ts";
 
 /** The content of the files that a command names with `-f`. */
 export interface Source {

@@ -1,52 +1,14 @@
-import {
-  type Deployment,
-  type Job,
-  type KubeObject,
-  PODS,
-  type Pod,
-  finishedCondition,
-  podTemplateOf,
-} from "@trireme/api";
+import { type KubeObject, PODS, type Pod, podTemplateOf } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { DEPENDS_ON, RESTARTS_WITH, STOPPED, isStopped, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, NAME_LABEL, RESTARTS_WITH, isStopped, parseDependencies } from "@trireme/extensions";
+import { hasEnded } from "@trireme/release";
 import { cliError } from "../errors/problem.ts";
 import { follow } from "../objects/follow.ts";
 import { type Target, clientFor, selects } from "../objects/resolve.ts";
-
-const SCALABLE = new Set(["Deployment", "StatefulSet"]);
+import { ignoreNotFound } from "../access/access.ts";
+import { printLine } from "../objects/output.ts";
 
 export { isStopped };
-
-export function isFinished(workload: KubeObject): boolean {
-  return workload.kind === "Job" && finishedCondition((workload as Job).status) !== undefined;
-}
-
-/** Returns the merge patch that stops a workload, if one is needed. An autoscaler is inactive at zero replicas. */
-export function stopPatch(workload: KubeObject): object | undefined {
-  if (isStopped(workload) || isFinished(workload)) return undefined;
-  const { replicas = 1 } = (workload as Deployment).spec;
-  return patchOf(workload, String(replicas), 0);
-}
-
-/** Returns the merge patch that undoes {@link stopPatch}, if one is needed. */
-export function startPatch(workload: KubeObject): object | undefined {
-  const saved = workload.metadata.annotations?.[STOPPED];
-  if (saved === undefined) return undefined;
-  return patchOf(workload, null, isStopped(workload) ? Number(/^\d{1,6}$/.test(saved) ? saved : 1) : undefined);
-}
-
-function patchOf({ kind = "" }: KubeObject, saved: string | null, replicas: number | undefined): object {
-  const metadata = { annotations: { [STOPPED]: saved } };
-  if (SCALABLE.has(kind)) return { metadata, spec: { replicas } };
-  if (kind !== "DaemonSet") return { metadata, spec: { suspend: saved !== null } };
-  return { metadata, spec: { template: { spec: { nodeSelector: { [STOPPED]: saved && "true" } } } } };
-}
-
-/** Returns the patch that starts a workload after an apply. A number of replicas in the file takes precedence. */
-export function resumePatch(live: KubeObject, applied: KubeObject): object | undefined {
-  const patch = startPatch(live);
-  return patch && (applied as Deployment).spec.replicas !== undefined ? patchOf(live, null, undefined) : patch;
-}
 
 function dependsOn({ object }: Target, other: Target): boolean {
   const text = podTemplateOf(object)?.metadata?.annotations?.[DEPENDS_ON] ?? "";
@@ -111,4 +73,15 @@ export async function waitUntilStopped(client: ApiClient, target: Target, timeou
   throw cliError("not-ready", `${name} has not stopped yet: ${[...left].join(", ")} still running`, {
     fix: `see \`tri why ${name} -n ${namespace}\``,
   });
+}
+
+/** Replaces the pods of services that have ended, as `docker compose up` and `start` start them again. */
+export async function restartEnded(client: ApiClient, name: string, services: readonly string[]): Promise<void> {
+  if (services.length === 0) return;
+  const pods = client.resource<Pod>(PODS, name);
+  for (const pod of (await pods.list({ labelSelector: `${NAME_LABEL} in (${services.join(",")})` })).items) {
+    if (!hasEnded(pod)) continue;
+    await ignoreNotFound(pods.delete(pod.metadata.name));
+    printLine(`pod/${pod.metadata.name} had ended, and is replaced (${name})`);
+  }
 }

@@ -4,11 +4,11 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { type Deployment, type KubeObject, resourceForKind } from "@trireme/api";
 import { CONFIG_CHECKSUM, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { resumePatch, startPatch, stopPatch } from "@trireme/release";
 import { expect, it, onTestFinished } from "vitest";
 import { convertProject, readProject } from "../compose/read.ts";
 import type { Change } from "../manifests/apply.ts";
 import { describeHealth } from "./health.ts";
-import { resumePatch, startPatch, stopPatch } from "./stop.ts";
 import { formatSummary, summarize } from "./summary.ts";
 
 function objectsOf(compose: string, files: Record<string, string> = {}): readonly KubeObject[] {

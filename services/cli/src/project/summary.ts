@@ -21,11 +21,10 @@ import {
   VOLUME_ANNOTATIONS,
   shownImageName,
 } from "@trireme/extensions";
+import { desiredState, startsFirst, watchManagersOf } from "@trireme/release";
 import { structuredPatch } from "diff";
 import { type Paint, plainLine } from "../colour.ts";
-import { type Change, desiredState } from "../manifests/apply.ts";
-import { startsFirst } from "./deletions.ts";
-import { watchManagersOf } from "./overrides.ts";
+import { type Change } from "../manifests/apply.ts";
 import { isStopped } from "./stop.ts";
 import { folderOf } from "./storage.ts";
 

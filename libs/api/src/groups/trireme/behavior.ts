@@ -18,10 +18,6 @@ function defaultProject(project: Project): void {
   const spec = (project.spec ??= {});
   spec.timeoutSeconds ??= 300;
   spec.onFailure ||= "RollBack";
-  if (spec.origin === undefined) return;
-  // The stored form has both fields, and any difference from it starts a release.
-  spec.origin.folder ??= "";
-  spec.origin.machine ??= "";
 }
 
 function validateProject({ metadata: { name, namespace }, spec }: Project, problems: Problems): void {

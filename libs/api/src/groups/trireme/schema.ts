@@ -10,8 +10,9 @@ const ProjectSource = trireme.atomic("ProjectSource", {
 });
 
 const ProjectOrigin = trireme.atomic("ProjectOrigin", {
-  folder: str(1).neverOmitted().always(),
-  machine: str(2).neverOmitted().always(),
+  folder: str(1).required(),
+  machine: str(2).required(),
+  names: list(3, "string").required(),
 });
 
 export const ProjectSpec = trireme("ProjectSpec", {
@@ -26,7 +27,7 @@ export const ProjectSpec = trireme("ProjectSpec", {
   skipServices: list(9, "string"),
   removeOrphans: bool(10),
   deleteVolumes: list(11, "string"),
-  origin: ref(12, ProjectOrigin),
+  origins: list(12, ProjectOrigin),
 });
 export interface ProjectSpec extends Infer<typeof ProjectSpec> {}
 

@@ -2,6 +2,7 @@ import { type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders, req
 import type { Duplex, Transform } from "node:stream";
 import { createGunzip, createInflate } from "node:zlib";
 import { TriremeError, errorFrom, ownValue, whenClosed } from "@trireme/base";
+import { PROBE_HEADER } from "@trireme/extensions";
 import {
   type Exchange,
   type Request,
@@ -38,7 +39,9 @@ export interface ProxyPath {
  */
 export async function forwardRequest(exchange: Exchange, connection: Duplex, path: ProxyPath): Promise<void> {
   const { request, upgrade } = exchange;
-  const outgoing = send(exchange, connection, path);
+  const host = upgrade === undefined ? headerOf(request, PROBE_HEADER) : undefined;
+  const probe = host === undefined ? {} : { host, "x-forwarded-host": host, accept: "*/*" };
+  const outgoing = send(exchange, connection, { ...path, headers: { ...path.headers, ...probe } });
   const answered = new Promise<Answer>((resolve, reject) => {
     outgoing.once("response", (response) => resolve({ response, head: undefined }));
     outgoing.once("upgrade", (response, _socket, head) => resolve({ response, head }));
@@ -56,6 +59,7 @@ export async function forwardRequest(exchange: Exchange, connection: Duplex, pat
     throw new TriremeError("BadGateway", `error trying to reach service: ${message}`, { cause: thrown });
   }
   const { response, head } = answer;
+  if (host !== undefined) return void exchange.response.end(String(response.statusCode));
   if (head === undefined) return sendResponse(exchange, response, path);
   if (upgrade === undefined)
     throw new TriremeError("BadGateway", "the service switched protocols without an upgrade request");

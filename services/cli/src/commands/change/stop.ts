@@ -1,27 +1,25 @@
 import { isConverted } from "@trireme/compose";
 import { Command, Option } from "commander";
 import { type CronJob, JOBS } from "@trireme/api";
+import { isFinished, startPatch, stopPatch } from "@trireme/release";
 import { parseDuration } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
 import { printLine, printNote } from "../../objects/output.ts";
 import { type Target, listApplications, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
 import type { Scope } from "../../objects/scope.ts";
 import {
-  isFinished,
   isStopped,
   patchWorkload,
-  startPatch,
   stopOrder,
-  stopPatch,
   waitUntilStopped,
   withStoppedDependencies,
+  restartEnded,
 } from "../../project/stop.ts";
 import { waitForServices } from "../../project/progress/wait.ts";
 import { collect } from "../options/cluster-option.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { readProject } from "../../compose/read.ts";
-import { restartEnded } from "../../project/release.ts";
 import { ignoreNotFound } from "../../access/access.ts";
 
 interface Options extends ScopeOptions, WaitOptions {

@@ -72,10 +72,10 @@ export async function planFiles(
   options: FileOptions & ScopeOptions,
 ): Promise<Change[]> {
   const progress = createProgress();
-  const stack = await prepareDeploy(access, source, { ...options, progress, isPlan: true });
-  const changes = await planDeploy(access, stack, { ...options, progress });
-  const { name } = stack.application ?? {};
-  const fills = name ? await planFills(access.client, name, { ...stack, changes }, { ...options, progress }) : [];
+  const desired = await prepareDeploy(access, source, { ...options, progress, isPlan: true });
+  const changes = await planDeploy(access, desired, { ...options, progress });
+  const { name } = desired.version ?? {};
+  const fills = name ? await planFills(access.client, name, { ...desired, changes }, { ...options, progress }) : [];
   for (const line of describeFills(fills)) progress.note(line);
   return changes;
 }

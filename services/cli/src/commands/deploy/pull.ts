@@ -1,3 +1,4 @@
+import type { Pin } from "@trireme/compose";
 import { isBuiltInImage } from "@trireme/extensions";
 import { Command } from "commander";
 import { withComposeOptions } from "../../compose/read.ts";
@@ -5,9 +6,9 @@ import { cliError } from "../../errors/problem.ts";
 import { ImageApi, isOlderRelease } from "../../images/image-api.ts";
 import { printLine } from "../../objects/output.ts";
 import { createProgress } from "../../progress.ts";
-import { type Pin, readRevisions } from "../../project/releases/history.ts";
+import { readHistory } from "../../project/history.ts";
 import { inspectImages, knownPins } from "../../project/images.ts";
-import { writePulled } from "../../project/releases/pins.ts";
+import { writePulled } from "../../project/pins.ts";
 import { withClient } from "../options/access-options.ts";
 import { readFiles } from "./apply.ts";
 import { collect } from "../options/cluster-option.ts";
@@ -41,8 +42,8 @@ export function pullCommand(): Command {
     );
     await withClient(options, async ({ client }) => {
       const progress = createProgress();
-      const applications = (await readRevisions(client, project.name)).map(({ application }) => application);
-      const known = await knownPins(client, project.name, applications);
+      const versions = (await readHistory(client, project.name)).revisions.map(({ version }) => version);
+      const known = await knownPins(client, project.name, versions);
       const request = { known, progress, pull: "always", isPlan: true } as const;
       const pins = await inspectImages(new ImageApi(client, project.name), wanted, request).catch((thrown: unknown) => {
         if (!isOlderRelease(thrown)) throw thrown;
@@ -53,7 +54,7 @@ export function pullCommand(): Command {
       const pulled = [...pins.values()].filter(isFromRegistry);
       if (pulled.length > 0) await writePulled(client, project.name, pulled);
       for (const service of selected) {
-        const running = applications.at(-1)?.pins?.[service.service];
+        const running = versions.at(-1)?.pins?.[service.service];
         printLine(`${service.key}: ${service.image} ${describe(pins.get(service), running)}`);
       }
     });

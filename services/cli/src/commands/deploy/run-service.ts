@@ -12,6 +12,7 @@ import {
 } from "@trireme/api";
 import { serviceName } from "@trireme/compose";
 import { NAME_LABEL, VOLUME_ANNOTATIONS, isStopped } from "@trireme/extensions";
+import { DEFAULT_TIMEOUT_MS } from "@trireme/release";
 import type { Access } from "../../access/access.ts";
 import { currentProject, readProject, requireProjectFiles, selectServices } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
@@ -21,9 +22,7 @@ import { createProgress } from "../../progress.ts";
 import { planDeploy, provideVolumes } from "../../project/deploy.ts";
 import { planFills } from "../../project/fill.ts";
 import { prepareDeploy } from "../../project/prepare.ts";
-import { DEFAULT_TIMEOUT_MS } from "../../project/progress/verdict.ts";
 import { listMembers } from "../../project/prune.ts";
-import { restartEnded } from "../../project/release.ts";
 import { readSource } from "../../project/source.ts";
 import { mountsOf } from "../../volumes/mounts.ts";
 import { type FileOptions, deployFiles } from "../options/deploy-options.ts";
@@ -79,12 +78,12 @@ export async function planOneOff(
     if (services.length > 0) await deployFiles(access, readSource(files, { ...options, services }), release);
   }
 
-  const stack = await prepareDeploy(access, readSource(files, options), { ...options, isPlan: Boolean(dryRun) });
+  const desired = await prepareDeploy(access, readSource(files, options), { ...options, isPlan: Boolean(dryRun) });
   const conversion = {
-    ...stack.conversion!,
-    objects: stack.conversion!.objects.filter(({ kind = "" }) => !UNUSED.has(kind)),
+    ...desired.conversion!,
+    objects: desired.conversion!.objects.filter(({ kind = "" }) => !UNUSED.has(kind)),
   };
-  const planned = await planDeploy(access, { ...stack, conversion, manifests: [], isPartial: true }, options);
+  const planned = await planDeploy(access, { ...desired, conversion, manifests: [], isPartial: true }, options);
   const changes = planned.filter(({ result }) => result !== "deleted");
   const target = changes.find(
     ({ manifest: { object } }) => podSpecOf(object) && object.metadata.name === serviceName(key),
@@ -93,8 +92,8 @@ export async function planOneOff(
   const live = liveOf(key);
   const create: OneOff["create"] = async (pod, submit) => {
     // The deployed version may write a folder that the file now mounts read-only, so its backups continue.
-    const application = { ...stack.application!, objects: [...stack.application!.objects, ...members] };
-    const plan = { manifests: [], application, changes, conversion };
+    const version = { ...desired.version!, objects: [...desired.version!.objects, ...members] };
+    const plan = { manifests: [], version, changes, conversion };
     const { stale = [], fills = [] } = Object.groupBy(await planFills(client, project.name, plan, options), (one) =>
       one.isRefresh ? "stale" : "fills",
     );

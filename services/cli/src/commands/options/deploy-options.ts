@@ -1,5 +1,6 @@
 import { type Command, Option } from "commander";
 import type { Conversion } from "@trireme/compose";
+import { DEFAULT_TIMEOUT_MS, skippedServices, withoutSkipped } from "@trireme/release";
 import type { Access } from "../../access/access.ts";
 import { parseDuration } from "../../access/duration.ts";
 import { announceAccess } from "../../compose/announce.ts";
@@ -9,9 +10,7 @@ import { printLine } from "../../objects/output.ts";
 import type { Progress } from "../../progress.ts";
 import { deploy } from "../../project/deploy.ts";
 import { prepareDeploy } from "../../project/prepare.ts";
-import { skippedServices, withoutSkipped } from "../../project/selection.ts";
 import type { Source, SourceOptions } from "../../project/source.ts";
-import { DEFAULT_TIMEOUT_MS } from "../../project/progress/verdict.ts";
 import type { StorageOptions } from "../../project/storage.ts";
 import { collect } from "./cluster-option.ts";
 
@@ -110,7 +109,7 @@ export async function deployFiles(
   source: Source,
   options: ApplyOptions & { readonly progress: Progress; readonly waitsForManifests: boolean },
 ): Promise<void> {
-  const stack = await prepareDeploy(access, source, options);
-  const timeoutMs = waitTimeout(options, options.waitsForManifests || stack.application !== undefined);
-  await deploy(access, stack, { ...options, timeoutMs, cause: "apply" });
+  const desired = await prepareDeploy(access, source, options);
+  const timeoutMs = waitTimeout(options, options.waitsForManifests || desired.version !== undefined);
+  await deploy(access, desired, { ...options, timeoutMs, cause: "apply" });
 }

@@ -1,6 +1,6 @@
 import { type Paint, painter, plainLine } from "../../colour.ts";
 import { progressMode } from "../../progress.ts";
-import type { Phase } from "./service-state.ts";
+import { type Phase } from "@trireme/release";
 
 /** One service in the tree. */
 export interface Row {

@@ -1,7 +1,6 @@
 import type { Deployment, KubeObject } from "@trireme/api";
-import { imageInfoOf, isPin } from "@trireme/compose";
+import { type ProjectVersion, imageInfoOf, isPin } from "@trireme/compose";
 import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
-import type { ProjectVersion, Revision } from "./history.ts";
 
 const isWorkload = (object: KubeObject): object is Deployment =>
   (object as Partial<Deployment>).spec?.template?.spec !== undefined;
@@ -10,9 +9,8 @@ const isWorkload = (object: KubeObject): object is Deployment =>
  * Returns the target of a rollback with the claims that the `current` revision has for anonymous volumes and for each
  * VOLUME. Release 0.2.0 kept that data in the pod, so its revisions would start a database empty. Pure.
  */
-export function withCurrentVolumes(revision: Revision, current: ProjectVersion): Revision {
-  const target = revision.application;
-  if (target.pins !== undefined) return revision;
+export function withCurrentVolumes(target: ProjectVersion, current: ProjectVersion): ProjectVersion {
+  if (target.pins !== undefined) return target;
   const claims = current.objects.filter(({ kind }) => kind === "PersistentVolumeClaim");
   const objects = structuredClone(target.objects);
   const added = new Set<KubeObject>();
@@ -41,5 +39,5 @@ export function withCurrentVolumes(revision: Revision, current: ProjectVersion):
       }
     }
   }
-  return { ...revision, application: { ...target, objects: [...added, ...objects] } };
+  return { ...target, objects: [...added, ...objects] };
 }

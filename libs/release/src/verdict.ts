@@ -1,4 +1,5 @@
 /** Decides when the wait for a release has failed. Pure; times are monotonic milliseconds. */
+import type { KubeObject } from "@trireme/api";
 import type { ServiceState } from "./service-state.ts";
 
 export const DEFAULT_TIMEOUT_MS = 300_000;
@@ -12,7 +13,8 @@ const BUSY_MS = 15_000;
 const JOB_SETTLE_MS = 6_000;
 
 export interface Watched {
-  state: ServiceState;
+  readonly workload: KubeObject;
+  readonly state: ServiceState;
   /** Whether the workload ran another version before. */
   readonly isUpdate: boolean;
   /** Whether it was not ready before the release, which does not change it. */
@@ -23,6 +25,49 @@ export interface Watched {
   probingSince?: number | undefined;
   /** When new lines last appeared in the log. */
   loggedAt?: number;
+  /** The last lines of the log. */
+  log?: readonly string[];
+  logDueAt?: number | undefined;
+}
+
+export type Verdict<T> =
+  | { readonly type: "wait" | "ready" }
+  | {
+      readonly type: "failed";
+      readonly failed: readonly T[];
+      readonly isLate: boolean;
+      /** Why a rollback would not repair the failure, or might make it worse. */
+      readonly objection: string | undefined;
+    };
+
+export interface Wait {
+  readonly elapsedMs: number;
+  readonly timeoutMs: number;
+  /** How long all services must stay ready. A container without a probe is ready until it crashes. */
+  readonly settleMs: number;
+}
+
+/** Judges the present states of services. Also returns the services with their new times, for the next call. */
+export function judge<T extends Watched>(
+  observed: readonly T[],
+  now: number,
+  { elapsedMs, timeoutMs, settleMs }: Wait,
+): { services: T[]; verdict: Verdict<T> } {
+  const services = observed.map((one) => ({ ...one }));
+  const failing = failedServices(services, now);
+  const unready = services.filter(({ state }) => state.phase !== "ready");
+  if (unready.length === 0 && services.every((one) => isSettled(one, now, settleMs)))
+    return { services, verdict: { type: "ready" } };
+  const isLate = elapsedMs > timeoutOf(services, timeoutMs);
+  const busy = services.find((one) => isBusy(one, now)) ?? unfinishedTask(services);
+  const failed = isLate ? unready : busy === undefined ? failing : [];
+  if (failed.length === 0) return { services, verdict: { type: "wait" } };
+  const names = failed.map(({ workload }) => workload.metadata.name).join(", ");
+  const unrelated = failed.every(({ wasBroken }) => wasBroken)
+    ? `${names} did not work before this release either`
+    : undefined;
+  const objection = busy ? `${busy.workload.metadata.name} may still be migrating its data` : unrelated;
+  return { services, verdict: { type: "failed", failed, isLate, objection } };
 }
 
 /** Updates the times of the services from their states, and returns those that have failed. */

@@ -1,39 +1,38 @@
-import type { Deployment, KubeObject, PodSpec, Service } from "@trireme/api";
-import type { Change } from "../manifests/apply.ts";
-import { podSpecOf } from "../volumes/mounts.ts";
+/** What a release deletes, and when. */
+import {
+  type Deployment,
+  type KubeObject,
+  type PodSpec,
+  type ProjectSpec,
+  type Service,
+  podSpecOf,
+} from "@trireme/api";
+import { type ProjectVersion, orphansOf } from "@trireme/compose";
+import { ownerOf, selectedObjects, serviceNames } from "./selection.ts";
 
-/** The changes of a release, in the order in which they are applied. */
-export interface Stages {
-  readonly namespaces: readonly Change[];
-  /** The new claims, which are filled before their pods start. */
-  readonly claims: readonly Change[];
-  readonly rollout: readonly Change[];
-  /** Removed services keep running until the release is good, so that a failure leaves them untouched. */
-  readonly cleanup: readonly Change[];
+/** Returns the members that have left a version. They include claims, whose deletion needs a request of its own. */
+export function leavingMembers(
+  members: readonly KubeObject[],
+  { objects, inactive, declared = serviceNames(objects) }: ProjectVersion,
+  { skipServices = [], removeOrphans }: Pick<ProjectSpec, "skipServices" | "removeOrphans">,
+): KubeObject[] {
+  const undeclared = removeOrphans ? [] : serviceNames(members).filter((name) => !declared.includes(name));
+  const wrapped = members.map((object) => ({ object, resource: { kind: object.kind ?? "" } }));
+  const orphans = orphansOf(wrapped, selectedObjects(objects, skipServices), [
+    ...inactive,
+    ...skipServices,
+    ...undeclared,
+  ]);
+  // A volume, config or secret may belong to a service that is not applied.
+  const isPartial = skipServices.some((name) => declared.includes(name));
+  return orphans.flatMap(({ object }) => (isPartial && ownerOf(object) === undefined ? [] : object));
 }
 
-/** Splits the changes of a release. Without a wait for the services, nothing is postponed. Pure. */
-export function stagesOf(changes: readonly Change[], waits: boolean): Stages {
-  const ofKind = (kind: string): Change[] => changes.filter(({ manifest }) => manifest.resource.kind === kind);
-  const namespaces = ofKind("Namespace");
-  const claims = ofKind("PersistentVolumeClaim").filter(({ result }) => result === "created");
-  const cleanup = waits ? lateDeletions(changes) : [];
-  const others = new Set([...namespaces, ...claims, ...cleanup]);
-  return { namespaces, claims, rollout: changes.filter((one) => !others.has(one)), cleanup };
-}
-
-/** Returns the deletions that can wait until a release has succeeded. The others make room for its objects. Pure. */
-function lateDeletions(changes: readonly Change[]): Change[] {
-  const arriving = changes.flatMap(({ manifest, result }) =>
-    result === "deleted" || result === "unchanged" ? [] : manifest.object,
-  );
-  return changes.filter(
-    ({ manifest, result }) => result === "deleted" && !arriving.some((other) => conflicts(manifest.object, other)),
-  );
-}
-
-function conflicts(leaving: KubeObject, arriving: KubeObject): boolean {
-  if (leaving.kind === "NetworkPolicy" || leaving.kind === "HorizontalPodAutoscaler") return true;
+/** Whether an object must be gone before another is applied. Others keep running until the release is good. */
+export function conflicts(leaving: KubeObject, arriving: KubeObject): boolean {
+  // The policy of a service that leaves protects it until it has stopped.
+  if (leaving.kind === "NetworkPolicy") return ownerOf(leaving) === undefined || ownerOf(leaving) === ownerOf(arriving);
+  if (leaving.kind === "HorizontalPodAutoscaler") return true;
   if (isEntrance(leaving)) return isEntrance(arriving) || usesNode(podSpecOf(arriving));
   const [old, next] = [podSpecOf(leaving), podSpecOf(arriving)];
   if (old === undefined) return false;

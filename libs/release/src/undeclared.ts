@@ -2,26 +2,23 @@
  * The parts of a project that the given files do not name, which compose calls orphans. They may belong to another
  * folder of the same name, so only `--remove-orphans` removes them. Pure.
  */
-import type { Ingress, KubeObject } from "@trireme/api";
-import { type Conversion, isAmong, isConverted, isVolume } from "@trireme/compose";
+import { type Ingress, type KubeObject, type ProjectProblem, podSpecOf } from "@trireme/api";
+import { type Conversion, type Member, isAmong, isConverted, isVolume } from "@trireme/compose";
 import { VOLUME_ANNOTATIONS, exclusiveVolumes } from "@trireme/extensions";
-import { cliError } from "../errors/problem.ts";
-import type { Target } from "../objects/resolve.ts";
-import { podSpecOf } from "../volumes/mounts.ts";
 import { writtenBy } from "./deletions.ts";
 import { ownerOf, usedBy } from "./selection.ts";
 
 type Files = Pick<Conversion, "declared" | "objects">;
 
 /** Returns the names of the deployed services that the files lack. */
-export function undeclaredServices(members: readonly Target[], { declared }: Files): string[] {
+export function undeclaredServices(members: readonly Member[], { declared }: Files): string[] {
   const workloads = members.filter((one) => isConverted(one) && podSpecOf(one.object) !== undefined);
   const names = workloads.flatMap(({ object }) => ownerOf(object) ?? []);
   return [...new Set(names)].filter((name) => !declared.services.includes(name));
 }
 
 /** Returns the undeclared services with all that they use, and the volumes that the files lack. */
-export function undeclaredMembers(members: readonly Target[], files: Files): Target[] {
+export function undeclaredMembers<T extends Member>(members: readonly T[], files: Files): T[] {
   const services = undeclaredServices(members, files);
   const used = usedBy(
     members.map(({ object }) => object),
@@ -30,7 +27,7 @@ export function undeclaredMembers(members: readonly Target[], files: Files): Tar
   return members.filter((one) => used.includes(one.object) || (isVolume(one) && !isDeclaredVolume(one, files)));
 }
 
-function isDeclaredVolume(claim: Target, { declared, objects }: Files): boolean {
+function isDeclaredVolume(claim: Member, { declared, objects }: Files): boolean {
   const { [VOLUME_ANNOTATIONS.source]: source, [VOLUME_ANNOTATIONS.mounts]: mounts } =
     claim.object.metadata.annotations ?? {};
   // Release 0.2.0 recorded no source.
@@ -41,23 +38,22 @@ function isDeclaredVolume(claim: Target, { declared, objects }: Files): boolean 
   return users?.some((name) => declared.services.includes(name)) ?? true;
 }
 
-/** Throws if a new service would share a host, or the volume of a single writer, with an undeclared one. */
-export function checkUndeclared(members: readonly Target[], conversion: Files): void {
+/** Returns a problem if a new service would share a host, or the volume of a single writer, with an undeclared one. */
+export function undeclaredConflict(members: readonly Member[], conversion: Files): ProjectProblem | undefined {
   const services = undeclaredServices(members, conversion);
   for (const { object: old } of members.filter(({ object }) => services.includes(ownerOf(object) ?? ""))) {
     for (const next of conversion.objects.filter((one) => ownerOf(one) !== undefined)) {
       const exclusive = [old, next].flatMap(exclusiveVolumes);
       const shared = claimedBy(old, exclusive).find((one) => claimedBy(next, exclusive).includes(one));
       if (shared === undefined) continue;
-      throw cliError(
-        "conflict",
-        `${ownerOf(next)} would share ${shared} with ${ownerOf(old)}, which is not in this file`,
-        {
-          fix: `if it replaces ${ownerOf(old)}, add --remove-orphans; if this is another project, name it with -p`,
-        },
-      );
+      return {
+        id: "conflict",
+        message: `${ownerOf(next)} would share ${shared} with ${ownerOf(old)}, which is not in this file`,
+        fix: `if it replaces ${ownerOf(old)}, add --remove-orphans; if this is another project, name it with -p`,
+      };
     }
   }
+  return undefined;
 }
 
 function claimedBy(object: KubeObject, exclusive: readonly string[]): string[] {

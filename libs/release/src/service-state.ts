@@ -14,11 +14,12 @@ import {
 } from "@trireme/api";
 import { isPullFailure, withoutRuntimePrefix } from "@trireme/diagnosis";
 import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted, onSuccessOf, stopsAfter } from "@trireme/extensions";
-import type { ErrorId } from "../../errors/catalogue.ts";
-import { startsFirst, writtenBy } from "../deletions.ts";
+import { startsFirst, writtenBy } from "./deletions.ts";
 
 /** A service is `waiting` while its dependencies are not up. */
 export type Phase = "ready" | "starting" | "waiting" | "failing";
+
+type ErrorId = "not-ready" | "image-not-found" | "wrong-architecture";
 
 interface Diagnosis {
   readonly phase: Phase;
@@ -88,6 +89,14 @@ const RUNNING = "Running";
 
 /** Whether a service is ready, and has neither completed nor been stopped. */
 export const isRunning = ({ status }: ServiceState): boolean => status === RUNNING;
+
+/** Whether {@link serviceState} applies to an object. */
+export function isRolledOut({ apiVersion, kind = "" }: KubeObject): boolean {
+  return (
+    ["apps/v1", "batch/v1"].includes(apiVersion ?? "") &&
+    ["Deployment", "StatefulSet", "DaemonSet", "Job"].includes(kind)
+  );
+}
 
 export interface Role {
   /** Whether its previous version was running. */
@@ -167,7 +176,7 @@ function jobState(job: Job, pods: readonly Pod[], worst: Diagnosis | undefined, 
 }
 
 /** Returns the pods of the latest template. Older pods are ignored, since the update may fix their failures. */
-function currentPods(workload: KubeObject, { pods, replicaSets }: Dependents): Pod[] {
+export function currentPods(workload: KubeObject, { pods, replicaSets }: Dependents): Pod[] {
   if (workload.kind === "Job") return ownedBy(workload, pods);
   if (!isObserved(workload)) return [];
   const active = pods.filter(({ status }) => status?.phase !== "Failed");

@@ -1,8 +1,8 @@
 import { type Deployment, type KubeObject, NODES, type Node, ULIMITS } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { AGENT_LEVEL, DEVICES, HOST_IP, NAME_LABEL, NETWORKS, isLoopback } from "@trireme/extensions";
-import { ignoreForbidden } from "../../objects/scope.ts";
-import type { Progress } from "../../progress.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
+import type { Progress } from "../progress.ts";
 
 /** Returns the keys of a project that release 0.2.0 accepts and ignores, such as "ulimits of db". Pure. */
 function keysNeedingUpgrade(objects: readonly KubeObject[]): string[] {

@@ -1,10 +1,10 @@
 import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { PULLED, isPin, pulledPins } from "@trireme/compose";
+import { PULLED, type Pin, isPin, pulledPins } from "@trireme/compose";
 import { isPinnedImageName } from "@trireme/extensions";
-import { ignoreNotFound } from "../../access/access.ts";
-import { ImageApi, isOlderRelease } from "../../images/image-api.ts";
-import { type ProjectVersion, type Pin, readRevisions } from "./history.ts";
+import { ignoreNotFound } from "../access/access.ts";
+import { ImageApi } from "../images/image-api.ts";
+import { readHistory } from "./history.ts";
 
 /** Returns the results of `tri pull` that no apply has used yet. */
 export async function readPulled(client: ApiClient, project: string): Promise<Pin[]> {
@@ -25,17 +25,16 @@ export async function deletePulled(client: ApiClient, project: string): Promise<
   await ignoreNotFound(client.resource<ConfigMap>(CONFIGMAPS, project).delete(PULLED));
 }
 
-/** Removes the pinned versions of pushed images that neither a revision nor `current` uses. */
-export async function removeUnusedPins(client: ApiClient, project: string, current?: ProjectVersion): Promise<void> {
-  const api = new ImageApi(client, project);
-  const applications = [current, ...(await readRevisions(client, project)).map(({ application }) => application)];
-  const pins = applications.flatMap((application) => Object.values(application?.pins ?? {})).filter(isPin);
-  const used = new Set(pins.map(({ reference }) => reference));
-  try {
-    for (const { name } of (await api.list()).images) {
-      if (isPinnedImageName(name) && !used.has(name)) await ignoreNotFound(api.remove(name));
-    }
-  } catch (thrown) {
-    if (!isOlderRelease(thrown)) throw thrown;
-  }
+/** Returns the pinned versions of a project's pushed images. */
+export async function listPins(client: ApiClient, project: string): Promise<string[]> {
+  return (await new ImageApi(client, project).list()).images.map(({ name }) => name).filter(isPinnedImageName);
+}
+
+/** Removes those of `pins` that no revision uses. List them before a release, so that a concurrent one keeps its own. */
+export async function removeUnusedPins(client: ApiClient, project: string, pins: readonly string[]): Promise<void> {
+  if (pins.length === 0) return;
+  const { revisions } = await readHistory(client, project);
+  const used = revisions.flatMap(({ version }) => Object.values(version.pins ?? {})).filter(isPin);
+  for (const name of pins.filter((one) => !used.some(({ reference }) => reference === one)))
+    await ignoreNotFound(new ImageApi(client, project).remove(name));
 }

@@ -2,7 +2,7 @@ import { type KubeObject, ULIMITS } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { DEVICES, HOST_IP, NAME_LABEL, NETWORKS } from "@trireme/extensions";
 import { expect, it } from "vitest";
-import type { Progress } from "../../progress.ts";
+import type { Progress } from "../progress.ts";
 import { warnOfOldNodes } from "./old-nodes.ts";
 
 const service = (name: string, annotations: Record<string, string>): KubeObject => ({

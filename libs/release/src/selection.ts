@@ -2,14 +2,13 @@
  * An apply of some services, as in `tri up web`. The whole project is converted, because a service's objects depend on
  * the others, and the result is then narrowed. Pure.
  */
-import type { KubeObject, StatefulSet } from "@trireme/api";
+import { type KubeObject, type StatefulSet, podSpecOf } from "@trireme/api";
 import { type Conversion, serviceName } from "@trireme/compose";
 import { NAME_LABEL } from "@trireme/extensions";
-import { podSpecOf } from "../volumes/mounts.ts";
 
 export const ownerOf = ({ metadata }: KubeObject): string | undefined => metadata.labels?.[NAME_LABEL];
 
-const idOf = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata.name}`;
+export const idOf = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata.name}`;
 
 /** Returns the names of the services that are not among `keys`, and share no pod with one that is. */
 export function skippedServices({ objects }: Conversion, keys: readonly string[] | undefined): string[] {
@@ -34,16 +33,29 @@ export function usedBy(objects: readonly KubeObject[], isService: (name: string)
   return objects.filter((object) => (ownerOf(object) === undefined ? isReferenced(object) : own.includes(object)));
 }
 
+/** Returns the objects without those that only the skipped services need. */
+export function selectedObjects(objects: readonly KubeObject[], skipped: readonly string[]): KubeObject[] {
+  if (skipped.length === 0) return [...objects];
+  const needed = usedBy(objects, (name) => !skipped.includes(name));
+  const dropped = usedBy(objects, (name) => skipped.includes(name)).filter((one) => !needed.includes(one));
+  return objects.filter((one) => !dropped.includes(one));
+}
+
+/** Returns the names of the services that have a workload among `objects`. */
+export function serviceNames(objects: readonly KubeObject[]): string[] {
+  return [...new Set(objects.flatMap((object) => (podSpecOf(object) && ownerOf(object)) ?? []))];
+}
+
 /** Removes what only the skipped services need, and lists them as inactive. */
 export function withoutSkipped(whole: Conversion, skipped: readonly string[]): Conversion {
   if (skipped.length === 0) return whole;
-  const needed = usedBy(whole.objects, (name) => !skipped.includes(name));
-  const dropped = usedBy(whole.objects, (name) => skipped.includes(name)).filter((one) => !needed.includes(one));
+  const objects = selectedObjects(whole.objects, skipped);
+  const dropped = whole.objects.filter((one) => !objects.includes(one));
   const isDropped = (claim: string): boolean => dropped.some((one) => idOf(one) === `PersistentVolumeClaim/${claim}`);
   const images = whole.images.filter(({ service }) => !skipped.includes(service));
   return {
     ...whole,
-    objects: whole.objects.filter((one) => !dropped.includes(one)),
+    objects,
     volumes: whole.volumes.filter(({ claim }) => !isDropped(claim)),
     images,
     builds: whole.builds.filter(({ image }) => images.some((one) => one.image === image)),
@@ -56,13 +68,13 @@ export function withoutSkipped(whole: Conversion, skipped: readonly string[]): C
  * them. A rollback to it thus restores all services.
  */
 export function revisionObjects(
-  whole: Conversion,
+  whole: Pick<Conversion, "objects">,
   skipped: readonly string[],
   latest: readonly KubeObject[],
 ): KubeObject[] {
-  const applied = withoutSkipped(whole, skipped).objects;
+  const applied = selectedObjects(whole.objects, skipped);
   const kept = usedBy(latest, (name) => skipped.includes(name));
   const byId = new Map([...kept, ...applied].map((object) => [idOf(object), object]));
-  // Revisions are equal only if their objects have the same order.
+  // Objects are applied in this order.
   return [...new Set([...whole.objects, ...kept].map(idOf))].flatMap((id) => byId.get(id) ?? []);
 }

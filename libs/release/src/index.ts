@@ -1,0 +1,21 @@
+/**
+ * The parts of a release that the project controller and its clients share. Pure: requests go through a
+ * {@link ProjectStore}.
+ *
+ * A client converts its files to a version, calls {@link submitRelease}, and passes each later state of the Project to
+ * {@link releaseProgress}. It writes no workload itself.
+ */
+export * from "./deletions.ts";
+export * from "./old-revisions.ts";
+export * from "./origins.ts";
+export * from "./overrides.ts";
+export * from "./revisions.ts";
+export * from "./rollback-data.ts";
+export * from "./selection.ts";
+export * from "./service-state.ts";
+export * from "./store.ts";
+export * from "./submit.ts";
+export * from "./tasks.ts";
+export * from "./undeclared.ts";
+export * from "./verdict.ts";
+export * from "./watched.ts";

@@ -1,0 +1,64 @@
+import { type KubeObject, type ProjectRevision, jsonEqual } from "@trireme/api";
+import type { ProjectVersion } from "@trireme/compose";
+import { idOf, ownerOf } from "./selection.ts";
+
+/** An entry of a project's history, with its content. */
+export interface Revision extends ProjectRevision {
+  readonly version: ProjectVersion;
+}
+
+/** The default `revisionHistoryLimit` of Kubernetes. */
+export const MAX_REVISIONS = 10;
+
+/** Returns a version as it is read back. The Namespace is not part of a release. */
+export function storedForm(version: ProjectVersion): ProjectVersion {
+  const objects = version.objects.filter(({ kind }) => kind !== "Namespace");
+  return JSON.parse(JSON.stringify({ ...version, objects })) as ProjectVersion;
+}
+
+/** Compares all that a release acts on. The order of the objects does not count. */
+export function isSameVersion(a: ProjectVersion, b: ProjectVersion): boolean {
+  const comparable = (version: ProjectVersion): object => {
+    const { objects, ...rest } = storedForm({ ...version, declared: undefined });
+    return { ...rest, objects: Object.fromEntries(objects.map((one) => [idOf(one), one])) };
+  };
+  return jsonEqual(comparable(a), comparable(b));
+}
+
+/** Returns the names of the services and other objects that differ between two versions. */
+export function changedNames(a: ProjectVersion, b: ProjectVersion): string[] {
+  const onlyIn = (one: ProjectVersion, other: ProjectVersion): KubeObject[] => {
+    const others = new Map(other.objects.map((object) => [idOf(object), object]));
+    return one.objects.filter((object) => !jsonEqual(others.get(idOf(object)), object));
+  };
+  const names = [...onlyIn(a, b), ...onlyIn(b, a)].map((object) => ownerOf(object) ?? object.metadata.name);
+  return [...new Set(names)].toSorted();
+}
+
+export function lastGoodRevision<T extends ProjectRevision>(history: readonly T[]): T | undefined {
+  return history.findLast(({ outcome }) => outcome === "good");
+}
+
+/** Returns the newest revision that has not failed and differs from the latest. */
+export function previousRevision(history: readonly Revision[]): Revision | undefined {
+  const failed = history.filter(({ outcome }) => outcome === "failed").map(({ digest }) => digest);
+  return history.findLast(
+    ({ version, outcome, digest }) =>
+      (outcome === "good" || !failed.includes(digest)) && !isSameVersion(version, history.at(-1)!.version),
+  );
+}
+
+/** Drops the revisions beyond the limit, except for the last good one. */
+export function withoutExpired(history: readonly ProjectRevision[]): ProjectRevision[] {
+  return history.filter((one, i) => i >= history.length - MAX_REVISIONS || one === lastGoodRevision(history));
+}
+
+const SERVER_METADATA = ["creationTimestamp", "generation", "managedFields", "resourceVersion", "uid"];
+
+/** Returns an object without its status and without the metadata that the server maintains. */
+export function desiredState(object: KubeObject): KubeObject {
+  const copy = structuredClone(object);
+  Reflect.deleteProperty(copy, "status");
+  for (const field of SERVER_METADATA) Reflect.deleteProperty(copy.metadata, field);
+  return copy;
+}

@@ -1,0 +1,108 @@
+/** The checks that stop a rollback before a service would start without its data, or with more access. */
+import {
+  type Deployment,
+  type KubeObject,
+  type ProjectProblem,
+  type Service,
+  podSecurityViolations,
+  podSpecOf,
+} from "@trireme/api";
+import { type MountPoint, isSameMount, liveMounts } from "@trireme/compose";
+import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import type { Revision } from "./revisions.ts";
+import { ownerOf } from "./selection.ts";
+
+export interface ClaimMount extends MountPoint {
+  readonly claim: string;
+  readonly isReadOnly: boolean;
+}
+
+type Target = Pick<Revision, "revision" | "version">;
+
+const isWorkload = (object: KubeObject): boolean => podSpecOf(object)?.containers !== undefined;
+
+function claimMounts(objects: readonly KubeObject[]): ClaimMount[] {
+  return liveMounts(objects.filter(isWorkload)).flatMap(({ volume, ...mount }) => {
+    const claim = volume.persistentVolumeClaim?.claimName;
+    return claim === undefined ? [] : { ...mount, claim };
+  });
+}
+
+function claimNames(objects: readonly KubeObject[]): string[] {
+  return objects.flatMap(({ kind, metadata }) => (kind === "PersistentVolumeClaim" ? metadata.name : []));
+}
+
+/** Returns the reasons against a rollback that a user requests. `current` are the members of the project. */
+export function rollbackProblems(current: readonly KubeObject[], target: Target): ProjectProblem[] {
+  const { objects } = target.version;
+  const deleted = claimNames(objects).filter((name) => !claimNames(current).includes(name));
+  const missing = claimMounts(objects)
+    .filter(({ claim, isReadOnly }) => !isReadOnly && deleted.includes(claim))
+    .map((mount) => `${describe(mount)} would start empty, because the volume ${mount.claim} was deleted`);
+  return [...recoveryProblems(holdingsBefore(current, []), target), ...dataProblems(target, missing)];
+}
+
+/** What the return from a failed release has to respect. */
+export interface Holdings {
+  readonly mounts: readonly ClaimMount[];
+  readonly privileges: readonly string[];
+}
+
+/**
+ * Returns the holdings of a project before the release of `desired`. Only data that is older than the release counts:
+ * that of the previous mounts, and that which was imported for a mount without a claim.
+ */
+export function holdingsBefore(before: readonly KubeObject[], desired: readonly KubeObject[]): Holdings {
+  const previous = claimMounts(before);
+  const unused = before.filter(({ metadata }) => metadata.annotations?.[VOLUME_ANNOTATIONS.source] === undefined);
+  const imported = claimMounts(desired).filter(
+    (mount) =>
+      claimNames(unused).includes(mount.claim) &&
+      !previous.some((old) => old.claim === mount.claim || isSameMount(old, mount)),
+  );
+  return { mounts: [...previous, ...imported], privileges: before.flatMap(privileges) };
+}
+
+/** Returns the reasons against the return from a failed release. */
+export function recoveryProblems(held: Holdings, target: Target): ProjectProblem[] {
+  return [...accessProblems(held.privileges, target), ...dataProblems(target, displaced(held.mounts, target))];
+}
+
+function displaced(mounts: readonly ClaimMount[], { version: { objects, pins } }: Target): string[] {
+  const services = objects.filter(isWorkload).map(({ metadata }) => metadata.name);
+  const restored = claimMounts(objects);
+  return mounts.flatMap((mount) => {
+    const next = restored.find((one) => isSameMount(one, mount))?.claim;
+    if (mount.isReadOnly || next === mount.claim || !services.includes(mount.service)) return [];
+    // Once the images were inspected, each of their VOLUMEs has a claim. A path without one was not meant to hold data.
+    if (next === undefined && pins !== undefined) return [];
+    const other = next === undefined ? "no volume" : `the volume ${next}`;
+    return `${describe(mount)} has its data in the volume ${mount.claim}, but would get ${other}`;
+  });
+}
+
+const describe = ({ service, target }: MountPoint): string => `${target} of ${service}`;
+
+function dataProblems({ revision, version: { name } }: Target, risks: readonly string[]): ProjectProblem[] {
+  const fix =
+    "to keep the data, apply a compose file with the earlier settings and the present volumes;\n" +
+    `\`tri rollback ${name} --to-revision ${revision} --force\` switches on purpose, and deletes nothing`;
+  return [...new Set(risks)].map((message) => ({ id: "data-at-risk", message, fix }));
+}
+
+function accessProblems(held: readonly string[], { revision, version }: Target): ProjectProblem[] {
+  const added = version.objects.flatMap(privileges).filter((one) => !held.includes(one));
+  if (added.length === 0) return [];
+  const command = `tri rollback ${version.name} --to-revision ${revision}`;
+  const message = `revision ${revision} adds access to nodes or addresses: ${added.join("; ")}`;
+  return [{ id: "conflict", message, fix: `review \`${command} --dry-run\`, then run it with --force instead` }];
+}
+
+function privileges(object: KubeObject): string[] {
+  const spec = podSpecOf(object);
+  const { annotations = {} } = (object as Partial<Deployment>).spec?.template?.metadata ?? {};
+  const violations = spec ? podSecurityViolations({ level: "baseline", version: "latest" }, { annotations, spec }) : [];
+  const addresses = ((object as Partial<Service>).spec?.externalIPs ?? []).map((address) => `address ${address}`);
+  const reasons = [...violations.map(({ reason }) => reason), ...addresses];
+  return reasons.map((reason) => `${ownerOf(object) ?? object.metadata.name}: ${reason}`);
+}

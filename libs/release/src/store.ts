@@ -1,0 +1,220 @@
+/**
+ * A version is stored as gzipped JSON in Secrets, since it contains the project's Secrets. The project's users can write
+ * these, so a reader compares the digest with the one in the Project, and checks each object.
+ */
+import {
+  type KubeObject,
+  MEMBER_KINDS,
+  type Project,
+  type ProjectRevision,
+  type ProjectSpec,
+  type Secret,
+  apiVersionOf,
+  decodeStrict,
+  formatTime,
+  fromBase64,
+  toBase64,
+} from "@trireme/api";
+import { TriremeError, errorFrom, ignoring } from "@trireme/base";
+import type { ProjectVersion } from "@trireme/compose";
+import { MAX_REVISIONS, type Revision, storedForm } from "./revisions.ts";
+import { idOf } from "./selection.ts";
+
+/** Access to one project. Requests reject with a TriremeError. */
+export interface ProjectStore {
+  readonly name: string;
+  readonly projects: {
+    get(name: string): Promise<Project>;
+    create(project: Project): Promise<Project>;
+    patch(name: string, patch: { type: "json"; body: unknown }): Promise<Project>;
+  };
+  readonly secrets: {
+    list(options: { fieldSelector: string }): Promise<{ readonly items: readonly Secret[] }>;
+    create(secret: Secret): Promise<unknown>;
+    update(secret: Secret): Promise<unknown>;
+  };
+  gzip(text: string): Promise<Uint8Array>;
+  /** Inflates the concatenation of `parts`. Rejects if the result exceeds `maxBytes`. */
+  gunzip(parts: readonly Uint8Array[], maxBytes: number): Promise<string>;
+  /** Returns hexadecimal digits. */
+  sha256(text: string): Promise<string>;
+}
+
+export type VersionSource = NonNullable<ProjectSpec["source"]>;
+
+/** The type of the Secrets. It carries the version of the format. */
+const TYPE = "trireme.dev/revision.v1";
+/** The capacity of a Secret. A full one continues in `NAME.1`, `NAME.2` and so on. */
+const PART_BYTES = 1024 * 1024;
+/** These bound the work that one project causes in the controller. */
+const MAX_JSON_BYTES = 16 * 1024 * 1024;
+const MAX_OBJECTS = 1000;
+/** Before the kind Project existed, the name of a Secret had the number of its revision, and a label the outcome. */
+const NUMBERED = /^tri\.revision\.([1-9]\d{0,14})$/;
+const OUTCOME_LABEL = "trireme.dev/outcome";
+/** On a Project that is created again: its earlier `status.revisions` as JSON, which it adopts. */
+export const ADOPTED_REVISIONS = "trireme.dev/revisions";
+
+const partName = (secretName: string, index: number): string => (index === 0 ? secretName : `${secretName}.${index}`);
+
+export function isPartOf({ metadata: { name } }: KubeObject, { secretName }: VersionSource): boolean {
+  return name === secretName || name.startsWith(`${secretName}.`);
+}
+
+export async function listVersionSecrets(store: ProjectStore): Promise<readonly Secret[]> {
+  return (await store.secrets.list({ fieldSelector: `type=${TYPE}` })).items;
+}
+
+/** Returns the Secrets of a version, which are named after its digest. Throws RequestEntityTooLarge. */
+export async function encodeVersion(
+  store: ProjectStore,
+  version: ProjectVersion,
+): Promise<{ source: VersionSource; secrets: Secret[] }> {
+  const json = JSON.stringify({ application: storedForm(version) });
+  if (new TextEncoder().encode(json).length > MAX_JSON_BYTES) {
+    const message = `${store.name} has more than 16 MiB of configuration; move large files to an image or a volume`;
+    throw new TriremeError("RequestEntityTooLarge", message);
+  }
+  const [hash, content] = await Promise.all([store.sha256(json), store.gzip(json)]);
+  const secretName = `tri.revision.${hash.slice(0, 16)}`;
+  const secrets = Array.from({ length: Math.floor(content.length / PART_BYTES) + 1 }, (_, i) => ({
+    apiVersion: "v1",
+    kind: "Secret",
+    metadata: { name: partName(secretName, i), namespace: store.name },
+    type: TYPE,
+    data: { revision: toBase64(content.subarray(i * PART_BYTES, (i + 1) * PART_BYTES)) },
+  }));
+  return { source: { secretName, digest: `sha256:${hash}` }, secrets };
+}
+
+/** Stores a version. Idempotent. */
+export async function writeVersion(store: ProjectStore, version: ProjectVersion): Promise<VersionSource> {
+  const { source, secrets } = await encodeVersion(store, version);
+  for (const secret of secrets) {
+    if ((await ignoring("AlreadyExists", store.secrets.create(secret))) === undefined)
+      await store.secrets.update(secret);
+  }
+  return source;
+}
+
+async function inflate(store: ProjectStore, secrets: readonly Secret[], secretName: string) {
+  const parts: Uint8Array[] = [];
+  do {
+    const name = partName(secretName, parts.length);
+    const secret = secrets.find(({ metadata }) => metadata.name === name);
+    if (secret === undefined) throw new Error(`the Secret ${name} is missing`);
+    parts.push(fromBase64(secret.data?.["revision"] ?? ""));
+  } while (parts.at(-1)!.length === PART_BYTES && parts.length * PART_BYTES <= MAX_JSON_BYTES);
+  const json = await store.gunzip(parts, MAX_JSON_BYTES);
+  return { json, digest: `sha256:${await store.sha256(json)}` };
+}
+
+/** Returns the version that `source` names, or why it must not be used. */
+export async function decodeVersion(
+  store: ProjectStore,
+  secrets: readonly Secret[],
+  source: VersionSource,
+): Promise<ProjectVersion | string> {
+  try {
+    const { json, digest } = await inflate(store, secrets, source.secretName);
+    if (digest !== source.digest) return `the Secret ${source.secretName} does not match its digest`;
+    return checkedVersion(store.name, JSON.parse(json).application);
+  } catch (thrown) {
+    return errorFrom(thrown).message;
+  }
+}
+
+/** Returns a version if it is well-formed and stays inside its project, or else the reason. */
+export function checkedVersion(project: string, version: ProjectVersion): ProjectVersion | string {
+  try {
+    const { name, objects, inactive, declared = [], images } = version;
+    if (name !== project) return "it belongs to another project";
+    const lists: unknown[] = [inactive, declared, Object.values(images)];
+    if (!lists.every((list) => Array.isArray(list) && list.every((one) => typeof one === "string")))
+      return "it is malformed";
+    if (objects.length > MAX_OBJECTS) return `it has more than ${MAX_OBJECTS} objects`;
+    const twice = [...Map.groupBy(objects, idOf)].find(([, same]) => same.length > 1);
+    if (twice !== undefined) return `it has ${twice[0]} twice`;
+    return objects.map((object) => objectProblem(project, object)).find(Boolean) ?? version;
+  } catch (thrown) {
+    return `it is malformed (${errorFrom(thrown).message})`;
+  }
+}
+
+/** Throws if an object does not match the schema of its kind. */
+function objectProblem(project: string, object: KubeObject): string | undefined {
+  const { apiVersion, kind, metadata } = object;
+  const schema = MEMBER_KINDS.find((one) => one.kind === kind && apiVersionOf(one) === apiVersion);
+  const subject = `${kind} ${metadata.name}`;
+  if (schema === undefined || metadata.namespace !== project || !/^[a-z\d][a-z\d.-]*$/.test(metadata.name ?? ""))
+    return `${subject} is not part of ${project}`;
+  decodeStrict<KubeObject>(schema, object, "Ignore");
+  if (kind === "Secret" && ((object as Secret).type ?? "Opaque") !== "Opaque") return `${subject} has a special type`;
+  return undefined;
+}
+
+/** Receives the Secret of a revision that cannot be read, and the reason. */
+export type OnSkipped = (secretName: string, reason: string) => void;
+
+/** Returns the entries of the history, oldest first. Those from before the Project have no author, and may be forged. */
+export async function historyEntries(
+  store: ProjectStore,
+  project: Project | undefined,
+  secrets: readonly Secret[],
+  onSkipped: OnSkipped,
+): Promise<readonly ProjectRevision[]> {
+  if (project?.status?.revisions?.length) return project.status.revisions;
+  const annotated = project?.metadata.annotations?.[ADOPTED_REVISIONS];
+  const entries: ProjectRevision[] = [];
+  const adopt = async (name: string, read: () => Promise<ProjectRevision[]>): Promise<void> => {
+    try {
+      entries.push(...(await read()).slice(-2 * MAX_REVISIONS).map(adoptedEntry));
+    } catch (thrown) {
+      onSkipped(name, `it is malformed (${errorFrom(thrown).message})`);
+    }
+  };
+  if (annotated !== undefined) await adopt(ADOPTED_REVISIONS, async () => JSON.parse(annotated));
+  const numbered = (annotated === undefined ? secrets : [])
+    .map(({ metadata }) => ({ ...metadata, revision: Number(NUMBERED.exec(metadata.name)?.[1]) }))
+    .filter(({ revision }) => revision > 0)
+    .toSorted((a, b) => a.revision - b.revision);
+  for (const { name, labels, revision } of numbered.slice(-MAX_REVISIONS - 1)) {
+    await adopt(name, async () => {
+      const { json, digest } = await inflate(store, secrets, name);
+      return [{ ...JSON.parse(json), revision, secretName: name, digest, outcome: labels?.[OUTCOME_LABEL] }];
+    });
+  }
+  return entries.filter((entry) => secrets.some((one) => isPartOf(one, entry)));
+}
+
+/** Returns the fields of an entry in a form that the status accepts. Throws if one is malformed. */
+function adoptedEntry({ revision, secretName, digest, time, cause, outcome }: ProjectRevision): ProjectRevision {
+  const isWellFormed =
+    /^[1-9]\d{0,14}$/.test(JSON.stringify(revision)) &&
+    /^\d{4}-/.test(formatTime(Date.parse(time))) &&
+    [secretName, digest, cause].every((text) => typeof text === "string" && text.length <= 253);
+  if (!isWellFormed) throw new Error("a field has the wrong type");
+  const entry = { revision, secretName, digest, cause, time: formatTime(Date.parse(time)) };
+  return outcome === "good" || outcome === "failed" ? { ...entry, outcome } : entry;
+}
+
+/** What a cluster has recorded of a project. */
+export interface ProjectRecord {
+  readonly project: Project | undefined;
+  /** Oldest first. */
+  readonly revisions: readonly Revision[];
+}
+
+export async function readRecord(store: ProjectStore, onSkipped: OnSkipped): Promise<ProjectRecord> {
+  // In this order, because a version is stored before the Project names it.
+  const project = await ignoring("NotFound", store.projects.get(store.name));
+  const secrets = await listVersionSecrets(store);
+  const revisions: Revision[] = [];
+  for (const entry of await historyEntries(store, project, secrets, onSkipped)) {
+    if (!secrets.some((one) => isPartOf(one, entry))) continue;
+    const version = await decodeVersion(store, secrets, entry);
+    if (typeof version === "string") onSkipped(entry.secretName, version);
+    else revisions.push({ ...entry, version });
+  }
+  return { project, revisions };
+}

@@ -1,0 +1,92 @@
+/** Describes the services that a wait follows, for the status of a Project and for the terminal. */
+import { type KubeObject, type ProjectProblem, type ProjectService, podSpecOf } from "@trireme/api";
+import type { Watched } from "./verdict.ts";
+
+/** How many lines of a log to request. The cause of a crash often precedes a stack trace. */
+const LOG_LINES = 40;
+const SHOWN_LINES = 10;
+const MAX_LINE_LENGTH = 300;
+const MAX_MESSAGE_LENGTH = 2000;
+/** Interval between reads of a container's log. No log line is shown for a container that starts faster. */
+const LOG_INTERVAL_MS = 3_000;
+
+/** Returns the path of the log of a service that is not ready, if it is due. */
+export function dueLogPath({ workload, state, logDueAt = Infinity }: Watched, now: number): string | undefined {
+  const { container, phase } = state;
+  // The log of a failing service is always read, because a rollback deletes the pod.
+  if (container?.hasLog !== true || (now < logDueAt && phase !== "failing")) return undefined;
+  const pod = `/api/v1/namespaces/${workload.metadata.namespace}/pods/${container.pod}`;
+  return `${pod}/log?container=${container.name}&tailLines=${LOG_LINES}&limitBytes=65536`;
+}
+
+/** Records a read of the log. `text` is undefined if none was due, or if it has failed. */
+export function withLog<T extends Watched>(service: T, text: string | undefined, now: number): T {
+  if (service.state.container?.hasLog !== true) return service;
+  const logDueAt = now < (service.logDueAt ?? 0) ? service.logDueAt : now + LOG_INTERVAL_MS;
+  const lines = (text ?? "").split("\n").flatMap((one) => (one.trim() ? shownLine(one) : []));
+  if (lines.length === 0) return { ...service, logDueAt };
+  const firstError = lines.slice(0, -SHOWN_LINES).find((line) => /error|exception|fatal|panic/i.test(line));
+  const log = [...(firstError === undefined ? [] : [firstError, "..."]), ...lines.slice(-SHOWN_LINES)];
+  const isNew = service.log !== undefined && service.log.join("\n") !== log.join("\n");
+  return { ...service, log, logDueAt, ...(isNew && { loggedAt: now }) };
+}
+
+/** Removes colours, and the characters with which a container's output could control a terminal. */
+function shownLine(text: string, maxLength = MAX_LINE_LENGTH): string {
+  const plain = text.replaceAll(/\p{Cc}\[[\d;?]*[A-Za-z]/gu, "").replaceAll(/\p{Cc}/gu, " ");
+  return plain.slice(0, maxLength).toWellFormed();
+}
+
+export function serviceStatus({ workload, state, log }: Watched): ProjectService {
+  const { phase, ready, desired, status } = state;
+  const line = state.container && log?.at(-1);
+  const identity = { name: workload.metadata.name, kind: workload.kind ?? "" };
+  return { ...identity, phase, ready, desired, status: shownLine(status), ...(line && { log: line }) };
+}
+
+/** `isLate` is set after the timeout, and `isUndone` if a rollback deletes the failed pods. */
+export function serviceProblem(
+  { workload, state, log = [] }: Watched,
+  isLate: boolean,
+  isUndone: boolean,
+): ProjectProblem {
+  const { container, failure, status } = state;
+  const { kind = "", metadata } = workload;
+  const { name, namespace } = metadata;
+  const id = log.at(-1)?.includes("exec format error") ? "wrong-architecture" : (failure?.id ?? "not-ready");
+  const tail =
+    log.length > 1
+      ? ["last log lines:", ...log.map((line) => `  ${line}`)]
+      : log.map((line) => `last log line: ${line}`);
+  const [group, goal] = kind === "Job" ? ["batch", "complete"] : ["apps", "start"];
+  const message = [
+    `${kind.toLowerCase()}.${group}/${name} did not ${goal}: ${shownLine(status, MAX_MESSAGE_LENGTH)}`,
+    ...tail,
+  ].join("\n");
+  if (id !== "not-ready") return { id, message, kind, name, field: imageField(workload, container?.name) };
+  const command = `tri ${container?.hasLog ? "logs" : "describe"} ${kind.toLowerCase()}/${name}`;
+  const usual = isUndone
+    ? "correct the file and apply it again; with --no-rollback the failed pods stay for `tri logs` and `tri why`"
+    : `inspect it with \`${command} -n ${namespace}\`, correct the file and apply it again`;
+  const slow = state.isRunningJob
+    ? `follow it with \`${command} -f -n ${namespace}\`, or apply again with a longer --timeout`
+    : undefined;
+  const fix = failure?.fix ?? slow ?? (state.isProbing && state.startMs !== undefined ? slowStartFix(isLate) : usual);
+  return { id, message, kind, name, field: "metadata.name", fix };
+}
+
+function imageField(workload: KubeObject, container: string | undefined): string {
+  const [field = "metadata.name"] = (["containers", "initContainers"] as const).flatMap((list) =>
+    (podSpecOf(workload)?.[list] ?? []).flatMap(({ name }, i) =>
+      name === container ? [`spec.template.spec.${list}[${i}].image`] : [],
+    ),
+  );
+  return field;
+}
+
+function slowStartFix(isLate: boolean): string {
+  return (
+    `correct the file and apply it again; if it only needs more time, raise ${isLate ? "--timeout" : "healthcheck.start_period"}.\n` +
+    "`healthcheck: {disable: true}` turns off the image's check, and `x-trireme: {ready_port: none}` that of the port"
+  );
+}

@@ -1,0 +1,147 @@
+/** The step that turns a new spec into a revision. Pure. */
+import { type KubeObject, type Project, type ProjectRevision, type Secret, formatTime } from "@trireme/api";
+import type { ProjectVersion } from "@trireme/compose";
+import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
+import {
+  type Revision,
+  type VersionSource,
+  changedNames,
+  holdingsBefore,
+  isPartOf,
+  isRolledOut,
+  isRunning,
+  revisionObjects,
+  selectedObjects,
+  serviceNames,
+  serviceState,
+  withoutExpired,
+} from "@trireme/release";
+import type { Attempt } from "./apply.ts";
+import { type Endpoint, distinctEndpoints } from "./endpoints.ts";
+import {
+  type Baseline,
+  type Decision,
+  type Moment,
+  type Release,
+  advance,
+  finish,
+  isUnderWay,
+  releaseIn,
+} from "./release.ts";
+import type { Live } from "./verify.ts";
+
+/** A client stores a version before it writes the spec, so an unused Secret is kept for this long. */
+const UNUSED_SECRET_MS = 600_000;
+const SHARED_KINDS = new Set(["ConfigMap", "PersistentVolumeClaim"]);
+
+/** Returns the version of `spec.objects`. An object without a service's label belongs to the service of its name. */
+export function inlineVersion({ metadata: { name }, spec }: Project): ProjectVersion {
+  const objects = (spec.objects as unknown as KubeObject[]).map((object) => {
+    const owner = SHARED_KINDS.has(object.kind ?? "") ? {} : { [NAME_LABEL]: object.metadata.name };
+    const labels = { ...owner, ...object.metadata.labels, [PART_OF_LABEL]: name };
+    return { ...object, metadata: { namespace: name, ...object.metadata, labels } };
+  });
+  return { name, objects, inactive: [], images: {}, pins: {} };
+}
+
+/** Whether a revision whose release reached no verdict is what runs now. `planned` is a dry run of its objects. */
+export function isProven(planned: readonly Attempt[], live: Live): boolean {
+  const runs = (workload: KubeObject): boolean =>
+    ["Running", "Completed"].includes(serviceState(workload, live).status);
+  return planned.every(({ before, result }) => result === "unchanged" && (!isRolledOut(before!) || runs(before!)));
+}
+
+/**
+ * Returns the version to record, and the services to skip. A good revision contains only what has run, so skipped
+ * services have the form of the last good one. The unfinished update of such a service continues in this release.
+ */
+export function withSkippedServices(project: Project, wanted: ProjectVersion, good: ProjectVersion | undefined) {
+  const { changed = [] } = releaseIn(project) ?? {};
+  const proven = serviceNames(good?.objects ?? []);
+  const isContinued = (name: string): boolean =>
+    isUnderWay(project) && [changed, proven, serviceNames(wanted.objects)].every((names) => names.includes(name));
+  const skipped = (project.spec.skipServices ?? []).filter((name) => !isContinued(name));
+  if (skipped.length === 0) return { skipped, version: wanted };
+  const objects = revisionObjects(wanted, skipped, good?.objects ?? []);
+  const inactive = [...new Set([...wanted.inactive, ...skipped.filter((name) => !proven.includes(name))])];
+  const pins = Object.fromEntries(Object.entries(good?.pins ?? {}).filter(([name]) => skipped.includes(name)));
+  return { skipped, version: { ...wanted, objects, inactive, pins: { ...wanted.pins, ...pins } } };
+}
+
+export interface Request extends Moment {
+  readonly history: readonly ProjectRevision[];
+  readonly good: Revision | undefined;
+  readonly version: ProjectVersion;
+  readonly source: VersionSource;
+  readonly skipped: readonly string[];
+  readonly secrets: readonly Secret[];
+  readonly live: Live;
+  /** The endpoints that respond with a status below 500. */
+  readonly working: readonly Endpoint[];
+}
+
+export function decideAccept(request: Request): Decision {
+  const { project, history, good, version, source, skipped, now } = request;
+  const { author, cause = "apply" } = project.spec;
+  const isRepeated = history.at(-1)?.digest === source.digest;
+  const revisions = isRepeated
+    ? [...history]
+    : withRevision(history, { ...source, cause, ...(author && { author }) }, now);
+  const differing = good === undefined ? serviceNames(version.objects) : changedNames(good.version, version);
+  const changed = selectedObjects(version.objects, skipped)
+    .filter((one) => isRolledOut(one) && differing.includes(one.metadata.labels?.[NAME_LABEL] ?? one.metadata.name))
+    .map(({ metadata }) => metadata.name);
+  const release: Release = {
+    step: "Plan",
+    startedAt: now,
+    source,
+    baseline: baseline(request),
+    skipped,
+    changed,
+    hasSuperseded: isUnderWay(project),
+  };
+  const used = [...revisions, project.spec.source ?? source];
+  const isOld = (secret: Secret): boolean =>
+    history.some((one) => isPartOf(secret, one)) ||
+    now - Date.parse(secret.metadata.creationTimestamp ?? "") > UNUSED_SECRET_MS;
+  return {
+    deletions: request.secrets.filter((secret) => isOld(secret) && !used.some((one) => isPartOf(secret, one))),
+    status: advance(request, release, { revisions, problems: [], services: [] }),
+  };
+}
+
+export function withRevision(
+  history: readonly ProjectRevision[],
+  entry: Omit<ProjectRevision, "revision" | "time">,
+  now: number,
+): ProjectRevision[] {
+  return withoutExpired([
+    ...history,
+    { ...entry, revision: (history.at(-1)?.revision ?? 0) + 1, time: formatTime(now) },
+  ]);
+}
+
+/** The damage of an unfinished or failed release must not lower the bar for the next one. */
+function baseline({ project, version, live, working }: Request): Baseline {
+  const { step = "Prune", baseline: earlier } = releaseIn(project) ?? {};
+  const inherited = step === "Prune" ? undefined : earlier;
+  const states = live.members
+    .filter(isRolledOut)
+    .map((one) => ({ name: one.metadata.name, ...serviceState(one, live) }));
+  const running = states.filter((one) => isRunning(one) || inherited?.running.includes(one.name));
+  return {
+    services: inherited && step !== "Done" ? inherited.services : serviceNames(live.members),
+    running: running.map(({ name }) => name),
+    unready: states.flatMap(({ name, phase }) => (phase === "ready" ? [] : name)),
+    endpoints: distinctEndpoints([...working, ...(inherited?.endpoints ?? [])]),
+    holdings: holdingsBefore(live.members, version.objects),
+  };
+}
+
+export const hasVersion = ({ spec }: Project): boolean => spec.source !== undefined || Boolean(spec.objects?.length);
+
+/** Ends any release. `history` lacks the revisions whose Secrets are gone, as after `tri down`. */
+export function decideSuspend(moment: Moment & { readonly history: readonly ProjectRevision[] }): Decision {
+  const change = { revisions: [...moment.history], services: [], problems: [], hosts: [], images: [] };
+  return { status: finish(moment, "Suspended", "no version is released", change) };
+}

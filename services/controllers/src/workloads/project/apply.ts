@@ -1,0 +1,123 @@
+/** The steps that check a version against the API, make room for it and apply it. Pure. */
+import { type KubeObject, type Pod, type ProjectProblem, controllerOf } from "@trireme/api";
+import {
+  conflicts,
+  hasEnded,
+  idOf,
+  isRolledOut,
+  ownerOf,
+  runsAgain,
+  selectedObjects,
+  startsFirst,
+} from "@trireme/release";
+import { hasHealthcheck, servedBy } from "./endpoints.ts";
+import { fail } from "./failure.ts";
+import { removedMembers } from "./prune.ts";
+import {
+  type Decision,
+  type InRelease,
+  RECHECK_MS,
+  advance,
+  finish,
+  timeBudget,
+  withOutcome,
+  withProblems,
+} from "./release.ts";
+import { stamp } from "./verify.ts";
+
+/** The response to a server-side apply, or to its dry run. */
+export interface Attempt {
+  readonly object: KubeObject;
+  /** `replaced`: an immutable field differs. `unavailable`: the same request may succeed later. */
+  readonly result: "changed" | "unchanged" | "replaced" | "rejected" | "unavailable";
+  readonly before?: KubeObject | undefined;
+  readonly after?: KubeObject;
+  readonly message?: string;
+}
+
+/** How long a request is repeated while the API or one of its webhooks is unavailable. */
+const UNAVAILABLE_MS = 60_000;
+const RETRY_MS = 200;
+
+export const appliedObjects = ({ version, release }: Pick<InRelease, "version" | "release">): KubeObject[] =>
+  selectedObjects(version.objects, release.skipped);
+
+interface Attempted extends InRelease {
+  readonly attempts: readonly Attempt[];
+}
+
+const isRetried = ({ attempts, stepMs }: Attempted): boolean =>
+  stepMs < UNAVAILABLE_MS && attempts.some(({ result }) => result === "unavailable");
+
+function rejections({ attempts }: Attempted): ProjectProblem[] {
+  return attempts.flatMap(({ object: { kind = "", metadata }, message }) =>
+    message === undefined ? [] : { id: "invalid-request", message, kind, name: metadata.name },
+  );
+}
+
+export function decidePlan(planned: Attempted & { readonly members: readonly KubeObject[] }): Decision {
+  const { attempts, members, project, release } = planned;
+  if (isRetried(planned)) return { recheckMs: RETRY_MS };
+  if (rejections(planned).length > 0) {
+    if (release.returnsTo !== undefined || release.hasSuperseded) return fail(planned, rejections(planned));
+    const revisions = withOutcome(project.status?.revisions, "failed");
+    return {
+      status: finish(planned, "Failed", "nothing was applied", {
+        revisions,
+        problems: withProblems(project, rejections(planned)),
+      }),
+    };
+  }
+  const objects = appliedObjects(planned);
+  const arriving = attempts.flatMap(({ object, result }) => (result === "unchanged" ? [] : object));
+  const replaced = attempts.flatMap(({ before, result }) => {
+    // A claim is never replaced, since its data would be lost.
+    if (before === undefined || before.kind === "PersistentVolumeClaim") return [];
+    const isRepeated = runsAgain(before, release.returnsTo === undefined ? objects : []);
+    return result === "replaced" || isRepeated || before.metadata.deletionTimestamp ? before : [];
+  });
+  const inTheWay = removedMembers(planned, members).filter((one) => arriving.some((other) => conflicts(one, other)));
+  const obsolete = [...replaced, ...inTheWay].map(({ metadata }) => metadata.uid!);
+  const changed = [
+    ...new Set([...release.changed, ...arriving.filter(isRolledOut).map(({ metadata }) => metadata.name)]),
+  ];
+  const isGated = (workload: KubeObject): boolean =>
+    release.returnsTo === undefined &&
+    changed.includes(workload.metadata.name) &&
+    startsFirst(workload) &&
+    !hasHealthcheck(workload) &&
+    servedBy(workload, release.baseline.endpoints, objects).length > 0;
+  const gatedServices = objects.filter((one) => isRolledOut(one) && isGated(one)).flatMap((one) => ownerOf(one) ?? []);
+  const step = obsolete.length > 0 ? "Clear" : "Apply";
+  return { status: advance(planned, { ...release, step, changed, obsolete }, { gatedServices }) };
+}
+
+/** A renamed database must stop before its successor opens the same volume. */
+export function decideClear(observed: InRelease & { readonly members: readonly KubeObject[] }): Decision {
+  const { members, release } = observed;
+  const left = members.filter(({ metadata }) => release.obsolete?.includes(metadata.uid!));
+  if (left.length === 0) return { status: advance(observed, { ...release, step: "Apply", obsolete: [] }) };
+  const { elapsedMs, timeoutMs } = timeBudget(observed);
+  if (elapsedMs > timeoutMs)
+    return fail(
+      observed,
+      left.map((one) => ({ id: "not-ready", message: `${idOf(one)} is still terminating` })),
+    );
+  return { deletions: left.filter(({ metadata }) => !metadata.deletionTimestamp), recheckMs: RECHECK_MS };
+}
+
+export function decideApply(applied: Attempted & { readonly pods: readonly Pod[] }): Decision {
+  const { attempts, pods, release } = applied;
+  if (isRetried(applied)) return { recheckMs: RETRY_MS };
+  if (rejections(applied).length > 0) return fail(applied, rejections(applied));
+  const workloads = attempts.filter(({ object }) => isRolledOut(object));
+  const stamps = Object.fromEntries(workloads.map(({ after }) => [idOf(after!), stamp(after!)]));
+  // A changed workload replaces its pods by itself.
+  const unchanged = workloads.flatMap(({ object, result }) => (result === "unchanged" ? object.metadata.name : []));
+  return {
+    deletions: pods.filter(
+      (pod) => hasEnded(pod) && controllerOf(pod)?.kind !== "Job" && unchanged.includes(ownerOf(pod) ?? ""),
+    ),
+    status: advance(applied, { ...release, step: "Verify", stamps }),
+  };
+}

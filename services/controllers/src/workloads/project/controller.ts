@@ -1,0 +1,133 @@
+import type { ActorRef, ActorSystem } from "@trireme/actor";
+import {
+  type KubeObject,
+  PODS,
+  PROJECTS,
+  type Pod,
+  type Project,
+  formatTime,
+  isConditionTrue,
+  jsonEqual,
+} from "@trireme/api";
+import { hasCode, ignoring } from "@trireme/base";
+import { projectStore } from "@trireme/client";
+import { SERVES_GATE, projectUser } from "@trireme/extensions";
+import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
+import { type Effect, type Message, PROJECT_BEHAVIOUR } from "./behaviour.ts";
+import { isGated } from "./endpoints.ts";
+import { Members } from "./members.ts";
+import { Observer } from "./observer.ts";
+import { currentStep } from "./release.ts";
+
+/** Indexes the pods with a closed readiness gate by namespace. */
+const GATED = "serves-gate";
+
+export interface ActorHost {
+  readonly system: ActorSystem;
+  /** Called if a write shows that this server is no longer the leader. */
+  readonly onFenced: () => void;
+}
+
+/** Runs one actor for each project, and passes it the events of its namespace. */
+export class ProjectController implements ReconcilerSpec {
+  readonly name = "project-events";
+  readonly workers = 1;
+  private readonly context: ControllerContext;
+  private readonly host: ActorHost;
+  private readonly actors = new Map<string, { readonly ref: ActorRef<Message>; readonly life: AbortController }>();
+
+  constructor(context: ControllerContext, host: ActorHost) {
+    this.context = context;
+    this.host = host;
+    context.caches.pods.addIndex(GATED, (pod) => (isGated(pod) ? [pod.metadata.namespace ?? ""] : []));
+  }
+
+  watch(enqueue: (key: string) => void): () => void {
+    const { projects, pods, deployments, statefulSets, daemonSets, jobs } = this.context.caches;
+    const notify = ({
+      object: {
+        metadata: { namespace = "" },
+      },
+    }: {
+      readonly object: KubeObject;
+    }): void => {
+      const isLeftOver = this.actors.has(namespace) && projects.get(namespace, namespace) === undefined;
+      if (isLeftOver || this.hasWork(namespace)) enqueue(namespace);
+    };
+    return combineSubscriptions(
+      projects.onChange(({ object }) => enqueue(object.metadata.name)),
+      ...[pods, deployments, statefulSets, daemonSets, jobs].map((informer) => informer.onChange(notify)),
+      () => this.actors.forEach((_, name) => this.stop(name)),
+    );
+  }
+
+  async reconcile(name: string): Promise<void> {
+    if (this.context.caches.projects.get(name, name) === undefined && !this.hasWork(name)) return this.stop(name);
+    if (!this.actors.has(name)) this.spawn(name);
+    else if (this.hasWork(name)) this.actors.get(name)!.ref.send({ type: "changed" });
+  }
+
+  private hasWork(name: string): boolean {
+    const { pods, projects } = this.context.caches;
+    return currentStep(projects.get(name, name)) !== "Done" || pods.byIndex(GATED, name).length > 0;
+  }
+
+  private stop(name: string): void {
+    const actor = this.actors.get(name);
+    this.actors.delete(name);
+    actor?.life.abort();
+    void actor?.ref.stop();
+  }
+
+  private spawn(name: string): void {
+    const { clock, log } = this.context;
+    const life = new AbortController();
+    const client = this.context.client.as(projectUser(name));
+    const members = new Members(client, name, life.signal);
+    const observer = new Observer(projectStore(client, name), members, this.context);
+    let cancelTimer: (() => void) | undefined;
+    life.signal.addEventListener("abort", () => cancelTimer?.());
+    const execute = async (effect: Effect, self: ActorRef<Message>): Promise<void> => {
+      cancelTimer?.();
+      try {
+        if (effect.type === "timer") cancelTimer = clock.after(effect.ms, () => self.send({ type: "timer" }));
+        else if (effect.type === "observe") self.send({ type: "observed", ...(await observer.observe(effect.memory)) });
+        else self.send(await this.act(members, effect));
+      } catch (thrown) {
+        if (life.signal.aborted) return;
+        if (hasCode(thrown, "Fenced")) this.host.onFenced();
+        else if (!hasCode(thrown, "Conflict")) log.warn("release step failed", { project: name, err: thrown });
+        self.send({ type: "failed" });
+      }
+    };
+    const ref = this.host.system.spawn({
+      id: `project/${name}`,
+      behaviour: PROJECT_BEHAVIOUR,
+      execute,
+      started: (): Message => ({ type: "changed" }),
+      mailbox: { capacity: 8, overflow: "coalesceByKey", keyOf: ({ type }) => type },
+      // The input of one project must not end the controllers of all.
+      supervision: { maxRestarts: Infinity },
+    });
+    this.actors.set(name, { ref, life });
+  }
+
+  private async act(members: Members, { project, decision }: Effect & { type: "act" }): Promise<Message> {
+    const { client, clock, events } = this.context;
+    const { admitted = [], deletions = [], status } = decision;
+    for (const object of deletions) await members.delete(object);
+    for (const { name, namespace, uid } of admitted.map(({ metadata }) => metadata)) {
+      const condition = { type: SERVES_GATE, status: "True", lastTransitionTime: formatTime(clock.now()) };
+      const body = { metadata: { uid }, status: { conditions: [condition] } };
+      const pods = client.resource<Pod>(PODS, namespace);
+      await ignoring("NotFound", pods.patch(name, { type: "strategic", body, subresource: "status" }));
+    }
+    if (project !== undefined && status !== undefined && !jsonEqual(status, project.status)) {
+      // The resourceVersion is a precondition, so no outcome is recorded for a spec that has changed meanwhile.
+      await client.resource<Project>(PROJECTS, project.metadata.name).updateStatus({ ...project, status });
+      if (isConditionTrue(status, "Finished"))
+        events[status.problems?.length ? "warning" : "normal"](project, status.phase!, status.message!);
+    }
+    return { type: "acted" };
+  }
+}

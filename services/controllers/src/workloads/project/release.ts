@@ -1,0 +1,154 @@
+/** The durable state of a release, and the changes to a Project's status that all steps share. Pure. */
+import {
+  type KubeObject,
+  type Pod,
+  type Project,
+  type ProjectProblem,
+  type ProjectRevision,
+  type ProjectStatus,
+  findCondition,
+  formatTime,
+} from "@trireme/api";
+import type { ProjectVersion } from "@trireme/compose";
+import { DEFAULT_TIMEOUT_MS, type Holdings, type VersionSource } from "@trireme/release";
+import type { Endpoint } from "./endpoints.ts";
+
+/**
+ * A release runs through these steps in order. After a failure, `Return` runs them again from `Plan` for the last good
+ * revision. A new generation of the spec starts over at `Accept`. Every step can be repeated.
+ */
+export type Step = "Accept" | "Plan" | "Clear" | "Apply" | "Verify" | "Prune" | "Return" | "Done";
+
+/** The project before a release. */
+export interface Baseline {
+  /** The services that existed. A rollback removes the others. */
+  readonly services: readonly string[];
+  /** The workloads that were running. A new version that exits at once has failed, even with code 0. */
+  readonly running: readonly string[];
+  readonly unready: readonly string[];
+  /** Those that responded with a status below 500. */
+  readonly endpoints: readonly Endpoint[];
+  readonly holdings: Holdings;
+}
+
+/** The content of `status.release`, from which a new leader continues. It belongs to the latest revision. */
+export interface Release {
+  readonly step: Step;
+  /** Wall-clock milliseconds. */
+  readonly startedAt: number;
+  readonly source: VersionSource;
+  readonly baseline: Baseline;
+  /** The services that are left as they are. */
+  readonly skipped: readonly string[];
+  /** The workloads that the release changes, or that differ from the last good revision. */
+  readonly changed: readonly string[];
+  /** Whether it has superseded an unfinished release, whose objects a rejection must not leave in place. */
+  readonly hasSuperseded?: boolean;
+  /** The uids of the members that must be gone before the version is applied. */
+  readonly obsolete?: readonly string[];
+  /** The applied form of each workload, by kind and name. Only a workload that still has it is judged. */
+  readonly stamps?: Readonly<Record<string, string>>;
+  /** Set during a rollback: the number of its target. */
+  readonly returnsTo?: number;
+}
+
+export interface Decision {
+  /** Deleted before the status is written, each with its uid as a precondition. */
+  readonly deletions?: readonly KubeObject[];
+  /** The pods whose readiness gate opens. */
+  readonly admitted?: readonly Pod[];
+  readonly status?: ProjectStatus;
+  /** When to repeat the step if no event arrives. Undefined if the step is complete. */
+  readonly recheckMs?: number;
+}
+
+/** The input of every step. */
+export interface Moment {
+  readonly project: Project;
+  /** Wall-clock milliseconds. */
+  readonly now: number;
+  /** Monotonic milliseconds since this leader began the step. */
+  readonly stepMs: number;
+}
+
+/** The input of the steps between `Accept` and `Done`. */
+export interface InRelease extends Moment {
+  readonly release: Release;
+  readonly version: ProjectVersion;
+}
+
+export const RECHECK_MS = 1000;
+/** A short timeout for a release does not apply to the return from it. */
+const MIN_ROLLBACK_MS = 120_000;
+/** An outage of the control plane uses up a timeout, so a leader watches at least this long before it applies one. */
+const MIN_WATCH_MS = 30_000;
+const MAX_PROBLEMS = 20;
+
+export const releaseIn = (project: Project): Release | undefined => project.status?.release as Release | undefined;
+
+/** Whether the objects of the last release may be applied, without a verdict or with a rollback to come. */
+export const isUnderWay = (project: Project): boolean =>
+  !["Prune", "Done"].includes(releaseIn(project)?.step ?? "Done");
+
+export function currentStep(project: Project | undefined): Step {
+  if (project === undefined || project.metadata.deletionTimestamp !== undefined) return "Done";
+  if (project.status?.observedGeneration !== project.metadata.generation) return "Accept";
+  return releaseIn(project)?.step ?? "Done";
+}
+
+/** Returns the time that counts against the timeout of a release, and that timeout. */
+export function timeBudget({ project, release, now, stepMs }: InRelease): { elapsedMs: number; timeoutMs: number } {
+  const wantedMs = (project.spec.timeoutSeconds ?? 0) * 1000 || DEFAULT_TIMEOUT_MS;
+  const timeoutMs = Math.max(wantedMs, release.returnsTo === undefined ? 0 : MIN_ROLLBACK_MS);
+  return { timeoutMs, elapsedMs: stepMs < MIN_WATCH_MS ? stepMs : Math.max(stepMs, now - release.startedAt) };
+}
+
+/** Returns the status with which a release enters a step. */
+export function advance(moment: Moment, release: Release, change: ProjectStatus = {}): ProjectStatus {
+  const { step, returnsTo } = release;
+  const forward = step === "Verify" ? "Verifying" : step === "Prune" ? "Pruning" : "Applying";
+  const isBack = returnsTo !== undefined;
+  const message = isBack
+    ? `the release failed; rolling back ${moment.project.metadata.name} to revision ${returnsTo}`
+    : "";
+  const phase = isBack ? "RollingBack" : step === "Return" ? "Verifying" : forward;
+  return withConditions(moment, false, {
+    ...moment.project.status,
+    phase,
+    message,
+    release: { ...release },
+    ...change,
+  });
+}
+
+type FinalPhase = "Succeeded" | "RolledBack" | "Failed" | "Interrupted" | "Suspended";
+
+/** Returns the final status. After a failure, the next release inherits the baseline. */
+export function finish(moment: Moment, phase: FinalPhase, message: string, change: ProjectStatus = {}): ProjectStatus {
+  const { release: _release, gatedServices: _gated, ...status } = { ...moment.project.status, ...change };
+  const unsettled = phase === "Failed" || phase === "Interrupted" ? releaseIn(moment.project) : undefined;
+  const kept = unsettled && { release: { ...unsettled, step: "Done" } };
+  return withConditions(moment, true, { ...status, phase, message, ...kept });
+}
+
+function withConditions({ project, now }: Moment, isFinished: boolean, status: ProjectStatus): ProjectStatus {
+  const { phase: reason = "", message = "" } = status;
+  const observedGeneration = project.metadata.generation ?? 0;
+  const released = isFinished ? (reason === "Succeeded" ? "True" : "False") : "Unknown";
+  const values = { Finished: isFinished ? "True" : "False", Released: released } as const;
+  const conditions = Object.entries(values).map(([type, value]) => {
+    const lastTransitionTime = findCondition(project.status, type, value)?.lastTransitionTime ?? formatTime(now);
+    return { type, status: value, reason, message, observedGeneration, lastTransitionTime };
+  });
+  return { ...status, observedGeneration, conditions };
+}
+
+/** Sets the outcome of the latest revision. One that has been good is not the cause of a later failure. */
+export function withOutcome(history: readonly ProjectRevision[] = [], outcome: "good" | "failed"): ProjectRevision[] {
+  return history.map((one) => (one === history.at(-1) && one.outcome !== "good" ? { ...one, outcome } : one));
+}
+
+export function withProblems({ status }: Project, problems: readonly ProjectProblem[]): ProjectProblem[] {
+  const all = [...(status?.problems ?? []), ...problems];
+  return [...new Map(all.map((one) => [one.message, one])).values()].slice(0, MAX_PROBLEMS);
+}
