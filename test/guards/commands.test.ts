@@ -310,6 +310,18 @@ it("run leaves no second server on the volume of a database", async () => {
   await run(`tri run --detach ${await advice(run("tri run --detach web"), /--no-deps/)} web`);
 });
 
+it("run -v leaves no second server on the volume or folder of a database", async () => {
+  await apply(
+    "",
+    "data: {name: rows}",
+    "",
+    "pg: {image: postgres, volumes: [data:/a, ./pg:/b]}, new: {image: postgres}",
+  );
+  for (const source of ["data", "rows", "./pg", "./pg/16", "."])
+    await expect(run(`tri run --dry-run=client --rm -v ${source}:/data new`)).rejects.toThrow("second server");
+  await run("tri run --dry-run=client --rm -v ./pg:/old:ro -v ./other:/data new");
+});
+
 it("run changes neither the network nor the endpoints of the deployed service", async () => {
   const web = "image: web, healthcheck: {test: ok}";
   await apply("", "", "", `web: {${web}}`);

@@ -4,13 +4,13 @@ Temporary files, locks and markers of its own:
   - libs/telemetry/src/profiling.ts
   - libs/testkit/src/*.ts
   - services/cli/src/cluster/{actions,release,ssh}.ts
-  - services/cli/src/{doctor/facts,images/sources,watch/gate}.ts
+  - services/cli/src/{commands/change/stop,commands/deploy/run,doctor/facts,images/sources,watch/gate}.ts
   - services/cli/src/local/{keeper,network/uplink,runtime-leftovers,shared-folders}.ts
   - services/cli/src/backup/{store-files,to-repository,unpack}.ts
   - services/cli/src/commands/data/{backup,restore}.ts
   - services/cli/src/{machine/install-release,machine/shutdown,recovery/save-state,project/build}.ts
   - services/node-agent/src/storage/{repositories/snapshot-store,volumes/claim-links}.ts
-  - services/node-agent/src/{node/fencing/watchdog,runtime/pod-pauses}.ts
+  - services/node-agent/src/{node/fencing/watchdog,node/streams/user-exec,runtime/pod-pauses}.ts
   - services/state-store/src/wal/reserve.ts
 
 Configuration, caches and credentials that are generated again:

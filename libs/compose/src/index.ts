@@ -12,6 +12,8 @@ export { type MountPoint, isSameMount, liveMounts } from "./convert/existing.ts"
 export * from "./deployed/images.ts";
 export * from "./deployed/members.ts";
 export * from "./deployed/revisions.ts";
+export * from "./deployed/one-off.ts";
+export { parseEnvFile } from "./load/env-file.ts";
 export { sharedVolumesOf } from "./deployed/shared-volumes.ts";
 export { ComposeError, type ComposeErrorKind, type Place } from "./error.ts";
 export type { FileInfo, Files } from "./files.ts";

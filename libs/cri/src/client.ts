@@ -14,6 +14,7 @@ import {
   RuntimeServiceClient,
 } from "@trireme/proto/runtime/v1/api";
 import type { ContainerConfig, ImageSpec } from "@trireme/proto/runtime/v1/api";
+import { TasksClient, type ExecProcessRequest } from "@trireme/proto/containerd/services/tasks/v1/tasks";
 import { type Call, type CallObserver, type Methods, READ_TIMEOUT_MS, createCall, methodsOf } from "./call.ts";
 
 /** A message whose fields are all optional; the encoder adds proto3 defaults. */
@@ -31,6 +32,7 @@ export type Download = Pick<Status, "offset" | "total">;
 /** Container runtime client, with one method per CRI call. All methods reject with a TriremeError. */
 export type Cri = ReturnType<typeof sandboxOperations> &
   ReturnType<typeof containerOperations> &
+  ReturnType<typeof taskOperations> &
   ReturnType<typeof imageOperations> & {
     listDownloads(): Promise<readonly Download[]>;
     editSpec(id: string, edit: (json: string) => string): Promise<void>;
@@ -60,10 +62,12 @@ export function createCri(options: { readonly socket: string; readonly observe?:
   const images = new ImageServiceClient(address, credentials.createInsecure(), channel);
   const content = new ContentClient(address, credentials.createInsecure(), channel);
   const containers = new ContainersClient(address, credentials.createInsecure(), channel);
+  const tasks = new TasksClient(address, credentials.createInsecure(), channel);
   const call = createCall(options.observe);
   return {
     ...sandboxOperations(call, methodsOf(runtime)),
     ...containerOperations(call, methodsOf(runtime)),
+    ...taskOperations(call, methodsOf(tasks)),
     ...imageOperations(call, methodsOf(images)),
     /** Returns the progress, in bytes, of each layer that is being downloaded. */
     listDownloads: async () =>
@@ -78,6 +82,7 @@ export function createCri(options: { readonly socket: string; readonly observe?:
     },
     close: () => {
       containers.close();
+      tasks.close();
       runtime.close();
       images.close();
       content.close();
@@ -199,6 +204,26 @@ function containerOperations(call: Call, method: Methods<RuntimeServiceClient>) 
       (await call("container_stats", READ_TIMEOUT_MS, method("containerStats"), { containerId: id })).stats,
     listContainerStats: async () =>
       (await call("list_container_stats", READ_TIMEOUT_MS, method("listContainerStats"), { filter: undefined })).stats,
+  };
+}
+
+function taskOperations(call: Call, method: Methods<TasksClient>) {
+  return {
+    /** Adds a process to a container, given its OCI specification as JSON. The caller must start and remove it. */
+    addProcess: async (request: ExecProcessRequest, json: string) => {
+      const spec = { typeUrl: "types.containerd.io/opencontainers/runtime-spec/1/Process", value: Buffer.from(json) };
+      await call("add_process", READ_TIMEOUT_MS, method("exec"), { ...request, spec });
+      const id = { containerId: request.containerId, execId: request.execId };
+      return {
+        start: () => call("start_process", OPERATION_TIMEOUT_MS, method("start"), id),
+        wait: async () => (await call("wait_process", Infinity, method("wait"), id)).exitStatus,
+        resize: (width: number, height: number) =>
+          call("resize_pty", READ_TIMEOUT_MS, method("resizePty"), { ...id, width, height }),
+        closeInput: () => call("close_io", READ_TIMEOUT_MS, method("closeIo"), { ...id, stdin: true }),
+        kill: () => call("kill_process", READ_TIMEOUT_MS, method("kill"), { ...id, signal: 9 }),
+        remove: () => call("delete_process", READ_TIMEOUT_MS, method("deleteProcess"), id),
+      };
+    },
   };
 }
 

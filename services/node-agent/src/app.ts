@@ -217,7 +217,8 @@ export class Agent {
     this.networkChecker.start();
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));
     const logs = new PodLogs({ host, index, pods: informers.pods, clock });
-    await this.run(new GrpcServer({ address, port, tls, logs, streams: new PodStreams(cri, index), pods: index, log }));
+    const streams = new PodStreams(cri, index, { cri, pods, podsRoot: join(dir, "volumes"), log });
+    await this.run(new GrpcServer({ address, port, tls, logs, streams, pods: index, log }));
     const health = new HealthReader(cri, () => kubelet.health, clock);
     const { nodes } = informers;
     void this.run(

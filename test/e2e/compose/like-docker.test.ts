@@ -15,11 +15,11 @@ function service(script: string, keys: object = {}): object {
   return { image: BUSYBOX_IMAGE, command: ["sh", "-c", script], volumes: ["./notes:/notes"], ...keys };
 }
 
-function project(name: string, services: object) {
+function project(name: string, services: object, rest: object = {}) {
   const cwd = join(HOME, name);
   names.push(name);
   mkdirSync(join(cwd, "notes"), { recursive: true });
-  writeFileSync(join(cwd, "compose.yaml"), JSON.stringify({ services }));
+  writeFileSync(join(cwd, "compose.yaml"), JSON.stringify({ services, ...rest }));
   const env = { TRIREME_CLUSTER: CLUSTER, PATH: `${ROOT}:${process.env["PATH"]}` };
   return {
     sh: (script: string) => must("sh", ["-ec", `exec </dev/null; ${script}`], { cwd, env, timeoutMs: 300_000 }),
@@ -82,5 +82,80 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     await sh("tri exec busy sh -c 'wget -O /dev/null busy:8080/hosts 2>&1 | grep -F $(hostname -i):8080'");
     await sh("rm notes/go; tri start job");
     expect(count("job")).toBe(2);
+  });
+});
+
+describe.concurrent("as a container", { timeout: 400_000 }, () => {
+  it("exec and run have the flags of compose", async () => {
+    const { count, sh } = project("like-flags", { web: service(SERVE, { user: "1000", ports: ["18174:8080"] }) });
+    await sh("tri apply; echo A=1 >vars");
+    expect(
+      await sh("tri exec -u root web id -u; tri exec -u 7:8 -w /etc web sh -c 'id -g; pwd; exit 3' || echo $?"),
+    ).toBe("0\n8\n/etc\n3\n");
+    expect(await sh("head -c 5000000 /dev/zero | tri exec -u 7 web cat | wc -c")).toBe("5000000\n");
+    await expect(sh("tri exec -u 7 web absent")).rejects.toThrow("failed to start");
+    await sh("tri exec -d -u 0 web sh -c 'echo >>/notes/detached; sleep 9999'");
+    await eventually("the detached command", () => expect(count("detached")).toBe(1));
+    const flags = "--env-from-file vars --cap-drop ALL --cap-add CHOWN -u 0";
+    expect(await sh(`tri run --rm ${flags} web sh -c 'echo $A; grep CapEff /proc/self/status'`)).toMatch(
+      /^1\nCapEff:\s0+1\n/,
+    );
+    await expect(sh("tri run -d --service-ports web")).rejects.toThrow("18174");
+    await sh("tri run -d -p 18175:9000 web httpd -f -p 9000 -h /etc");
+    await eventually("the port", async () =>
+      expect(await (await fetch("http://127.0.0.1:18175/hostname")).text()).toContain("web-run-"),
+    );
+  });
+
+  it("mounted files are current at once, and copies after a restart", async () => {
+    const keys = { volumes: ["./cert:/cert:ro"], secrets: ["token"], environment: { A: "${A:-1}" } };
+    const services = {
+      here: service(SERVE, keys),
+      copy: service(SERVE, { ...keys, "x-trireme": { copy_files: true } }),
+    };
+    const { sh } = project("like-files", services, { secrets: { token: { file: "token" } } });
+    const seen = () => sh("for s in here copy; do tri exec $s cat /cert /run/secrets/token; done");
+    await sh("printf 1 | tee cert token; tri apply; printf 2 | tee cert token");
+    expect(await seen()).toBe("2211");
+    await expect(sh("A=2 tri restart")).rejects.toThrow("environment A");
+    await sh("sed -i s/2/3/ cert token; tri restart; tri rollout status here");
+    expect(await seen()).toBe("3333");
+  });
+
+  it("Docker's names resolve", async () => {
+    const { sh } = project("like-names", { a: service(SERVE), b: service(SERVE, { container_name: "box" }) });
+    await sh("tri apply");
+    const [host, ip] = (await sh("tri exec b sh -c 'hostname; hostname -i'")).split("\n");
+    for (const name of ["b", host, "like-names-b-1", "box.like-names_default"])
+      expect(await sh(`tri exec a nslookup -type=a ${name}. 127.0.0.11`)).toContain(`${ip}\n`);
+    await sh("tri exec b httpd -p box:9092");
+  });
+
+  it("a volume's name is the same volume in each project", async () => {
+    const using = (name: string, key: string, external = false) =>
+      project(
+        name,
+        { db: service(SERVE, { volumes: [`${key}:/data`] }) },
+        { volumes: { [key]: { name: "like-store", external } } },
+      );
+    const [first, second, third] = [using("like-old", "a"), using("like-reader", "b", true), using("like-new", "c")];
+    await first.sh("tri apply; tri exec db touch /data/one");
+    await second.sh("tri apply; tri exec db touch /data/two");
+    await first.sh("tri down -v");
+    await third.sh("tri apply");
+    expect(await third.sh("tri exec db ls /data")).toBe("one\ntwo\n");
+  });
+
+  it("a service runs on its schedule", async () => {
+    const job = service("echo ran; sleep 9999", { stop_grace_period: "1s", "x-trireme": { schedule: "* * * * *" } });
+    const { sh } = project("like-schedule", { job });
+    expect(await sh("tri apply; tri ps")).toContain("Scheduled (* * * * *)");
+    expect(await sh("tri run --rm job echo now")).toBe("now\n");
+    await sh("until tri logs job | grep -w ran; do sleep 3; done");
+    expect(await sh("tri stop; tri ps")).toContain("Stopped");
+    expect(await sh("tri start; tri ps")).toContain("Scheduled");
+    expect(await sh("sed -i 's/[*] /5 /' compose.yaml; tri plan")).toContain("job: schedule * * * * * -> 5 * * * *");
+    await sh("tri apply; tri down");
+    expect(await kubectl("get", "cronjobs,jobs", "-n", "like-schedule", "-o", "name")).toBe("");
   });
 });

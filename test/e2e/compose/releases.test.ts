@@ -29,6 +29,7 @@ const site = (port: number, change: object = {}): object =>
     ports: [`${port}:8080`],
     volumes: ["./app.conf:/etc/app.conf:ro"],
     secrets: ["index.html"],
+    "x-trireme": { copy_files: true },
     ...change,
   });
 

@@ -19,13 +19,13 @@
     - it: evicts nothing for a disk that others have filled
       code: "isOfDisk(shortage) ?"
       without: "false ?"
-- file: services/cli/src/commands/deploy/run.ts
+- file: libs/compose/src/deployed/one-off.ts
   destroys: a database, by a second server in a one-off pod
   test: test/guards/commands.test.ts
   guards:
     - it: leaves no second server
-      code: "replicas === 0 && "
+      code: " && (other as StatefulSet).spec.replicas === 0"
       without: ""
     - it: leaves no second server
-      code: " && isTemporary"
+      code: "isTemporary && "
       without: ""

@@ -15,6 +15,12 @@ export const POD_ADDRESSES = "trireme.dev/pod-addresses";
 /** The readiness gate of pods from `tri run`. No controller sets it, so they receive no traffic from Services. */
 export const ONE_OFF = "trireme.dev/one-off";
 
+/**
+ * Prefix of an optional first word of an exec's command, followed by `USER[:GROUP]`. Unlike a parameter, it appears in
+ * the audit log and in admission, and an older server or node cannot ignore it.
+ */
+export const EXEC_USER = "--user=";
+
 /** Service annotation with additional DNS names within its namespace, such as `my_db,db.internal`. */
 export const DNS_ALIASES = "trireme.dev/dns-aliases";
 

@@ -1,82 +1,21 @@
 import { resolve } from "node:path";
-import {
-  HOSTNAME_LABEL,
-  type Container,
-  type CronJob,
-  type Pod,
-  type Service,
-  type StatefulSet,
-  labelSelectorMatches,
-  labelSelectorRequirements,
-  isPodTerminal,
-} from "@trireme/api";
+import { HOSTNAME_LABEL, type KubeObject, type Pod, isPodTerminal } from "@trireme/api";
 import { hasCode } from "@trireme/base";
-import { type Storage, dnsLabel } from "@trireme/compose";
+import { type Storage, claimNamed } from "@trireme/compose";
 import { isPullFailure } from "@trireme/diagnosis";
-import { ANONYMOUS_VOLUMES, ONE_OFF, RUN_AS_USERNAME, SERVE_UNREADY, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { RUN_AS_USERNAME } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
 import { printNote } from "../objects/output.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
 import { write } from "./channels.ts";
-import { type ContainerRef, defaultContainer, statusOfContainer } from "./containers.ts";
+import { type ContainerRef, statusOfContainer } from "./containers.ts";
 import { type Interaction, connect, relay, standardStreams } from "./exec.ts";
 import { logPath } from "./logs.ts";
 
 /** Maximum time between the end of a container's output and the report of its exit code. */
 const EXIT_TIMEOUT_MS = 60_000;
-
-/** Returns a pod that runs the main container of a workload once, with its environment and volumes. */
-export function oneOffPod(target: Target, services: readonly Service[]): Pod {
-  const { name, namespace = "" } = target.object.metadata;
-  const owner = ((target.object as CronJob).spec?.jobTemplate ?? target.object) as StatefulSet;
-  const { template, selector, volumeClaimTemplates = [], ordinals } = structuredClone(owner.spec) ?? {};
-  if (template?.spec === undefined)
-    throw cliError("usage", `${nameOf(target)} has no pod template`, { fix: "name an application, or add --image" });
-  const { hostname: _hostname, subdomain: _subdomain, ...spec } = template.spec;
-  const main = defaultContainer(template);
-  const container: Container = spec.containers.find((one) => one.name === main)!;
-  for (const field of ["ports", "livenessProbe", "readinessProbe", "startupProbe"] as const) delete container[field];
-  // Keep the labels for NetworkPolicies. Drop only those that would get the pod adopted or send it traffic.
-  const given = template.metadata?.labels ?? {};
-  const selectors = [
-    ...(["Deployment", "StatefulSet"].includes(target.resource.kind) ? [] : [selector]),
-    ...services.flatMap((one) => (one.spec.publishNotReadyAddresses ? [{ matchLabels: one.spec.selector ?? {} }] : [])),
-  ];
-  const dropped = selectors.filter((one) => labelSelectorMatches(one, given)).flatMap(labelSelectorRequirements);
-  const labels = Object.entries(given).filter(([label]) => !dropped.some(({ key }) => key === label));
-  const claims = volumeClaimTemplates.map(({ metadata }) => ({
-    name: metadata.name,
-    persistentVolumeClaim: { claimName: `${metadata.name}-${name}-${ordinals?.start ?? 0}` },
-  }));
-  // As in compose, a one-off container gets anonymous volumes of its own.
-  const anonymous = [
-    ...(template.metadata?.annotations?.[ANONYMOUS_VOLUMES]?.split(",") ?? []),
-    ...volumeClaimTemplates.flatMap(({ metadata }) =>
-      metadata.annotations?.[VOLUME_ANNOTATIONS.source] ? metadata.name : [],
-    ),
-  ];
-  const volumes = [...(spec.volumes ?? []), ...claims].map((one) =>
-    anonymous.includes(one.name) ? { name: one.name, emptyDir: {} } : one,
-  );
-  const { [SERVE_UNREADY]: _serves, ...annotations } = template.metadata?.annotations ?? {};
-  return {
-    metadata: {
-      name: "",
-      generateName: `${name}-run-`,
-      namespace,
-      labels: Object.fromEntries(labels),
-      annotations,
-    },
-    spec: {
-      ...spec,
-      containers: [container],
-      volumes,
-      readinessGates: [{ conditionType: ONE_OFF }],
-    },
-  };
-}
 
 /** Replaces the user of a one-off pod by `USER[:GID]`. */
 export function setUser({ metadata, spec }: Pod, text: string): void {
@@ -91,8 +30,13 @@ export function setUser({ metadata, spec }: Pod, text: string): void {
 }
 
 /** Adds the mount `SOURCE:PATH[:ro]` to a one-off pod. Returns the source if it is a path of the caller's `machine`. */
-export function addMount({ spec }: Pod, text: string, machine: Storage["machine"]): string | undefined {
-  const [, source, mountPath = "", mode] = /^([^:]+):(\/[^:]*)(?::(ro|rw))?$/.exec(text) ?? [];
+export function addMount(
+  { spec }: Pod,
+  text: string,
+  machine: Storage["machine"],
+  claims: readonly KubeObject[],
+): string | undefined {
+  const [, source, mountPath = "", mode] = /^([^:]+):(\/[^:]*)(?::(?:(ro)|rw|[zZ])(?:,[zZ])?)?$/.exec(text) ?? [];
   if (source === undefined) throw cliError("usage", `--volume ${text} is not SOURCE:/PATH or SOURCE:/PATH:ro`);
   const isPath = /^[./]/.test(source);
   if (isPath && machine === undefined) {
@@ -106,7 +50,9 @@ export function addMount({ spec }: Pod, text: string, machine: Storage["machine"
   const name = `run-${(spec.volumes ??= []).length}`;
   spec.volumes.push({
     name,
-    ...(isPath ? { hostPath: { path: resolve(source) } } : { persistentVolumeClaim: { claimName: dnsLabel(source) } }),
+    ...(isPath
+      ? { hostPath: { path: resolve(source) } }
+      : { persistentVolumeClaim: { claimName: claimNamed(source, claims) } }),
   });
   const others = (container.volumeMounts ?? []).filter((one) => one.mountPath !== mountPath);
   container.volumeMounts = [...others, { name, mountPath, readOnly: mode === "ro" }];

@@ -34,7 +34,7 @@ export async function printChanges(client: ApiClient, project: string, changes: 
   for (const line of lines.length > 0 ? lines : [`project ${project} unchanged`]) printLine(line);
 }
 
-async function differencesOf(client: ApiClient, changes: readonly Change[]): Promise<Difference[]> {
+export async function differencesOf(client: ApiClient, changes: readonly Change[]): Promise<Difference[]> {
   const requests = replacedSources(changes).map(({ kind, name, namespace }) =>
     ignoreForbidden(
       ignoreNotFound(client.resource<KubeObject>(kind === "Secret" ? SECRETS : CONFIGMAPS, namespace).get(name)),

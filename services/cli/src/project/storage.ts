@@ -17,13 +17,12 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
-  type ResourceType,
   SELFSUBJECTACCESSREVIEWS,
   STATEFULSETS,
   type SelfSubjectAccessReview,
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
-import type { ApiClient } from "@trireme/client";
+import { type ApiClient, type ResourceRef } from "@trireme/client";
 import { type Conversion, type NodeFolder, type Storage, serviceName, sharedVolumesOf } from "@trireme/compose";
 import {
   LOCAL_PATH_ROOT,
@@ -68,7 +67,7 @@ export async function readStorage(access: Access, namespace: string, options: St
 
 /** Only administrators share volumes between projects. */
 async function readSharedVolumes(client: ApiClient): Promise<Storage["shared"]> {
-  const all = async <T extends KubeObject>(resource: ResourceType, labelSelector = "") =>
+  const all = async <T extends KubeObject>(resource: ResourceRef, labelSelector = "") =>
     (await client.resource<T>(resource).list({ labelSelector })).items;
   const [claims, volumes, pods, namespaces, settings, isAllowed] = await Promise.all([
     all<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, PART_OF_LABEL),

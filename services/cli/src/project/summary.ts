@@ -33,6 +33,8 @@ export interface Difference {
   /** A service, or a kind and a name such as "volume data". */
   readonly subject: string;
   readonly text: string;
+  /** Set for the content of a copied file, and for the lines that only announce or explain a restart. */
+  readonly topic?: "file" | "restart";
   /** The changed lines of a file. */
   readonly diff?: readonly string[];
 }
@@ -188,19 +190,25 @@ function compareService(old: State | undefined, next: State | undefined, changes
     ...arrow("kind", old.workload.kind, next.workload.kind),
     ...changedSettings(old, next).map((key) => `${key} changed`),
   ];
-  const lines: Line[] = [...texts.map((text) => ({ text })), ...fileChanges(old, next)];
+  const lines: Line[] = [
+    ...texts.map((text) => ({ text })),
+    ...fileChanges(old, next).map((line): Line => ({ ...line, topic: "file" })),
+  ];
   const changed = changes.filter(({ result }) => result !== "unchanged");
   const isReplaced = changed.some(
     ({ manifest, result }) => result !== "configured" && WORKLOADS.has(manifest.resource.kind),
   );
-  if (wasStopped) return [...lines, { text: "is stopped, and starts" }];
+  if (wasStopped) return [...lines, { topic: "restart", text: "is stopped, and starts" }];
   const isWatched = watchManagersOf(old.workload).length > 0;
   if (isWatched) lines.push({ text: "returns from the files of `tri watch` to those of its image" });
   const restarts =
     isReplaced || isWatched || !isDeepStrictEqual(podTemplateOf(old.workload), podTemplateOf(next.workload));
   if (lines.length === 0 && annotationsOf(old)[CONFIG_CHECKSUM] !== annotationsOf(next)[CONFIG_CHECKSUM]) {
     // A checksum is all that the cluster has of the machine's files, and of a dependency with `restart: true`.
-    lines.push({ text: `a mounted file${DEPENDS_ON in annotationsOf(next) ? " or a dependency" : ""} changed` });
+    lines.push({
+      topic: "restart",
+      text: `a mounted file${DEPENDS_ON in annotationsOf(next) ? " or a dependency" : ""} changed`,
+    });
   }
   const endsOnError = (state: State): boolean =>
     Object.keys(annotationsOf(state)).some((key) => key.startsWith(ON_FAILURE));
@@ -212,7 +220,7 @@ function compareService(old: State | undefined, next: State | undefined, changes
     );
     lines.push({ text: `settings changed (${[...new Set(fields)].join(", ")})` });
   }
-  return restarts ? [...lines, { text: restartOf(next.workload, isReplaced) }] : lines;
+  return restarts ? [...lines, { topic: "restart", text: restartOf(next.workload, isReplaced) }] : lines;
 }
 
 function restartOf(workload: Deployment, isReplaced: boolean): string {

@@ -1,6 +1,7 @@
 import { type Node, type Pod, type Service, internalIpv4, isNodeReady, parseIpv4 } from "@trireme/api";
 import { fqdnOf, hostnameOf } from "../model/spec/cri-config.ts";
-import { ALL_PORTS, DNS_ALIASES, NAME_LABEL, ONE_OFF, PART_OF_LABEL, WARM_UP_SECONDS } from "@trireme/extensions";
+import { ALL_PORTS, DNS_ALIASES, NAME_LABEL, ONE_OFF, WARM_UP_SECONDS } from "@trireme/extensions";
+import { isComposePod } from "../model/spec/run-as.ts";
 
 /** Renders a pod's /etc/hosts as kubelet does. `nodeHosts` is the node's own file, used for host-network pods. */
 export function hostsFile(
@@ -57,9 +58,8 @@ function ownNames({ metadata: { labels = {}, namespace }, spec }: Pod, services:
  * configurations of nginx and HAProxy contain, to `server`. They need `route_localnet`, so they also close the pod's
  * loopback to its neighbours (CVE-2020-8558).
  */
-export function dockerResolverRules({ metadata, spec }: Pod, server: string): string | undefined {
-  const isCompose = spec.enableServiceLinks === false && metadata.labels?.[PART_OF_LABEL] === metadata.namespace;
-  if (!isCompose || spec.hostNetwork || spec.runtimeClassName) return undefined;
+export function dockerResolverRules(pod: Pod, server: string): string | undefined {
+  if (!isComposePod(pod) || pod.spec.hostNetwork || pod.spec.runtimeClassName) return undefined;
   return `table ip trireme-resolver {
     chain output {
       type nat hook output priority -100;

@@ -16,8 +16,11 @@ import {
 } from "../../objects/rollout.ts";
 import { isStopped, withRestartedDependents } from "../../project/stop.ts";
 import { count } from "../options/cluster-option.ts";
-import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 import { startStopped } from "./stop.ts";
+import { refreshFiles } from "./refresh-files.ts";
+import { withClient } from "../options/access-options.ts";
+import { createScope } from "../../objects/scope.ts";
 
 interface RolloutOptions extends ScopeOptions {
   readonly revision?: number;
@@ -65,7 +68,8 @@ export function rolloutCommands(): Command[] {
 /** With `isCompose`, a word never names a whole kind, dependents are included, and stopped services are started afterwards. */
 function withAction(command: Command, action: Action, isCompose: boolean): Command {
   return withScope(command, { selector: true }).action((words: string[], options: RolloutOptions) =>
-    inScope(options, async (scope) => {
+    withClient(options, async (access) => {
+      const scope = createScope(access, options);
       const deadline = deadlineAfter(options.timeout);
       const found =
         words.length === 0 ? await wholeProject(scope) : await resolveAll(scope, words, { wholeKinds: !isCompose });
@@ -85,7 +89,8 @@ function withAction(command: Command, action: Action, isCompose: boolean): Comma
       const all = isCompose
         ? withRestartedDependents(found, await listApplications({ ...scope, selectors: {} }))
         : found;
-      for (const target of all.filter(hasRollouts)) {
+      const released = isCompose ? await refreshFiles(access, all.filter(hasRollouts)) : [];
+      for (const target of all.filter((one) => hasRollouts(one) && !released.includes(one.object.metadata.name))) {
         const outcome = await action(scope.client, target, options, deadline);
         if (outcome !== undefined) printLine(`${nameOf(target)} ${outcome}`);
       }

@@ -34,8 +34,8 @@ export interface ServiceOptions extends FileOptions {
 export interface OneOff {
   /** The workload whose template the pod gets. */
   readonly target: Target;
-  /** Its deployed version. */
-  readonly live: KubeObject | undefined;
+  /** All that the file has for it. */
+  readonly objects: readonly KubeObject[];
   /** Creates the pod with all that it needs. */
   readonly create: (pod: Pod, submit: (pod: Pod) => Promise<Pod>) => Promise<Pod>;
 }
@@ -112,7 +112,7 @@ export async function planOneOff(
       submit,
     );
   };
-  return { target, live, create };
+  return { target, objects: stack.conversion!.objects, create };
 }
 
 /** Throws if a one-off pod runs in place of one of the services, such as the server of a database under repair. */

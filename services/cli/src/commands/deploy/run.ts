@@ -1,8 +1,11 @@
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { constants } from "node:os";
-import { type Deployment, PODS, type Pod, SERVICES, type Service } from "@trireme/api";
-import { DEPENDS_ON, exclusiveVolumes, isDatabaseImage, startsDatabase } from "@trireme/extensions";
+import { NETWORKPOLICIES, PODS, type Pod, SERVICES, type Service, podTemplateOf } from "@trireme/api";
+import { DEPENDS_ON, ONE_OFF, isDatabaseImage, startsDatabase } from "@trireme/extensions";
 import { Command, Option } from "commander";
+import { oneOffPod, otherWriter, convertPorts, publishedFor, parseEnvFile } from "@trireme/compose";
 import { type Access, ignoreNotFound } from "../../access/access.ts";
 import { deadlineAfter, parseDuration } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
@@ -15,10 +18,10 @@ import {
   printNote,
   printingNotes,
 } from "../../objects/output.ts";
-import { nameOf, resolveOne } from "../../objects/resolve.ts";
+import { type Target, listApplications, nameOf, resolveOne } from "../../objects/resolve.ts";
 import { type Scope, createScope } from "../../objects/scope.ts";
 import type { Interaction } from "../../pods/exec.ts";
-import { addMount, attachToNew, oneOffPod, setUser } from "../../pods/run.ts";
+import { addMount, attachToNew, setUser } from "../../pods/run.ts";
 import { collect, count } from "../options/cluster-option.ts";
 import {
   type ProcessOptions,
@@ -28,10 +31,14 @@ import {
   withProcess,
 } from "../options/container-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
-import { findMachine } from "../../project/storage.ts";
+import { readStorage } from "../../project/storage.ts";
 import { withClient } from "../options/access-options.ts";
 import { type OneOff, type ServiceOptions, planOneOff } from "./run-service.ts";
 import { checkSharedFolder } from "../../project/mounts.ts";
+import { defaultContainer } from "../../pods/containers.ts";
+import { withCliErrors } from "../../compose/read.ts";
+import { localClusterOf } from "../../local/api.ts";
+import { checkPorts } from "../../project/ports.ts";
 
 const HELP = `
 Examples:
@@ -41,7 +48,13 @@ Examples:
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 interface RunOptions extends ScopeOptions, ServiceOptions, ProcessOptions, OutputOptions {
-  readonly user?: string;
+  readonly capAdd?: string[];
+  readonly capDrop?: string[];
+  readonly envFromFile?: string[];
+  readonly label?: string[];
+  readonly publish?: string[];
+  readonly servicePorts?: boolean;
+  readonly useAliases?: boolean;
   readonly volume?: string[];
   readonly name?: string;
   readonly image?: string;
@@ -51,7 +64,7 @@ interface RunOptions extends ScopeOptions, ServiceOptions, ProcessOptions, Outpu
   readonly restart?: string;
   readonly command?: boolean;
   readonly entrypoint?: string;
-  readonly labels?: string;
+  readonly labels?: string[];
   readonly port?: number;
   readonly deps: boolean;
   readonly quiet?: boolean;
@@ -71,7 +84,15 @@ export function runCommand(): Command {
     .option("--build", "build the image of a service with a build key (default)")
     .option("--no-build", "use the image that was last built or pushed")
     .option("--name <name>", "name of the pod of a service")
-    .option("-u, --user <user[:gid]>", "run as this user")
+    .addOption(new Option("--pull <policy>", "when to ask the registry").choices(["always", "missing", "never"]))
+    .addOption(new Option("--quiet-pull").hideHelp())
+    .addOption(new Option("--quiet-build").hideHelp())
+    .option("--cap-add <name>", "add a capability; repeatable", collect)
+    .option("--cap-drop <name>", "drop a capability; repeatable", collect)
+    .option("--env-from-file <file>", "set the variables of this file; repeatable", collect)
+    .option("-p, --publish <port>", "publish a port, e.g. 8080:80; repeatable", collect)
+    .option("-P, --service-ports", "publish the ports of the service")
+    .option("--use-aliases", "also receive the traffic of the deployed service")
     .option("-v, --volume <source:path[:ro]>", "also mount a claim, or a path of this machine; repeatable", collect)
     .option("--rm", "wait for the command, then delete the pod")
     .option("--attach", "wait for the command and print its output (default without --image)")
@@ -85,7 +106,8 @@ export function runCommand(): Command {
     )
     .option("--command", "the command replaces the image's entrypoint")
     .option("--entrypoint <program>", "replace the image's entrypoint")
-    .option("-l, --labels <labels>", "labels of the pod, e.g. a=1,b=2")
+    .option("-l, --labels <labels>", "labels of the pod, e.g. a=1,b=2", collect)
+    .addOption(new Option("--label <label>").argParser(collect).hideHelp())
     .option("--port <port>", "port that the container listens on", count(1))
     .option("--no-deps", "neither start nor wait for the services in depends_on")
     .option("-q, --quiet", "do not report the deletion of the pod")
@@ -114,33 +136,34 @@ async function run(access: Access, name: string, line: string[], options: RunOpt
     image === undefined
       ? await printingNotes(() => planOneOff(access, name, { ...options, dryRun: dryRun !== "none" }))
       : undefined;
-  const pod: Pod =
-    image === undefined
-      ? await copyOf(
-          scope,
-          service ?? (await deployed(scope, name)),
-          options.entrypoint || line[0],
-          options.rm === true,
-        )
-      : {
-          metadata: { name, labels: { run: name } },
-          spec: { containers: [{ name: name.replaceAll(".", "-"), image }] },
-        };
+  const workload = service?.target ?? (image === undefined ? await resolveOne(scope, [name]) : undefined);
+  const pod: Pod = workload
+    ? await copyOf(scope, workload)
+    : {
+        metadata: { name, labels: { run: name } },
+        spec: { containers: [{ name: name.replaceAll(".", "-"), image: image! }] },
+      };
   pod.spec.restartPolicy = options.restart ?? (isAttached || image === undefined ? "Never" : "Always");
   applyOptions(pod, line, options, interaction);
   if (options.user !== undefined) setUser(pod, options.user);
-  for (const mount of options.volume ?? []) checkSharedFolder(access, addMount(pod, mount, await findMachine(access)));
-  const pods = scope.client.resource<Pod>(PODS, pod.metadata.namespace ?? scope.namespace);
+  const namespace = pod.metadata.namespace ?? scope.namespace ?? access.namespace;
+  await addVolumes(access, namespace, pod, { ...options, program: options.entrypoint || line[0] }, service);
+  const published = await planPorts(access, namespace, pod, options, service);
+  const pods = scope.client.resource<Pod>(PODS, namespace);
   const manifest = { apiVersion: "v1", kind: "Pod", ...pod };
   const create = (): Promise<Pod> => service?.create(manifest, (one) => pods.create(one)) ?? pods.create(manifest);
   const target = { resource: PODS, object: dryRun === "none" ? await printingNotes(create) : manifest };
+  const { name: created, uid = "" } = target.object.metadata;
+  for (const { object, resource } of dryRun === "none" ? published : []) {
+    const metadata = { ...object.metadata, ownerReferences: [{ apiVersion: "v1", kind: "Pod", name: created, uid }] };
+    await scope.client.resource(resource, namespace).create({ ...object, metadata });
+  }
   const deadline = deadlineAfter(options.podRunningTimeout);
   if (!isAttached || dryRun !== "none") {
     if (isTable(output)) printLine(`${nameOf(target)} created${dryRun === "none" ? "" : " (dry run)"}`);
     else process.stdout.write(formatObjects([target], output, true));
     return;
   }
-  const { name: created, uid = "" } = target.object.metadata;
   const interrupted = SIGNALS.map(async (signal) => {
     await once(process, signal);
     if (!options.rm) printNote(`pod "${created}" keeps running`);
@@ -149,37 +172,78 @@ async function run(access: Access, name: string, line: string[], options: RunOpt
   try {
     process.exitCode = await Promise.race([attachToNew(scope.client, target, interaction, deadline), ...interrupted]);
   } finally {
+    // An ended pod must not hold its ports.
+    for (const { object, resource } of published)
+      await ignoreNotFound(scope.client.resource(resource, namespace).delete(object.metadata.name));
     if (options.rm) await ignoreNotFound(pods.delete(created, { preconditions: { uid } }));
     if (options.rm && !options.quiet) printNote(`pod "${created}" deleted`);
   }
 }
 
-async function deployed(scope: Scope, name: string): Promise<Pick<OneOff, "live" | "target">> {
-  const target = await resolveOne(scope, [name]);
-  return { target, live: target.object };
+async function copyOf({ client }: Scope, target: Target): Promise<Pod> {
+  const template = podTemplateOf(target.object);
+  if (template?.spec === undefined)
+    throw cliError("usage", `${nameOf(target)} has no pod template`, { fix: "name a service, or add --image" });
+  const { items } = await client.resource<Service>(SERVICES, target.object.metadata.namespace).list();
+  return oneOffPod(target.object, defaultContainer(template), items);
 }
 
-async function copyOf(
-  scope: Scope,
-  { live, target }: Pick<OneOff, "live" | "target">,
-  program: string | undefined,
-  isTemporary: boolean,
-): Promise<Pod> {
-  const { name } = target.object.metadata;
-  const { template } = (target.object as Partial<Deployment>).spec ?? {};
-  const replicas = live === undefined ? 0 : (live as Partial<Deployment>).spec?.replicas;
-  const isDatabase = template?.spec?.containers.some(({ image }) => isDatabaseImage(image));
-  // A server that outlasts this command would still run when the service starts again.
-  const isAlone = replicas === 0 && isTemporary;
-  if (isDatabase && startsDatabase(program) && !isAlone && exclusiveVolumes(target.object).length > 0) {
-    throw cliError("conflict", `this could leave a second server on the volume of ${name}, which corrupts it`, {
-      fix: `name another program, or run \`tri stop ${name}\` first and add --rm`,
-    });
-  }
-  return oneOffPod(
-    target,
-    (await scope.client.resource<Service>(SERVICES, target.object.metadata.namespace).list()).items,
+/** Adds the mounts of `--volume`. Throws if the pod would then be a second server on the data of a database. */
+async function addVolumes(
+  access: Access,
+  namespace: string,
+  pod: Pod,
+  { program, rm = false, volume = [] }: RunOptions & { readonly program: string | undefined },
+  service: OneOff | undefined,
+): Promise<void> {
+  const isServer = isDatabaseImage(pod.spec.containers[0]!.image) && startsDatabase(program);
+  if (!isServer && volume.length === 0) return;
+  const { claims, machine } = await readStorage(access, namespace, {});
+  for (const mount of volume) checkSharedFolder(access, addMount(pod, mount, machine, claims));
+  if (!isServer) return;
+  const workloads = [
+    ...(await listApplications(createScope(access, { namespace }))),
+    ...(service && !rm ? [service.target] : []),
+  ];
+  const { items } = await access.client.resource<Pod>(PODS, namespace).list();
+  const other = otherWriter(pod, [...workloads.map(({ object }) => object), ...items], claims, rm);
+  if (other === undefined) return;
+  const { name } = other.metadata;
+  throw cliError("conflict", `this could leave a second server on the volume of ${name}, which corrupts it`, {
+    fix:
+      other.kind === "Pod"
+        ? "wait until that pod has ended"
+        : `name another program, or run \`tri stop ${name}\` first and add --rm`,
+  });
+}
+
+/** Returns the objects for `--publish` and `--service-ports`. Throws if a port is in use. */
+async function planPorts(
+  access: Access,
+  namespace: string,
+  pod: Pod,
+  { publish, servicePorts }: RunOptions,
+  service: OneOff | undefined,
+) {
+  if (!publish && !servicePorts) return [];
+  if (servicePorts && (publish || !service))
+    throw cliError("usage", "--service-ports needs the compose file, and cannot be combined with --publish");
+  const [id, { name }] = [randomUUID().slice(0, 8), pod.spec.containers[0]!];
+  pod.metadata.labels = { ...pod.metadata.labels, [ONE_OFF]: id };
+  const all = publish
+    ? withCliErrors(() => convertPorts(name, publish, localClusterOf(access) ? "local" : "trireme"))
+    : service!.objects;
+  const manifests = publishedFor(id, namespace, name, all).map((object) => ({
+    object,
+    resource: object.kind === "Service" ? SERVICES : NETWORKPOLICIES,
+    place: name,
+  }));
+  await checkPorts(
+    access,
+    manifests.map((manifest) => ({ manifest, result: "created", after: manifest.object })),
+    true,
   );
+  return manifests;
 }
 
 function applyOptions({ metadata, spec }: Pod, line: string[], options: RunOptions, { stdin, tty }: Interaction): void {
@@ -190,12 +254,30 @@ function applyOptions({ metadata, spec }: Pod, line: string[], options: RunOptio
   if (options.command || options.entrypoint !== undefined)
     Object.assign(container, { command: words, args: undefined });
   else if (words.length > 0) container.args = words;
-  for (const { name, value } of variablesOf(options)) {
+  const outer = { lookup: (name: string) => process.env[name], unset: new Map() };
+  const fromFiles = (options.envFromFile ?? []).flatMap((file) => [
+    ...withCliErrors(() => parseEnvFile(file, readFileSync(file, "utf8"), outer)),
+  ]);
+  for (const { name, value } of [
+    ...fromFiles.map(([key, text]) => ({ name: key, value: text })),
+    ...variablesOf(options),
+  ]) {
     container.env = [...(container.env ?? []).filter((old) => old.name !== name), { name, value: escape(value) }];
   }
+  for (const [key, other, given] of [
+    ["add", "drop", options.capAdd],
+    ["drop", "add", options.capDrop],
+  ] as const) {
+    if (given === undefined) continue;
+    const names = given.map((one) => one.toUpperCase().replace(/^CAP_/, ""));
+    const lists = ((container.securityContext ??= {}).capabilities ??= {});
+    lists[key] = [...(lists[key] ?? []), ...names];
+    lists[other] = (lists[other] ?? []).filter((one) => !names.includes(one));
+  }
+  if (options.useAliases) delete spec.readinessGates;
   if (options.workdir !== undefined) container.workingDir = options.workdir;
   if (options.port !== undefined) container.ports = [{ containerPort: options.port }];
-  for (const label of options.labels?.split(",") ?? []) {
+  for (const label of [...(options.labels?.join().split(",") ?? []), ...(options.label ?? [])]) {
     const [key = "", value = ""] = label.split(/=(.*)/);
     metadata.labels = { ...metadata.labels, [key]: value };
   }

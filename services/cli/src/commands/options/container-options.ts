@@ -7,6 +7,7 @@ export interface ProcessOptions {
   readonly stdin?: boolean;
   readonly tty?: boolean;
   readonly env?: string[];
+  readonly user?: string;
   readonly workdir?: string;
 }
 
@@ -26,6 +27,9 @@ export function withProcess(command: Command): Command {
     .on("option:interactive", () => command.setOptionValue("stdin", true))
     .option("-t, --tty", "allocate a terminal")
     .option("-T, --no-tty", "do not allocate a terminal")
+    .addOption(new Option("--no-TTY").hideHelp())
+    .on("option:no-TTY", () => command.setOptionValue("tty", false))
+    .option("-u, --user <user[:group]>", "run as this user")
     .option("-e, --env <name=value>", "set an environment variable; repeatable", collect)
     .option("-w, --workdir <path>", "working directory of the command");
 }

@@ -1,5 +1,6 @@
 import { expect, it } from "vitest";
-import { parseImageUser, runAs } from "./run-as.ts";
+import { PART_OF_LABEL } from "@trireme/extensions";
+import { checkExecUser, parseImageUser, resolveUser, runAs } from "./run-as.ts";
 
 it.each([
   ["", {}, ":"],
@@ -15,4 +16,28 @@ it.each([
   const pod = { metadata: { name: "p" }, spec: { containers: [container] } };
   const { runAsUser, runAsUsername, runAsGroup } = runAs(pod, container, parseImageUser(user));
   expect(`${runAsUsername ?? runAsUser?.value ?? ""}:${runAsGroup?.value ?? ""}`).toBe(expected);
+});
+
+it("resolves the user of an exec as Docker does", () => {
+  const of = (text: string) => Object.values(resolveUser(text, "www:x:33:34::/:/bin/sh\n", "log:x:4:a,www\n")).flat();
+  expect(["www", "33", "www:log", "7", "7:8", "root"].map((one) => of(one).join())).toEqual([
+    "33,34,34,4",
+    "33,34,34,4",
+    "33,4,4",
+    "7,0,0",
+    "7,8,8",
+    "0,0,0",
+  ]);
+  for (const text of ["", "ada", "www:ada", "4294967296"]) expect(() => of(text)).toThrow("no user");
+});
+
+it("lets an exec select its user only where that gives no access to the node", () => {
+  const metadata = { name: "a", namespace: "shop", labels: { [PART_OF_LABEL]: "shop" } };
+  const check =
+    (spec: object, uid = 1) =>
+    () =>
+      checkExecUser({ metadata, spec: { enableServiceLinks: false, containers: [{ name: "a" }], ...spec } }, "a", uid);
+  for (const allowed of [check({}), check({ hostPID: true }, 0)]) expect(allowed).not.toThrow();
+  for (const spec of [{ hostPID: true }, { securityContext: { runAsNonRoot: true } }, { enableServiceLinks: true }])
+    expect(check(spec)).toThrow("another user");
 });

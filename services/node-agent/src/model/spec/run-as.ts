@@ -1,5 +1,6 @@
-import type { Container, Pod } from "@trireme/api";
-import { RUN_AS_USERNAME } from "@trireme/extensions";
+import { type Container, type Pod, podSecurityViolations } from "@trireme/api";
+import { PART_OF_LABEL, RUN_AS_USERNAME } from "@trireme/extensions";
+import { TriremeError } from "@trireme/base";
 
 /** The user that an image runs as, by name or UID. If neither is set, it runs as root. */
 export interface ImageUser {
@@ -68,4 +69,35 @@ export function nonRootError({ user, nonRoot }: UserSettings, image: ImageUser, 
   }
   if (image.name === "" && (image.id ?? 0n) !== 0n) return undefined;
   return `container has runAsNonRoot and image will run as root (container: ${container}): ${advice}`;
+}
+
+export const isComposePod = ({ metadata, spec }: Pod): boolean =>
+  spec.enableServiceLinks === false && metadata.labels?.[PART_OF_LABEL] === metadata.namespace;
+
+/**
+ * Throws unless an exec may select its user in a container that runs as `uid`. In Kubernetes, the permission to exec
+ * grants only the container's user. So it grants others only in compose services where that does not reach the node.
+ */
+export function checkExecUser(pod: Pod, name: string, uid: number | undefined): void {
+  const container = pod.spec.containers.find((one) => one.name === name);
+  const subject = { annotations: pod.metadata.annotations ?? {}, spec: pod.spec };
+  const isConfined = podSecurityViolations({ level: "baseline", version: "latest" }, subject).length === 0;
+  if (container && isComposePod(pod) && !userSettings(pod, container).nonRoot && (isConfined || uid === 0)) return;
+  const needs = "a compose service without runAsNonRoot that runs as root or has no host access";
+  throw new TriremeError("BadRequest", `a command as another user needs ${needs}; use \`tri run --user\``);
+}
+
+/** Resolves `USER[:GROUP]` in a container's /etc/passwd and /etc/group, as Docker does. */
+export function resolveUser(text: string, passwd: string, groups: string) {
+  const rowsOf = (file: string): string[][] => file.split("\n").map((line) => line.split(":"));
+  const idOf = (value = ""): number => {
+    if (/^\d{1,10}$/.test(value) && Number(value) < 2 ** 31) return Number(value);
+    throw new TriremeError("BadRequest", `the container has no user or group "${text}"; use a number`);
+  };
+  const [user = "", group] = text.split(":");
+  const [name, , uid = user === "root" ? "0" : user, primary = "0"] =
+    rowsOf(passwd).find((row) => row[0] === user || row[2] === user) ?? [];
+  const gid = idOf(group ? (rowsOf(groups).find((row) => row[0] === group)?.[2] ?? group) : primary);
+  const others = group || !name ? [] : rowsOf(groups).filter((row) => row[3]?.split(",").includes(name));
+  return { uid: idOf(uid), gid, additionalGids: [gid, ...others.map((row) => idOf(row[2]))] };
 }

@@ -4,9 +4,11 @@ import type { Socket } from "node:net";
 import { TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { TunnelHeader, TunnelOpen, TunnelStreams } from "@trireme/proto/trireme/node/v1/node";
+import { EXEC_USER } from "@trireme/extensions";
 import type { RuntimePod } from "../../model/facts.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import type { OpenedStream, StreamSource } from "./tunnel.ts";
+import { type UserExecOptions, openUserExec } from "./user-exec.ts";
 
 /** Timeout for a response from the runtime's local streaming server. */
 const RESPONSE_TIMEOUT_MS = 10_000;
@@ -20,8 +22,10 @@ type StreamingCri = Pick<Cri, "exec" | "attach" | "portForward">;
 export class PodStreams implements StreamSource {
   private readonly cri: StreamingCri;
   private readonly index: Pick<RuntimeIndex, "readPod">;
+  private readonly users: UserExecOptions | undefined;
 
-  constructor(cri: StreamingCri, index: Pick<RuntimeIndex, "readPod">) {
+  constructor(cri: StreamingCri, index: Pick<RuntimeIndex, "readPod">, users?: UserExecOptions) {
+    this.users = users;
     this.cri = cri;
     this.index = index;
   }
@@ -29,6 +33,9 @@ export class PodStreams implements StreamSource {
   async open(request: TunnelOpen, signal: AbortSignal): Promise<OpenedStream> {
     const pod = await this.index.readPod(request.podUid);
     if (pod === undefined) throw new TriremeError("NotFound", `pod "${request.pod}" is not running on this node`);
+    const { exec } = request;
+    if (this.users && exec?.command[0]?.startsWith(EXEC_USER))
+      return openUserExec(this.users, pod.uid, runningContainer(pod, exec.container), exec);
     const url = runtimeUrl(await urlOf(this.cri, pod, request));
     return upgrade(url, request.method, request.headers, signal);
   }

@@ -11,7 +11,7 @@ export type OpenedStream =
   | {
       readonly status: number;
       readonly headers: readonly TunnelHeader[];
-      readonly socket: Duplex & { setTimeout(ms: number, onTimeout: () => void): unknown };
+      readonly socket: Duplex;
       /** Bytes that followed the response headers. */
       readonly head: Buffer;
     }
@@ -52,10 +52,12 @@ export async function serveTunnel(call: TunnelCall, source: StreamSource): Promi
     return;
   }
   closed.signal.addEventListener("abort", () => socket.destroy(), { once: true });
-  socket.setTimeout(IDLE_MS, () => socket.destroy());
+  const idle = setTimeout(() => socket.destroy(), IDLE_MS).unref();
+  socket.once("close", () => clearTimeout(idle));
   call.write({ opened: { status: opened.status, headers: [...opened.headers], message: "" }, data: EMPTY });
 
   const forward = (data: Buffer): void => {
+    idle.refresh();
     if (call.write({ data })) return;
     socket.pause();
     call.once("drain", () => socket.resume());
@@ -71,6 +73,7 @@ export async function serveTunnel(call: TunnelCall, source: StreamSource): Promi
   });
 
   call.on("data", ({ data }: TunnelRequest) => {
+    idle.refresh();
     if (socket.destroyed || socket.writableEnded || socket.write(data)) return;
     call.pause();
     socket.once("drain", () => call.resume());

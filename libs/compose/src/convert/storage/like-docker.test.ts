@@ -1,0 +1,93 @@
+import { HOSTNAME_LABEL, type PersistentVolumeClaim, podSpecOf, podTemplateOf } from "@trireme/api";
+import { VOLUME_ANNOTATIONS, clusterSettings, defaultPodSecurity } from "@trireme/extensions";
+import { describe, expect, it } from "vitest";
+import { projectOf } from "../../../testing/project.ts";
+import { type Conversion, type Storage, convert, sharedVolumesOf } from "../../index.ts";
+
+const machine = { node: "one", canShare: true };
+const FILES = { "app.conf": "1", "tls.key": "2", token: "3" };
+
+function applied(text: string, storage: Partial<Storage> = {}, { objects = [] }: Partial<Conversion> = {}): Conversion {
+  const claims = objects.filter(({ kind }) => kind === "PersistentVolumeClaim") as PersistentVolumeClaim[];
+  return convert(projectOf(text, FILES), {
+    target: "trireme",
+    storage: { claims, workloads: objects.filter(podSpecOf), ...storage },
+  });
+}
+const paths = ({ volumes }: Conversion) => volumes.flatMap(({ folder }) => folder?.path ?? []).toSorted();
+const templates = ({ objects }: Conversion) => objects.flatMap((one) => podTemplateOf(one) ?? []);
+
+describe("read-only files", () => {
+  const web = (keys = "") => `secrets: {token: {file: token}}
+services: {web: {image: a, secrets: [token], volumes: [./app.conf:/a:ro, ./tls.key:/b:ro], ${keys}}}`;
+
+  it.each([
+    ["", ["app.conf", "tls.key", "token"]],
+    ["user: '7'", ["app.conf", "token"]],
+    ["x-trireme: {copy_files: true}", []],
+  ])("with {%s}, the node's own are %j", (keys, names) => {
+    expect(paths(applied(web(keys), { machine }))).toEqual(names.map((name) => `/shop/${name}`));
+  });
+
+  it("keep their mode, so that an unchanged file restarts nothing", () => {
+    const [copied, shared] = [applied(web()), applied(web(), { machine })];
+    expect(templates(applied(web(), { machine }, copied))).toEqual(templates(copied));
+    for (const from of [{}, { machine }]) expect(templates(applied(web(), from, shared))).toEqual(templates(shared));
+    expect(paths(applied(web(), { machine, switched: ["web"] }, copied))).toHaveLength(3);
+  });
+});
+
+describe("the volume of another project", () => {
+  const db = (keys: string) =>
+    `services: {db: {image: postgres:16, volumes: [a:/var/lib/postgresql/data]}}\nvolumes: {a: {${keys}}}`;
+  const lent = (namespace: string, source: string, level = "privileged") =>
+    sharedVolumesOf({
+      claims: [
+        {
+          metadata: { name: "x", namespace, uid: "1", annotations: { [VOLUME_ANNOTATIONS.source]: source } },
+          spec: { volumeName: "pv" },
+        },
+      ],
+      volumes: [
+        {
+          metadata: { name: "pv", labels: { [HOSTNAME_LABEL]: "one" } },
+          spec: { claimRef: { uid: "1" }, local: { path: `/${namespace}` } },
+        },
+      ],
+      pods: [],
+      namespaces: [{ metadata: { name: namespace, labels: { "pod-security.kubernetes.io/enforce": level } } }],
+      defaults: defaultPodSecurity(clusterSettings(undefined)),
+    });
+  const shared = lent("old", "docker:rows");
+
+  it.each([
+    ["name: rows", shared, ["/old"]],
+    ["name: my_old_a, external: true", lent("my-old", "volume:a"), ["/my-old"]],
+    ["", lent("old", "volume:a"), []],
+    ["name: rows", lent("tenant", "docker:rows", "baseline"), []],
+  ])("is found by its name, unless a tenant has it: %s", (keys, volumes, expected) => {
+    const first = applied(db(keys), { shared: volumes });
+    expect(paths(first)).toEqual(expected);
+    expect(applied(db(keys), {}, first).objects).toEqual(first.objects);
+  });
+
+  it("does not replace a claim of the project", () => {
+    expect(paths(applied(db("name: rows"), { shared }, applied(db("name: rows"))))).toEqual([]);
+  });
+
+  it("is not guessed, and gets no second database", () => {
+    expect(() => applied(db("name: rows"), { shared: [...shared, ...lent("b", "docker:rows")] })).toThrow(
+      "different volumes",
+    );
+    expect(() => applied(db("name: rows"), { shared: [{ ...shared[0]!, hasDatabase: true }] })).toThrow("corrupts");
+  });
+});
+
+it("a scheduled service is a CronJob that keeps its data", () => {
+  const job = (volume: string, schedule = "@daily") =>
+    `services: {job: {image: a, volumes: [${volume}:/d], x-trireme: {schedule: "${schedule}"}}}\nvolumes: {a: {}, b: {}}`;
+  const first = applied(job("a"));
+  expect(first.objects.find(podSpecOf)).toMatchObject({ kind: "CronJob", spec: { concurrencyPolicy: "Forbid" } });
+  expect(() => applied(job("b"), {}, first)).toThrow("has its data in the volume a");
+  expect(() => applied(job("a", "often"))).toThrow("spec.schedule");
+});
