@@ -122,6 +122,6 @@ async function buildImages(
   const builds = draft.builds
     .filter(({ service }) => images.some((one) => one.service === service))
     .map((one) => ({ ...one, flags: [...one.flags, ...flags] }));
-  await resolveImages(client, { ...draft, [], builds, images: [] }, { progress: createProgress() });
+  await resolveImages(client, { ...draft, builds, images: [] }, [], { progress: createProgress() });
   for (const { key } of images) printLine(`${key}: built`);
 }
