@@ -1,9 +1,19 @@
 import { randomUUID } from "node:crypto";
+import { writeFileSync } from "node:fs";
 import type { ProjectSpec } from "@trireme/api";
 import { type ApiClient, projectStore } from "@trireme/client";
 import { type Conversion, type ProjectVersion, isAmong, isExternalVolume, isVolume } from "@trireme/compose";
-import { DEFAULT_TIMEOUT_MS, isRolledOut, leavingMembers, runsAgain, submitRelease } from "@trireme/release";
+import {
+  DEFAULT_TIMEOUT_MS,
+  encodeVersion,
+  isRolledOut,
+  leavingMembers,
+  projectManifest,
+  runsAgain,
+  submitRelease,
+} from "@trireme/release";
 import type { Access } from "../access/access.ts";
+import { formatManifests } from "../compose/manifests.ts";
 import { defaultTarget, pushArchive } from "../images/push-archive.ts";
 import type { ImageArchive } from "../machine/images.ts";
 import { type Change, applyChanges, describeChange, planChanges } from "../manifests/apply.ts";
@@ -51,6 +61,8 @@ export interface DeployOptions extends PlanOptions, FillOptions {
   readonly timeoutMs: number | undefined;
   /** The timeout of a release in milliseconds, which also applies if the command does not wait. */
   readonly timeout?: number;
+  /** The file to which the request for a release is written instead of the cluster. */
+  readonly export?: string | undefined;
   /** Describes the revision in the history. */
   readonly cause: string;
   /** If false, a failed release stays in place. */
@@ -125,6 +137,7 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
     const fills = await planFills(client, plan.version.name, plan, options);
     await printChanges(client, plan.version.name, changes);
     await provideVolumes(client, plan, fills, progress);
+    if (options.export !== undefined) return exportRelease(client, plan, options.export, specFor(plan, options));
   }
   const others = changes.filter((one) => !isProjectChange(one));
   const applied = resultsOf(await applyChanges(client, others, (change) => printLine(describeChange(change))));
@@ -159,21 +172,42 @@ interface Plan extends DesiredState {
 const resultsOf = (changes: readonly Change[]): ResolvedManifest[] =>
   changes.flatMap(({ manifest, after }) => (after === undefined ? [] : { ...manifest, object: after }));
 
-/** Returns the project's objects once its release has succeeded or, without a wait, once they are applied. */
-async function release(access: Access, plan: Plan, options: DeployOptions): Promise<ResolvedManifest[]> {
-  const { client } = access;
-  const { changes, conversion, version } = plan;
-  const { name } = version;
-  const spec = {
+function specFor(plan: Plan, options: DeployOptions) {
+  return {
     ...plan.spec,
     requestID: randomUUID(),
     cause: options.cause,
     timeoutSeconds: Math.max(1, Math.ceil((options.timeoutMs ?? options.timeout ?? DEFAULT_TIMEOUT_MS) / 1000)),
     onFailure: options.rollback === false ? "Keep" : "RollBack",
-    deleteVolumes: changes.flatMap(({ manifest, result }) =>
+    deleteVolumes: plan.changes.flatMap(({ manifest, result }) =>
       result === "deleted" && isVolume(manifest) ? manifest.object.metadata.uid! : [],
     ),
   };
+}
+
+async function exportRelease(
+  client: ApiClient,
+  { version, manifests }: Plan,
+  file: string,
+  spec: ProjectSpec,
+): Promise<void> {
+  const { source, secrets } = await encodeVersion(projectStore(client, version.name), version);
+  // A patch keeps the fields that it omits.
+  const project = projectManifest(version.name, { ...spec, source, suspend: false });
+  const others = manifests.map(({ object }) => ({
+    ...object,
+    metadata: { namespace: version.name, ...object.metadata },
+  }));
+  writeFileSync(file, formatManifests([...others, ...secrets, project], "yaml"), { mode: 0o600 });
+  printLine(`nothing is released yet: apply ${file}, which contains the secrets of the project`);
+}
+
+/** Returns the project's objects once its release has succeeded or, without a wait, once they are applied. */
+async function release(access: Access, plan: Plan, options: DeployOptions): Promise<ResolvedManifest[]> {
+  const { client } = access;
+  const { changes, conversion, version } = plan;
+  const { name } = version;
+  const spec = specFor(plan, options);
   const objects = resultsOf(changes.filter(isProjectChange));
   const pins = await listPins(client, name);
   const submitted = await submit(() => submitRelease(projectStore(client, name), version, spec));

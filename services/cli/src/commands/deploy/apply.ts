@@ -22,6 +22,7 @@ import {
   withFileOptions,
 } from "../options/deploy-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+import { cliError } from "../../errors/problem.ts";
 
 export function applyCommands(): Command[] {
   return [applyCommand(), planCommand()];
@@ -29,6 +30,7 @@ export function applyCommands(): Command[] {
 
 function applyCommand(): Command {
   const command = new Command("apply").description("create or update an application from compose files or manifests");
+  command.option("--export <file>", "prepare images and volumes, and write the release to a file for kubectl or gRPC");
   return withScope(withApplyOptions(command)).action((services: string[], options: ApplyOptions & ScopeOptions) =>
     applyFiles({ ...options, services }),
   );
@@ -36,6 +38,8 @@ function applyCommand(): Command {
 
 export async function applyFiles(options: ApplyOptions & ScopeOptions): Promise<void> {
   const source = readFiles(options);
+  if (options.export !== undefined && source.projectName === undefined)
+    throw cliError("usage", "--export needs a compose file", { fix: "pass manifests to kubectl as they are" });
   if (options.dryRun) return printDryRun(source, source.convert("trireme"), options);
   await withClient(options, async (access) => {
     const local = localClusterOf(access);

@@ -112,7 +112,7 @@ export async function planOneOff(
       submit,
     );
   };
-  return { target, objects: stack.conversion!.objects, create };
+  return { target, objects: desired.conversion!.objects, create };
 }
 
 /** Throws if a one-off pod runs in place of one of the services, such as the server of a database under repair. */

@@ -33,6 +33,7 @@ export interface ApplyOptions extends FileOptions, WaitOptions {
   readonly pull?: "always" | "missing" | "never";
   readonly import?: boolean;
   readonly rollback?: boolean;
+  readonly export?: string;
   readonly runImagesTs?: boolean;
   readonly dryRun?: true | string;
 }
