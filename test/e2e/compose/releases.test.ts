@@ -2,13 +2,29 @@
  * Goal: a bad release never replaces a good one. Method: a site receives 100 requests per second while releases that
  * fail in different ways are applied. Each apply must exit with 1, and no request may fail.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { createGrpcClient } from "@trireme/grpc-client";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Any, ensureCluster, getJson, leaveNamespace, livePods, tri, triOk } from "../cluster.ts";
+import {
+  type Any,
+  CLUSTER,
+  ROOT,
+  adminCredentials,
+  ensureCluster,
+  getJson,
+  kubectl,
+  leaveNamespace,
+  livePods,
+  status,
+  tri,
+  triOk,
+} from "../cluster.ts";
 import { fetchText } from "../http.ts";
 import { expectNoneFailed, startLoad, sumOf } from "../load.ts";
 import { type Finished, eventually } from "../process.ts";
@@ -33,7 +49,8 @@ const site = (port: number, change: object = {}): object =>
     ...change,
   });
 
-function apply(name: string, project: object, files: object = GOOD_CONFIG, ...services: string[]): Promise<Finished> {
+/** Returns the folder. */
+function write(name: string, project: object, files: object = GOOD_CONFIG): string {
   const folder = join(HOME, name);
   projects.add(name);
   mkdirSync(folder, { recursive: true });
@@ -42,7 +59,11 @@ function apply(name: string, project: object, files: object = GOOD_CONFIG, ...se
     join(folder, "compose.yaml"),
     JSON.stringify({ ...project, secrets: { "index.html": { file: "index.html" } } }),
   );
-  return tri(["apply", "-f", folder, ...services], { timeoutMs: TIMEOUT_MS });
+  return folder;
+}
+
+function apply(name: string, project: object, files?: object, ...args: string[]): Promise<Finished> {
+  return tri(["apply", "-f", write(name, project, files), ...args], { timeoutMs: TIMEOUT_MS });
 }
 
 async function expectExit(code: number, applying: Promise<Finished>): Promise<string> {
@@ -102,17 +123,52 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
       expect(await expectExit(1, apply("releases-silent", { services }))).toMatch(/not listening[^]*rolled back/);
     }));
 
-  it("returns from a release that listens, but responds with a server error", async () => {
-    const project = (status: number): object => {
-      const environment = { CGI: `#!/bin/sh\nprintf 'Status: ${status} X\\r\\n\\r\\n'` };
-      const script = 'mkdir -p /site/cgi-bin; cd /site; printf %s "$$CGI" >cgi-bin/index.cgi; chmod +x cgi-bin/*';
-      return { services: { web: site(8_617, { environment, command: shell(`${script}; httpd -f -p 8080`) }) } };
+  it("loses no request to a release that serves errors, whichever client sends it", () => {
+    const name = "releases-errors";
+    const environment = { CGI: "#!/bin/sh\nprintf 'Status: 500 X\\r\\n\\r\\n'" };
+    const script = 'mkdir -p /site/cgi-bin; cd /site; printf %s "$$CGI" >cgi-bin/index.cgi; chmod +x cgi-bin/*';
+    const bad = { services: { web: site(8_617, { environment, command: shell(`${script}; httpd -f -p 8080`) }) } };
+    const project = (): Promise<Any> => getJson("project", name, "-n", name);
+    const exported = async (): Promise<string> => {
+      const file = join(HOME, "release.yaml");
+      await expectExit(0, apply(name, bad, GOOD_CONFIG, "--export", file));
+      return file;
     };
-    await expectExit(0, apply("releases-errors", project(200)));
-    expect(await expectExit(1, apply("releases-errors", project(500)))).toMatch(
-      /HTTP 500[^]*rolled back to revision 1/,
-    );
-    await fetchText(`http://${address}:8617/`);
+    const clients = {
+      waiting: async () =>
+        expect(await expectExit(1, apply(name, bad))).toMatch(/HTTP 500[^]*rolled back to revision 1/),
+      async killed() {
+        const { generation } = (await project()).metadata;
+        const env = { ...process.env, TRIREME_CLUSTER: CLUSTER };
+        const child = spawn(join(ROOT, "tri"), ["apply", "-f", write(name, bad)], { env, stdio: "ignore" });
+        const exit = once(child, "exit");
+        await eventually("the request", async () => expect((await project()).metadata.generation).toBe(generation + 1));
+        child.kill("SIGKILL");
+        expect(await exit).toEqual([null, "SIGKILL"]);
+      },
+      kubectl: async () => kubectl("apply", "-f", await exported()),
+      async grpc() {
+        const servers = (await status()).servers.map(({ endpoints }) => endpoints.grpc);
+        const client = createGrpcClient({ servers, tls: await adminCredentials() });
+        const applied = await client
+          .apply(readFileSync(await exported()), { force: true })
+          .finally(() => client.close());
+        expect(applied.flatMap(({ error }) => error ?? [])).toEqual([]);
+      },
+    };
+    return underLoad(name, 8_617, async () => {
+      for (const [i, [client, send]] of Object.entries(clients).entries()) {
+        await send();
+        await kubectl("wait", `project/${name}`, "-n", name, "--for=condition=Finished", "--timeout=100s");
+        const { phase, revisions } = (await project()).status;
+        expect([client, phase, revisions.length, revisions.at(-2).outcome]).toEqual([
+          client,
+          "RolledBack",
+          2 * i + 3,
+          "failed",
+        ]);
+      }
+    });
   });
 
   it("loses no request when a StatefulSet becomes a Deployment that has a port that never opens", async () => {

@@ -43,7 +43,7 @@ export async function refreshFiles(access: Access, targets: readonly Target[]): 
   const options = { services, deps: false, build: false, pull: "missing", progress: createProgress() } as const;
   const source = readSource(files, options);
   const desired = await prepareDeploy(access, source, { ...options, isPlan: true });
-  const changes = await planDeploy(access, desired, { ...options, dryRun: true });
+  const changes = await planDeploy(access, desired, { ...options });
   const fills = await planFills(client, project, { ...desired, changes }, options);
   const {
     file = [],

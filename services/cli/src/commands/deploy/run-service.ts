@@ -26,6 +26,7 @@ import { listMembers } from "../../project/prune.ts";
 import { readSource } from "../../project/source.ts";
 import { mountsOf } from "../../volumes/mounts.ts";
 import { type FileOptions, deployFiles } from "../options/deploy-options.ts";
+import { restartEnded } from "../../project/stop.ts";
 
 export interface ServiceOptions extends FileOptions {
   readonly build?: boolean;
