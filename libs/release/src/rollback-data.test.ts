@@ -1,8 +1,7 @@
 import type { KubeObject } from "@trireme/api";
 import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
-import type { Change } from "../../manifests/apply.ts";
-import { checkRecoveryData, checkRollbackData } from "./rollback-data.ts";
+import { holdingsBefore, recoveryProblems, rollbackProblems } from "./rollback-data.ts";
 
 function db(claimName?: string, readOnly = false): KubeObject {
   const containers = [{ volumeMounts: [{ name: "v", mountPath: "/data", readOnly }] }];
@@ -22,19 +21,21 @@ const claim = (name: string, annotations = {}): KubeObject => ({
 /** A revision of release 0.2.0, which did not inspect images. */
 const uninspected = (...objects: KubeObject[]) => ({
   revision: 1,
-  application: { name: "app", objects, inactive: [], images: {} },
+  version: { name: "app", objects, inactive: [], images: {} },
 });
 const inspected = (...objects: KubeObject[]) => ({
   revision: 1,
-  application: { ...uninspected(...objects).application, pins: {} },
+  version: { ...uninspected(...objects).version, pins: {} },
 });
+
+const problem = (text: string) => [expect.objectContaining({ message: expect.stringContaining(text) })];
 
 describe("tri rollback", () => {
   it.each([
     ["/data of db has its data in the volume new, but would get the volume old", [db("new")], inspected(db("old"))],
     ["would get no volume", [db("new")], uninspected(db())],
     ["the volume old was deleted", [], inspected(db("old"), claim("old"))],
-  ])("stops if %s", (message, current, target) => expect(() => checkRollbackData(current, target)).toThrow(message));
+  ])("stops if %s", (message, current, target) => expect(rollbackProblems(current, target)).toEqual(problem(message)));
 
   it.each([
     ["the same volume", [db("a"), claim("a")], uninspected(db("a"), claim("a"))],
@@ -42,25 +43,36 @@ describe("tri rollback", () => {
     ["a version without the service", [db("a")], uninspected()],
     ["other read-only content", [db("a", true)], inspected(db("b", true), claim("b"))],
     ["an external volume", [db("a")], inspected(db("a"))],
-  ])("returns to %s", (_, current, target) => expect(() => checkRollbackData(current, target)).not.toThrow());
+  ])("returns to %s", (_, current, target) => expect(rollbackProblems(current, target)).toEqual([]));
 });
 
 describe("the return from a failed release", () => {
-  const release = (before: KubeObject, existing?: KubeObject) =>
-    [
-      { before, after: db("new") },
-      { before: existing, after: claim("new") },
-    ] as Change[];
+  const release = (...before: KubeObject[]) => holdingsBefore(before, [db("new"), claim("new")]);
 
   it("undoes the release's own switch of volumes", () => {
-    expect(() => checkRecoveryData(release(db("old"), claim("new")), uninspected(db("old")))).not.toThrow();
-    expect(() => checkRecoveryData(release(db()), uninspected(db()))).not.toThrow();
+    expect(recoveryProblems(release(db("old"), claim("new")), uninspected(db("old")))).toEqual([]);
+    expect(recoveryProblems(release(db()), uninspected(db()))).toEqual([]);
     const leftOver = claim("new", { [VOLUME_ANNOTATIONS.source]: "volume:new" });
-    expect(() => checkRecoveryData(release(db(), leftOver), uninspected(db()))).not.toThrow();
+    expect(recoveryProblems(release(db(), leftOver), uninspected(db()))).toEqual([]);
   });
 
   it("does not undo an earlier switch, or drop the data that was imported from a pod of 0.2.0", () => {
-    expect(() => checkRecoveryData(release(db("new")), inspected(db("old")))).toThrow("would get the volume old");
-    expect(() => checkRecoveryData(release(db(), claim("new")), uninspected(db()))).toThrow("would get no volume");
+    expect(recoveryProblems(release(db("new")), inspected(db("old")))).toEqual(problem("would get the volume old"));
+    expect(recoveryProblems(release(db(), claim("new")), uninspected(db()))).toEqual(problem("would get no volume"));
   });
+});
+
+it.each([
+  [
+    "host namespaces",
+    { template: { spec: { hostNetwork: true, containers: [] } } },
+    { template: { spec: { containers: [] } } },
+  ],
+  ["address 192.0.2.1", { externalIPs: ["192.0.2.1"] }, { externalIPs: ["192.0.2.2"] }],
+])("a revision may keep the %s of a service, but not add to its access", (reason, spec, other) => {
+  const object = { metadata: { name: "x" }, spec };
+  expect(rollbackProblems([object], inspected(object))).toEqual([]);
+  expect(rollbackProblems([{ ...object, spec: other } as KubeObject], inspected(object))).toEqual(
+    problem(`x: ${reason}`),
+  );
 });

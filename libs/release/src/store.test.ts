@@ -1,18 +1,31 @@
-import { gzipSync } from "node:zlib";
+import { hash, randomBytes } from "node:crypto";
+import { gunzipSync, gzipSync } from "node:zlib";
+import type { Secret } from "@trireme/api";
 import { expect, test } from "vitest";
-import { checkHostAccess, parseRevision } from "./revision.ts";
+import {
+  ADOPTED_REVISIONS,
+  type ProjectStore,
+  checkedVersion,
+  decodeVersion,
+  encodeVersion,
+  historyEntries,
+} from "./store.ts";
 
+const store = {
+  name: "app",
+  gzip: async (text): Promise<Uint8Array> => gzipSync(text),
+  gunzip: async (parts, maxOutputLength) => gunzipSync(Buffer.concat(parts), { maxOutputLength }).toString(),
+  sha256: async (text) => hash("sha256", text),
+} as ProjectStore;
 const metadata = { name: "x", namespace: "app" };
-const secretOf = (content: Buffer) => ({ metadata, data: { revision: content.toString("base64") } });
+const SECRET = { apiVersion: "v1", kind: "Secret", metadata };
+const VERSION = { name: "app", objects: [SECRET], inactive: [], images: {} };
+const ENTRY = { time: "2026-01-01T00:00:00Z", cause: "apply" };
 
-function parse(application: object, revision: object = {}): object | string {
-  const whole = { name: "app", objects: [], inactive: [], images: {}, ...application };
-  const stored = { revision: 3, time: "", cause: "apply", application: whole, ...revision };
-  return parseRevision("app", 3, secretOf(gzipSync(JSON.stringify(stored))));
-}
-
-test("accepts what a conversion produces", () => {
-  expect(parse({ objects: [{ apiVersion: "v1", kind: "Secret", metadata }] })).toMatchObject({ revision: 3 });
+const parse = (change: object) => checkedVersion("app", { ...VERSION, ...change });
+const numbered = (revision: number, content: unknown, labels = {}): Secret => ({
+  metadata: { name: `tri.revision.${revision}`, labels },
+  data: { revision: gzipSync(JSON.stringify(content)).toString("base64") },
 });
 
 test.each([
@@ -26,33 +39,45 @@ test.each([
   expect(parse({ objects: [{ apiVersion: "v1", metadata, ...object }] })).toContain(problem);
 });
 
-test("rejects malformed content", () => {
-  const results = [
-    parseRevision("app", 3, secretOf(Buffer.from("text"))),
-    parseRevision("app", 3, secretOf(gzipSync("null"))),
-    parse({}, { revision: "3" }),
-    parse({}, { cause: {} }),
-    parse({ name: "other" }),
-    parse({ objects: {} }),
-    parse({ inactive: "web" }),
-    parse({ images: { web: 1 } }),
+test.each([
+  { name: "other" },
+  { objects: {} },
+  { objects: [SECRET, SECRET] },
+  { inactive: "web" },
+  { images: { web: 1 } },
+])("rejects a version with %j", (change) => expect(parse(change)).toBeTypeOf("string"));
+
+test("reads a version of several Secrets only if it is whole", async () => {
+  const version = { ...VERSION, images: { web: randomBytes(1_100_000).toString("base64") } };
+  const { secrets, source } = await encodeVersion(store, version);
+  expect(await decodeVersion(store, secrets.toReversed(), source)).toEqual(version);
+  expect(await decodeVersion(store, secrets.slice(0, 1), source)).toBe(`the Secret ${source.secretName}.1 is missing`);
+});
+
+test("rejects a Secret with other content, and a forged version with the right digest", async () => {
+  const { secrets, source } = await encodeVersion(store, VERSION);
+  const forged = await encodeVersion(store, { ...VERSION, name: "other" });
+  const read = ({ data = {} }: Partial<Secret>) => decodeVersion(store, [{ ...secrets[0]!, data }], source);
+  expect(await read(forged.secrets[0]!)).toContain("does not match its digest");
+  expect(await read({ data: { revision: btoa("text") } })).toBe("incorrect header check");
+  expect(await decodeVersion(store, forged.secrets, forged.source)).toBe("it belongs to another project");
+});
+
+test("adopts numbered Secrets in order, without their author, and skips malformed ones", async () => {
+  const secrets = [
+    numbered(10, { ...ENTRY, revision: "3", author: "forged", outcome: "good" }),
+    numbered(9, ENTRY, { "trireme.dev/outcome": "good" }),
+    ...[null, { ...ENTRY, cause: {} }, { ...ENTRY, time: "" }].map((content, i) => numbered(i + 1, content)),
   ];
-  expect(results.filter((one) => typeof one !== "string")).toEqual([]);
-});
+  const skipped: string[] = [];
+  const entries = await historyEntries(store, undefined, secrets, (name) => skipped.push(name));
+  expect(entries.map(({ revision, outcome, author }) => [revision, outcome, author].join())).toEqual([
+    "9,good,",
+    "10,,",
+  ]);
+  expect(skipped).toEqual(["tri.revision.1", "tri.revision.2", "tri.revision.3"]);
 
-test("a revision may keep a service's access to its node, but not add any", () => {
-  const deployment = (hostNetwork: boolean) => ({
-    metadata,
-    spec: { template: { spec: { hostNetwork, containers: [] } } },
-  });
-  const revision = { revision: 3, application: { name: "app", objects: [deployment(true)] } };
-  expect(() => checkHostAccess([deployment(true)], revision)).not.toThrow();
-  expect(() => checkHostAccess([deployment(false)], revision)).toThrow("x: host namespaces");
-});
-
-test("a revision may keep an external address, but not claim another", () => {
-  const service = (address: string) => ({ metadata, spec: { externalIPs: [address] } });
-  const revision = { revision: 3, application: { name: "app", objects: [service("192.0.2.1")] } };
-  expect(() => checkHostAccess([service("192.0.2.1")], revision)).not.toThrow();
-  expect(() => checkHostAccess([service("192.0.2.2")], revision)).toThrow("x: address 192.0.2.1");
+  const annotations = { [ADOPTED_REVISIONS]: JSON.stringify([entries[0], { ...entries[1], secretName: "gone" }]) };
+  const restored = { metadata: { name: "app", annotations }, spec: {} };
+  expect(await historyEntries(store, restored, secrets, () => {})).toEqual([entries[0]]);
 });

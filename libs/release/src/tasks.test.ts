@@ -1,10 +1,8 @@
-import type { KubeObject } from "@trireme/api";
 import { DEPENDS_ON, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
-import type { Change } from "../manifests/apply.ts";
-import { type Dependents, type ServiceState, serviceState } from "./progress/service-state.ts";
-import { isAwaited, withRepeatedTasks } from "./tasks.ts";
-import { type Watched, isSettled, unfinishedTask } from "./progress/verdict.ts";
+import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
+import { isAwaited, runsAgain } from "./tasks.ts";
+import { type Watched, isSettled, unfinishedTask } from "./verdict.ts";
 
 const job = (claimName: string, type?: string) => ({
   kind: "Job",
@@ -27,7 +25,7 @@ describe("a running Job", () => {
   const running = (dependsOn: string): Watched => {
     const dependents = { pods: [pod], replicaSets: [] } as unknown as Dependents;
     const state = serviceState(job("data"), dependents, { isAwaited: isAwaited(job("data"), [web(dependsOn)]) });
-    return { state, isUpdate: false, unreadyAt: 0 };
+    return { workload: job("data"), state, isUpdate: false, unreadyAt: 0 };
   };
 
   it("holds up the release only if a service awaits its completion", () => {
@@ -42,22 +40,19 @@ describe("a running Job", () => {
   it("is not interrupted by a rollback, unless a service has failed", () => {
     const task = running("migrate=completed");
     const beside = (phase: ServiceState["phase"]) =>
-      unfinishedTask([{ state: { phase, status: "", ready: 0, desired: 1 }, isUpdate: true }, task]);
+      unfinishedTask([{ ...task, state: { phase, status: "", ready: 0, desired: 1 }, isUpdate: true }, task]);
     expect([beside("ready"), beside("waiting"), beside("failing")]).toEqual([task, task, undefined]);
     expect(unfinishedTask([{ ...task, failingSince: 0 }])).toBeUndefined();
   });
 });
 
 it.each([
-  ["an awaited task with a folder of the machine", job("sql", "Complete"), "migrate=completed", "replaced"],
-  ["one that still runs", job("sql"), "migrate=completed", "unchanged"],
-  ["one with a volume", job("data", "Complete"), "migrate=completed", "unchanged"],
-  ["a task that nothing awaits", job("sql", "Complete"), "", "unchanged"],
-])("withRepeatedTasks: %s", (_, task, dependsOn, result) => {
+  ["an awaited task with a folder of the machine", job("sql", "Complete"), "migrate=completed", true],
+  ["one that still runs", job("sql"), "migrate=completed", false],
+  ["one with a volume", job("data", "Complete"), "migrate=completed", false],
+  ["a task that nothing awaits", job("sql", "Complete"), "", false],
+  ["a task that has failed", job("data", "Failed"), "", true],
+])("runsAgain: %s", (_, task, dependsOn, result) => {
   const folder = { metadata: { name: "sql", annotations: { [VOLUME_ANNOTATIONS.folder]: "/shop/sql" } } };
-  const changes = [task, web(dependsOn), folder, { metadata: { name: "data" } }].map(
-    (object: KubeObject) =>
-      ({ manifest: { object, isReplaceable: true }, before: object, after: object, result: "unchanged" }) as Change,
-  );
-  expect(withRepeatedTasks(changes).map((one) => one.result)).toEqual([result, "unchanged", "unchanged", "unchanged"]);
+  expect(runsAgain(task, [task, web(dependsOn), folder, { metadata: { name: "data" } }])).toBe(result);
 });

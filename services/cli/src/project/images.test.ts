@@ -1,12 +1,10 @@
-import { gzipSync } from "node:zlib";
 import { statusOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { type Conversion, type ServiceImage, imageInfoOf } from "@trireme/compose";
+import { type Conversion, type Pin, type ProjectVersion, type ServiceImage, imageInfoOf } from "@trireme/compose";
 import type { InspectRequest, Inspection } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { createProgress } from "../progress.ts";
-import type { Pin } from "./releases/history.ts";
 import { resolveImages } from "./images.ts";
 
 const PIN: Pin = {
@@ -24,20 +22,14 @@ interface Cluster {
   readonly pins?: unknown;
 }
 
-function clientOf({ architectures = ["amd64"], inspect, pins }: Cluster): ApiClient {
-  const application = { name: "shop", objects: [], inactive: [], images: {}, pins };
-  const secret = {
-    metadata: { name: "tri.revision.1", labels: { "trireme.dev/revision": "1" } },
-    type: "trireme.dev/revision.v1",
-    data: { revision: gzipSync(JSON.stringify({ revision: 1, time: "", cause: "", application })).toString("base64") },
-  };
+function clientOf({ architectures = ["amd64"], inspect }: Cluster): ApiClient {
   const raw = async (_: string, path: string, { body }: { body: string }) => {
     const notFound = new TriremeError("NotFound", "the server could not find the requested resource");
     if (inspect === undefined) return { status: 404, body: JSON.stringify(statusOf(notFound)) };
     const result = path.includes("/list?") ? { images: [], architectures } : inspect(JSON.parse(body));
     return { status: 200, body: JSON.stringify(result) };
   };
-  const resource = () => ({ list: async () => ({ items: [secret] }), get: async () => undefined });
+  const resource = () => ({ get: async () => undefined });
   return { raw, resource } as unknown as ApiClient;
 }
 
@@ -47,7 +39,8 @@ async function resolve(cluster: Cluster, service: Partial<ServiceImage> = {}) {
   const images = [{ key: "db", service: "db", image: PIN.image, pull: "missing", place, ...service }];
   const draft = { name: "shop", builds: [], inactive: [], images } as unknown as Conversion;
   const progress = createProgress((line) => void notes.push(line));
-  const resolved = await resolveImages(clientOf(cluster), draft, { progress });
+  const latest = { name: "shop", objects: [], inactive: [], images: {}, pins: cluster.pins } as ProjectVersion;
+  const resolved = await resolveImages(clientOf(cluster), draft, [latest], { progress });
   return { db: resolved.images.get("db"), notes: notes.join("") };
 }
 
@@ -80,10 +73,7 @@ describe("resolveImages", () => {
     await expect(resolve(mixed, { architecture: "arm64" })).rejects.toThrow("must run on arm64");
   });
 
-  it("warns of lost volumes on an older release, and stops if the project has relied on inspection", async () => {
-    expect(await resolve({})).toEqual({ db: undefined, notes: expect.stringContaining("VOLUME is lost") });
-    await expect(resolve({ pins: { db: PIN } })).rejects.toThrow("older release");
-  });
+  it("stops on an older release", () => expect(resolve({})).rejects.toThrow("older release"));
 });
 
 describe("imageInfoOf", () => {

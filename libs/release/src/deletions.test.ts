@@ -1,0 +1,31 @@
+import type { KubeObject } from "@trireme/api";
+import { NAME_LABEL } from "@trireme/extensions";
+import { describe, expect, it } from "vitest";
+import { conflicts } from "./deletions.ts";
+
+describe("the deletions that follow a release", () => {
+  const workload = (kind: string, name: string, mount?: "ro" | "rw"): KubeObject => {
+    const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];
+    const containers = [{ volumeMounts: mount && [{ name: "v", readOnly: mount === "ro" }] }];
+    return {
+      apiVersion: "apps/v1",
+      kind,
+      metadata: { name },
+      spec: { template: { spec: { containers, volumes } } },
+    } as KubeObject;
+  };
+  const service = (name: string, type: string): KubeObject =>
+    ({ apiVersion: "v1", kind: "Service", metadata: { name }, spec: { type } }) as KubeObject;
+  const policy = (name: string) => ({ kind: "NetworkPolicy", metadata: { name, labels: { [NAME_LABEL]: name } } });
+
+  it.each([
+    ["an unrelated service", workload("Deployment", "a"), workload("Deployment", "b"), true],
+    ["a renamed database", workload("StatefulSet", "a", "rw"), workload("StatefulSet", "b", "rw"), false],
+    ["a reader that becomes a Deployment", workload("StatefulSet", "a", "ro"), workload("Deployment", "a", "ro"), true],
+    ["a service that gets a volume", workload("Deployment", "a"), workload("StatefulSet", "a", "rw"), false],
+    ["a name", service("a", "ClusterIP"), service("b", "LoadBalancer"), true],
+    ["a published port", service("a", "LoadBalancer"), service("b", "LoadBalancer"), false],
+    ["the policy of another service", policy("a"), policy("b"), true],
+    ["a policy that is replaced", policy("a"), policy("a"), false],
+  ])("%s", (_, leaving, arriving, isLate) => expect(conflicts(leaving, arriving)).toBe(!isLate));
+});

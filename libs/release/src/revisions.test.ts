@@ -1,0 +1,22 @@
+import { expect, it } from "vitest";
+import { type Revision, previousRevision, withoutExpired } from "./revisions.ts";
+
+function history(...entries: string[]): Revision[] {
+  return entries.map((text, i) => {
+    const [web, outcome] = text.split(" ");
+    return { revision: i + 1, outcome, digest: web, version: { objects: [], images: { web } } } as unknown as Revision;
+  });
+}
+
+it.each([
+  ["a failed revision, and one that equals the latest", ["a good", "b good", "c failed", "b good"], 1],
+  ["nothing after a failure", ["a good", "b good", "c failed"], 2],
+  ["a version that has failed under another number", ["a good", "b", "b failed", "c good"], 1],
+])("a rollback skips %s", (_, entries, revision) => {
+  expect(previousRevision(history(...entries))?.revision).toBe(revision);
+});
+
+it("keeps ten revisions and the last good one", () => {
+  const kept = withoutExpired(history("a good", "b good", ...Array<string>(11).fill("c failed")));
+  expect(kept.map(({ revision }) => revision)).toEqual([2, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]);
+});

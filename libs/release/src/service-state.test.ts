@@ -1,0 +1,89 @@
+import type { KubeObject } from "@trireme/api";
+import { describe, expect, it } from "vitest";
+import { type Dependents, serviceState } from "./service-state.ts";
+
+describe("serviceState", () => {
+  const deployment = {
+    kind: "Deployment",
+    metadata: { name: "web", uid: "web", generation: 2 },
+    spec: { replicas: 1 },
+    status: { observedGeneration: 2 },
+  };
+  const replicaSets = ["9", "10"].map((uid) => ({
+    metadata: { uid, ownerReferences: [{ uid: "web" }], annotations: { "deployment.kubernetes.io/revision": uid } },
+  }));
+  const summary = (pod: object, uid = "10", workload: KubeObject = deployment): string => {
+    const pods = [{ metadata: { name: "p", ownerReferences: [{ uid }] }, spec: {}, ...pod }];
+    const { phase, status, failure } = serviceState(workload, { pods, replicaSets } as unknown as Dependents);
+    return [phase, status, failure?.id].filter(Boolean).join(" / ");
+  };
+  const container = (status: object) => ({ status: { containerStatuses: [{ name: "c", ...status }] } });
+  const waiting = (reason: string, message: string) => container({ state: { waiting: { reason, message } } });
+  const unscheduled = (reason: string, message: string) => ({
+    status: { conditions: [{ type: "PodScheduled", reason, message }] },
+  });
+  const crashing = container({
+    restartCount: 2,
+    state: { waiting: { reason: "CrashLoopBackOff" } },
+    lastState: { terminated: { exitCode: 137, reason: "OOMKilled" } },
+  });
+
+  it("proposes a node if the cluster has none", () => {
+    const metadata = { name: "p", ownerReferences: [{ uid: "10" }] };
+    const pods = [{ metadata, spec: {}, ...unscheduled("Unschedulable", "no nodes available to schedule pods") }];
+    const { failure } = serviceState(deployment, { pods, replicaSets } as unknown as Dependents);
+    expect(failure?.fix).toMatch(/tri server --with-node --install[^]*tri token create/);
+  });
+
+  it.each([
+    [
+      "waiting / Waiting for db",
+      { spec: { schedulingGates: [{}] }, ...unscheduled("SchedulingGated", "Waiting for db") },
+    ],
+    ["starting / Started, not healthy yet", container({ state: { running: {} } })],
+    ["failing / ErrImagePull: gone / image-not-found", waiting("ErrImagePull", "gone")],
+    [
+      "failing / Its user is not in /etc/passwd of the image / not-ready",
+      waiting("CreateContainerError", "mount callback failed on /tmp/containerd-mount1: no users found"),
+    ],
+    [
+      "failing / CreateContainerError: no such file / not-ready",
+      waiting(
+        "CreateContainerError",
+        "failed to create containerd task: runc create failed: unable to start container process: no such file",
+      ),
+    ],
+    ["failing / Exited with code 1", container({ state: { terminated: { exitCode: 1 } } })],
+    ["failing / Exited with code 137: out of memory / not-ready", crashing],
+    ["failing / Unschedulable: Insufficient cpu / not-ready", unscheduled("Unschedulable", "Insufficient cpu")],
+    ["failing / Unschedulable: untolerated taint", unscheduled("Unschedulable", "untolerated taint")],
+  ])("%s", (expected, pod) => expect(summary(pod)).toBe(expected));
+
+  it.each([
+    ["a server that ends at once", true, "00:01", "failing"],
+    ["a task that replaces one that was still running", true, "00:30", "ready"],
+    ["a task", false, "00:01", "ready"],
+  ])("after exit code 0 of %s", (_, isServer, end, phase) => {
+    const terminated = { exitCode: 0, startedAt: "2026-01-01T00:00:00Z", finishedAt: `2026-01-01T00:${end}Z` };
+    const metadata = { name: "p", ownerReferences: [{ uid: "10" }] };
+    const pods = [{ metadata, spec: {}, ...container({ ready: true, state: { terminated } }) }];
+    expect(serviceState(deployment, { pods, replicaSets } as unknown as Dependents, { isServer }).phase).toBe(phase);
+  });
+
+  it("ignores the pods of the version that is being replaced", () => {
+    expect(summary(crashing, "9")).toBe("starting / Starting");
+  });
+
+  it("states that a running Job has no result yet", () => {
+    const pod = { status: { conditions: [{ type: "Ready", status: "True" }] } };
+    expect(summary(pod, "web", { ...deployment, kind: "Job" })).toBe(
+      "ready / Still running, and may yet fail; check with `tri ps`",
+    );
+  });
+
+  it("fails with the exit code of a failed Job", () => {
+    const job = { ...deployment, kind: "Job", status: { conditions: [{ type: "Failed", status: "True" }] } };
+    const pod = container({ state: { terminated: { exitCode: 3 } } });
+    expect(summary(pod, "web", job)).toBe("failing / Exited with code 3 / not-ready");
+  });
+});

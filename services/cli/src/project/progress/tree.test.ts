@@ -1,0 +1,36 @@
+import { describe, expect, it } from "vitest";
+import { type Row, createTree } from "./tree.ts";
+
+describe("the tree", () => {
+  const failing: Row = {
+    namespace: "app",
+    name: "web",
+    phase: "failing",
+    ready: 0,
+    desired: 1,
+    status: "Exited with code 1",
+    urls: [],
+    log: "\u001B[2Joops",
+  };
+  const running: Row = { ...failing, phase: "ready", ready: 1, status: "Running", urls: ["http://a/"], log: undefined };
+  const final = "app\n└─ web  1/1  Running\n";
+  function writes(mode: "tty" | "plain" | "json"): string[] {
+    const written: string[] = [];
+    const tree = createTree({ columns: 20, rows: 10, isTTY: false, write: (text) => written.push(text) }, mode);
+    tree.update([failing]);
+    tree.update([failing]);
+    tree.finish([running]);
+    return written;
+  }
+
+  it("is redrawn within the width of a terminal", () => {
+    expect(writes("tty")).toEqual(["app\n└─ web  0/1  Exited\n     log: oops\n", `\u001B[3F\u001B[J${final}`]);
+  });
+
+  it("prints each change once elsewhere", () => {
+    expect(writes("plain")).toEqual(["  web: Exited with code 1 (0/1) | oops\n", final]);
+    expect(writes("json").map((line) => JSON.parse(line))).toEqual(
+      [failing, running].map((row) => ({ type: "service", ...row })),
+    );
+  });
+});
