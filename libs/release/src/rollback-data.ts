@@ -1,11 +1,11 @@
 /** The checks that stop a rollback before a service would start without its data, or with more access. */
 import {
-  type Deployment,
   type KubeObject,
   type ProjectProblem,
   type Service,
   podSecurityViolations,
   podSpecOf,
+  podTemplateOf,
 } from "@trireme/api";
 import { type MountPoint, isSameMount, liveMounts } from "@trireme/compose";
 import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
@@ -100,7 +100,7 @@ function accessProblems(held: readonly string[], { revision, version }: Target):
 
 function privileges(object: KubeObject): string[] {
   const spec = podSpecOf(object);
-  const { annotations = {} } = (object as Partial<Deployment>).spec?.template?.metadata ?? {};
+  const { annotations = {} } = podTemplateOf(object)?.metadata ?? {};
   const violations = spec ? podSecurityViolations({ level: "baseline", version: "latest" }, { annotations, spec }) : [];
   const addresses = ((object as Partial<Service>).spec?.externalIPs ?? []).map((address) => `address ${address}`);
   const reasons = [...violations.map(({ reason }) => reason), ...addresses];

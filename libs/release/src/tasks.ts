@@ -1,12 +1,12 @@
 /** Tasks that other services wait for with `service_completed_successfully`, such as migrations. Pure. */
-import { type Deployment, type KubeObject, claimsOf, isFailedJob, podSpecOf } from "@trireme/api";
+import { type KubeObject, claimsOf, isFailedJob, podSpecOf, podTemplateOf } from "@trireme/api";
 import { DEPENDS_ON, VOLUME_ANNOTATIONS, parseDependencies } from "@trireme/extensions";
 import { isFinished } from "./overrides.ts";
 
 /** Whether `object` is a Job whose completion one of `all` waits for. */
 export function isAwaited({ kind, metadata }: KubeObject, all: readonly KubeObject[]): boolean {
   const waits = (other: KubeObject): boolean => {
-    const text = (other as Partial<Deployment>).spec?.template?.metadata?.annotations?.[DEPENDS_ON] ?? "";
+    const text = podTemplateOf(other)?.metadata?.annotations?.[DEPENDS_ON] ?? "";
     return (parseDependencies(text) ?? []).some((it) => it.condition === "completed" && it.service === metadata.name);
   };
   return kind === "Job" && all.some((other) => other.metadata.namespace === metadata.namespace && waits(other));
