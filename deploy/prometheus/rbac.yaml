@@ -3,6 +3,8 @@ apiVersion: v1
 kind: Namespace
 metadata:
   name: monitoring
+  labels:
+    trireme.dev/reaches-projects: "true"
 ---
 apiVersion: v1
 kind: ServiceAccount

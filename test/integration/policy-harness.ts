@@ -5,7 +5,7 @@
 import { createInterface } from "node:readline";
 import type { EndpointSlice, Ipv4, Ipv4Cidr, Namespace, NetworkPolicy, Node, Pod, Service } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import { AGENT_LEVEL } from "@trireme/extensions";
+import { AGENT_LEVEL, clusterSettings } from "@trireme/extensions";
 import { BridgePorts, PolicyEnforcer, type PolicyEnforcerOptions, ServiceProxy } from "@trireme/node-agent";
 import { silentLogger } from "@trireme/telemetry";
 
@@ -35,7 +35,8 @@ const nodes = NODES.map((node): Node => ({
 const self = Number(process.argv[3]);
 
 // Sentinel pod. Each update starts a new one and is complete once that pod's rules are programmed.
-const marker = (uid: string): Pod => ({ metadata: { name: "marker", namespace: "marker", uid }, spec: {} }) as Pod;
+const marker = (uid: string): Pod =>
+  ({ metadata: { name: "marker", namespace: "marker", uid }, spec: {}, status: { podIP: "10.244.99.1" } }) as Pod;
 const isolated: NetworkPolicy = {
   metadata: { name: "marker", namespace: "marker" },
   spec: { podSelector: {}, policyTypes: ["Egress"] },
@@ -58,7 +59,14 @@ const informers: PolicyEnforcerOptions["informers"] = {
   peers: () => source(() => objects.pods),
 };
 const log = { ...silentLogger, error: (text: string, keys?: object) => console.error(text, keys) };
-const enforcer = new PolicyEnforcer({ dir: process.argv[2]!, informers, clock: systemClock, log });
+const enforcer = new PolicyEnforcer({
+  dir: process.argv[2]!,
+  informers,
+  settings: () => clusterSettings(undefined),
+  publish: () => undefined,
+  clock: systemClock,
+  log,
+});
 enforcer.start();
 let onApplied = (): void => undefined;
 const proxy = new ServiceProxy({

@@ -1,4 +1,4 @@
-import type { KubeObject, PersistentVolumeClaim } from "@trireme/api";
+import type { KubeObject, NetworkPolicy, PersistentVolumeClaim, ProjectFolder } from "@trireme/api";
 import type { Place } from "./error.ts";
 
 export interface ConvertOptions {
@@ -43,6 +43,12 @@ export interface Storage {
   /** All claims in the project's namespace. */
   readonly claims: readonly PersistentVolumeClaim[];
   readonly workloads: readonly KubeObject[];
+  /** All policies in the project's namespace. */
+  readonly policies?: readonly NetworkPolicy[] | undefined;
+  /** The folders that the project has been given, if the caller may read them. No tenant can write this record. */
+  readonly folders?: readonly ProjectFolder[] | undefined;
+  /** Services that this apply leaves as they are: skipped ones, and orphans. */
+  readonly kept?: readonly string[] | undefined;
   /**
    * Set if the caller's machine is a node. `node` is undefined if all nodes run on it. With `canShare`, new bind mounts
    * are its folders rather than copies.
@@ -82,6 +88,8 @@ export interface ProjectVolume {
   readonly mounts: readonly { readonly service: string; readonly target: string }[];
   /** Where docker compose keeps this data: a folder or file on the caller's machine, or the name of a Docker volume. */
   readonly origin: { readonly folder: string } | { readonly dockerVolume: string } | undefined;
+  /** Whether no service of the files writes the folder. Undefined unless it is a folder of the caller's machine. */
+  readonly isReadOnly?: boolean | undefined;
   /** Set if the claim is a folder of a node, which must not be filled. A new one needs its PersistentVolume. */
   readonly folder?: NodeFolder & { readonly isNew: boolean };
   readonly place: Place;

@@ -9,6 +9,8 @@ export { localBindsOf } from "./convert/storage/bind-sources.ts";
 export { convert } from "./convert/convert.ts";
 export { edgesOf } from "./convert/dependencies.ts";
 export { type MountPoint, isSameMount, liveMounts } from "./convert/existing.ts";
+export * from "./deployed/drift.ts";
+export * from "./deployed/folders.ts";
 export * from "./deployed/images.ts";
 export * from "./deployed/members.ts";
 export * from "./deployed/revisions.ts";

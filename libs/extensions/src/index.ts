@@ -21,6 +21,7 @@ export * from "./volumes/writers.ts";
 export * from "./compose/converted.ts";
 export * from "./compose/depends-on.ts";
 export * from "./compose/labels.ts";
+export * from "./compose/networks.ts";
 export * from "./compose/projects.ts";
 export * from "./compose/published-ports.ts";
 export * from "./compose/published-urls.ts";
@@ -48,6 +49,7 @@ export {
 } from "./images/project-images.ts";
 export { IMAGES_PATH, MAX_BLOB_PART, PUSHED_IMAGES_CONFIGMAP, pushedImages } from "./images/pushed-images.ts";
 export * from "./ingress/class.ts";
+export * from "./ingress/hosts.ts";
 export * from "./ingress/htpasswd.ts";
 export {
   type IngressOptions,
@@ -99,6 +101,7 @@ export type { StubDomain } from "./settings/stub-domains.ts";
 export { UNDO_MANAGER } from "./undo-manager.ts";
 export * from "./volumes/backup-verdict.ts";
 export * from "./volumes/deleted-volumes.ts";
+export * from "./volumes/folders.ts";
 export * from "./volumes/local-path.ts";
 export * from "./volumes/replacement.ts";
 export * from "./volumes/repositories.ts";

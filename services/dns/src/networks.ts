@@ -1,6 +1,6 @@
 /** Networks that compose projects share; see {@link NETWORKS}. Pure. */
 import type { Service } from "@trireme/api";
-import { ALL_PORTS, DNS_ALIASES, NETWORKS, POD_ADDRESSES } from "@trireme/extensions";
+import { ALL_PORTS, DNS_ALIASES, NETWORKS, POD_ADDRESSES, networkOwners } from "@trireme/extensions";
 
 /** Maximum number of aliases, and of networks, of one Service. */
 const MAX_NAMES = 16;
@@ -17,10 +17,6 @@ export function aliasesOf(service: Service): string[] {
   const { name, namespace } = service.metadata;
   return [...listOf(service, DNS_ALIASES), ...(isComposeName(service) ? [`${namespace}-${name}-1`] : [])];
 }
-
-/** Returns the namespaces that may own a network: compose names the networks of a project `PROJECT_NAME`. */
-const ownersOf = (network: string): string[] =>
-  [...network.slice(0, 64).matchAll(/_/g)].map(({ index }) => network.slice(0, index).replaceAll("_", "-"));
 
 /** Returns the Service of another namespace that a short name refers to within `namespace`. */
 export type PeerLookup = (namespace: string, name: string) => Service | undefined;
@@ -40,7 +36,7 @@ export function peerLookup(services: readonly Service[], isTrusted: (namespace: 
   for (const service of services) {
     for (const network of listOf(service, NETWORKS)) {
       add(joined, namespaceOf(service), network);
-      for (const owner of ownersOf(network)) {
+      for (const owner of networkOwners(network)) {
         add(owned, owner, network);
         add(owners, namespaceOf(service), owner);
       }

@@ -101,10 +101,17 @@ export class Agent {
     const acks = new LeaseAcks({ node: config.name, client, clock, log });
     this.drainer = new Drainer({ ...shared, ...informers, node: config.name, bus, acks, registry });
     const actors = new ActorSystem({ component: "node-agent", clock, log, registry });
-    this.policies = new PolicyEnforcer({ dir: config.dir, informers, clock, log });
+    const api = this.kubeletApi();
+    this.policies = new PolicyEnforcer({
+      dir: config.dir,
+      informers,
+      settings: () => this.kubelet.settings.current,
+      publish: (pod) => api.statuses.flush(pod),
+      clock,
+      log,
+    });
     this.ports = new BridgePorts({ cri: this.cri, warn: this.warn });
     const { cri, drainer, policies, ports } = this;
-    const api = this.kubeletApi();
     const { watcher } = api;
     const { criSocket, dir, name: node } = config;
     const tls = new PeerIdentity({ identity: this.cluster.tls, client, clock, log });
@@ -140,6 +147,7 @@ export class Agent {
     this.fencer = this.createFencer();
     const proxyEvents = events.withComponent("kube-proxy");
     const { settings } = this.kubelet;
+    settings.onChange(() => policies.requestUpdate());
     const own = { client, config, informers, servers, settings, drainer, watcher, events: proxyEvents };
     this.network = new Network({ ...shared, ...own });
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
@@ -310,7 +318,7 @@ export class Agent {
     });
   }
 
-  private kubeletApi(): KubeletApi {
+  private kubeletApi(): KubeletApi & { readonly statuses: StatusWriter } {
     const { log } = this;
     const { client, informers } = this.cluster;
     const { nodes, pods, services } = informers;

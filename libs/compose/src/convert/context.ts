@@ -57,6 +57,7 @@ export interface Claim {
   readonly mounts: (MountPoint & { readonly isReadOnly: boolean })[];
   /** False for configuration and read-only files, which the project's folder can provide again. */
   readonly holdsData: boolean;
+  readonly isReadOnly?: ProjectVolume["isReadOnly"];
   readonly origin?: ProjectVolume["origin"];
   readonly folder?: NodeFolder | undefined;
   /** Of the local files, to detect an edit. */

@@ -120,16 +120,6 @@ describe("network", () => {
     expect(find("Service", "web-published")).toMatchObject({ spec: { ports: ports.map((port) => ({ port })) } });
   });
 
-  it("separates networks", () => {
-    expect(converted({ web: "", db: "" }).find("NetworkPolicy")).toBeUndefined();
-    const { find } = converted({ web: "ports: [80:81]", api: "networks: [default, back]", db: "networks: [back]" });
-    const from = (...values: string[]) => ({ from: [{ podSelector: { matchExpressions: [{ values }] } }] });
-    expect(find("NetworkPolicy", "db")).toMatchObject({
-      spec: { policyTypes: ["Ingress", "Egress"], ingress: [from("api", "db")] },
-    });
-    expect(find("NetworkPolicy")).toMatchObject({ spec: { ingress: [from("api", "web"), { ports: [{ port: 81 }] }] } });
-  });
-
   it("serves a host with HTTPS", () => {
     expect(converted({ web: "expose: [81], x-trireme: {host: a.example/api}" }).find("Ingress")).toMatchObject({
       metadata: { annotations: { "kubernetes.io/tls-acme": "true" } },

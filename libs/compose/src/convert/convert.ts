@@ -132,7 +132,9 @@ function convertNetworking(context: Context, kinds: ReadonlyMap<Draft, WorkloadK
     addServices(context, service, routed);
     const own = publishPorts(context, service, published);
     published.push(...own);
-    open.get(service.pod)!.push(...routed, ...own.map(({ protocol, target }) => ({ port: target, protocol })));
+    // No policy can select the ingress controller of another cluster.
+    if (context.isPortable) open.get(service.pod)!.push(...routed);
+    open.get(service.pod)!.push(...own.map(({ protocol, target }) => ({ port: target, protocol })));
     if (kinds.get(service.pod) === "Job") continue;
     probePorts(context, service, [...routed, ...service.source.list("ports").map(targetOf)]);
     convertRestart(context, service, routed);

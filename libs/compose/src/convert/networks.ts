@@ -5,15 +5,20 @@ import { type Value, definitionOf } from "../value.ts";
 import type { Context, Service } from "./context.ts";
 import { isExternal } from "./stored-files.ts";
 
+/** Returns the keys of a service's networks. */
+export function networkKeys(source: Value): string[] {
+  if (source.get("network_mode")?.text === "none") return [];
+  const listed = source.entries("networks").map(([key]) => key);
+  return listed.length === 0 ? ["default"] : listed;
+}
+
 /** Returns the networks of a service. The default network needs no definition. */
 export function networksOf({ project: { root } }: Context, { source }: Service): Map<string, Value | undefined> {
-  if (source.get("network_mode")?.text === "none") return new Map();
-  const listed = source.entries("networks");
-  if (listed.length === 0) listed.push(["default", source]);
+  const listed = new Map(source.entries("networks"));
   return new Map(
-    listed.map(([name, at]) => [
+    networkKeys(source).map((name) => [
       name,
-      name === "default" ? root.get("networks.default") : definitionOf(root, "networks", at, name),
+      name === "default" ? root.get("networks.default") : definitionOf(root, "networks", listed.get(name)!, name),
     ]),
   );
 }
@@ -21,10 +26,12 @@ export function networksOf({ project: { root } }: Context, { source }: Service):
 /** Returns the names of the service's networks that are external, or that have a name for other projects to use. */
 export function sharedNetworks(context: Context, service: Service): string[] {
   const owner = context.owners.find(({ pod }) => pod === service.pod) ?? service;
-  return [...networksOf(context, owner)].flatMap(([key, definition]) => {
-    const name = definition?.given("external.name") ?? definition?.given("name");
-    return (name?.text ?? (definition && isExternal(definition) ? key : undefined))?.toLowerCase() ?? [];
-  });
+  return [...networksOf(context, owner)].flatMap(([key, definition]) => sharedName(key, definition) ?? []);
+}
+
+export function sharedName(key: string, definition: Value | undefined): string | undefined {
+  const name = definition?.given("external.name") ?? definition?.given("name");
+  return (name?.text ?? (definition && isExternal(definition) ? key : undefined))?.toLowerCase();
 }
 
 export function networkAnnotation(context: Context, service: Service): Record<string, string> {

@@ -1,43 +1,59 @@
-import { DEPENDS_ON, NAME_LABEL } from "@trireme/extensions";
+/** The NetworkPolicies that close a project to others, and separate its own networks. */
+import { type NetworkPolicy, labelSelectorMatches } from "@trireme/api";
+import {
+  ADMITS_NODES,
+  ADMITS_PUBLISHED,
+  DEPENDS_ON,
+  ENFORCE_LABEL,
+  NAME_LABEL,
+  REACHES_PROJECTS,
+  networkOwners,
+} from "@trireme/extensions";
+import { dnsLabel, serviceName } from "../names.ts";
 import type { Context, Service } from "./context.ts";
-import { networkLabel, networksOf, sharedNetworks } from "./networks.ts";
+import { networkOwner } from "./dependencies.ts";
+import { networkKeys, networkLabel, networksOf, sharedName, sharedNetworks } from "./networks.ts";
 import { type Port, distinctPorts, tcp } from "./ports.ts";
 import { isExternal } from "./stored-files.ts";
 
 const DNS_PORTS = [tcp(53), { port: 53, protocol: "UDP" }];
 const API_PORTS = [tcp(443), tcp(6443)];
-/** The namespaces that may join another project's network. A tenant could otherwise do so with a label. */
-const TRUSTED = {
-  matchExpressions: [
-    { key: "pod-security.kubernetes.io/enforce", operator: "NotIn", values: ["baseline", "restricted"] },
-  ],
-};
+const NAMESPACE_NAME = "kubernetes.io/metadata.name";
+/** The namespaces whose pods may join another project's network with a label. Their users are root on the nodes. */
+const TRUSTED = { key: ENFORCE_LABEL, operator: "NotIn", values: ["baseline", "restricted"] };
+/** The ingress proxy, which follows only the Ingresses of the project, and clients such as Prometheus. */
+const CLUSTER_CLIENTS = [
+  {
+    namespaceSelector: { matchLabels: { [NAMESPACE_NAME]: "kube-system" } },
+    podSelector: { matchLabels: { [NAME_LABEL]: "ingress" } },
+  },
+  { namespaceSelector: { matchLabels: { [REACHES_PROJECTS]: "true" } } },
+];
 
-/** Adds a NetworkPolicy if the service's networks separate it from other services or from the outside. */
+/** Adds the service's policy. Other clusters have unknown clients, and get one only if the file's networks need it. */
 export function addPolicy(context: Context, service: Service, publicPorts: readonly Port[]): void {
-  const networks = networksOf(context, service);
-  const joined = sharedNetworks(context, service).map((name) => ({ [networkLabel(name)]: "true" }));
-  Object.assign(service.pod.labels, ...joined);
-  const peers = context.owners.filter((other) =>
-    [...networksOf(context, other).keys()].some((name) => networks.has(name)),
-  );
-  const definitions = [...networks.values()];
-  const limitsIngress = peers.length < context.owners.length && !definitions.some((one) => one && isExternal(one));
-  const limitsEgress = definitions.every((one) => one?.isTrue("internal"));
+  const networks = [...networksOf(context, service).values()];
+  for (const name of sharedNetworks(context, service)) service.pod.labels[networkLabel(name)] = "true";
+  const values = separatedFrom(context, service);
+  const isSeparated =
+    context.owners.some(({ name }) => values.includes(name)) && !networks.some((one) => one && isExternal(one));
+  const limitsIngress = isSeparated || !(context.isPortable || hasCustomPolicy(context, service));
+  const limitsEgress = networks.every((one) => one?.isTrue("internal"));
   if (!limitsIngress && !limitsEgress) return;
 
-  const pods = [
-    { podSelector: { matchExpressions: [{ key: NAME_LABEL, operator: "In", values: peers.map(({ name }) => name) }] } },
-  ];
-  const others = joined.map((matchLabels) => ({ namespaceSelector: TRUSTED, podSelector: { matchLabels } }));
-  const ingress: object[] = peers.length > 0 ? [{ from: [...pods, ...others] }] : [];
-  const egress: object[] = peers.length > 0 ? [{ to: [...pods, ...others] }, { ports: DNS_PORTS }] : [];
+  // A list of exceptions stays valid for the services that a later or an earlier apply adds.
+  const podSelector = values.length > 0 ? { matchExpressions: [{ key: NAME_LABEL, operator: "NotIn", values }] } : {};
+  const peers = [{ podSelector }, ...otherProjects(context, service)];
+  const ingress: object[] = networks.length > 0 ? [{ from: [...peers, ...CLUSTER_CLIENTS] }] : [];
+  const egress: object[] = networks.length > 0 ? [{ to: peers }, { ports: DNS_PORTS }] : [];
   if (publicPorts.length > 0) ingress.push({ ports: distinctPorts(publicPorts) });
   if (limitsEgress && context.isPortable && DEPENDS_ON in service.pod.annotations) {
     egress.push({ ports: API_PORTS });
     service.note("networks", "adapted", "outgoing ports 443 and 6443 stay open, because depends_on needs the API");
   }
+  const hasHostPeer = context.owners.some(({ name, pod }) => pod.spec.hostNetwork && !values.includes(name));
   context.add("NetworkPolicy", service.name, service, {
+    annotations: { [ADMITS_PUBLISHED]: "true", ...(hasHostPeer && { [ADMITS_NODES]: "true" }) },
     spec: {
       podSelector: { matchLabels: context.selector(service.pod) },
       policyTypes: [...(limitsIngress ? ["Ingress"] : []), ...(limitsEgress ? ["Egress"] : [])],
@@ -45,4 +61,51 @@ export function addPolicy(context: Context, service: Service, publicPorts: reado
       ...(limitsEgress && { egress }),
     },
   });
+}
+
+/** Returns the services that share no network with this one. A kept service loses no connection that it has now. */
+function separatedFrom(context: Context, service: Service): string[] {
+  const { kept = [], policies = [], workloads = [] } = context.storage ?? {};
+  const own = networkKeys(service.source);
+  const declared = new Map(context.project.root.entries("services").map(([key, one]) => [serviceName(key), one]));
+  const isDeployed = (name: string): boolean => workloads.some(({ metadata }) => metadata.name === name);
+  const live = policies.find((one) => isPolicyOf(service, one))?.spec.ingress?.[0]?.from?.[0]?.podSelector;
+  const isSeparated = (name: string): boolean => {
+    const source = declared.get(name);
+    if (source && (networkOwner(source) || networkKeys(source).some((key) => own.includes(key)))) return false;
+    if (!kept.includes(name) || !isDeployed(name) || !isDeployed(service.name)) return source !== undefined;
+    return live !== undefined && !labelSelectorMatches(live, { [NAME_LABEL]: name });
+  };
+  return [...new Set([...declared.keys(), ...kept])].filter(isSeparated).toSorted();
+}
+
+/** Returns the peers on the service's networks in other namespaces. Only an administrator can label a namespace. */
+function otherProjects(context: Context, service: Service): object[] {
+  return [...networksOf(context, service)].flatMap(([key, definition]) => {
+    const name = sharedName(key, definition) ?? `${context.project.composeName}_${key}`.toLowerCase();
+    const joined = { matchLabels: { [networkLabel(name)]: "true" } };
+    // The pods of the project that defines a network such as `shop_default` have no label for it.
+    const values = definition && isExternal(definition) ? networkOwners(name).map((one) => dnsLabel(one)) : [];
+    const owners = { matchExpressions: [TRUSTED, { key: NAMESPACE_NAME, operator: "In", values }] };
+    return [
+      { namespaceSelector: { matchExpressions: [TRUSTED] }, podSelector: joined },
+      { namespaceSelector: joined },
+      ...(values.length > 0 ? [{ namespaceSelector: owners }] : []),
+    ];
+  });
+}
+
+const isPolicyOf = ({ name }: Service, { metadata }: NetworkPolicy): boolean =>
+  metadata.name === name && metadata.labels?.[NAME_LABEL] === name;
+
+/** Whether only hand-written policies guard the service. Policies add up, so another one would weaken them. */
+function hasCustomPolicy(context: Context, service: Service): boolean {
+  const labels = { ...context.selector(service.pod), ...service.pod.labels };
+  const guards = (context.storage?.policies ?? []).filter(
+    ({ spec }) => spec.policyTypes?.includes("Ingress") && labelSelectorMatches(spec.podSelector ?? {}, labels),
+  );
+  if (guards.length === 0 || guards.some((one) => isPolicyOf(service, one))) return false;
+  const names = guards.map(({ metadata }) => metadata.name).join(", ");
+  context.warnings.add(`${service.key} admits the clients of the NetworkPolicy ${names}, not those of its networks`);
+  return true;
 }

@@ -1,4 +1,5 @@
 import type { HTTPIngressPath, Ingress, IngressBackend, Service, ServicePort } from "@trireme/api";
+import { HostOwners, UNCHECKED_HOSTS, hasUncheckedHosts } from "./hosts.ts";
 import {
   type IngressOptions,
   NGINX_PREFIX,
@@ -131,7 +132,11 @@ export function planIngresses(
   const planner = new Planner(serviceOf);
   const order = ({ metadata }: Ingress): string =>
     `${Number(isCanary(metadata.annotations))} ${metadata.creationTimestamp ?? ""} ${metadata.namespace ?? ""}/${metadata.name}`;
-  for (const ingress of ingresses.toSorted((a, b) => (order(a) < order(b) ? -1 : 1))) planner.add(ingress);
+  const { refused } = new HostOwners(ingresses);
+  for (const [ingress, host] of refused)
+    planner.report(ingress, "HostIgnored", `the Ingress is not served: host ${host} belongs to another namespace`);
+  const admitted = ingresses.filter((one) => !refused.has(one));
+  for (const ingress of admitted.toSorted((a, b) => (order(a) < order(b) ? -1 : 1))) planner.add(ingress);
   return planner.plan();
 }
 
@@ -146,6 +151,7 @@ export function closedIngress({ metadata, spec }: Ingress): Ingress | undefined 
     [`${NGINX_PREFIX}auth-type`]: "basic",
     [`${NGINX_PREFIX}use-regex`]: String(parsed.options.usesRegex ?? false),
     [`${PROXY_PREFIX}partial-paths`]: "true",
+    ...(hasUncheckedHosts({ metadata }) && { [UNCHECKED_HOSTS]: "true" }),
   };
   return { metadata: { ...metadata, annotations }, spec: { rules: spec?.rules ?? [] } };
 }
@@ -429,7 +435,7 @@ class Planner {
     return false;
   }
 
-  private report(ingress: Ingress, reason: string, message: string): void {
+  report(ingress: Ingress, reason: string, message: string): void {
     this.problems.push({ ingress, reason, message });
   }
 }

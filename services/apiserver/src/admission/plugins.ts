@@ -9,7 +9,7 @@ import { deviceAdminAccess } from "./plugins/device-admin-access.ts";
 import { hostPorts } from "./plugins/host-ports.ts";
 import { limitRanger } from "./plugins/limit-ranger.ts";
 import { defaultIngressClass } from "./plugins/ingress-class.ts";
-import { ingressHosts } from "./plugins/ingress-hosts.ts";
+import { ingressHosts, projectHosts } from "./plugins/ingress-hosts.ts";
 import { namespaceLifecycle } from "./plugins/namespace-lifecycle.ts";
 import { nodeRestriction } from "./plugins/node-restriction.ts";
 import { type AdmissionChain, admissionChain } from "./plugin.ts";
@@ -50,6 +50,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     schemaFields,
     nodeRestriction,
     rbacEscalation(authorizer),
+    projectHosts(authorizer),
     projectAuthor(authorizer),
     projectStatus(authorizer),
     paramPermissions(authorizer, parts.catalog),

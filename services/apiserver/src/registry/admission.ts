@@ -22,6 +22,8 @@ export interface AdmissionRequest extends Attributes {
   readonly old: KubeObject | undefined;
   /** The uid for a new object. Admission derives generated names from it, so that retries are deterministic. */
   readonly newUid: string;
+  /** Any user of the namespace may have written the object of an undo, so it gets none of the caller's exemptions. */
+  readonly isUndo?: boolean;
 }
 
 export interface DeletionRequest extends Attributes {

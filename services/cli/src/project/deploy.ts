@@ -35,7 +35,7 @@ import { waitForServices } from "./progress/wait.ts";
 import { COMPOSE_MANAGER, listMembers } from "./prune.ts";
 import { awaitApplied, awaitRelease, reportingInterrupt, submit } from "./release.ts";
 import { manifestsOf } from "./source.ts";
-import { createFolderVolumes } from "./storage.ts";
+import { createFolderVolumes, setFolderModes } from "./storage.ts";
 
 /** The desired state: manifests, a version of a compose project, or both. */
 export interface DesiredState {
@@ -224,6 +224,7 @@ async function release(access: Access, plan: Plan, options: DeployOptions): Prom
         urls && isRolledOut(object) && object.metadata.name === service ? urls.of(object) : [],
       );
     await awaitRelease(client, submitted, applied, objects, urlsOf);
+    if (conversion !== undefined) await setFolderModes(client, conversion);
   });
   await removeUnusedPins(client, name, pins);
   return objects;

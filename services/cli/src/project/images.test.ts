@@ -26,7 +26,9 @@ function clientOf({ architectures = ["amd64"], inspect }: Cluster): ApiClient {
   const raw = async (_: string, path: string, { body }: { body: string }) => {
     const notFound = new TriremeError("NotFound", "the server could not find the requested resource");
     if (inspect === undefined) return { status: 404, body: JSON.stringify(statusOf(notFound)) };
-    const result = path.includes("/list?") ? { images: [], architectures } : inspect(JSON.parse(body));
+    const result = path.includes("/list?")
+      ? { images: [{ name: "shop.trireme.local/nginx:1" }], architectures }
+      : inspect(JSON.parse(body));
     return { status: 200, body: JSON.stringify(result) };
   };
   const resource = () => ({ get: async () => undefined });
@@ -45,6 +47,13 @@ async function resolve(cluster: Cluster, service: Partial<ServiceImage> = {}) {
 }
 
 describe("resolveImages", () => {
+  it("warns of a pushed image that a pull does not replace", async () => {
+    const image = { ...PIN, reference: "shop.trireme.local/nginx:1-sha256.3fa4c2d81b09" };
+    const cluster: Cluster = { inspect: () => ({ status: "found", image }) };
+    expect((await resolve(cluster, { image: "nginx:1", pull: "always" })).notes).toContain("image rm nginx:1 -n shop");
+    expect((await resolve(cluster, { image: "nginx:2", pull: "always" })).notes).toBe("");
+  });
+
   it("reports the progress of a pull until the image is found", async () => {
     const responses: Inspection[] = [
       { status: "pending", message: "downloaded 1 of 2 MiB" },

@@ -11,7 +11,7 @@ import {
   pinsByImage,
   platformMismatch,
 } from "@trireme/compose";
-import type { Inspection } from "@trireme/extensions";
+import { type Inspection, projectImageName, projectOfImage } from "@trireme/extensions";
 import { shownPlace } from "../compose/read.ts";
 import { CliError, type Problem } from "../errors/problem.ts";
 import { ImageApi, isOlderRelease } from "../images/image-api.ts";
@@ -57,8 +57,8 @@ export async function resolveImages(
   try {
     if (build && !isPlan) await buildForProject(api, selected(builds, options), progress);
     const known = await knownPins(client, name, versions);
-    const isUnbuilt = (image: string): boolean => isPlan && builds.some((one) => one.image === image);
-    const pins = await inspectImages(api, draft.images, { ...options, known, isUnbuilt });
+    const isBuilt = (image: string): boolean => builds.some((one) => one.image === image);
+    const pins = await inspectImages(api, draft.images, { ...options, known, isBuilt });
     const own = [...pins].map(([{ service }, pin]): [string, Pin] => [service, pin]);
     return {
       images: new Map([...pins].map(([{ key }, pin]) => [key, imageInfoOf(pin)])),
@@ -84,8 +84,8 @@ export async function knownPins(
 interface InspectOptions extends ImageOptions {
   /** By image name. */
   readonly known: ReadonlyMap<string, Pin>;
-  /** Whether an image may be missing, because it would be built first. */
-  readonly isUnbuilt?: (image: string) => boolean;
+  /** Whether the project builds an image. It may be missing for a plan. */
+  readonly isBuilt?: (image: string) => boolean;
 }
 
 /** Inspects each image once, and reports all problems together. */
@@ -94,7 +94,7 @@ export async function inspectImages(
   services: readonly ServiceImage[],
   options: InspectOptions,
 ): Promise<Map<ServiceImage, Pin>> {
-  const { architectures } = await api.list();
+  const { architectures, images } = await api.list();
   const queue = [...Map.groupBy(services, ({ image }) => image).values()];
   const results = new Map<string, Pin | Problem | undefined>();
   const work = async (): Promise<void> => {
@@ -117,6 +117,13 @@ export async function inspectImages(
       continue;
     }
     pins.set(service, result);
+    // Any user of the project can push under a public name, which then hides the registry's image.
+    const [{ image }, project] = [service, projectOfImage(result.reference) ?? ""];
+    const isPushed = !options.isBuilt?.(image) && images.some(({ name }) => name === projectImageName(project, image));
+    if (isPushed && (options.isPlan || (options.pull ?? service.pull) === "always")) {
+      const fix = `\`tri image rm ${image} -n ${project}\` returns to the registry`;
+      options.progress.note(`warning: ${image} was pushed for this project, and is never pulled; ${fix}`);
+    }
     const problem = platformProblem(service, architectures, result);
     if (problem !== undefined) problems.add(problem);
     const lacking = architectures.filter((one) => !result.architectures.includes(one));
@@ -142,7 +149,7 @@ async function inspectImage(
   const { architecture, image, key } = service;
   const { isPlan, progress } = options;
   const known = options.known.get(image);
-  const isUnbuilt = options.isUnbuilt?.(image) ?? false;
+  const isUnbuilt = isPlan && options.isBuilt?.(image);
   const pull = isUnbuilt || service.pull === "never" ? "never" : (options.pull ?? service.pull);
   const place = shownPlace(service.place);
   let result: Inspection;

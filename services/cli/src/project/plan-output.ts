@@ -1,5 +1,7 @@
 import { CONFIGMAPS, type KubeObject, SECRETS } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { ACTIVE_KINDS, addedFields, addedObjects } from "@trireme/compose";
+import { watchManagersOf } from "@trireme/release";
 import { ignoreNotFound } from "../access/access.ts";
 import { isTerminal, painter } from "../colour.ts";
 import type { Change } from "../manifests/apply.ts";
@@ -22,7 +24,7 @@ export async function printPlan(client: ApiClient, changes: readonly Change[], a
   const paint = painter(process.stdout);
   const own = asManifests ? [] : changes.filter(isProjectChange);
   const others = changes.filter((one) => !own.includes(one));
-  const lines = formatSummary(await differencesOf(client, own), paint);
+  const lines = formatSummary([...(await differencesOf(client, own)), ...(await strangersOf(client, changes))], paint);
   process.stdout.write(lines.map((line) => `${line}\n`).join(""));
   if (lines.length === 0 || others.some(({ result }) => result !== "unchanged"))
     process.stdout.write(formatPlan(others, paint));
@@ -40,10 +42,24 @@ export async function differencesOf(client: ApiClient, changes: readonly Change[
       ignoreNotFound(client.resource<KubeObject>(kind === "Secret" ? SECRETS : CONFIGMAPS, namespace).get(name)),
     ),
   );
-  return summarize(
-    changes,
-    (await Promise.all(requests)).flatMap((one) => one ?? []),
+  const replaced = (await Promise.all(requests)).flatMap((one) => one ?? []);
+  // The additions of `tri watch` have a line of their own, and are removed.
+  const added = changes.flatMap(({ manifest, before, after }) =>
+    before && after && watchManagersOf(after).length === 0 ? addedFields(manifest.object, after) : [],
   );
+  return [...summarize(changes, replaced), ...added];
+}
+
+/** Describes the objects in the namespace of a project that its files do not account for. */
+async function strangersOf(client: ApiClient, changes: readonly Change[]): Promise<Difference[]> {
+  const project = changes.find((one) => isProjectChange(one) && one.manifest.resource.kind === "Namespace")?.before;
+  if (project === undefined) return [];
+  const lists = ACTIVE_KINDS.map(async (resource) => {
+    const { items } = await client.resource<KubeObject>(resource, project.metadata.name).list();
+    return items.map((object) => ({ resource, object }));
+  });
+  const planned = changes.flatMap(({ before }) => before ?? []);
+  return addedObjects((await Promise.all(lists)).flat(), planned);
 }
 
 /** Prints one line for each URL. On a terminal, several URLs are followed by their services. */

@@ -1,4 +1,5 @@
 import { imageInfoOf, isPin } from "@trireme/compose";
+import { ingressHostsOf } from "@trireme/extensions";
 import {
   ownerOf,
   revisionObjects,
@@ -62,7 +63,7 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   });
   const switchVolumes = [...(options.switchVolumes ?? []), ...skipped];
   const hasNamedVolumes = draft.volumes.some(({ origin }) => origin && "dockerVolume" in origin);
-  const storage = await readStorage(access, draft.name, { ...options, hasNamedVolumes, switchVolumes });
+  const storage = await readStorage(access, draft.name, { ...options, hasNamedVolumes, switchVolumes, kept: skipped });
   const whole = source.convert(target, { images: new Map([...kept, ...images]), storage })!;
   const { name } = whole;
   const latest = versions.at(-1);
@@ -73,11 +74,13 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const conversion = withoutSkipped(whole, skipped);
   rejectProblems([undeclaredConflict(members, conversion) ?? []].flat());
   await warnOfOldNodes(access.client, conversion.objects, stored.pins === undefined, options.progress);
+  // Only the caller's own files may request a host. The skipped services come from the history.
+  const hosts = ingressHostsOf(conversion.objects);
   return {
     manifests,
     conversion,
     isPartial: unselected.length > 0,
-    spec: { origins, skipServices: skipped, removeOrphans: options.removeOrphans === true },
+    spec: { hosts, origins, skipServices: skipped, removeOrphans: options.removeOrphans === true },
     version: { name, objects, inactive, declared: whole.declared.services, ...stored, report: reportDigest(whole) },
   };
 }

@@ -37,7 +37,7 @@ it("selects services with their dependencies and the others in their pod", () =>
 it("converts a service as in the whole project, and leaves out the data and the images of the others", () => {
   const { whole, skipped } = read(1, { services: ["migrate"] });
   const { images, objects, volumes } = withoutSkipped(whole, skipped);
-  expect(idsOf(objects)).toEqual(["Job/migrate", "Namespace/shop", "Service/migrate"]);
+  expect(idsOf(objects)).toEqual(["Job/migrate", "Namespace/shop", "NetworkPolicy/migrate", "Service/migrate"]);
   expect([images.map(({ key }) => key), volumes]).toEqual([["migrate"], []]);
 });
 

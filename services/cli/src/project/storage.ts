@@ -9,7 +9,9 @@ import {
   JOBS,
   type KubeObject,
   NAMESPACES,
+  NETWORKPOLICIES,
   NODES,
+  type NetworkPolicy,
   type Node,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
@@ -23,43 +25,55 @@ import {
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import { type ApiClient, type ResourceRef } from "@trireme/client";
-import { type Conversion, type NodeFolder, type Storage, serviceName, sharedVolumesOf } from "@trireme/compose";
+import {
+  type Conversion,
+  type NodeFolder,
+  type Storage,
+  folderModeChanges,
+  serviceName,
+  sharedVolumesOf,
+} from "@trireme/compose";
 import {
   LOCAL_PATH_ROOT,
   ORPHANED_VOLUME,
   PART_OF_LABEL,
+  READ_ONLY_FOLDER,
   VOLUME_ANNOTATIONS,
   clusterSettings,
   defaultPodSecurity,
 } from "@trireme/extensions";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { localClusterOf } from "../local/api.ts";
+import { printNote } from "../objects/output.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
-import { warnOfNestedFolders } from "../users/pod-security.ts";
+import { readFolders, warnOfNestedFolders } from "../users/pod-security.ts";
 import { readSettings } from "./host-access.ts";
 
 export interface StorageOptions {
   readonly hasNamedVolumes?: boolean;
   readonly reuseVolume?: readonly string[];
   readonly switchVolumes?: readonly string[];
+  readonly kept?: Storage["kept"];
 }
 
 export async function readStorage(access: Access, namespace: string, options: StorageOptions): Promise<Storage> {
   const { client } = access;
-  const labelSelector = `${PART_OF_LABEL}=${namespace}`;
-  const [machine, shared, claims, ...workloads] = await Promise.all([
+  const [machine, shared, claims, policies, folders, workloads] = await Promise.all([
     findMachine(access),
     options.hasNamedVolumes ? ignoreForbidden(readSharedVolumes(client)) : undefined,
     client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list(),
-    ...[DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, CRONJOBS].map((resource) =>
-      client.resource<KubeObject>(resource, namespace).list({ labelSelector }),
-    ),
+    client.resource<NetworkPolicy>(NETWORKPOLICIES, namespace).list(),
+    readFolders(client, namespace),
+    readWorkloads(client, namespace),
   ]);
   return {
     machine,
     shared,
     claims: claims.items,
-    workloads: workloads.flatMap(({ items }) => items),
+    policies: policies.items,
+    folders,
+    workloads,
+    kept: options.kept,
     reuse: options.reuseVolume,
     switched: options.switchVolumes?.map(serviceName),
   };
@@ -79,6 +93,13 @@ async function readSharedVolumes(client: ApiClient): Promise<Storage["shared"]> 
   ]);
   const defaults = defaultPodSecurity(settings ?? clusterSettings(undefined));
   return isAllowed ? sharedVolumesOf({ claims, volumes, pods, namespaces, defaults }) : [];
+}
+
+async function readWorkloads(client: ApiClient, project: string): Promise<KubeObject[]> {
+  const lists = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, CRONJOBS].map((resource) =>
+    client.resource<KubeObject>(resource, project).list({ labelSelector: `${PART_OF_LABEL}=${project}` }),
+  );
+  return (await Promise.all(lists)).flatMap(({ items }) => items);
 }
 
 /** Returns the folders of all PersistentVolumes, in which pods may have left links. Empty without the permission. */
@@ -122,12 +143,14 @@ async function mayCreateVolumes(client: ApiClient): Promise<boolean> {
  * Creates a PersistentVolume for each new claim that is a folder of this machine. The paths come from the caller's
  * file, never from the history or from annotations, which the users of the namespace can write.
  */
-export async function createFolderVolumes(client: ApiClient, { name, objects, volumes }: Conversion): Promise<void> {
+export async function createFolderVolumes(client: ApiClient, conversion: Conversion): Promise<void> {
+  const { name, objects, volumes } = conversion;
   const persistentVolumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
-  for (const { claim, folder } of volumes) {
+  for (const { claim, folder, isReadOnly } of volumes) {
     if (!folder?.isNew) continue;
     const object = objects.find(({ kind, metadata }) => kind === "PersistentVolumeClaim" && metadata.name === claim);
     const volume = folderVolume(name, object as PersistentVolumeClaim, folder);
+    if (isReadOnly) volume.metadata.annotations = { [READ_ONLY_FOLDER]: "true" };
     await persistentVolumes.create(volume).catch((thrown: unknown) => {
       if (!hasCode(thrown, "AlreadyExists")) throw thrown;
       // The name contains the path, so this volume was released by an earlier claim for the same folder.
@@ -136,6 +159,18 @@ export async function createFolderVolumes(client: ApiClient, { name, objects, vo
     });
   }
   if (volumes.some(({ folder }) => folder?.isNew)) await warnOfNestedFolders(client, name);
+  await setFolderModes(client, conversion);
+}
+
+/** Gives the folders the modes of the file. Runs before a release, and again once its old writers are gone. */
+export async function setFolderModes(client: ApiClient, { name, volumes }: Conversion): Promise<void> {
+  if (!volumes.some(({ folder }) => folder)) return;
+  const [folders, workloads] = await Promise.all([readFolders(client, name), readWorkloads(client, name)]);
+  for (const { path, readOnly, volumeName, writer } of folderModeChanges(volumes, folders, workloads)) {
+    const body = { metadata: { annotations: { [READ_ONLY_FOLDER]: readOnly ? "true" : null } } };
+    if (writer !== undefined) printNote(`${path} stays writable until ${writer} mounts it read-only`);
+    else await client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(volumeName, { type: "merge", body });
+  }
 }
 
 /** Nodes neither delete, chown nor limit a hostPath volume. They create a missing folder, as Docker does. */

@@ -122,3 +122,9 @@ it("describes health in one sentence", () => {
     "Not healthy: a is not ready and web (shop) has 1 of 2 pods ready; `tri why` shows the causes.",
   );
 });
+
+it("says that an apply closes an existing project, without a restart", () => {
+  const next = objectsOf("services: { web: { image: web } }");
+  const old = next.filter(({ kind }) => kind !== "NetworkPolicy");
+  expect(linesOf(old, next)).toEqual(["web: closes to other projects, except on shared networks and published ports"]);
+});

@@ -7,12 +7,14 @@ import {
   type HorizontalPodAutoscaler,
   type Ingress,
   type KubeObject,
+  type NetworkPolicy,
   type PersistentVolumeClaim,
   type PodSpec,
   type Service,
   podTemplateOf,
   scheduleOf,
 } from "@trireme/api";
+import { describeNetworkChange } from "@trireme/compose";
 import {
   CONFIG_CHECKSUM,
   DEPENDS_ON,
@@ -155,6 +157,7 @@ function stateOf(name: string, all: readonly KubeObject[]) {
     replicas: autoscaler
       ? `${autoscaler.spec.minReplicas ?? 1} to ${autoscaler.spec.maxReplicas}`
       : workload.spec.replicas,
+    policy: ofKind<NetworkPolicy>("NetworkPolicy")[0],
     ports: ofKind<Service>("Service").flatMap(publishedPorts),
     hosts: ofKind<Ingress>("Ingress").flatMap(({ spec }) => (spec?.rules ?? []).flatMap(({ host }) => host ?? [])),
     volumes: pod.containers.flatMap((container) => describeMounts(pod, container)),
@@ -185,6 +188,7 @@ function compareService(old: State | undefined, next: State | undefined, changes
     ...list("ports"),
     ...list("hosts"),
     ...list("volumes"),
+    ...describeNetworkChange(old.policy, next.policy),
     ...(wasStopped ? [] : arrow("replicas", old.replicas ?? 1, next.replicas ?? 1)),
     ...arrow("schedule", scheduleOf(old.workload) ?? "", scheduleOf(next.workload) ?? ""),
     ...arrow("kind", old.workload.kind, next.workload.kind),

@@ -10,18 +10,25 @@ import {
   type PersistentVolume,
   type Pod,
   type PodLike,
+  type ProjectFolder,
   type RoleBinding,
   podSecurityPolicy,
   podSecurityViolations,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { PART_OF_LABEL, SETTINGS_CONFIGMAP, clusterSettings, defaultPodSecurity } from "@trireme/extensions";
+import {
+  ENFORCE_LABEL,
+  PART_OF_LABEL,
+  SETTINGS_CONFIGMAP,
+  clusterSettings,
+  defaultPodSecurity,
+  projectFolders,
+} from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { printNote } from "../objects/output.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
 import { listBindings } from "./accounts.ts";
-
-const ENFORCE_LABEL = "pod-security.kubernetes.io/enforce";
 
 /** Returns the ways in which a pod reaches into its node, such as "privileged" or "hostPath volumes". */
 export function hostAccessOf(pod: PodLike): string[] {
@@ -51,15 +58,16 @@ export async function enforceBaseline(client: ApiClient, project: string, force:
   }
   const global = await client.resource<RoleBinding>(CLUSTERROLEBINDINGS).list();
   risks.push(...outsideGrants(project, [...global.items, ...(await listBindings(client))]));
-  const folders = await foldersOf(client, project);
-  risks.push(...nestedFolders(folders));
+  const folders = await readFolders(client, project);
+  risks.push(...nestedFolders(folders.map(({ path }) => path)));
   if (risks.length > 0 && !force) {
     throw cliError("conflict", risks.join("\n"), {
       place: `project ${project}`,
       fix: "remove this access first, or use --role view; --force adds the user anyway",
     });
   }
-  for (const path of folders) risks.push(`the project mounts ${path} of a node, which the user can change as root`);
+  for (const { path, readOnly } of folders)
+    risks.push(`the project mounts ${path} of a node, which the user can ${readOnly ? "read" : "change"} as root`);
   for (const risk of risks) printNote(`warning: ${risk}`);
   const { level: current } = podSecurityPolicy(metadata.labels, defaultPodSecurity(settings)).policy.enforce;
   const level = current === "privileged" ? "baseline" : current;
@@ -83,10 +91,11 @@ export function outsideGrants(project: string, bindings: readonly RoleBinding[])
   });
 }
 
-async function foldersOf(client: ApiClient, project: string): Promise<string[]> {
+/** Returns the folders of machines that a project has been given. Empty without the permission. */
+export async function readFolders(client: ApiClient, project: string): Promise<ProjectFolder[]> {
   const labelSelector = `${PART_OF_LABEL}=${project}`;
-  const { items } = await client.resource<PersistentVolume>(PERSISTENTVOLUMES).list({ labelSelector });
-  return items.flatMap(({ spec }) => spec.hostPath?.path ?? []);
+  const list = await ignoreForbidden(client.resource<PersistentVolume>(PERSISTENTVOLUMES).list({ labelSelector }));
+  return projectFolders(project, list?.items ?? []);
 }
 
 /** Describes the mounted paths within another one. A user may write to any claim, and so leave a link there. Pure. */
@@ -102,5 +111,6 @@ export function nestedFolders(paths: readonly string[]): string[] {
 export async function warnOfNestedFolders(client: ApiClient, project: string): Promise<void> {
   const namespace = await ignoreNotFound(client.resource<KubeObject>(NAMESPACES).get(project));
   if ((namespace?.metadata.labels?.[ENFORCE_LABEL] ?? "privileged") === "privileged") return;
-  for (const risk of nestedFolders(await foldersOf(client, project))) printNote(`warning: ${risk}`);
+  const paths = (await readFolders(client, project)).map(({ path }) => path);
+  for (const risk of nestedFolders(paths)) printNote(`warning: ${risk}`);
 }

@@ -28,6 +28,8 @@ export const ProjectSpec = trireme("ProjectSpec", {
   removeOrphans: bool(10),
   deleteVolumes: list(11, "string"),
   origins: list(12, ProjectOrigin),
+  hosts: list(13, "string"),
+  sharedHosts: list(14, "string"),
 });
 export interface ProjectSpec extends Infer<typeof ProjectSpec> {}
 
@@ -63,6 +65,14 @@ export const ProjectProblem = trireme("ProjectProblem", {
 });
 export interface ProjectProblem extends Infer<typeof ProjectProblem> {}
 
+export const ProjectFolder = trireme("ProjectFolder", {
+  volumeName: str(1).neverOmitted().always(),
+  path: str(2).neverOmitted().always(),
+  node: str(3),
+  readOnly: bool(4).neverOmitted().always(),
+});
+export interface ProjectFolder extends Infer<typeof ProjectFolder> {}
+
 export const ProjectStatus = trireme("ProjectStatus", {
   observedGeneration: int64(1),
   phase: str(2),
@@ -76,6 +86,7 @@ export const ProjectStatus = trireme("ProjectStatus", {
   images: list(10, "string"),
   gatedServices: list(11, "string"),
   release: anything(12),
+  folders: list(13, ProjectFolder),
 });
 export interface ProjectStatus extends Infer<typeof ProjectStatus> {}
 

@@ -372,6 +372,7 @@ describe("the proxy's service", () => {
       "Deployment",
       "Ingress",
       "Namespace",
+      "NetworkPolicy",
       "Service",
     ]);
     expect(result.report.flatMap(({ reason, section }) => (section === "services.proxy" ? reason : []))).toEqual(

@@ -1,4 +1,5 @@
 /** The files and folders that a project mounts, and the claims that hold them already. */
+import type { ProjectFolder } from "@trireme/api";
 import { type FileInfo, baseName, isWithin, parentOf, resolvePath } from "../../files.ts";
 import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
@@ -107,6 +108,12 @@ export class Bind {
     return this.existing?.sources[0]?.startsWith("file:") ?? this.info?.type === "file";
   }
 
+  /** Set if the project has been given the path itself. Unlike claims and workloads, no tenant can change this. */
+  get granted(): ProjectFolder | undefined {
+    const { context } = this;
+    return context.storage?.folders?.find(({ node, path }) => path === this.path && isHere(context, { node, path }));
+  }
+
   /** Whether a service writes data to it, as opposed to reading it or adjusting its configuration. */
   get isWritten(): boolean {
     const { content, existing, writers } = this;
@@ -158,8 +165,8 @@ export class Bind {
   /** Whether `--switch-volumes` moves it from the claim to the other mode. */
   private isLeft({ folder }: ExistingClaim): boolean {
     const { machine, switched = [] } = this.context.storage ?? {};
-    const hasOtherMode = folder ? !isHere(this.context, folder) : machine?.canShare === true;
-    return hasOtherMode && this.uses.some(({ service }) => switched.includes(service));
+    const hasOtherMode = folder ? !isHere(this.context, folder) : machine?.canShare || this.granted;
+    return Boolean(hasOtherMode) && this.uses.some(({ service }) => switched.includes(service));
   }
 }
 

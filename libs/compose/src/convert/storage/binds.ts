@@ -95,7 +95,7 @@ class BindMount {
       (isCopy || (existing?.folder && !isData))
     )
       return this.sharedFile() ?? this.readOnlyCopy(content, false);
-    const isShared = context.storage?.machine?.canShare && !(isCopy && this.isCopiedNow);
+    const isShared = bind.granted ?? (context.storage?.machine?.canShare && !(isCopy && this.isCopiedNow));
     if (existing ? existing.folder : isShared) return this.folder(isData);
     if (existing === undefined && info === undefined && (!isData || FILE_NAME.test(targetOf(mount))))
       return this.note(
@@ -172,7 +172,8 @@ class BindMount {
     const request = this.request(bind);
     // A copy of a file or of configuration has another layout, so the output of `convert` must not find this claim.
     const names = bind.isFile || !holdsData ? request.names.map((name) => dnsLabel(`${name}-host`)) : request.names;
-    const claim = claimFor(context, { ...request, names, folder, holdsData, checksum: sum });
+    const isReadOnly = isLocal ? this.isReadOnly : undefined;
+    const claim = claimFor(context, { ...request, names, folder, holdsData, isReadOnly, checksum: sum });
     if (claim.folder === undefined) return this.claim();
     if (sum !== undefined) service.pod.inputs.push(sum);
     const subject = bind.isFile ? "file" : "folder";
@@ -191,6 +192,13 @@ class BindMount {
       subPath: mount.given("volume.subpath")?.text,
       seed: isSeeded ? { imagePath: targetOf(mount), owner: "" } : undefined,
     };
+  }
+
+  /** Whether nothing writes the path: no service, and no init container that fills an empty volume from its image. */
+  private get isReadOnly(): boolean {
+    const { content, info, uses, writers } = this.bind;
+    const isEmpty = info === undefined || content?.length === 0;
+    return writers.length === 0 && !(isEmpty && uses.some(({ mount }) => mount.get("type")?.text === "volume"));
   }
 
   /** Returns a checksum of the files whose change must replace the pods. */
@@ -248,6 +256,10 @@ class BindMount {
   /** A claim that is filled once. A path inside another claimed folder is a part of that claim. */
   private claim(): Mounted | undefined {
     const { bind: own, context, mount } = this;
+    if (own.granted) {
+      const fix = `to mount it again, add \`--switch-volumes ${this.service.pod.name}\`; to keep the copy, delete the PersistentVolume ${own.granted.volumeName} and its claim`;
+      mount.fail(`${own.label} was mounted from this machine, but the project now has a claim for a copy`, fix, "data");
+    }
     const isAround = (one: Bind): boolean =>
       isWithin(own.path, one.path) && !one.existing?.folder && this.isData(one) && this.isData(own);
     const bind = own.existing || context.isPortable ? own : (bindsOf(context).find(isAround) ?? own);

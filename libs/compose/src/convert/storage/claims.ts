@@ -105,6 +105,7 @@ export function addClaims(context: Context): ProjectVolume[] {
     return {
       claim: name,
       mounts,
+      isReadOnly: claim.isReadOnly,
       origin: folder ? undefined : origin,
       ...(folder && { folder: { ...folder, isNew: existing === undefined } }),
       place: definition.origin.keyPlace,

@@ -2,7 +2,14 @@ import type { KubeObject, PersistentVolumeClaim, StatefulSet } from "@trireme/ap
 import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
-import { type ComposeError, type Conversion, type ImageInfo, type Storage, convert } from "../../index.ts";
+import {
+  type ComposeError,
+  type Conversion,
+  type ImageInfo,
+  type Storage,
+  convert,
+  folderModeChanges,
+} from "../../index.ts";
 import { checksum } from "../../names.ts";
 
 const HERE = { node: "one", canShare: true };
@@ -346,5 +353,35 @@ describe("writers of a volume", () => {
     "image: app, scale: 2, x-trireme: {writers: one}",
   ])("refuses %s", (keys) => {
     expect(refusal(() => writersOf(`${keys}, volumes: ['a:/data']`))).toMatch(/write the volume a,[^]*writers: many/);
+  });
+});
+
+describe("a folder that the project has been given", () => {
+  const [reader, writer] = [{ web: "volumes: [./data:/site:ro]" }, { web: "volumes: [./data:/site]" }];
+  const folder = { volumeName: "pv", path: "/shop/data", node: "one", readOnly: true };
+  const here = { files: ROWS, machine: HERE, folders: [folder] };
+
+  it("stays mounted if a tenant makes the workload look like a copy", () => {
+    const after = applied(reader, { files: ROWS });
+    expect(applied(reader, { ...here, after }).volumes).toMatchObject([{ folder: { path: folder.path } }]);
+  });
+
+  it("is not copied into a tenant's claim", () => {
+    const after = applied(writer, { files: ROWS });
+    expect(refusal(() => applied(writer, { ...here, after }))).toContain("--switch-volumes web");
+    expect(applied(writer, { ...here, after, switched: ["web"] }).volumes[0]!.folder?.path).toBe(folder.path);
+  });
+
+  it("gets the mode of the file, but stays writable for a deployed writer", () => {
+    const written = applied(writer, here);
+    const read = applied(reader, { ...here, after: written });
+    const changes = (next: Conversion, readOnly: boolean, live = next) =>
+      folderModeChanges(next.volumes, [{ ...folder, readOnly }], workloadsIn(live));
+    expect(changes(read, true, written)).toEqual([]);
+    expect(changes(read, false)).toEqual([folder]);
+    expect(changes(read, false, written)).toEqual([{ ...folder, writer: "web" }]);
+    expect(changes(written, true)).toEqual([{ ...folder, readOnly: false }]);
+    // On another machine, the path comes from the claim.
+    expect(changes(applied(writer, { files: ROWS, after: written }), true)).toEqual([]);
   });
 });

@@ -1,7 +1,7 @@
-import { INGRESSES, type Ingress, type KubeObject, type Resource } from "@trireme/api";
-import { INGRESS_CONTROLLER, planIngresses } from "@trireme/extensions";
+import { INGRESSES, type Ingress, type KubeObject, PROJECTS, type Project, type Resource } from "@trireme/api";
+import { INGRESS_CONTROLLER, planIngresses, projectUser } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";
+import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";
 
 const apiVersion = "networking.k8s.io/v1";
 const tenant = callerNamed("tenant");
@@ -75,4 +75,43 @@ it("only an administrator's default backend receives the requests for unknown ho
   expect(routed(await patch(granted, hosts("c.test")))).toEqual(["c.test", "_"]);
   const plain = await patch(granted, { defaultBackend: null });
   expect(routed(await patch(plain, (granted as Ingress).spec!))).toEqual(["b.test"]);
+});
+
+it("an Ingress whose class appears later gets no route or certificate for the host of another namespace", async () => {
+  const late = async (host: string): Promise<KubeObject> => {
+    const spec = { ...hosts(host), tls: [{ secretName: "s" }], ingressClassName: "late" };
+    return patch(await fixture.create(ingress("default", spec), tenant), {}, { annotations: null });
+  };
+  const all = [
+    await late("late.test"),
+    await late("free.test"),
+    await fixture.create(ingress("shop", hosts("late.test"))),
+  ];
+  const { certificates, problems, routes } = planIngresses(all as Ingress[], () => undefined);
+  const own = routes.filter(({ target }) => target.startsWith("default:"));
+  expect([...own, ...certificates].map(({ host }) => host)).toEqual(["free.test", "free.test"]);
+  expect(problems[0]?.message).toContain("host late.test belongs to another namespace");
+});
+
+it("a host keeps its owner while its class is missing", async () => {
+  await fixture.create(ingress("shop", { ...hosts("idle.test"), ingressClassName: "missing" }));
+  await expect(fixture.create(ingress("default", hosts("idle.test")), tenant)).rejects.toThrow(REFUSAL);
+});
+
+it("a release shares only the hosts that an author with the permission has requested", async () => {
+  const metadata = { namespace: "default", name: "default" };
+  const target = { resource: PROJECTS as Resource, ...metadata };
+  const write = async (spec: object, caller = ADMIN) =>
+    ((await fixture.pipeline.patch(caller, target, { type: "merge", body: { spec } })).object as Project).spec;
+  const release = () => fixture.create(ingress("default", hosts("next.test")), callerNamed(projectUser("default")));
+  // The tenant requests the host while it is free.
+  const spec = { hosts: ["next.test"], sharedHosts: ["shop/next.test"] };
+  await fixture.create({ apiVersion: "trireme.dev/v1", kind: "Project", metadata, spec } as KubeObject, tenant);
+  await fixture.create(ingress("shop", hosts("next.test")));
+  await write({ requestID: "again" });
+  await expect(release()).rejects.toThrow(REFUSAL);
+  await expect(write(spec, tenant)).rejects.toThrow(REFUSAL);
+  expect(await write({ hosts: spec.hosts })).not.toHaveProperty("hosts");
+  expect((await write({ hosts: spec.hosts }, tenant)).sharedHosts).toContain("shop/next.test");
+  await release();
 });

@@ -186,6 +186,12 @@ describe("a replacement", () => {
     expect(world.request({ id: "lost", node: "n2" }).run().paths).toEqual(MOVED);
   });
 
+  it("does not replace a read-only folder", () => {
+    const world = new World().asFolder("b");
+    world.volumes["b"]!.metadata.annotations![x.READ_ONLY_FOLDER] = "true";
+    expect(world.request({}).run().outcome()).toContain("volume b is read-only");
+  });
+
   it("is undone on the node that keeps the folders", () => {
     const world = new World().request({ node: "n2" }).run();
     expect(world.paths).toEqual(MOVED);

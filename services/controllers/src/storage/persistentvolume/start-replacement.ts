@@ -7,6 +7,7 @@ import {
   type Replacement,
   activeReplacementOf,
   isPinnedElsewhere,
+  isReadOnlyFolder,
   replacementOf,
   savedFolderOf,
 } from "@trireme/extensions";
@@ -101,6 +102,7 @@ function volumeProblem(observed: ClaimObserved, volume: PersistentVolume, next: 
   if ((spec.hostPath ?? spec.local) === undefined) return `${subject} is not a folder of a node`;
   if (next.source === "move" || (leaves && next.from !== undefined))
     return `${subject} is a folder of a machine, and stays there unless the machine is lost`;
+  if (isReadOnlyFolder(volume)) return `${subject} is read-only: change the folder on its machine`;
   const isSaved = next.source !== "snapshot" || savedFolderOf(volume) !== undefined;
   return isSaved ? undefined : `${subject} is read-only or excluded from backups`;
 }

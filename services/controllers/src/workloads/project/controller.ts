@@ -11,7 +11,7 @@ import {
 } from "@trireme/api";
 import { hasCode, ignoring } from "@trireme/base";
 import { projectStore } from "@trireme/client";
-import { SERVES_GATE, projectUser } from "@trireme/extensions";
+import { SERVES_GATE, projectFolders, projectUser } from "@trireme/extensions";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { type Effect, type Message, PROJECT_BEHAVIOUR } from "./behaviour.ts";
 import { isGated } from "./endpoints.ts";
@@ -43,7 +43,7 @@ export class ProjectController implements ReconcilerSpec {
   }
 
   watch(enqueue: (key: string) => void): () => void {
-    const { projects, pods, deployments, statefulSets, daemonSets, jobs } = this.context.caches;
+    const { projects, pods, deployments, statefulSets, daemonSets, jobs, volumes } = this.context.caches;
     const notify = ({
       object: {
         metadata: { namespace = "" },
@@ -56,6 +56,7 @@ export class ProjectController implements ReconcilerSpec {
     };
     return combineSubscriptions(
       projects.onChange(({ object }) => enqueue(object.metadata.name)),
+      volumes.onChange(({ object: { spec } }) => spec.hostPath && enqueue(spec.claimRef?.namespace ?? "")),
       ...[pods, deployments, statefulSets, daemonSets, jobs].map((informer) => informer.onChange(notify)),
       () => this.actors.forEach((_, name) => this.stop(name)),
     );
@@ -65,6 +66,17 @@ export class ProjectController implements ReconcilerSpec {
     if (this.context.caches.projects.get(name, name) === undefined && !this.hasWork(name)) return this.stop(name);
     if (!this.actors.has(name)) this.spawn(name);
     else if (this.hasWork(name)) this.actors.get(name)!.ref.send({ type: "changed" });
+    await this.showFolders(name);
+  }
+
+  /** Folders also change between releases. During one, only the actor writes the status. */
+  private async showFolders(name: string): Promise<void> {
+    const { caches, client } = this.context;
+    const project = caches.projects.get(name, name);
+    if (project?.status === undefined || currentStep(project) !== "Done") return;
+    const folders = projectFolders(name, caches.volumes.list());
+    if (jsonEqual(folders, project.status.folders ?? [])) return;
+    await client.resource<Project>(PROJECTS, name).updateStatus({ ...project, status: { ...project.status, folders } });
   }
 
   private hasWork(name: string): boolean {

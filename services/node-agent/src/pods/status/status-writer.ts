@@ -81,12 +81,19 @@ export class StatusWriter implements StatusSink {
     });
   }
 
+  /** Ends the batching delay of a pod's queued status. */
+  flush({ metadata }: Pod): void {
+    const slot = this.slots.get(metadata.uid ?? "");
+    if (slot === undefined) return;
+    slot.reportedAt = -Infinity;
+    slot.wake?.();
+  }
+
   async remove(pod: Pod): Promise<void> {
     const { namespace = "default", name, uid } = pod.metadata;
     const slot = this.slots.get(uid ?? "");
     if (slot !== undefined && (pod.metadata.finalizers ?? []).length > 0) {
-      slot.reportedAt = -Infinity;
-      slot.wake?.();
+      this.flush(pod);
       await slot.written;
     }
     this.delete(uid ?? "");

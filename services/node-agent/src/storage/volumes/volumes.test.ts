@@ -269,3 +269,11 @@ it.each([
   await volumes.remove("uid-1");
   expect(`${(mode & 0o777).toString(8)} ${uid}:${gid}`).toBe(expected);
 });
+
+it("mounts a read-only folder read-only, whatever the pod requests", async () => {
+  const claim = { persistentVolumeClaim: { claimName: "data", readOnly: false } };
+  volume = { metadata: { name: "site" }, spec: { hostPath: { path: dir } } };
+  expect((await prepare(claim)).readOnly).toBe(false);
+  volume.metadata.annotations = { "trireme.dev/read-only": "true" };
+  expect((await prepare(claim)).readOnly).toBe(true);
+});

@@ -14,7 +14,7 @@ import { dirname, join } from "node:path";
 import type { Container, PersistentVolume, Pod, Volume } from "@trireme/api";
 import { parseQuantity } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
-import { UPLOAD_FOR } from "@trireme/extensions";
+import { UPLOAD_FOR, isReadOnlyFolder } from "@trireme/extensions";
 import { mapLogPath } from "@trireme/machine";
 import { claimNameOf } from "@trireme/scheduling";
 import type { EnvironmentSources, KeyValues } from "../../model/spec/environment.ts";
@@ -262,7 +262,7 @@ export class Volumes {
     const claimName = claimNameOf(pod, volume);
     if (claimName !== undefined) {
       const readOnly = volume.persistentVolumeClaim?.readOnly ?? false;
-      return { path: await this.prepareClaim(volume.name, claimName, readOnly, pod, dir), readOnly };
+      return this.prepareClaim(volume.name, claimName, readOnly, pod, dir);
     }
     if (isProjected(volume)) {
       await writeFiles(volume, path);
@@ -275,7 +275,13 @@ export class Volumes {
     );
   }
 
-  private async prepareClaim(name: string, claim: string, readOnly: boolean, pod: Pod, dir: string): Promise<string> {
+  private async prepareClaim(
+    name: string,
+    claim: string,
+    readOnly: boolean,
+    pod: Pod,
+    dir: string,
+  ): Promise<PreparedVolume> {
     let volume: PersistentVolume;
     try {
       volume = await this.options.claims.volumeOf(pod, claim);
@@ -284,13 +290,14 @@ export class Volumes {
       const known = isUnavailable(error) ? await readClaimLink(dir, name) : undefined;
       if (known === undefined) throw error;
       // The runtime would create a missing folder.
-      return existingLocalPath(known);
+      return { path: await existingLocalPath(known), readOnly };
     }
-    if (pod.metadata.annotations?.[UPLOAD_FOR] === claim) return uploadPath(this.options.localPathRoot, volume, pod);
+    if (pod.metadata.annotations?.[UPLOAD_FOR] === claim)
+      return { path: await uploadPath(this.options.localPathRoot, volume, pod), readOnly };
     await this.register(volume, dir, name);
     const path = await this.persistentPath(volume, dir, name);
     if (volume.spec.hostPath === undefined && !readOnly) await setGroup(pod, path);
-    return path;
+    return { path, readOnly: readOnly || isReadOnlyFolder(volume) };
   }
 
   /** Makes the pod one of the {@link usersOf} a volume. A switch either finds the link, or the last check fails. */

@@ -4,10 +4,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
+import { clusterSettings } from "@trireme/extensions";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, vi } from "vitest";
 import { PolicyEnforcer } from "./enforcer.ts";
 
+const others = { settings: () => clusterSettings(undefined), publish: () => undefined, log: silentLogger };
 const unavailable = {
   hasSynced: false,
   synced: new Promise<void>(() => undefined),
@@ -26,7 +28,7 @@ it.each([
   const clock = new ManualClock(0);
   const [pods, policies, namespaces, nodes] = Array.from({ length: 4 }, () => unavailable) as never[];
   const informers = { pods: pods!, policies: policies!, namespaces: namespaces!, nodes: nodes!, peers: () => pods! };
-  const enforcer = new PolicyEnforcer({ dir, informers, clock, log: silentLogger });
+  const enforcer = new PolicyEnforcer({ dir, informers, clock, ...others });
   enforcer.start();
   const pod = { metadata: { name: "p", namespace }, spec: { hostNetwork: title === "with hostNetwork" } } as Pod;
   let result: boolean | undefined;
@@ -59,6 +61,6 @@ it("the deletion of a running pod schedules an update", () => {
     namespaces: unavailable,
     nodes: unavailable,
   };
-  new PolicyEnforcer({ dir: "/nonexistent", informers: informers as never, clock, log: silentLogger }).start();
+  new PolicyEnforcer({ dir: "/nonexistent", informers: informers as never, clock, ...others }).start();
   expect(after).toHaveBeenCalledOnce();
 });

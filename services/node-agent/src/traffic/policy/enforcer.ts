@@ -1,13 +1,15 @@
 import { join } from "node:path";
 import type { Ipv4, Namespace, NetworkPolicy, Node, Pod } from "@trireme/api";
 import { internalIpv4, parseIpv4, parseIpv4Cidr } from "@trireme/api";
-import { type Clock, TriremeError } from "@trireme/base";
+import { type Clock, TriremeError, sleepOn } from "@trireme/base";
 import type { Change, Informer } from "@trireme/controller";
+import type { ClusterSettings } from "@trireme/extensions";
 import { BRIDGE_SYSCTLS, runTool, setSysctls, tryTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { hasProxySource, proxySource } from "../network/ingress-identity.ts";
 import { tunnelSource } from "../network/paths.ts";
 import { LocalPods, byAddress, podAddress } from "./local-pods.ts";
+import { withEnforcedLevels } from "./peers.ts";
 import { LOCAL_PODS, NO_RULES, type PolicyRules, policyRules, selects } from "./policy-rules.ts";
 import { POLICY_TABLE, renderBase, renderIpv6, renderChanges } from "./render.ts";
 import { SavedNamespaces } from "./saved-namespaces.ts";
@@ -23,6 +25,8 @@ const RETRY_MS = 1000;
 const API_WAIT_MS = 3000;
 /** How long a container start waits for its pod's rules before it fails and is retried. */
 const RULES_WAIT_MS = 10_000;
+/** Time for the other nodes to admit an address that this node has received from the API. */
+const PEERS_MS = 100;
 /** How long the repair of other tables waits for that of the policies. */
 const REPAIR_WAIT_MS = 2000;
 
@@ -42,6 +46,9 @@ export interface PolicyEnforcerOptions {
     /** Returns the cluster-wide pod informer. Not called until a policy exists, since many clusters have none. */
     readonly peers: () => Source<Pod>;
   };
+  readonly settings: () => ClusterSettings;
+  /** Writes a pod's queued status, which has its address, without a batching delay. */
+  readonly publish: (pod: Pod) => void;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -104,7 +111,7 @@ export class PolicyEnforcer implements PolicyGate {
     if (!(await this.until(() => this.hasSynced(), API_WAIT_MS)) && (await this.wasEnforced(pod, ip))) return;
     this.requestUpdate();
     const isDone = (): boolean => this.hasSynced() && (!this.isSelected(pod) || this.isEnforced(pod, ip));
-    if (await this.until(isDone, start + RULES_WAIT_MS - clock.monotonic())) return;
+    if (await this.until(isDone, start + RULES_WAIT_MS - clock.monotonic())) return this.announce(pod, ip);
     throw new TriremeError("ServiceUnavailable", "the NetworkPolicies of the pod are not enforced yet");
   }
 
@@ -116,6 +123,24 @@ export class PolicyEnforcer implements PolicyGate {
     if (!this.isSyncing) this.schedule(0);
     await this.until(() => !this.isDamaged && this.applied !== undefined, REPAIR_WAIT_MS);
     return true;
+  }
+
+  /**
+   * Delays a start until other nodes admit the pod's address: they would drop its first packets. Without the API, the
+   * pod starts all the same.
+   */
+  private async announce(pod: Pod, ip: Ipv4): Promise<void> {
+    const { clock, informers, publish } = this.options;
+    const { namespace, uid } = pod.metadata;
+    const hasPolicies = informers.policies.list().some(({ metadata }) => metadata.namespace === namespace);
+    if (!hasPolicies) return;
+    // A pod that no policy selects may still be the client of one on this node.
+    await this.until(() => this.isEnforced(pod, ip), API_WAIT_MS);
+    const isKnown = (): boolean =>
+      this.peers?.list().some((one) => one.metadata.uid === uid && podAddress(one) === ip) ?? false;
+    if (informers.nodes.list().length === 1 || podAddress(pod) === ip) return;
+    publish(pod);
+    if (await this.until(isKnown, API_WAIT_MS)) await sleepOn(clock, PEERS_MS + this.gap);
   }
 
   private onPod({ object, old, type }: Change<Pod>): void {
@@ -165,7 +190,7 @@ export class PolicyEnforcer implements PolicyGate {
     });
   }
 
-  private requestUpdate(): void {
+  requestUpdate(): void {
     if (this.stopped || this.isStale) return;
     this.isStale = true;
     if (!this.isSyncing) this.schedule(Math.max(0, this.gap - (this.options.clock.monotonic() - this.lastAt)));
@@ -207,7 +232,7 @@ export class PolicyEnforcer implements PolicyGate {
     const local = new Map(this.local.all());
     const rules = policyRules({
       policies: list,
-      namespaces: namespaces.list(),
+      namespaces: withEnforcedLevels(namespaces.list(), this.options.settings()),
       // Local state overrides the API for this node's pods, because it is newer.
       peers: new Map([...byAddress(this.peers?.list() ?? []), ...this.local.running(pods.list())]),
       local,

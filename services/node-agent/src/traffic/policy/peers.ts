@@ -1,5 +1,6 @@
 import type { Ipv4, Namespace, NetworkPolicyPeer, Pod, Port } from "@trireme/api";
-import { INGRESS_PORTS, type Labels, labelSelectorMatches, parsePort } from "@trireme/api";
+import { INGRESS_PORTS, type Labels, labelSelectorMatches, parsePort, podSecurityPolicy } from "@trireme/api";
+import { type ClusterSettings, ENFORCE_LABEL, defaultPodSecurity } from "@trireme/extensions";
 
 /** A process on every node that policies select like a pod. */
 export interface NodeProcess {
@@ -32,6 +33,16 @@ export const INGRESS: NodeProcess = {
     { protocol: "TCP", name: "https", number: 443, target: INGRESS_PORTS.https },
   ],
 };
+
+/** Labels the namespaces that Pod Security limits with their level, which may be the cluster's default. */
+export function withEnforcedLevels(namespaces: readonly Namespace[], settings: ClusterSettings): Namespace[] {
+  const defaults = defaultPodSecurity(settings);
+  return namespaces.map(({ metadata }) => {
+    const { level } = podSecurityPolicy(metadata.labels, defaults).policy.enforce;
+    const labels = { ...metadata.labels, ...(level !== "privileged" && { [ENFORCE_LABEL]: level }) };
+    return { metadata: { ...metadata, labels } };
+  });
+}
 
 /** Addresses of pods with the same namespace and labels. A selector is evaluated once for all of them. */
 interface Group {

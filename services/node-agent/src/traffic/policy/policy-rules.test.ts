@@ -3,7 +3,9 @@
  * number of policies. test/integration/policy.test.ts checks what the rules do in the kernel.
  */
 import type { Ipv4, Namespace, NetworkPolicy, Pod } from "@trireme/api";
+import { ADMITS_NODES, ADMITS_PUBLISHED, ENFORCE_LABEL, TARGET_PORT, clusterSettings } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
+import { withEnforcedLevels } from "./peers.ts";
 import { type PolicyRules, type PolicyState, policyRules } from "./policy-rules.ts";
 import { renderChanges } from "./render.ts";
 
@@ -187,5 +189,24 @@ describe("renderChanges", () => {
     const verbs = (commands: readonly string[], verb: string): number =>
       commands.filter((command) => new RegExp(`^${verb} (?:chain|set)`).test(command)).length;
     expect(verbs(renderChanges(none, some), "add")).toBe(verbs(renderChanges(some, none), "delete"));
+  });
+});
+
+describe("the policies of projects", () => {
+  it.each([
+    ["other", []],
+    [ADMITS_PUBLISHED, [`meta l4proto tcp ${PORT} { 81 } accept`]],
+    [ADMITS_NODES, [`${CLIENT} (10.244.1.0 192.0.2.21) accept`]],
+  ])("with the annotation %s", (key, lines) => {
+    const annotations = { [`${TARGET_PORT}tcp-80`]: "81", [`${TARGET_PORT}tcp-90`]: "1 } accept" };
+    const local = new Map([[LOCAL, { ...web, metadata: { ...web.metadata, annotations } }]]);
+    const closed = { metadata: { name: "p", namespace: "x", annotations: { [key]: "true" } }, spec: {} };
+    expect(linesOf(policyRules({ ...state(closed), local }), "ingress")).toEqual(lines);
+  });
+
+  it("see the cluster's Pod Security level in a namespace without its own", () => {
+    const all = [namespace("x"), { metadata: { name: "y", labels: { [ENFORCE_LABEL]: "privileged" } } }];
+    const seen = withEnforcedLevels(all, clusterSettings({ "pod-security.enforce": "baseline" }));
+    expect(seen.map(({ metadata }) => metadata.labels?.[ENFORCE_LABEL])).toEqual(["baseline", "privileged"]);
   });
 });

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import type { Ipv4, Namespace, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, Pod } from "@trireme/api";
-import { labelSelectorMatches } from "@trireme/api";
+import { labelSelectorMatches, parsePort } from "@trireme/api";
+import { ADMITS_NODES, ADMITS_PUBLISHED, TARGET_PORT } from "@trireme/extensions";
 import { DNS, INGRESS, type NodeProcess, Peers, groupOf } from "./peers.ts";
 import { type Range, addressRange, coversAll, mergeRanges, portRange, rangesOf, withAliases } from "./ranges.ts";
 
@@ -104,6 +105,8 @@ class Builder {
         const own = selecting.filter((policy) => isolates(policy, direction));
         if (own.length === 0) continue;
         const jumps = new Set(own.map((policy) => `jump ${this.policyChain(policy, direction)}`));
+        if (direction === "ingress" && own.some(({ metadata }) => metadata.annotations?.[ADMITS_PUBLISHED] === "true"))
+          jumps.add(`jump ${this.publishedChain(pod)}`);
         const chain = this.chain("pods", [...[...jumps].toSorted(), "goto deny"]);
         for (const [address] of pods) isolated[direction].set(address, chain);
       }
@@ -120,6 +123,16 @@ class Builder {
     return chain;
   }
 
+  /** Pods with the same labels have the same template, and so the same annotations. */
+  private publishedChain({ metadata }: Pod): string {
+    const ports = Object.entries(metadata.annotations ?? {}).flatMap(([key, value]) => {
+      const port = key.startsWith(TARGET_PORT) ? parsePort(Number(value)) : undefined;
+      return port === undefined ? [] : { port, protocol: key.slice(TARGET_PORT.length).split("-")[0]!.toUpperCase() };
+    });
+    const lines = ports.length === 0 ? [] : this.portMatches(ports).map((parts) => [...parts, "accept"].join(" "));
+    return this.chain("published", lines);
+  }
+
   private chain(kind: string, lines: readonly string[]): string {
     const name = `${kind}-${hash(lines)}`;
     this.chains.set(name, lines);
@@ -133,6 +146,8 @@ class Builder {
       direction === "ingress"
         ? (spec.ingress ?? []).map(({ from, ports }) => ({ peers: from ?? [], ports: ports ?? [] }))
         : (spec.egress ?? []).map(({ to, ports }) => ({ peers: to ?? [], ports: ports ?? [] }));
+    if (direction === "ingress" && metadata.annotations?.[ADMITS_NODES] === "true" && this.state.nodes.length > 0)
+      rules.push({ peers: this.state.nodes.map((address) => ({ ipBlock: { cidr: `${address}/32` } })), ports: [] });
     const lines = rules.flatMap(({ peers, ports }) => {
       const matches = this.peerMatches(peers, namespace, direction === "ingress" ? CLIENT : SERVER);
       const served = this.portMatches(ports);

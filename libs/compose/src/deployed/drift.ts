@@ -1,0 +1,125 @@
+/**
+ * The differences between a deployed project and its files that an apply keeps. They are found by comparison, since
+ * the users of a namespace can write managedFields. Values are never shown.
+ */
+import {
+  CRONJOBS,
+  DAEMONSETS,
+  DEPLOYMENTS,
+  HORIZONTALPODAUTOSCALERS,
+  INGRESSES,
+  JOBS,
+  type KubeObject,
+  MEMBER_KINDS,
+  NETWORKPOLICIES,
+  type NetworkPolicy,
+  PODS,
+  REPLICASETS,
+  REPLICATIONCONTROLLERS,
+  type Resource,
+  SERVICES,
+  STATEFULSETS,
+  controllerOf,
+  decodeStrict,
+} from "@trireme/api";
+import { applyDefaults } from "@trireme/api-machinery";
+import { isRecord } from "@trireme/base";
+import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
+import { SECRET_LABEL, isConverted } from "./members.ts";
+
+interface Drift {
+  readonly subject: string;
+  readonly text: string;
+}
+
+/** The kinds that run programs or direct traffic. */
+export const ACTIVE_KINDS: readonly Resource[] = [
+  ...[DEPLOYMENTS, STATEFULSETS, DAEMONSETS, CRONJOBS, JOBS, REPLICASETS, REPLICATIONCONTROLLERS, PODS],
+  ...[SERVICES, INGRESSES, NETWORKPOLICIES, HORIZONTALPODAUTOSCALERS],
+];
+
+/** The kinds whose controllers create objects of a kind. */
+const CREATORS: Readonly<Record<string, readonly string[]>> = {
+  Pod: ["ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "Job"],
+  ReplicaSet: ["Deployment"],
+  Job: ["CronJob"],
+};
+
+/** Fields that the cluster fills in, or that `scale`, `stop` and `restart` set. */
+const AUTOMATIC = [
+  /^(?:status|metadata)\b/,
+  /^spec\.(?:replicas|clusterIPs?|ipFamil\w+|ingressClassName|selector\.matchLabels|ports\[.*\]\.nodePort)\b/,
+  /^spec\.template\.metadata\.labels\.(?:batch\.kubernetes\.io\/)?(?:controller-uid|job-name)$/,
+  /\.(?:kubectl\.kubernetes\.io\/restartedAt|trireme\.dev\/stopped)$/,
+];
+
+/** Describes the fields that an object has `after` the dry run of an apply, although the `desired` one lacks them. */
+export function addedFields(desired: KubeObject, after: KubeObject): Drift[] {
+  const resource: Resource | undefined = MEMBER_KINDS.find(({ kind }) => kind === desired.kind);
+  if (resource === undefined || resource.kind === "PersistentVolumeClaim") return [];
+  const { kind, singular } = resource;
+  const { labels, name, namespace } = desired.metadata;
+  const wanted = applyDefaults(resource, decodeStrict(resource, JSON.parse(JSON.stringify(desired))).object);
+  const paths = differences(wanted, after, "").filter((path) => !AUTOMATIC.some((one) => one.test(path)));
+  // The annotations of these kinds direct traffic.
+  if (["Ingress", "Service", "NetworkPolicy"].includes(kind)) {
+    const annotations = differences(desired.metadata.annotations, after.metadata.annotations, "annotations");
+    paths.push(...annotations.filter((path) => !/\/(?:last-applied-configuration|converted)$/.test(path)));
+  }
+  const fix = `remove it with \`kubectl edit ${singular} ${name} -n ${namespace}\``;
+  return paths.map((path) => ({
+    subject: labels?.[NAME_LABEL] ?? `${singular} ${name}`,
+    text: `${describePath(path)} is not in the file, and apply keeps it; ${fix}`,
+  }));
+}
+
+function differences(wanted: unknown, live: unknown, path: string): string[] {
+  if (Array.isArray(live)) {
+    const keyOf = (item: unknown, index: number): string =>
+      String(fieldOf(item, "mountPath") ?? fieldOf(item, "name") ?? index);
+    const known = new Map((Array.isArray(wanted) ? wanted : []).map((item: unknown, i) => [keyOf(item, i), item]));
+    return live.flatMap((item: unknown, i) => {
+      const [own, at] = [known.get(keyOf(item, i)), `${path}[${keyOf(item, i)}]`];
+      return own === undefined ? at : differences(own, item, at);
+    });
+  }
+  if (!isRecord(live)) return (live ?? "") === (wanted ?? "") ? [] : [path];
+  return Object.entries(live).flatMap(([key, value]) =>
+    differences(fieldOf(wanted, key), value, path === "" ? key : `${path}.${key}`),
+  );
+}
+
+const fieldOf = (value: unknown, key: string): unknown => (isRecord(value) ? Reflect.get(value, key) : undefined);
+
+const describePath = (path: string): string =>
+  path
+    .replace(/^.*?\btemplate\.spec\./, "")
+    .replace(/^containers\[([^\]]*)\]$/, "container $1")
+    .replace(/^containers\[[^\]]*\]\.env\[(.*)\]$/, "environment $1");
+
+/** Describes the `live` objects of {@link ACTIVE_KINDS} that are neither `planned` nor created by another one. */
+export function addedObjects(
+  live: readonly { readonly resource: Resource; readonly object: KubeObject }[],
+  planned: readonly KubeObject[],
+): Drift[] {
+  const kinds = new Map(live.map(({ object, resource }) => [object.metadata.uid, resource.kind]));
+  return live.flatMap(({ object, resource: { kind, singular } }) => {
+    const { labels, name, namespace, uid } = object.metadata;
+    if (planned.some(({ metadata }) => metadata.uid === uid)) return [];
+    // The remaining members belong to services that the apply skips, or reports as orphans.
+    const isMember = MEMBER_KINDS.some((one) => one.kind === kind) && labels?.[PART_OF_LABEL] === namespace;
+    if (isMember && labels?.[SECRET_LABEL] === undefined && isConverted({ object, resource: { kind } })) return [];
+    if (CREATORS[kind]?.includes(kinds.get(controllerOf(object)?.uid) ?? "")) return [];
+    const fix = `remove it with \`tri delete ${singular} ${name} -n ${namespace}\``;
+    return { subject: `${singular} ${name}`, text: `is not in the file, and apply keeps it; ${fix}` };
+  });
+}
+
+/** Describes the change of a service's policy, other than that of its published ports. */
+export function describeNetworkChange(old: NetworkPolicy | undefined, next: NetworkPolicy | undefined): string[] {
+  const isClosed = (policy?: NetworkPolicy): boolean => policy?.spec.policyTypes?.includes("Ingress") ?? false;
+  if (isClosed(next) && !isClosed(old))
+    return ["closes to other projects, except on shared networks and published ports"];
+  const [a, b] = [old, next].map((one) => [one?.spec.ingress?.[0]?.from ?? [], one?.spec.egress ?? []]);
+  return differences(a, b, "").length + differences(b, a, "").length > 0 ? ["networks changed"] : [];
+}
