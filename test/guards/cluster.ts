@@ -1,9 +1,9 @@
-/** The command line, an apiserver and the controllers in one process. No pod is scheduled. */
+/** The command line, an apiserver and the controllers in one process. Pods get a status, but no node. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type KubeObject, NODES } from "@trireme/api";
-import { createPrng, systemClock } from "@trireme/base";
-import { createApiClient } from "@trireme/client";
+import { type KubeObject, NODES, PODS, type Pod, type PodStatus, controllerOf } from "@trireme/api";
+import { createPrng, ignoring, systemClock } from "@trireme/base";
+import { type ApiClient, createApiClient } from "@trireme/client";
 import { leasesOf } from "@trireme/controller";
 import { createControllersApp } from "@trireme/controllers";
 import { LOCAL_PATH_ROOT } from "@trireme/extensions";
@@ -16,6 +16,32 @@ import { reportFailure } from "../../services/cli/src/errors/report.ts";
 import { ImageApi } from "../../services/cli/src/images/image-api.ts";
 
 const readId = (file: string): string => (existsSync(file) ? readFileSync(file, "utf8").trim() : "");
+
+/** The image `bad` fails for good. Any other has been ready for longer than `minReadySeconds`. */
+function podStatus({ spec: { containers } }: Pod): PodStatus {
+  const ready = containers.every(({ image }) => image !== "bad");
+  const since = "2020-01-01T00:00:00Z";
+  const waiting = { reason: "CreateContainerError", message: "exec format error" };
+  const state = ready ? { running: { startedAt: since } } : { waiting };
+  return {
+    phase: ready ? "Running" : "Pending",
+    conditions: [{ type: "Ready", status: ready ? "True" : "False", lastTransitionTime: since }],
+    containerStatuses: containers.map(({ name, image = "" }) => ({ name, image, imageID: "", restartCount: 0, ready, state })),
+  };
+}
+
+/** Writes the status of each new pod of a workload until `signal` aborts. The image `slow` never starts. */
+async function startPods(client: ApiClient, signal: AbortSignal): Promise<void> {
+  const writes: Promise<unknown>[] = [];
+  await client.resource<Pod>(PODS).watch({ resourceVersion: "0", signal }, ({ type, object }) => {
+    if (type !== "ADDED" || !controllerOf(object) || object.spec.containers[0]!.image === "slow") return;
+    const { name, namespace, uid } = object.metadata;
+    const body = { metadata: { uid }, status: podStatus(object) };
+    const write = client.resource<Pod>(PODS, namespace).patch(name, { type: "merge", subresource: "status", body });
+    writes.push(ignoring(["NotFound", "Conflict"], write));
+  });
+  await Promise.all(writes);
+}
 
 /** Starts a cluster whose only node is this machine, and selects it. `stop` reverts the changes to the process. */
 export async function startCluster({ hasControllers = true } = {}) {
@@ -45,6 +71,8 @@ export async function startCluster({ hasControllers = true } = {}) {
     registry: createRegistry({ processMetrics: false }),
   });
   if (hasControllers) controllers.start();
+  const life = new AbortController();
+  const pods = startPods(client, life.signal);
 
   writeFileSync(join(dir, "kubeconfig"), kubeconfigOf("test", `https://${address}`, tls));
   // Without a PATH, the commands do not find the machine's Docker.
@@ -60,6 +88,8 @@ export async function startCluster({ hasControllers = true } = {}) {
     process.chdir(cwd);
     vi.unstubAllEnvs().restoreAllMocks();
     await controllers.stop();
+    life.abort();
+    await pods;
     client.close();
     await server.stop();
   };

@@ -58,7 +58,7 @@ async function mounted(): Promise<readonly string[]> {
 
 function apply(mounts: string, declared = "", flags = "", others = ""): Promise<string> {
   writeFileSync("compose.yaml", `services: {db: {image: db, volumes: [${mounts}]}, ${others}}\nvolumes: {${declared}}`);
-  return run(`tri apply --detach ${flags}`.trim());
+  return run(`tri apply ${flags}`.trim());
 }
 
 const applyData = () => apply("data:/data", "data: {}");
@@ -162,7 +162,7 @@ describe("apply", () => {
     await applyData();
     await apply("new:/data", "new: {}", await advice(apply("new:/data", "new: {}"), /--switch-volumes \w+/));
     expect(await mounted()).toEqual(["new"]);
-    await run(`${await advice(run("tri rollback --to-revision 1 --detach"), /tri rollback .*--force/)} --detach`);
+    await run(await advice(run("tri rollback --to-revision 1"), /tri rollback .*--force/));
     expect([await mounted(), await names()]).toEqual([["data"], ["data", "new"]]);
   });
 
@@ -337,11 +337,11 @@ describe("a file with the same project name", () => {
   it("removes other services and their volumes only with --remove-orphans", async () => {
     await applyData();
     useFile("wiki: {image: wiki}", "data: {}");
-    const [flag] = /\S+(?= removes it)/.exec(await run("tri apply --detach --volumes")) ?? [];
+    const [flag] = /\S+(?= removes it)/.exec(await run("tri apply --volumes")) ?? [];
     await down("--volumes");
     expect([await names(), await names(STATEFULSETS)]).toEqual([["data"], ["db"]]);
     expect(await run("tri rollback --history")).toMatch(/^3 .* down .* wiki$/m);
-    await run(`tri apply --detach ${flag}`);
+    await run(`tri apply ${flag}`);
     expect([await names(), await names(STATEFULSETS)]).toEqual([["data"], []]);
   });
 
@@ -349,9 +349,9 @@ describe("a file with the same project name", () => {
     await applyData();
     for (const services of ["wiki: {image: wiki}", "db: {image: db, hostname: h, volumes: [data:/data]}"]) {
       useFile(services, "data: {}");
-      await run("tri apply --detach");
+      await run("tri apply");
     }
-    await run("tri rollback --to-revision 2 --detach");
+    await run("tri rollback --to-revision 2");
     expect([await names(STATEFULSETS), await names(DEPLOYMENTS)]).toEqual([["db"], ["wiki"]]);
   });
 
@@ -370,10 +370,10 @@ describe("a file with the same project name", () => {
     ["the route", "x-trireme: {host: renamed.example, port: 80}"],
   ])("starts no second service on %s", async (reason, keys) => {
     useFile(`old: {image: db, ${keys}}`, "data: {}");
-    await run("tri apply --detach");
+    await run("tri apply");
     useFile(`renamed: {image: db, ${keys}}`, "data: {}");
     await run(
-      `tri apply --detach ${await advice(run("tri apply --detach"), new RegExp(`(?<=share ${reason}[^]*add )[\\w-]+`))}`,
+      `tri apply ${await advice(run("tri apply"), new RegExp(`(?<=share ${reason}[^]*add )[\\w-]+`))}`,
     );
   });
 });
