@@ -108,7 +108,7 @@ export function addedObjects(
     if (planned.some(({ metadata }) => metadata.uid === uid)) return [];
     // The remaining members belong to services that the apply skips, or reports as orphans.
     const isMember = MEMBER_KINDS.some((one) => one.kind === kind) && labels?.[PART_OF_LABEL] === namespace;
-    if (isMember && labels?.[SECRET_LABEL] === undefined && isConverted({ object, resource: { kind } })) return [];
+    if (isMember && labels?.[SECRET_LABEL] === undefined && isConverted({ object })) return [];
     if (CREATORS[kind]?.includes(kinds.get(controllerOf(object)?.uid) ?? "")) return [];
     const fix = `remove it with \`tri delete ${singular} ${name} -n ${namespace}\``;
     return { subject: `${singular} ${name}`, text: `is not in the file, and apply keeps it; ${fix}` };
