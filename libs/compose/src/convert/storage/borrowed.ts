@@ -39,6 +39,6 @@ export function borrowedFolder(
     );
   }
   if (existing !== undefined || holders[0] === undefined) return existing?.folder;
-  warnings.add(`the volume ${name} is shared with the project ${projects}`);
+  warnings.add(`the volume ${name} is shared with ${projects}`);
   return { ...holders[0].folder, isBorrowed: true };
 }

@@ -235,6 +235,7 @@ function namedClaim(context: Context, service: Service, reference: Value): Claim
   const owner = { source: definition, note: context.report.noteFor(`volumes.${key}`, definition) };
   const name = objectName(key, definition);
   const { dockerVolume, source: identity } = volumeIdentity(composeName, key, definition);
+  if (context.storage && definition.given("name")) owner.note("name", "honoured", "identifies the volume");
   const sources = [identity];
   const existing =
     context.existing.find((one) => one.sources[0] === sources[0]) ??
