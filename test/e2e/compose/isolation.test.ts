@@ -10,7 +10,6 @@ import {
   type NodeStatus,
   ensureCluster,
   freshNamespace,
-  getJson,
   kubectl,
   leaveNamespace,
   livePods,
@@ -39,6 +38,7 @@ function apply(project: string, text: string): Promise<string> {
   writeFileSync(fileOf(project), text);
   return triOk("apply", "-f", fileOf(project));
 }
+const projectOf = async (name: string) => JSON.parse(await kubectl("get", "project", name, "-n", name, "-o=json"));
 const plan = (): Promise<string> => triOk("plan", "-f", fileOf(SHOP));
 const exec = (project: string, script: string) =>
   kubectl("-n", project, "exec", "deploy/web", "-c", "web", "--", "sh", "-c", script);
@@ -110,15 +110,7 @@ it("admits a project on its network, but a tenant only with an administrator's c
 
 it("releases a host that an administrator shares between projects", async () => {
   await apply(BLOG, `services: {web: {${on(1)}, expose: [8080], x-trireme: {host: closed.test/blog, https: false}}}`);
-  expect((await getJson("project", BLOG, "-n", BLOG)).spec.sharedHosts).toEqual([`${SHOP}/closed.test`]);
-});
-
-it("gives a folder the mode of the file, and shows it in the Project", async () => {
-  const folders = () => expect.poll(() => getJson("project", SHOP, "-n", SHOP), { timeout: 30_000 });
-  for (const readOnly of [false, true]) {
-    await apply(SHOP, readOnly ? shop() : shop().replace(":ro", ""));
-    await folders().toMatchObject({ status: { folders: [{ path: site, readOnly }] } });
-  }
+  expect((await projectOf(BLOG)).spec.sharedHosts).toEqual([`${SHOP}/closed.test`]);
 });
 
 it("keeps a folder read-only for an edited pod, and shows the edits in the plan", async () => {
@@ -147,4 +139,12 @@ it("keeps a folder read-only for an edited pod, and shows the edits in the plan"
   const lines = await plan();
   for (const added of ["web: container miner", "web: environment EXTRA", "deployment stray:"])
     expect(lines).toContain(`${added} is not in the file, and apply keeps it`);
+});
+
+it("gives a folder the mode of the file, and shows it in the Project", async () => {
+  const folders = () => expect.poll(() => projectOf(SHOP), { timeout: 30_000 });
+  for (const readOnly of [false, true]) {
+    await apply(SHOP, readOnly ? shop() : shop().replace(":ro", ""));
+    await folders().toMatchObject({ status: { folders: [{ path: site, readOnly }] } });
+  }
 });
