@@ -52,14 +52,14 @@ export async function startCluster({ hasControllers = true } = {}) {
   const tls = { ca: read("ca.crt"), cert: read("admin.crt"), key: read("admin.key") };
   // Server and clients share one thread, so a stall must not mark the server as dead.
   const timing = { connectMs: 30_000, silenceMs: 30_000, probeMs: 30_000, requestMs: 30_000 };
-  const connect = () => createApiClient({ servers: [address], tls, timing, userAgent: "test" });
+  const connect = (own = tls) => createApiClient({ servers: [address], tls: own, timing, userAgent: "test" });
   const client = connect();
   const nodeInfo = { bootID: readId("/proc/sys/kernel/random/boot_id"), machineID: readId("/etc/machine-id") };
   const metadata = { name: "node1", annotations: { [LOCAL_PATH_ROOT]: join(dir, "volumes") } };
   await client.resource<KubeObject>(NODES).create({ metadata, status: { nodeInfo } } as KubeObject);
   const controllers = createControllersApp({
     identity: "s1",
-    connect,
+    connect: () => connect({ ...tls, cert: read("controllers.crt"), key: read("controllers.key") }),
     leases: leasesOf(client),
     bus: undefined,
     serviceCidr: "10.96.0.0/16",

@@ -265,7 +265,7 @@ it("undo deletes a claim only by the id that it advises, and after a confirmatio
   expect(await names()).toEqual([]);
 });
 
-it("a volume and a mounted file return after down --volumes, by undo and the advice of why", async () => {
+it("a volume and a mounted file return after down --volumes, by the undo of each claim and the advice of why", async () => {
   writeFileSync("uploads.ini", "a=1");
   await apply("data:/data, ./uploads.ini:/x.ini", "data: {}");
   await claims().patch("data", { type: "merge", body: { metadata: { annotations: { [SELECTED_NODE]: "node1" } } } });
@@ -273,10 +273,10 @@ it("a volume and a mounted file return after down --volumes, by undo and the adv
   await expect.poll(async () => (await volume("data")).metadata.annotations?.[VOLUME_NAMESPACE]).toBeDefined();
   const [before, { uid }] = [await mounted(), (await volume("data")).metadata];
   const file = before.find((name) => name !== "data")!;
+  await client.resource<KubeObject>(CONFIGMAPS, project).create({ metadata: { name: "keeps-the-namespace" } });
   await down("--volumes");
 
-  await expect.poll(() => run(`tri history namespace/${project}`)).toContain("delete");
-  for (const name of [`namespace/${project}`, "pvc/data", `pvc/${file}`]) await run(`tri undo ${name} --yes`);
+  for (const name of ["pvc/data", `pvc/${file}`]) await run(`tri undo ${name} --yes`);
   const why = await run(`tri why pvc/${file}`).catch(String);
   expect(why).not.toContain("kubectl");
   await run(`${/tri apply.*/.exec(why)![0]} --detach`);

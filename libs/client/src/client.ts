@@ -26,6 +26,8 @@ export type ClientOptions = TransportOptions & {
   /** `host:port` of every apiserver, the preferred one first. */
   readonly servers: readonly string[];
   readonly userAgent: string;
+  /** Further headers of each request. */
+  readonly headers?: Readonly<Record<string, string>>;
   /** Bearer token. */
   readonly token?: string | undefined;
   /** Returns the fencing token for writes, `<election>=<revision>`, or undefined if not leading. */
@@ -49,7 +51,8 @@ const METADATA_ONLY = "application/json;as=PartialObjectMetadataList;v=v1;g=meta
 export function createApiClient(options: ClientOptions): ApiClient & ServerSwitch & StreamingClient {
   const { token, maxWrites = Infinity } = options;
   const shared = { ...options, writes: new Semaphore(maxWrites) };
-  return clientOn(new Transport(options), shared, token === undefined ? {} : { authorization: `Bearer ${token}` });
+  const headers = { ...options.headers, ...(token !== undefined && { authorization: `Bearer ${token}` }) };
+  return clientOn(new Transport(options), shared, headers);
 }
 
 function clientOn(

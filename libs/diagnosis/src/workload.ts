@@ -7,7 +7,7 @@ import {
   findCondition,
   isConditionTrue,
 } from "@trireme/api";
-import { isPodCompleted } from "@trireme/extensions";
+import { isPodCompleted, isReleased } from "@trireme/extensions";
 import { type Diagnosis, healthy, problem, referenceTo } from "./diagnosis.ts";
 import { type Facts, lastWarning, ownedBy } from "./facts.ts";
 import { fixIn, fixesForMessage, sh } from "./fixes.ts";
@@ -36,7 +36,10 @@ export function diagnoseDeployment(facts: Facts, deployment: Deployment): Diagno
   const diagnosis = diagnoseReplicas(facts, deployment, newest ?? deployment, counts);
   const isOldServing = sets.some((set) => set !== newest && (set.status?.readyReplicas ?? 0) > 0);
   if (!isOldServing || diagnosis.causes.length === 0) return diagnosis;
-  const undo = fixIn(deployment, "Or return to the previous version", sh`tri rollout undo ${referenceTo(deployment)}`);
+  const description = "Or return to the previous version";
+  const undo = isReleased(deployment)
+    ? { description, command: sh`tri rollback ${metadata.namespace!}` }
+    : fixIn(deployment, description, sh`tri rollout undo ${referenceTo(deployment)}`);
   return { ...diagnosis, details: ["the previous version is still serving"], fixes: [undo] };
 }
 

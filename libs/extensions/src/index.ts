@@ -98,7 +98,7 @@ export {
   validateClusterSettings,
 } from "./settings/settings.ts";
 export type { StubDomain } from "./settings/stub-domains.ts";
-export { UNDO_MANAGER } from "./undo-manager.ts";
+export { type ClientCommand, UNDO_MANAGER, commandHeaders, commandIn } from "./history.ts";
 export * from "./volumes/backup-verdict.ts";
 export * from "./volumes/deleted-volumes.ts";
 export * from "./volumes/folders.ts";

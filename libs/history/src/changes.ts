@@ -1,4 +1,5 @@
 import { type KubeObject, type ManagedFieldsEntry, apiGroupOf } from "@trireme/api";
+import type { ClientCommand } from "@trireme/extensions";
 
 /** GET with a {@link HistoryQuery} returns a {@link HistoryPage} of the entries whose objects the caller may read. */
 export const HISTORY_PATH = "/trireme/v1/history";
@@ -37,10 +38,13 @@ interface Entry {
 export interface Change extends Entry {
   readonly type: "change";
   readonly verb: "create" | "update" | "delete";
-  /** The user of the request, after impersonation. "" if unknown. */
+  /** The user of the request, after impersonation, or the author of the release. "" if unknown. */
   readonly user: string;
   /** Whether one of Trireme's own components made the change, such as a controller or the garbage collector. */
   readonly bySystem: boolean;
+  readonly command?: ClientCommand | undefined;
+  /** `UID/GENERATION` of a Project: on the change of its spec, and on the changes by its controller that follow. */
+  readonly release?: string | undefined;
   /** Paths of the first changed fields of an update, such as `spec.template.spec.containers[0].image`. No values. */
   readonly fields: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
@@ -69,6 +73,8 @@ export interface HistoryQuery {
   /** `deployments.apps`, or `configmaps` in the core group. */
   readonly resource?: string | undefined;
   readonly name?: string | undefined;
+  /** The id of a {@link Change.command}, or a {@link Change.release}. */
+  readonly command?: string | undefined;
   /** `false` leaves out the changes with {@link Change.bySystem}. */
   readonly system?: boolean | undefined;
   readonly since?: number | undefined;
@@ -97,4 +103,23 @@ export interface ChangeObjects {
   readonly after?: KubeObject | undefined;
   /** The `managedFields` of `before`, which an undo restores. */
   readonly managedFields?: readonly ManagedFieldsEntry[] | undefined;
+}
+
+/** Groups changes by the name of their object, keeping their order. */
+export function byObject(changes: readonly Change[]): Change[][] {
+  const key = ({ object: { apiVersion, resource, namespace, name } }: Change): string =>
+    [apiVersion.replace(/[^/]*$/, ""), resource, namespace, name].join(" ");
+  return [...Map.groupBy(changes, key).values()];
+}
+
+/** The changes of one command, and of the releases that it started. */
+export interface CommandEntry {
+  /** The id of its only change, or that of one of its changes followed by `c`. */
+  readonly id: string;
+  readonly time: number;
+  readonly user: string;
+  /** Such as `tri apply`. "" if the client has sent none. */
+  readonly name: string;
+  /** Oldest first, without bookkeeping. */
+  readonly changes: readonly Change[];
 }

@@ -10,9 +10,10 @@ export * from "./node-queries.ts";
 export * from "./node-records.ts";
 export { suspectsOf } from "./suspects.ts";
 
+export { groupByCommand, isCommandId, isOfProject, readEntry, summarize } from "./commands.ts";
 export { readChange, readHistory } from "./read.ts";
 
-export { planUndo } from "./undo/plan.ts";
+export { lastCommand, planUndo } from "./undo/command.ts";
 export { needsRollback } from "./undo/releases.ts";
 export { runUndo } from "./undo/run.ts";
 export { describeObject, desiredState } from "./undo/state.ts";

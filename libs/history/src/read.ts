@@ -22,7 +22,7 @@ export async function readHistory(send: Send, query: HistoryQuery): Promise<Hist
   return all;
 }
 
-/** Returns a change with its objects. Throws NotFound. */
+/** Returns a change with its objects, also for the id of a command that is derived from it. Throws NotFound. */
 export async function readChange(send: Send, id: string): Promise<ChangeObjects> {
-  return (await send("GET", `${CHANGE_PATH}?id=${encodeURIComponent(id)}`)) as ChangeObjects;
+  return (await send("GET", `${CHANGE_PATH}?id=${encodeURIComponent(id.replace(/c$/, ""))}`)) as ChangeObjects;
 }

@@ -19,3 +19,4 @@ export * from "./tasks.ts";
 export * from "./undeclared.ts";
 export * from "./verdict.ts";
 export * from "./watched.ts";
+export * from "./web-codec.ts";

@@ -97,7 +97,9 @@ export async function writeVersion(store: ProjectStore, version: ProjectVersion)
   return source;
 }
 
-async function inflate(store: ProjectStore, secrets: readonly Secret[], secretName: string) {
+type Decoder = Pick<ProjectStore, "name" | "gunzip" | "sha256">;
+
+async function inflate(store: Decoder, secrets: readonly Secret[], secretName: string) {
   const parts: Uint8Array[] = [];
   do {
     const name = partName(secretName, parts.length);
@@ -111,7 +113,7 @@ async function inflate(store: ProjectStore, secrets: readonly Secret[], secretNa
 
 /** Returns the version that `source` names, or why it must not be used. */
 export async function decodeVersion(
-  store: ProjectStore,
+  store: Decoder,
   secrets: readonly Secret[],
   source: VersionSource,
 ): Promise<ProjectVersion | string> {

@@ -366,7 +366,7 @@ function createTasks(
   return [
     new EventExpiry(pipeline, cache, clock, log),
     new DefinitionCleanup(pipeline, cache, clock, log),
-    startable(() => new PushedList(core).removeWithNamespaces(log)),
+    startable(() => new PushedList(core).removeWithNamespaces(clock, log)),
     availability,
     new Pruner({ ...core, name, cacheDir: join(pkiDir, "../prune-cache"), clock, log }),
     new RequestSigner({ pipeline, cache, pkiDir, clock, log }),

@@ -31,7 +31,7 @@ export function agentAddress(index: number): string {
 export const AGENT_ADDRESS = agentAddress(0);
 
 export interface ServerFixture {
-  /** Directory with `ca.crt` and the admin, node, scheduler and `foreign` (untrusted CA) certificates. */
+  /** Directory with `ca.crt` and the admin, node, component and `foreign` (untrusted CA) certificates. */
   readonly dir: string;
   readonly ports: ListeningPorts;
   /** Issues an additional certificate. With `foreign`, it is signed by an untrusted CA. */
@@ -51,6 +51,7 @@ export async function startServer(bus?: Bus, store = createMemoryStore()): Promi
   await identity(dir, ca, "apiserver-client", "system:apiserver:s1", "system:apiservers");
   await identity(dir, ca, "admin", "admin", "system:masters");
   await identity(dir, ca, "scheduler", "system:kube-scheduler");
+  await identity(dir, ca, "controllers", "system:kube-controller-manager");
   await identity(dir, ca, "node", "system:node:node1", "system:nodes");
   const foreignCa = await createCa("another CA");
   await identity(dir, foreignCa, "foreign", "admin", "system:masters");

@@ -227,7 +227,9 @@ describe("images in a private registry", () => {
   }, 180_000);
 });
 
-it("removes the images of a project with its namespace", async () => {
-  await kubectl("delete", "namespace", OWN, OTHER, "--wait=false");
+it("removes the images of a project once another namespace has its name", async () => {
+  await kubectl("delete", "namespace", OWN, OTHER);
+  await kubectl("create", "namespace", OWN);
   await eventually("no image of the projects", async () => expect(await triOk("image", "ls")).not.toContain(OWN));
+  await kubectl("delete", "namespace", OWN, "--wait=false");
 });

@@ -141,6 +141,33 @@
       code: content === undefined
       without: "true"
 
+- file: libs/history/src/undo/project.ts
+  destroys: a later release, or the access to its data
+  test: test/guards/undo.test.ts
+  guards:
+    - it: overwrites no later release
+      code: "!isLatest && !isBack"
+      without: "false"
+    - it: hides no data
+      code: problems.length > 0
+      without: "false"
+
+- file: libs/history/src/undo/state.ts
+  destroys: the claims that an earlier spec has named
+  test: test/guards/undo.test.ts
+  guards:
+    - it: a release that deletes no volume
+      code: '["deleteVolumes"], '
+      without: ""
+
+- file: libs/history/src/undo/restore.ts
+  destroys: the name of a deleted claim, by a release that creates an empty one
+  test: test/guards/undo.test.ts
+  guards:
+    - it: starts no release without the claims
+      code: kind === "Project" && isNear
+      without: "false"
+
 - file: libs/history/src/undo/run.ts
   destroys: a later change of an object
   test: services/apiserver/src/history/undo.test.ts

@@ -13,5 +13,10 @@ export const JOB_DEFINITION = "trireme.dev/definition";
 /** Whether an update applies converted output over an object of `tri apply`. */
 export function isConvertedOver(object: KubeObject, old: KubeObject | undefined): boolean {
   if (object.metadata.annotations?.[CONVERTED] === undefined || old?.metadata.annotations?.[CONVERTED]) return false;
-  return old?.metadata.managedFields?.some(({ manager }) => manager === COMPOSE_MANAGER) ?? false;
+  return old !== undefined && isReleased(old);
+}
+
+/** Whether a release of a project has written an object. */
+export function isReleased({ metadata }: KubeObject): boolean {
+  return metadata.managedFields?.some(({ manager }) => manager === COMPOSE_MANAGER) ?? false;
 }

@@ -2,9 +2,15 @@
 import type { CustomResourceDefinition, KubeObject, PersistentVolume, PersistentVolumeClaim } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import { namespaceIdentity } from "@trireme/extensions";
-import { type Change, type ChangeObjects, type HistoryQuery, type ObjectRef, qualifiedResource } from "../changes.ts";
+import {
+  type Change,
+  type ChangeObjects,
+  type HistoryQuery,
+  type ObjectRef,
+  byObject,
+  qualifiedResource,
+} from "../changes.ts";
 import { readChange, readHistory } from "../read.ts";
-import { releaseConflict } from "./releases.ts";
 import { collectionPath, objectPath, read, versionPath } from "./requests.ts";
 import {
   type Deleted,
@@ -17,7 +23,7 @@ import {
 } from "./restore.ts";
 import { type Decision, decideRevert, refusal } from "./revert.ts";
 import { builtInKind, describeObject } from "./state.ts";
-import type { Send, UndoPlan } from "./types.ts";
+import type { Send } from "./types.ts";
 import { decideVolumeUndo } from "./volumes.ts";
 
 /** Later changes whose objects are read. A difference that none of them explains refuses the undo. */
@@ -30,16 +36,8 @@ const PARALLEL_READS = 8;
 
 type Named = Parameters<typeof describeObject>[0];
 
-/** Returns the writes that revert a change. Sends only reads. */
-export async function planUndo(send: Send, id: string): Promise<UndoPlan> {
-  const objects = await readChange(send, id);
-  const { change } = objects;
-  const conflict = releaseConflict(objects);
-  if (conflict !== undefined) return { change, ...refusal(conflict) };
-  return { change, ...(await (change.verb === "delete" ? planRestore : planRevert)(send, objects)) };
-}
-
-async function planRevert(send: Send, objects: ChangeObjects): Promise<Decision> {
+/** `created` has the uids of the objects that the same undo deletes. */
+export async function planRevert(send: Send, objects: ChangeObjects, created: ReadonlySet<string>): Promise<Decision> {
   const { change } = objects;
   const { object } = change;
   const live = await read(send, objectPath(object));
@@ -55,18 +53,23 @@ async function planRevert(send: Send, objects: ChangeObjects): Promise<Decision>
   const sorts = Map.groupBy(updates, ({ bySystem, fields }) => `${bySystem} ${fields.join(" ")}`);
   const newest = [...sorts.values()].slice(0, MAX_LATER_CHANGES).map(([first]) => first!);
   const decision = decideRevert(objects, live, await inBatches(newest, (one) => readChange(send, one.id)));
-  const content = decision.steps[0]?.verb === "delete" ? await findContent(send, change, live!) : undefined;
+  const content = decision.steps[0]?.verb === "delete" ? await findContent(send, change, live!, created) : undefined;
   if (content === undefined) return decision;
   return refusal(`${describeObject(object)} now has content, such as ${describeObject(content)}. Delete that first.`);
 }
 
 /** Returns a claim, a custom resource or a user's object that would be deleted with its Namespace or definition. */
-async function findContent(send: Send, change: Change, live: KubeObject): Promise<Named | undefined> {
+async function findContent(
+  send: Send,
+  change: Change,
+  live: KubeObject,
+  except: ReadonlySet<string>,
+): Promise<Named | undefined> {
   const kind = builtInKind(live);
   if (kind === "CustomResourceDefinition") {
     const { group, names, versions } = (live as CustomResourceDefinition).spec;
     const apiVersion = `${group}/${versions.find(({ served }) => served)?.name}`;
-    return firstOf(send, names.kind, collectionPath({ apiVersion, resource: names.plural }));
+    return firstOf(send, names.kind, collectionPath({ apiVersion, resource: names.plural }), except);
   }
   if (kind !== "Namespace") return undefined;
   // A claim holds data even if a controller has created it.
@@ -75,18 +78,28 @@ async function findContent(send: Send, change: Change, live: KubeObject): Promis
     resource: "persistentvolumeclaims",
     namespace: change.object.name,
   });
-  const claim = await firstOf(send, "PersistentVolumeClaim", claims);
+  const claim = await firstOf(send, "PersistentVolumeClaim", claims, except);
   if (claim !== undefined) return claim;
   const { changes } = await changesSince(send, change, { namespace: change.object.name });
   const deleted = new Set(changes.filter(({ verb }) => verb === "delete").map(({ object }) => object.uid));
   return changes.find(
     ({ verb, bySystem, object }) =>
-      verb === "create" && !bySystem && contains(change.object, object) && !deleted.has(object.uid),
+      verb === "create" &&
+      !bySystem &&
+      contains(change.object, object) &&
+      !deleted.has(object.uid) &&
+      !except.has(object.uid),
   )?.object;
 }
 
-async function firstOf(send: Send, kind: string, collection: string): Promise<Named | undefined> {
-  const [first] = (await read<{ items: KubeObject[] }>(send, `${collection}?limit=1`))?.items ?? [];
+async function firstOf(
+  send: Send,
+  kind: string,
+  collection: string,
+  except: ReadonlySet<string>,
+): Promise<Named | undefined> {
+  const list = await read<{ items: KubeObject[] }>(send, `${collection}?limit=${except.size + 1}`);
+  const first = list?.items.find(({ metadata }) => !except.has(metadata.uid ?? ""));
   return first && { kind, namespace: first.metadata.namespace, name: first.metadata.name };
 }
 
@@ -116,35 +129,40 @@ async function isNamespaceOf(send: Send, change: Change, live: KubeObject): Prom
   return namespaceIdentity((after ?? before)!) === namespaceIdentity(live);
 }
 
-/** Returns the namespaces, other than that of `root`, to which its dependents cannot return. */
-async function lostNamespaces(send: Send, { object: root }: Change, deletions: readonly Change[]): Promise<string[]> {
-  const others = deletions.filter(
-    ({ object }) =>
-      object.namespace !== root.namespace && !(builtInKind(root) === "Namespace" && contains(root, object)),
-  );
+/** Returns the namespaces to which deleted objects cannot return, with the reasons. Those among `roots` are restored. */
+async function lostNamespaces(
+  send: Send,
+  roots: readonly Change[],
+  deletions: readonly Change[],
+): Promise<Map<string, string>> {
+  const restored = roots.filter(({ object }) => builtInKind(object) === "Namespace");
+  const others = deletions.filter(({ object }) => !restored.some((root) => contains(root.object, object)));
   const firsts = [...Map.groupBy(others, ({ object }) => object.namespace).values()].map(([first]) => first!);
   const conflicts = await inBatches(firsts, (one) => namespaceConflict(send, one));
-  return firsts.filter((_, i) => conflicts[i] !== undefined).map(({ object }) => object.namespace!);
+  return new Map(conflicts.flatMap((conflict, i) => (conflict ? [[firsts[i]!.object.namespace!, conflict]] : [])));
 }
 
-async function planRestore(send: Send, objects: ChangeObjects): Promise<Decision> {
-  const { change } = objects;
-  const conflict = await namespaceConflict(send, change);
+/** Plans the undo of the deletions of one command. */
+export async function planRestore(send: Send, all: readonly ChangeObjects[]): Promise<Decision> {
+  const requested = all.map(({ change }) => change).toSorted((a, b) => a.revision - b.revision);
+  const [conflict] = (await lostNamespaces(send, requested, requested)).values();
   if (conflict !== undefined) return refusal(conflict);
-  const root = await observe(send, objects);
-  const results = await inBatches(dependentQueries(change), (query) => changesSince(send, change, query));
-  const deletions = dependentsOf(
-    change,
-    results.flatMap(({ changes }) => changes),
-  );
-  const lost = await lostNamespaces(send, change, deletions);
+  const roots = await inBatches(all, (one) => observe(send, one));
+  const queries = requested.flatMap(({ object }) => dependentQueries(object, requested.at(-1)!.time));
+  const distinct = [...new Map(queries.map((query) => [JSON.stringify(query), query])).values()];
+  const results = await inBatches(distinct, (query) => changesSince(send, requested[0]!, query));
+  const later = results.flatMap(({ changes }) => changes);
+  const deletions = byObject([...requested, ...requested.flatMap((root) => dependentsOf(root, later))])
+    .slice(requested.length)
+    .map(([first]) => first!);
+  const lost = [...(await lostNamespaces(send, requested, deletions)).keys()];
   const restorable = deletions.filter(({ object }) => !lost.includes(object.namespace ?? ""));
   const recorded = await inBatches(restorable, ({ id }) => readChange(send, id));
   const dependents = await inBatches(
     recorded.filter(({ before }) => !isReplacedByController(before!)),
     (one) => observe(send, one),
   );
-  const decision = decideRestore(root, dependents, await readOwners(send, [root, ...dependents]));
+  const decision = decideRestore(roots, dependents, await readOwners(send, [...roots, ...dependents]));
   if (decision.steps.length === 0) return decision;
   const problems = new Set(results.flatMap((one) => one.problems));
   const losses = [
@@ -155,7 +173,7 @@ async function planRestore(send: Send, objects: ChangeObjects): Promise<Decision
   return { ...decision, losses };
 }
 
-function dependentQueries({ object, time }: Change): HistoryQuery[] {
+function dependentQueries(object: ObjectRef, time: number): HistoryQuery[] {
   const anywhere = { until: time + COLLECTION_MS };
   const kind = builtInKind(object);
   if (kind === "Namespace") return [{ namespace: object.name }, anywhere];
@@ -218,7 +236,7 @@ async function orForbidden<T>(request: Promise<T>): Promise<T | "forbidden"> {
   }
 }
 
-async function inBatches<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {
+export async function inBatches<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {
   const results: R[] = [];
   for (let i = 0; i < items.length; i += PARALLEL_READS) {
     results.push(...(await Promise.all(items.slice(i, i + PARALLEL_READS).map(work))));

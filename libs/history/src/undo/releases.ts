@@ -1,19 +1,19 @@
 /** Recognizes the changes that are one part of a release. Their undo would leave the release inconsistent. */
 import { CONFIG_CHECKSUM } from "@trireme/extensions";
 import type { Change, ChangeObjects } from "../changes.ts";
+import { isOfRevision } from "../commands.ts";
 import { fieldAt } from "./fields.ts";
 import { builtInKind, describeObject } from "./state.ts";
 
 const HELM_RECORD = /^sh\.helm\.release\.v1\.(.+)\.v\d+$/;
-const COMPOSE_RECORD = /^tri\.revision\.\d+$/;
 const CHECKSUM = ["spec", "template", "metadata", "annotations", CONFIG_CHECKSUM];
 
 /**
- * Whether a change rolls out new Secrets or ConfigMaps of a compose project. Its undo would leave their new content in
+ * Whether a change rolls out new Secrets or ConfigMaps of a project without a Project. Its undo would leave their new content in
  * place, so `tri rollback` must revert it. May miss a change that lists only some of its fields.
  */
-export function needsRollback({ fields }: Change): boolean {
-  return fields.includes(`spec.template.metadata.annotations[${CONFIG_CHECKSUM}]`);
+export function needsRollback({ fields, release }: Change): boolean {
+  return release === undefined && fields.includes(`spec.template.metadata.annotations[${CONFIG_CHECKSUM}]`);
 }
 
 /** Returns why only a rollback of its release can revert a change, or undefined. */
@@ -24,7 +24,7 @@ export function releaseConflict({ change: { object, verb }, before, after }: Cha
     return `${name} was changed together with its Secrets or ConfigMaps, which an undo would not revert. ${rollback}`;
   }
   if (builtInKind(object) !== "Secret") return undefined;
-  if (COMPOSE_RECORD.test(object.name)) return `${name} records a release of a compose project. ${rollback}`;
+  if (isOfRevision({ object })) return `${name} records a release of a compose project. ${rollback}`;
   const release = HELM_RECORD.exec(object.name)?.[1];
   return release && `${name} records a release of Helm. Use \`helm rollback ${release} -n ${object.namespace}\`.`;
 }

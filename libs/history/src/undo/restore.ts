@@ -12,7 +12,7 @@ import {
 import { COMPOSE_MANAGER, VOLUME_NAMESPACE, isDiscarded } from "@trireme/extensions";
 import { type Change, type ChangeObjects, type ObjectRef, qualifiedResource } from "../changes.ts";
 import { fieldAt, withField, without } from "./fields.ts";
-import { type Decision, refusal } from "./revert.ts";
+import { type Decision, nothingLeft, refusal } from "./revert.ts";
 import {
   builtInKind,
   describeObject,
@@ -36,6 +36,7 @@ export interface Deleted extends ChangeObjects {
 /** Kinds that their controller creates again. */
 const REPLACEABLE = new Set(["Pod", "ReplicaSet", "ControllerRevision", "Job", "EndpointSlice"]);
 const NEVER_RESTORED = new Set(["Event", "Lease", "Endpoints"]);
+const BINDING = ["uid", "resourceVersion"].map((key) => ["spec", "claimRef", key]);
 const WORKLOADS = [
   "Deployment",
   "StatefulSet",
@@ -53,6 +54,7 @@ const WORKLOADS = [
  */
 const ORDER = [
   ["Namespace", "CustomResourceDefinition"],
+  ["PersistentVolume"],
   ["ServiceAccount", "Role", "ClusterRole"],
   ["Secret", "ConfigMap", "PersistentVolumeClaim", "Service", "NetworkPolicy", "RoleBinding"],
   ["LimitRange"],
@@ -101,41 +103,61 @@ export function isReplacedByController(object: KubeObject): boolean {
 }
 
 /**
- * Returns the steps that create `root` and its dependents again. `owners` maps the uids of other owners to those of the
+ * Returns the steps that create `roots` and their dependents again. `owners` maps the uids of other owners to those of the
  * objects that have their names now; an owner that no longer exists has no entry.
  */
 export function decideRestore(
-  root: Deleted,
+  roots: readonly Deleted[],
   dependents: readonly Deleted[],
   owners: ReadonlyMap<string, string>,
 ): Decision {
-  const name = describeObject(root.change.object);
-  const obstacle = obstacleOf(root);
-  if (obstacle !== undefined) return refusal(`${name} ${obstacle}.`);
-  const terminating = [root, ...dependents].filter(({ live }) => live?.metadata.deletionTimestamp !== undefined);
+  const obstacles = roots.flatMap((root) => {
+    const obstacle = obstacleOf(root);
+    return obstacle === undefined ? [] : `${describeObject(root.change.object)} ${obstacle}.`;
+  });
+  if (obstacles.length > 0) return refusal(...obstacles);
+  const terminating = [...roots, ...dependents].filter(({ live }) => live?.metadata.deletionTimestamp !== undefined);
   if (terminating.length > 0) {
     const conflicts = terminating.map(({ change }) => `${describeObject(change.object)} is still terminating.`);
     return { ...refusal(...conflicts), isWaiting: true };
   }
   const finished = dependents.filter(isFinished);
-  const restored = inCreationOrder([root, ...dependents.filter((one) => !finished.includes(one))]);
+  // A user who has lost access since could have attached the binding to any object.
+  const bindings = dependents.filter(
+    ({ change: { object } }) =>
+      builtInKind(object) === "RoleBinding" && !roots.some((root) => contains(root.change.object, object)),
+  );
+  const wanted = dependents.filter((one) => !finished.includes(one) && !bindings.includes(one));
+  const restored = inCreationOrder(withReservedVolumes([...roots, ...wanted]));
   // The run replaces the uids of the owners that it creates.
   const uids = new Map(owners);
   for (const { change, live } of restored) uids.set(change.object.uid, live?.metadata.uid ?? change.object.uid);
   const decisions = restored.map((one) => restoreOne(one, uids));
   const steps = decisions.flatMap((one) => one.steps);
-  if (steps.length === 0) return refusal(`${name} has already been restored.`);
+  if (steps.length === 0) return nothingLeft(`${describeObject(roots[0]!.change.object)} has already been restored.`);
   const losses = [
     ...decisions.flatMap((one) => one.losses),
     ...finished.map(({ change }) => `${describeObject(change.object)} had finished, and is not run again.`),
+    ...bindings.map(({ change }) => `${describeObject(change.object)} grants access: undo change ${change.id} for it.`),
   ];
   return { steps, losses: [...new Set(losses)], conflicts: [] };
+}
+
+/** Reserves a volume that was deleted with its claim, such as that of a folder, for the claim that replaces it. */
+function withReservedVolumes(all: readonly Deleted[]): Deleted[] {
+  const changed = new Map<Deleted, Deleted>();
+  for (const one of all.filter(({ before, live }) => builtInKind(before) === "PersistentVolume" && !live)) {
+    const claim = all.find(({ change }) => change.object.uid === fieldAt(one.before, ["spec", "claimRef", "uid"]));
+    if (claim === undefined || hasProvisionedVolume(claim.before)) continue;
+    const volume = without(one.before as PersistentVolume, BINDING);
+    changed.set(one, { ...one, before: volume }).set(claim, { ...claim, volume });
+  }
+  return all.map((one) => changed.get(one) ?? one);
 }
 
 function obstacleOf(root: Deleted): string | undefined {
   const { before, live } = root;
   if (builtInKind(before) === "Node") return "can only come back by joining the cluster again";
-  if (isReplacedByController(before)) return "is managed by a controller, which replaces it if it is needed";
   if (live === undefined || live.metadata.deletionTimestamp !== undefined) return undefined;
   if (isRestored(replacementOf(root), live) || isDefaultAccount(live)) return undefined;
   return "has been created again since. Delete that one first";
@@ -173,7 +195,7 @@ function inCreationOrder(all: readonly Deleted[]): Deleted[] {
   };
   const isClaim = ({ before }: Deleted): boolean => builtInKind(before) === "PersistentVolumeClaim";
   const sorted = all.toSorted((a, b) => rankOf(a) - rankOf(b));
-  const isEarly = (one: Deleted): boolean => rankOf(one) === 0 || isClaim(one);
+  const isEarly = (one: Deleted): boolean => rankOf(one) <= indexOf("PersistentVolume") || isClaim(one);
   const hasOwner = ({ change }: Deleted): boolean => change.owners.some((uid) => byUid.has(uid));
   // An owned object must not move its owner, such as a Deployment, ahead of the owner's configuration.
   const rest = [...sorted.filter((one) => !hasOwner(one)), ...sorted];
@@ -187,7 +209,11 @@ export function dependsOn({ object, desired }: UndoStep, failed: UndoStep): bool
   if (contains(failed.object, object) || owns(failed.object, desired)) return true;
   const kind = builtInKind(object);
   const isNear = object.namespace === failed.object.namespace;
+  // A release would replace a missing claim with an empty one, and a deleted container takes its content along.
+  if ((kind === "Project" && isNear) || (desired === undefined && contains(object, failed.object))) return true;
   switch (builtInKind(failed.object)) {
+    case "Namespace":
+      return fieldAt(desired, ["spec", "claimRef", "namespace"]) === failed.object.name;
     case "PersistentVolume":
       return fieldAt(desired, ["spec", "volumeName"]) === failed.object.name;
     case "PersistentVolumeClaim": {
@@ -255,10 +281,7 @@ function restoreData(
     return { steps: [], losses: [], desired };
   }
   const current = desiredState(volume);
-  const reserved = without(current, [
-    ["spec", "claimRef", "uid"],
-    ["spec", "claimRef", "resourceVersion"],
-  ]);
+  const reserved = without(current, BINDING);
   const object = { ...volumeRef(volumeName), uid: volume.metadata.uid ?? "" };
   return {
     steps: holder === undefined ? [] : [{ verb: "update", object, current, desired: reserved }],
@@ -275,7 +298,7 @@ function lossesOf(object: KubeObject, name: string): string[] {
   const pods = "Pods are replaced: their memory and their files outside of claims, as in emptyDir volumes, are lost.";
   switch (builtInKind(object)) {
     case "Namespace":
-      return [`Images that were pushed to ${name} may have to be pushed again.`];
+      return [`Images that were pushed to ${name} are kept as long as deleted volumes, by default for a day.`];
     case "Deployment":
     case "StatefulSet":
     case "DaemonSet":

@@ -7,10 +7,15 @@ import type { UndoPlan } from "./types.ts";
 
 const ENFORCE = "pod-security.kubernetes.io/enforce";
 
-export type Decision = Omit<UndoPlan, "change">;
+export type Decision = Omit<UndoPlan, "change" | "command"> & { readonly isDone?: boolean };
 
 export function refusal(...conflicts: string[]): Decision {
   return { steps: [], losses: [], conflicts };
+}
+
+/** A refusal that does not prevent the undo of the other changes of a command. */
+export function nothingLeft(...conflicts: string[]): Decision {
+  return { ...refusal(...conflicts), isDone: true };
 }
 
 /** `later` has the changes of the object since, newest first. */
@@ -21,15 +26,18 @@ export function decideRevert(
 ): Decision {
   const name = describeObject(change.object);
   if (live === undefined || live.metadata.deletionTimestamp !== undefined) {
-    return refusal(`${name} has been deleted since.${before === undefined ? "" : " Undo the deletion first."}`);
+    const reason = `${name} has been deleted since.`;
+    return before === undefined ? nothingLeft(reason) : refusal(`${reason} Undo the deletion first.`);
   }
   const current = desiredState(live);
   const object = { ...change.object, uid: live.metadata.uid ?? "" };
   if (before === undefined && object.uid !== change.object.uid) {
     return refusal(`${name} has been deleted and created again since.`);
   }
-  if (before !== undefined && changedFields(before, live).length === 0) {
-    return refusal(`${name} is already as it was before this change.`);
+  // A controller may have changed other fields since.
+  const isLeft = (path: Path): boolean => changedFields(before, after).some((other) => overlaps(path, other));
+  if (before !== undefined && !changedFields(before, live).some(isLeft)) {
+    return nothingLeft(`${name} is already as it was before this change.`);
   }
   // The comparison decides, not the history: the history may lag, and a later change may have been undone.
   const drift = driftOf(after!, live);
@@ -50,7 +58,7 @@ export function decideRevert(
   const reverted = changed.filter((path) => !kept.includes(path));
   const desired = desiredState(withFieldsOf(current, before, reverted));
   const losses = kept.length === 0 ? [] : [`A controller has since set ${formatPaths(kept)} of ${name}, which stays.`];
-  if (differences(current, desired).length === 0) return refusal(...losses, `Nothing is left to undo in ${name}.`);
+  if (differences(current, desired).length === 0) return nothingLeft(...losses, `Nothing is left to undo in ${name}.`);
   const obstacle = irreversible(current, reverted) ?? weakenedSecurity(current, desired);
   if (obstacle !== undefined) return refusal(`${name} ${obstacle}.`);
   const status = revertedStatus(before, after);

@@ -24,7 +24,7 @@ const LISTED_FAILURES = 10;
 export async function runUndo(
   send: Send,
   plan: UndoPlan,
-  onStep?: (step: UndoStep) => void,
+  onStep?: (step: UndoStep, response: unknown) => void,
   sleep: (ms: number) => Promise<unknown> = async () => undefined,
 ): Promise<readonly string[]> {
   if (plan.conflicts.length > 0) throw new TriremeError("Conflict", plan.conflicts.join(" "));
@@ -37,8 +37,8 @@ export async function runUndo(
       continue;
     }
     try {
-      await (step.verb === "create" ? run.create(step) : run.modify(step));
-      onStep?.(step);
+      const response = await (step.verb === "create" ? run.create(step) : run.modify(step));
+      onStep?.(step, response);
     } catch (thrown) {
       const error = errorFrom(thrown);
       // These errors are not specific to the object.
@@ -89,7 +89,7 @@ class UndoRun {
     this.uids = new Map(steps.filter(({ verb }) => verb === "create").map(({ object }) => [object.uid, undefined]));
   }
 
-  async create(step: UndoStep): Promise<void> {
+  async create(step: UndoStep): Promise<KubeObject> {
     const { object } = step;
     const owners = this.ownersOf(step);
     const desired = withField(step.desired!, OWNERS, owners);
@@ -110,6 +110,7 @@ class UndoRun {
     }
     this.uids.set(object.uid, created.metadata.uid);
     if (owners?.length !== step.desired!.metadata.ownerReferences?.length) this.early.push(step);
+    return created;
   }
 
   /** Handles an object that was created after the plan. Only the cluster or a restored owner may have done that. */
@@ -118,7 +119,8 @@ class UndoRun {
     if (deletionTimestamp !== undefined) throw changedSincePlan(step);
     if (isRestored(step.desired!, live)) return;
     if (isDefaultAccount(live)) {
-      return this.modify({ ...step, verb: "update", object: { ...step.object, uid }, current: desiredState(live) });
+      await this.modify({ ...step, verb: "update", object: { ...step.object, uid }, current: desiredState(live) });
+      return;
     }
     const restored = new Set(this.uids.values());
     if (!ownerReferences.some((owner) => restored.has(owner.uid))) throw changedSincePlan(step);
@@ -126,9 +128,9 @@ class UndoRun {
   }
 
   /** Updates or deletes. The plan has no resourceVersion, because a status update must not fail the undo. */
-  async modify(step: UndoStep): Promise<void> {
+  async modify(step: UndoStep): Promise<unknown> {
     const path = objectPath(step.object);
-    await this.retryConflicts(async () => {
+    return this.retryConflicts(async () => {
       const live = await read(this.send, path);
       const { uid, resourceVersion, deletionTimestamp } = live?.metadata ?? {};
       if (live === undefined || uid !== step.object.uid || deletionTimestamp !== undefined) {

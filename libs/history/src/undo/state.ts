@@ -3,6 +3,9 @@ import {
   type Job,
   type KubeObject,
   type PersistentVolumeClaim,
+  type Project,
+  type ProjectRevision,
+  type ProjectSpec,
   SELECTED_NODE,
   type Secret,
   type Service,
@@ -16,6 +19,7 @@ import {
   USED_BYTES,
   namespaceIdentity,
 } from "@trireme/extensions";
+import { ADOPTED_REVISIONS } from "@trireme/release";
 import type { ChangeObjects, ObjectRef } from "../changes.ts";
 import { type Path, differences, fieldAt, withField, without } from "./fields.ts";
 import type { UndoStep } from "./types.ts";
@@ -65,6 +69,7 @@ const ASSIGNED: Readonly<Record<string, readonly Path[]>> = {
 
 /** Returns the kind of a built-in object, and "" for a custom resource, whose kind may have the same name. */
 export function builtInKind({ apiVersion = "", kind = "" }: Pick<KubeObject, "apiVersion" | "kind">): string {
+  if (apiVersion === "trireme.dev/v1") return kind;
   const [group = "", version] = apiVersion.split("/");
   return version === undefined || !group.includes(".") || /^(?:[a-z]+\.){1,2}k8s\.io$/.test(group) ? kind : "";
 }
@@ -103,13 +108,14 @@ export function driftOf(expected: KubeObject, current: KubeObject): Path[] {
 export function isRestored(desired: KubeObject, current: KubeObject): boolean {
   const kind = builtInKind(desired);
   if (kind === "Namespace") return namespaceIdentity(desired) === namespaceIdentity(current);
+  if (kind === "Project") return (desired as Project).spec.requestID === (current as Project).spec.requestID;
   const comparable = (object: KubeObject): KubeObject =>
     without(withoutAddresses(withoutGenerated(object), "all"), [["metadata", "ownerReferences"]]);
   return driftOf(comparable(desired), comparable(current)).length === 0;
 }
 
 /** Returns the object that replaces a deleted one. */
-export function replacementOf({ before, managedFields = [] }: ChangeObjects): KubeObject {
+export function replacementOf({ change, before, managedFields = [] }: ChangeObjects): KubeObject {
   const deleted = before!;
   const finalizers = deleted.metadata.finalizers?.filter((one) => !TRANSIENT_FINALIZERS.has(one));
   const object = desiredState(withField(withoutGenerated(deleted), ["metadata", "finalizers"], finalizers));
@@ -122,6 +128,11 @@ export function replacementOf({ before, managedFields = [] }: ChangeObjects): Ku
       // With `volumeName` the claim would stay pending for ever if the volume is gone.
       return withField(without(claim, [["spec", "volumeName"]]), annotation(RESTORED_FROM), deleted.metadata.uid);
     }
+    case "Project": {
+      const project = deleted as Project;
+      const spec = specFor(project, project.spec.suspend ? undefined : project.status?.revisions?.at(-1), change.id);
+      return withRevisionsOf(project, withField(object, ["spec"], spec));
+    }
     case "Pod": {
       const isPinned = managedFields.some(
         ({ subresource, fieldsV1 }) => !subresource && fieldAt(fieldsV1, ["f:spec", "f:nodeName"]) !== undefined,
@@ -131,6 +142,23 @@ export function replacementOf({ before, managedFields = [] }: ChangeObjects): Ku
     default:
       return object;
   }
+}
+
+export function withRevisionsOf({ status }: Project, object: KubeObject): KubeObject {
+  return withField(object, annotation(ADOPTED_REVISIONS), JSON.stringify(status?.revisions));
+}
+
+/** Returns the spec that releases a revision for the undo of a change. It repeats no request to delete anything. */
+export function specFor({ spec }: Project, revision: ProjectRevision | undefined, id: string): ProjectSpec {
+  const kept = without(spec, [["deleteVolumes"], ["removeOrphans"]]);
+  const request = { requestID: `undo-${id}`, cause: "undo" };
+  if (revision === undefined) return { ...kept, ...request };
+  const { secretName, digest } = revision;
+  return {
+    ...without(kept, [["objects"], ["skipServices"], ["onFailure"]]),
+    ...request,
+    source: { secretName, digest },
+  };
 }
 
 /** Whether a provisioner has created the claim's volume. */

@@ -1,5 +1,5 @@
 import type { KubeObject, ManagedFieldsEntry } from "@trireme/api";
-import type { Change, ObjectRef } from "../changes.ts";
+import type { Change, CommandEntry, ObjectRef } from "../changes.ts";
 
 /** Sends a JSON request with the caller's credentials and returns the JSON response. Throws the Status as a TriremeError. */
 export type Send = (method: "GET" | "POST" | "PUT" | "DELETE", path: string, body?: unknown) => Promise<unknown>;
@@ -18,6 +18,8 @@ export interface UndoStep {
 
 export interface UndoPlan {
   readonly change: Change;
+  /** Set if the plan reverts several changes. */
+  readonly command?: CommandEntry | undefined;
   readonly steps: readonly UndoStep[];
   /** Sentences on what the undo cannot bring back. */
   readonly losses: readonly string[];

@@ -3,6 +3,7 @@ import { type Clock, TriremeError } from "@trireme/base";
 import type { ConnectionGuard, InFlightLimits, RequestPacer } from "@trireme/overload";
 import type { TlsFiles, TlsListener } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
+import { commandIn } from "@trireme/extensions";
 import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audit.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { parseFence } from "../registry/fence.ts";
@@ -73,7 +74,8 @@ export class CallAuthenticator {
       refusal.user = user;
       await this.parts.pacer.start(flowOf(user), shed);
       if (user === ANONYMOUS) throw unauthenticated();
-      const caller = { user, fence: parseFence(text("trireme-fence")), userAgent: origin.userAgent, audit };
+      const fence = parseFence(text("trireme-fence"));
+      const caller = { user, fence, command: commandIn(text), userAgent: origin.userAgent, audit };
       const names = Object.keys(call.metadata.getMap());
       const impersonated = requestedUser((name) => call.metadata.get(name).map(String), names);
       refusal.impersonated = impersonated;

@@ -1,6 +1,7 @@
-import { NAMESPACES, type ResourceCatalog } from "@trireme/api";
+import { NAMESPACES, PROJECTS, type Project, type ResourceCatalog } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
+import { projectUser } from "@trireme/extensions";
 import type { StoredEvent } from "../request/stored-object.ts";
 import type { Author } from "../storage/authors.ts";
 import type { CacheObserver, WatchCache } from "../storage/watch-cache.ts";
@@ -76,8 +77,10 @@ export class Recorder implements CacheObserver {
       resourceId === "core/namespaces" ? (event.current ?? event.previous) : cache.of(NAMESPACES).get(namespace);
     const author = known ?? { user: "", bySystem: false, time: Math.floor(clock.now()) };
     const namespaceUid = owner?.object.metadata.uid ?? "";
+    const isRelease = author.bySystem && author.user === projectUser(namespace);
+    const project = isRelease ? (cache.of(PROJECTS).get(`${namespace}/${namespace}`)?.object as Project) : undefined;
     // Described now, while the object is decoded for the cache's listeners.
-    const record = this.describe({ resourceId, event, ordinal, author, namespace, namespaceUid });
+    const record = this.describe({ resourceId, event, ordinal, author, namespace, namespaceUid, project });
     if (record !== undefined) this.queue.push(record);
     this.queuedBytes += record?.objects.length ?? 0;
     if (this.queue.length > MAX_QUEUED_WRITES || this.queuedBytes > MAX_QUEUED_BYTES) {

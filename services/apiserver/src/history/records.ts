@@ -1,10 +1,18 @@
 /** Decides which writes the history keeps, and describes them. */
-import { type Event, type KubeObject, type Pod, type ResourceCatalog, stringifyObject } from "@trireme/api";
+import {
+  type Event,
+  type KubeObject,
+  type Pod,
+  type Project,
+  type ResourceCatalog,
+  stringifyObject,
+} from "@trireme/api";
 import { isRecord } from "@trireme/base";
 import { BACKUP_REQUEST, CLUSTER_SAVED, SNAPSHOTS, USED_BYTES } from "@trireme/extensions";
 import type { Change, EventEntry, HistoryEntry } from "@trireme/history";
 import { deepEqual } from "../registry/equality.ts";
 import type { StoredEvent } from "../request/stored-object.ts";
+import { isComponent } from "../request/user.ts";
 import { type Author, UNRECORDED } from "../storage/authors.ts";
 
 /** Limits for the parts of an entry that a user chooses. They keep an entry below 8 KiB. */
@@ -49,6 +57,8 @@ export interface Write extends Omit<Row, "entry"> {
   /** Position among the writes of its revision. All but the first are side effects, such as a default ServiceAccount. */
   readonly ordinal: number;
   readonly author: Author;
+  /** Set if its controller has made the write. */
+  readonly project?: Project | undefined;
 }
 
 /** Whether a write may have a record. Rejects the most frequent ones without comparing objects. */
@@ -93,13 +103,16 @@ function idOf({ event, ordinal }: Write): string {
 }
 
 function changeOf(write: Write, before: KubeObject | undefined, after: KubeObject | undefined): Change | undefined {
-  const { resourceId, event, ordinal, author } = write;
+  const { resourceId, event, ordinal, author, project } = write;
   const verb = verbOf(write, before, after);
   const fields: string[] = [];
   if (verb === "update") addChangedFields(fields, "", before, after);
   if (verb === undefined || (verb === "update" && fields.length === 0)) return undefined;
   const { apiVersion = "", kind = "", metadata } = (verb === "delete" ? before : after)!;
   const { namespace, name, uid = "", labels = {}, ownerReferences = [] } = metadata;
+  const isNewSpec = resourceId === "trireme.dev/projects" && metadata.generation !== before?.metadata.generation;
+  const released = isNewSpec ? metadata : project?.metadata;
+  const user = project?.spec?.author || author.user;
   return {
     type: "change",
     id: idOf(write),
@@ -107,8 +120,10 @@ function changeOf(write: Write, before: KubeObject | undefined, after: KubeObjec
     time: author.time,
     object: { apiVersion, kind, resource: resourceId.slice(resourceId.indexOf("/") + 1), namespace, name, uid },
     verb,
-    user: author.user,
-    bySystem: author.bySystem || ordinal > 0,
+    user,
+    bySystem: (project ? isComponent({ name: user, groups: [] }) : author.bySystem) || ordinal > 0,
+    command: author.command,
+    release: released && `${released.uid}/${released.generation}`,
     fields,
     labels: firstLabels(labels),
     owners: ownerReferences.slice(0, MAX_OWNERS).map((owner) => clip(owner.uid)),

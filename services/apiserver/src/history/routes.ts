@@ -96,6 +96,7 @@ function parseQuery(query: URLSearchParams): Query {
     namespace: text("namespace"),
     resource: text("resource"),
     name: text("name"),
+    command: text("command"),
     system: booleanOf(query, "system"),
     since: integerOf(query, "since"),
     until: integerOf(query, "until"),

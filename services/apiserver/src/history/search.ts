@@ -6,6 +6,7 @@ import type { Gap } from "./coverage.ts";
 import type { Reader } from "./reader.ts";
 import { type HistoryRecord, type Position, type Row, positionOf } from "./records.ts";
 import type { Segment, Stream } from "./segments.ts";
+import { commandKeys } from "./summary.ts";
 
 /** A longer gap is not a number of writes: a restore adds a billion to the revision. */
 const RESTORED_REVISIONS = 500_000_000;
@@ -86,7 +87,7 @@ function mayMatch({ stream, extent, summary }: Segment, query: BoundedQuery): bo
   const { resource, name, since, until = Infinity, before } = query;
   if (!selects(query, stream) || extent.minRevision > before[0]) return false;
   if (extent.maxTime < since || extent.minTime > until) return false;
-  return [resource, name].every((key) => key === undefined || summary?.mayHave(key) !== false);
+  return [resource, name, query.command].every((key) => key === undefined || summary?.mayHave(key) !== false);
 }
 
 function matches({ entry }: Row, query: BoundedQuery): boolean {
@@ -94,6 +95,7 @@ function matches({ entry }: Row, query: BoundedQuery): boolean {
   const { namespace, resource, name = object.name, since, until = Infinity, before } = query;
   if (time < since || time > until || name !== object.name) return false;
   if (revision >= before[0] && compare(positionOf(id)!, before) >= 0) return false;
+  if (query.command !== undefined && !commandKeys(entry).includes(query.command)) return false;
   // The Events of cluster-scoped objects are stored in a namespace.
   if (namespace !== undefined && object.namespace === undefined && object.kind !== "Namespace") return false;
   return resource === undefined || resource === qualifiedResource(object);

@@ -1,7 +1,16 @@
 /** Undo against a real apiserver. The tests make the writes of the controllers themselves. */
 import { type ErrorCode, TriremeError } from "@trireme/base";
-import { CONFIG_CHECKSUM, RESTORED_FROM } from "@trireme/extensions";
-import { type Change, type Send, type UndoPlan, needsRollback, planUndo, readHistory, runUndo } from "@trireme/history";
+import { CONFIG_CHECKSUM, RESTORED_FROM, commandHeaders } from "@trireme/extensions";
+import {
+  type Change,
+  type Send,
+  type UndoPlan,
+  groupByCommand,
+  needsRollback,
+  planUndo,
+  readHistory,
+  runUndo,
+} from "@trireme/history";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { type SendOptions, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 
@@ -357,5 +366,46 @@ describe("the undo of a deletion", () => {
     await post(core("configmaps"), configMap("taken", { a: "2" }));
     await expect(runUndo(send, plan)).rejects.toThrow("has changed since");
     expect((await planUndo(send, plan.change.id)).conflicts).toEqual([expect.stringContaining("created again")]);
+  });
+});
+
+describe("the undo of a command", () => {
+  const by = (id: string, headers = {}) => ({
+    headers: { ...commandHeaders({ id, name: "kubectl apply" }), ...headers },
+  });
+
+  it("reverts all its writes or none, and not those of another user with the same id", async () => {
+    const maps = core("configmaps", "whole");
+    const other = { "impersonate-user": "other", "impersonate-group": "system:masters" };
+    await request("POST", "/api/v1/namespaces", { metadata: { name: "whole" } }, by("one"));
+    await request("POST", core("configmaps"), configMap("smuggled", {}), by("one", other));
+    await request("POST", maps, configMap("part", { a: "1" }), by("one"));
+    await request("PUT", `${maps}/part`, configMap("part", { a: "2" }), by("one"));
+    const entries = groupByCommand((await readHistory(send, { command: "one", system: false })).entries);
+    expect(entries.map(({ user, changes }) => `${user} ${changes.length}`)).toEqual(["other 1", "admin 3"]);
+    const plan = await planUndo(send, entries[1]!.id);
+    expect(stepsOf(plan)).toEqual(["delete ConfigMap/part", "delete Namespace/whole"]);
+
+    await patch(`${maps}/part`, { data: { a: "3" } });
+    expect(stepsOf(await planUndo(send, entries[1]!.id))).toEqual([]);
+    await expect(runUndo(send, plan)).rejects.toThrow("skipped: 1");
+    expect((await get("/api/v1/namespaces/whole")).metadata.deletionTimestamp).toBeUndefined();
+  });
+
+  it("restores no binding that was attached to an object, and no host of another namespace", async () => {
+    const ingresses = (namespace: string) => `/apis/networking.k8s.io/v1/namespaces/${namespace}/ingresses`;
+    const bindings = "/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings";
+    const metadata = {
+      name: "hidden",
+      ownerReferences: ownedBy(await post(core("configmaps"), configMap("bait", {}))),
+    };
+    const spec = { rules: [{ host: "shop.example.com" }] };
+    await post(ingresses("default"), { metadata, spec });
+    await post(bindings, { metadata, roleRef: { kind: "ClusterRole", name: "edit" } });
+    await request("DELETE", core("configmaps/bait"));
+    for (const path of [ingresses("default"), bindings]) await collect(`${path}/hidden`);
+    await post(ingresses("kube-public"), { metadata: { name: "owner" }, spec });
+    expect(stepsOf(await planLast("bait"))).toEqual(["create ConfigMap/bait", "create Ingress/hidden"]);
+    await expect(undoLast("bait")).rejects.toThrow("is in use");
   });
 });

@@ -1,6 +1,6 @@
 import type { TLSSocket } from "node:tls";
 import { type Clock, TriremeError, errorFrom } from "@trireme/base";
-import { UI_PATH } from "@trireme/extensions";
+import { UI_PATH, commandIn } from "@trireme/extensions";
 import { type ConnectionGuard, FairSet, type InFlightLimits, type RequestPacer } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audit.ts";
@@ -159,7 +159,8 @@ export class RequestHandler {
     if (user !== ANONYMOUS) resources.limitTime(REQUEST_TIMEOUT_MS);
     resources.add(authenticator.onRevoked(user, authorization, () => (upgrade?.socket ?? response).destroy()));
     const fence = parseFence(headerOf(request, "trireme-fence"));
-    const caller: Caller = { user, fence, userAgent: headerOf(request, "user-agent") };
+    const command = commandIn((name) => headerOf(request, name));
+    const caller: Caller = { user, fence, command, userAgent: headerOf(request, "user-agent") };
     let received: Promise<Buffer> | undefined;
     const receive = async (): Promise<Buffer> => {
       // A request that was closed during authorization emits no `close` again, and its body may be incomplete.

@@ -82,7 +82,7 @@ export class Registry {
   }
 
   async create(caller: Caller, target: Target, body: unknown, options: WriteOptions): Promise<Written> {
-    const unnamed = contextOf(this.parts, caller, locate(target, ""), options.dryRun);
+    const unnamed = contextOf(this.parts, caller, locate(target, ""), options);
     const { object: incoming, warnings } = await readBody(unnamed, target, body, options);
     const { resource, served } = target;
     mustBeValid(resource, incoming, served?.conversion?.validateNew?.(incoming) ?? []);
@@ -108,7 +108,7 @@ export class Registry {
   ): Promise<Omit<Written, "created">> {
     const at = locate(target, named.metadata.name);
     if (at.name === "") throw invalidObject(target.resource, "", [NAME_REQUIRED]);
-    const write = contextOf(this.parts, caller, at, options.dryRun);
+    const write = contextOf(this.parts, caller, at, options);
     const known = await this.readForAdmission(write, named, undefined);
     const object = await this.newObject(write, named, known, options);
     await write.slice.pause();
@@ -126,7 +126,7 @@ export class Registry {
   async update(caller: Caller, target: NamedTarget, body: unknown, options: WriteOptions): Promise<Written> {
     const { resource, subresource } = target;
     const at = locate(target, target.name);
-    const write = contextOf(this.parts, caller, at, options.dryRun, subresource);
+    const write = contextOf(this.parts, caller, at, options, subresource);
     const { object, warnings } = await readBody(write, target, body, options);
     const incoming = applyDefaults(resource, object);
     await write.slice.pause();
@@ -153,7 +153,7 @@ export class Registry {
     if (type === "strategic" && resource.custom !== undefined) throw noStrategicPatch();
     const at = locate(target, target.name);
     let warnings: readonly string[] = [];
-    const write = contextOf(this.parts, caller, at, options.dryRun, subresource);
+    const write = contextOf(this.parts, caller, at, options, subresource);
     const result = await this.change(write, async (current, observed) => {
       if (current === undefined) throw notFound(resource, at.name);
       const live = await readStored(write, served, current.object);
@@ -180,7 +180,7 @@ export class Registry {
     // Convert to the storage version first, since field ownership is tracked in that version.
     const { fieldValidation = "Strict" } = options;
     const mode = fieldValidation === "Strict" ? "Apply" : fieldValidation;
-    const write = contextOf(this.parts, caller, at, options.dryRun, subresource);
+    const write = contextOf(this.parts, caller, at, options, subresource);
     const { object: applied, warnings } = await readBody(write, target, options.body, { ...options, mode });
     if (applied.metadata.managedFields !== undefined) {
       throw new TriremeError("BadRequest", "metadata.managedFields must be nil");
@@ -226,7 +226,7 @@ export class Registry {
     isDryRun = false,
   ): Promise<readonly string[]> {
     const { resource, name, subresource = "" } = target;
-    const { calls, dryRun } = contextOf(this.parts, caller, locate(target, name), isDryRun);
+    const { calls, dryRun } = contextOf(this.parts, caller, locate(target, name), { dryRun: isDryRun });
     const cluster = new ClusterReads(this.objects, new Map());
     const request = { resource, subresource, user: caller.user, operation, object, cluster, calls, dryRun };
     return this.admission.validateSubresource(request);
@@ -253,7 +253,7 @@ export class Registry {
   ): Promise<Deleted> {
     const at = locate(target, target.name);
     const { resource } = at;
-    const write = contextOf(this.parts, caller, at, options.dryRun);
+    const write = contextOf(this.parts, caller, at, options);
     const { calls, dryRun } = write;
     const admitted = { resource, user: caller.user, calls, dryRun, isEviction: target.subresource === "eviction" };
     let warnings: readonly string[] = [];

@@ -12,6 +12,7 @@ import {
 } from "@trireme/api";
 import { type Clock, errorFrom, hasCode } from "@trireme/base";
 import { TimeSlice } from "@trireme/overload";
+import { UNDO_MANAGER } from "@trireme/extensions";
 import type { Caller, Target, WriteOptions } from "../request/request.ts";
 import { isComponent, flowOf } from "../request/user.ts";
 import { UNRECORDED } from "../storage/authors.ts";
@@ -29,6 +30,7 @@ export interface WriteContext {
   readonly subresource?: string | undefined;
   admissionWarnings: readonly string[];
   readonly dryRun: boolean;
+  readonly isUndo: boolean;
   readonly calls: ExternalCalls;
   /** UID and creation time for a new object. Chosen once, so that they are stable across retries. */
   readonly newUid: string;
@@ -40,7 +42,7 @@ export function contextOf(
   { clock, conversions }: { readonly clock: Clock; readonly conversions: Conversions },
   caller: Caller,
   at: Location,
-  dryRun: boolean | undefined,
+  { dryRun, fieldManager }: Pick<WriteOptions, "dryRun" | "fieldManager">,
   subresource?: string,
 ): WriteContext {
   const slice = new TimeSlice(clock, flowOf(caller.user));
@@ -50,6 +52,7 @@ export function contextOf(
     subresource,
     admissionWarnings: [],
     dryRun: dryRun === true,
+    isUndo: fieldManager === UNDO_MANAGER,
     calls: new ExternalCalls(clock, conversions, slice),
     newUid: randomUUID(),
     nowMs: clock.now(),
@@ -61,17 +64,17 @@ export function contextOf(
 export function guardOf({ caller, at, subresource, dryRun, nowMs }: WriteContext): WriteGuard {
   const bySystem = isComponent(caller.actor ?? caller.user);
   const isRoutine = (bySystem && subresource === "status") || UNRECORDED.has(resourceId(at.resource));
-  const author = isRoutine ? undefined : { user: caller.user.name, bySystem, time: nowMs };
+  const author = isRoutine ? undefined : { user: caller.user.name, bySystem, time: nowMs, command: caller.command };
   return { fence: caller.fence, dryRun, author };
 }
 
 export function requestOf(
-  { at, subresource, caller, dryRun, calls, newUid }: WriteContext,
+  { at, subresource, caller, dryRun, calls, newUid, isUndo }: WriteContext,
   object: KubeObject,
   old: KubeObject | undefined,
   cluster: ClusterReads,
 ): AdmissionRequest {
-  return { resource: at.resource, subresource, user: caller.user, object, old, cluster, dryRun, calls, newUid };
+  return { resource: at.resource, subresource, user: caller.user, object, old, cluster, dryRun, calls, newUid, isUndo };
 }
 
 export const NAME_REQUIRED: FieldError = {

@@ -1,4 +1,5 @@
 import { type FieldValidation, type KubeObject, type RepeatedKeys, type Resource, storedResource } from "@trireme/api";
+import type { ClientCommand } from "@trireme/extensions";
 import type { User } from "./user.ts";
 import type { StoredObject } from "./stored-object.ts";
 
@@ -15,6 +16,7 @@ export interface Caller {
   readonly fence?: Fence | undefined;
   /** Used to derive the field manager if the request does not specify one. */
   readonly userAgent?: string | undefined;
+  readonly command?: ClientCommand | undefined;
   /** Begins the audit of one operation. Set for gRPC calls, which may consist of several. */
   readonly audit?: (verb: string, target: Target, query?: URLSearchParams) => OperationAudit;
 }

@@ -1,7 +1,9 @@
 import { X509Certificate } from "node:crypto";
 import { ignoring } from "@trireme/base";
 import { type ApiClient, type ContextSettings, type StreamingClient, createApiClient } from "@trireme/client";
+import { commandHeaders } from "@trireme/extensions";
 import { cliError } from "../errors/problem.ts";
+import { currentCommand } from "./command.ts";
 
 /** Access to a cluster. */
 export interface Access {
@@ -24,7 +26,8 @@ export function createAccess(
   { namespace = "default", token, http2 }: Partial<ContextSettings> & { readonly http2?: true } = {},
 ): Access {
   if (tls.cert !== undefined && token === undefined) rejectExpired(new X509Certificate(tls.cert));
-  const client = createApiClient({ servers, tls, token, timing: TIMING, userAgent: "tri", ...(http2 && { http2 }) });
+  const identity = { tls, token, userAgent: "tri", headers: commandHeaders(currentCommand) };
+  const client = createApiClient({ servers, ...identity, timing: TIMING, ...(http2 && { http2 }) });
   return { client, namespace, servers, ca: tls.ca?.toString() };
 }
 

@@ -1,6 +1,7 @@
 import { Command } from "commander";
+import { beginCommand } from "../access/command.ts";
 import { installedRelease } from "../machine/release.ts";
-import { assemble } from "./conventions.ts";
+import { assemble, commandPath } from "./conventions.ts";
 
 /** A group of commands that are loaded from the same module. */
 interface Family {
@@ -96,6 +97,7 @@ export async function createProgram(word = ""): Promise<Command> {
   const program = new Command("tri").description("Trireme: a container orchestrator with the Kubernetes API");
   // Options meant for a container's command must not be parsed as options of `tri`.
   program.enablePositionalOptions();
+  program.hook("preAction", (_, command) => beginCommand(commandPath(command)));
   const matching = FAMILIES.filter(({ names }) => names.includes(word));
   const commands = await Promise.all((matching.length > 0 ? matching : FAMILIES).map(({ load }) => load()));
   return assemble(program, commands.flat());

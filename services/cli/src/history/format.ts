@@ -1,6 +1,13 @@
 import { type KubeObject, humanDuration } from "@trireme/api";
 import { USERS_NAMESPACE } from "@trireme/extensions";
-import { type Change, type UndoPlan, describeObject, desiredState } from "@trireme/history";
+import {
+  type Change,
+  type CommandEntry,
+  type UndoPlan,
+  describeObject,
+  desiredState,
+  summarize,
+} from "@trireme/history";
 import { type Paint, printable } from "../colour.ts";
 import { differenceLines } from "../manifests/diff.ts";
 
@@ -9,7 +16,7 @@ export interface DiffStyle {
   readonly showSecrets?: boolean | undefined;
 }
 
-/** A plan with more steps names the objects that it creates, without their content. */
+/** A plan with more steps names the objects that it creates or deletes, without their content. */
 const MAX_DETAILED_STEPS = 3;
 
 /** Shortens the ServiceAccount of a user of `tri user add` to `NAME@PROJECT`. */
@@ -18,18 +25,17 @@ export function shownUser(user: string): string {
   return user.replace(account, "$2@$1") || "<unknown>";
 }
 
-/** Returns the header and a row for each change. */
-export function changeRows(changes: readonly Change[], now: number, hasNamespace: boolean): string[][] {
-  const rows = changes.map(({ id, time, user, verb, object, fields }) => [
-    id,
-    humanDuration(now - time),
-    shownUser(user),
-    verb,
-    object.namespace ?? "",
-    `${object.kind.toLowerCase()}/${object.name}`,
-    fields.slice(0, 3).join(", ") + (fields.length > 3 ? ", ..." : ""),
+/** Returns the header and a row for each command. */
+export function commandRows(entries: readonly CommandEntry[], now: number, hasNamespace: boolean): string[][] {
+  const rows = entries.map((entry) => [
+    entry.id,
+    humanDuration(now - entry.time),
+    shownUser(entry.user),
+    entry.name,
+    [...new Set(entry.changes.flatMap(({ object }) => object.namespace ?? []))].join(","),
+    summarize(entry),
   ]);
-  const all = [["ID", "AGE", "USER", "VERB", "NAMESPACE", "OBJECT", "FIELDS"], ...rows];
+  const all = [["ID", "AGE", "USER", "COMMAND", "NAMESPACE", "CHANGES"], ...rows];
   return hasNamespace ? all : all.map((row) => row.toSpliced(4, 1));
 }
 
@@ -48,12 +54,15 @@ export function formatDifference(
   return lines.length === 0 ? "" : `${[paint("bold", heading), ...lines].join("\n")}\n`;
 }
 
-export function formatUndo({ change, steps, losses }: UndoPlan, now: number, style: DiffStyle): string {
+export function formatUndo({ change, command, steps, losses }: UndoPlan, now: number, style: DiffStyle): string {
   const sections = steps.map(({ verb, object, current, desired }) => {
     const heading = `${verb} ${describeObject(object)}`;
-    const isBrief = verb === "create" && steps.length > MAX_DETAILED_STEPS;
+    const isBrief = verb !== "update" && steps.length > MAX_DETAILED_STEPS;
     return (isBrief ? "" : formatDifference(heading, current, desired, style)) || `${style.paint("bold", heading)}\n`;
   });
   const notes = losses.length === 0 ? "" : `\nNote:\n${losses.map((loss) => `- ${printable(loss)}\n`).join("")}`;
-  return `Undo ${printable(describeChange(change, now))}\n\n${sections.join("")}${notes}`;
+  const subject = command
+    ? `command ${command.id}: ${shownUser(command.user)} ran ${command.name || "a release"} ${humanDuration(now - command.time)} ago`
+    : describeChange(change, now);
+  return `Undo ${printable(subject)}\n\n${sections.join("")}${notes}`;
 }

@@ -1,11 +1,11 @@
 /** Reconstructs past objects from the present ones and the changes since. */
 import { type KubeObject, keyOf, requirementsMatch, parseLabelSelector } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { readChange } from "@trireme/history";
+import { readChange, byObject } from "@trireme/history";
 import { cliError } from "../errors/problem.ts";
 import type { Reference, Target } from "../objects/resolve.ts";
 import { type Scope, listIn, narrowed } from "../objects/scope.ts";
-import { byObject, queryFor, search, sender } from "./query.ts";
+import { queryFor, search, sender } from "./query.ts";
 
 /** Returns the referenced objects as they were at `time`. Throws NotFound if a named one did not exist. */
 export async function objectsAt(scope: Scope, reference: Reference, time: number): Promise<Target[]> {

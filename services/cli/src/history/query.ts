@@ -9,8 +9,8 @@ import { printNote } from "../objects/output.ts";
 import { type Reference, parseReferences } from "../objects/resolve.ts";
 import type { Scope } from "../objects/scope.ts";
 
-export function sender(client: ApiClient): Send {
-  return async (method, path, body) => parseResponse(await client.raw(method, path, { body }));
+export function sender(client: ApiClient, headers: Record<string, string> = {}): Send {
+  return async (method, path, body) => parseResponse(await client.raw(method, path, { body, headers }));
 }
 
 /** Whether the arguments are the id of a change. An object whose name starts with a digit needs its kind. */
@@ -60,11 +60,4 @@ export async function changesOf(scope: Scope, words: readonly string[], query: H
     .flat()
     .toSorted((a, b) => b.revision - a.revision)
     .slice(0, query.limit);
-}
-
-/** Groups changes by the name of their object, keeping their order. */
-export function byObject(changes: readonly Change[]): Change[][] {
-  const key = ({ object: { apiVersion, resource, namespace, name } }: Change): string =>
-    [apiVersion.replace(/[^/]*$/, ""), resource, namespace, name].join(" ");
-  return [...Map.groupBy(changes, key).values()];
 }

@@ -1,6 +1,5 @@
-import { type Change, describeObject } from "@trireme/history";
+import { type Change, byObject, describeObject } from "@trireme/history";
 import { cliError } from "../errors/problem.ts";
-import { byObject } from "./query.ts";
 
 /** Resources whose deletion also deletes data or other objects. */
 const CONTAINERS = new Set(["namespaces", "persistentvolumeclaims", "customresourcedefinitions"]);

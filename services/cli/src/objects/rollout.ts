@@ -12,6 +12,7 @@ import {
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { isReleased } from "@trireme/extensions";
 import { type Target, clientFor, nameOf } from "./resolve.ts";
 
 export function hasRollouts({ resource }: Target): boolean {
@@ -38,6 +39,11 @@ export function findRevision(target: Target, revisions: readonly WorkloadRevisio
 export async function undoRollout(client: ApiClient, target: Target, toRevision = 0): Promise<string> {
   rejectPaused(target);
   const { metadata, spec } = target.object as Deployment;
+  if (isReleased(target.object))
+    throw new TriremeError(
+      "Conflict",
+      `${nameOf(target)} is part of a project; use tri rollback ${metadata.namespace}`,
+    );
   const isCurrent = ({ template }: WorkloadRevision): boolean => isDeepStrictEqual(template, spec?.template);
   const revisions = await revisionsOf(client, target);
   // The controller may not have recorded the current template yet, so the previous one is not always the second newest.

@@ -1,4 +1,5 @@
 import { type ErrorCode, TriremeError } from "@trireme/base";
+import { type ClientCommand, commandHeaders } from "@trireme/extensions";
 import type { Send } from "@trireme/history";
 import { logOut, token } from "./session.ts";
 
@@ -28,6 +29,14 @@ export function withQuery(path: string, query: Query = {}): string {
   return pairs.length === 0 ? path : `${path}?${new URLSearchParams(pairs)}`;
 }
 
+let running: ClientCommand | undefined;
+
+/** Runs an action, whose writes become one entry of the history. */
+export function asCommand<T>(name: string, run: () => Promise<T>): Promise<T> {
+  running = { id: crypto.randomUUID(), name: `web ${name.toLowerCase()}` };
+  return run().finally(() => (running = undefined));
+}
+
 /** Sends a request to the API as the user. Throws the Status as a TriremeError, and `Unknown` without a response. */
 export async function request<T>(path: string, options: RequestOptions = {}): Promise<T> {
   const { method = "GET", body, contentType = "application/json", timeoutMs = TIMEOUT_MS } = options;
@@ -36,6 +45,7 @@ export async function request<T>(path: string, options: RequestOptions = {}): Pr
     method,
     headers: {
       accept: options.accept ?? "application/json",
+      ...(running && commandHeaders(running)),
       ...(bearer && { authorization: `Bearer ${bearer}` }),
       ...(body !== undefined && { "content-type": contentType }),
     },

@@ -3,6 +3,7 @@ import { Tooltip } from "@base-ui/react/tooltip";
 import { useMutation } from "@tanstack/react-query";
 import { type ReactNode, useId, useState } from "react";
 import { type Permission, describeDenial, useCan } from "../api/access.ts";
+import { asCommand } from "../api/http.ts";
 import { Store, useStore } from "../api/store.ts";
 import { Icon, type IconName } from "./icon.tsx";
 import { Command, Problems } from "./page.tsx";
@@ -88,7 +89,7 @@ export interface ConfirmProps extends ModalProps, Pick<ButtonProps, "needs" | "u
 /** A dialog that runs a write once it is confirmed. */
 export function Confirm({ verb, danger, command, run, needs, unless, children, ...modal }: ConfirmProps) {
   const { mutate, isPending, error } = useMutation({
-    mutationFn: run,
+    mutationFn: () => asCommand(verb, run),
     onSuccess(message) {
       notify(message);
       modal.onClose();

@@ -1,8 +1,20 @@
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
-import { CHANGE_PATH, type Change, type ChangeObjects, type UndoStep, planUndo, runUndo } from "@trireme/history";
+import {
+  CHANGE_PATH,
+  type Change,
+  type ChangeObjects,
+  type CommandEntry,
+  type UndoStep,
+  isCommandId,
+  planUndo,
+  readChange,
+  readEntry,
+  runUndo,
+  summarize,
+} from "@trireme/history";
 import { type ReactNode, useState } from "react";
-import { request, send } from "../api/http.ts";
+import { send } from "../api/http.ts";
 import { desiredOf, masked } from "../model/editing.ts";
 import { counted, formatUser, printable } from "../model/format.ts";
 import { command, objectLink } from "../model/links.ts";
@@ -31,8 +43,14 @@ function fieldNames({ fields }: Change): string {
   return printable([...new Set(names)].join(", "));
 }
 
-export function ChangeLine({ change }: { change: Change }) {
-  const { id, verb, user, object, time } = change;
+/** One change, or the whole `entry` that starts with it. */
+export function ChangeLine({ change, entry }: { change: Change; entry?: CommandEntry | undefined }) {
+  const { verb, user, object, time } = change;
+  const { id } = entry ?? change;
+  const [did, what, details] =
+    entry && isCommandId(id)
+      ? ["ran", entry.name || "a release", printable(summarize(entry))]
+      : [`${PAST[verb]} ${object.kind}`, object.name, fieldNames(change)];
   return (
     <div className="entry">
       <span className={`entry-mark ${verb}`}>
@@ -40,9 +58,9 @@ export function ChangeLine({ change }: { change: Change }) {
       </span>
       <div className="entry-text">
         <ChangeLink id={id}>
-          {formatUser(user)} {PAST[verb]} {object.kind} <strong>{object.name}</strong>
+          {formatUser(user)} {did} <strong>{what}</strong>
         </ChangeLink>
-        <span className="muted">{[object.namespace, fieldNames(change)].filter(Boolean).join(" · ")}</span>
+        <span className="muted">{[object.namespace, details].filter(Boolean).join(" · ")}</span>
       </div>
       <Age of={time} ago />
     </div>
@@ -59,19 +77,20 @@ function ObjectDiff({ label, before, after }: Pick<ChangeObjects, "before" | "af
   );
 }
 
-/** Shows a change as a diff, and offers its undo. */
+/** Shows a change as a diff, or the changes of a command, and offers its undo. */
 export function ChangeDialog({ id, onClose }: { id: string; onClose: () => void }) {
   const [isUndoing, setUndoing] = useState(false);
   const { data, error } = useQuery({
     queryKey: [CHANGE_PATH, id],
-    queryFn: () => request<ChangeObjects>(CHANGE_PATH, { query: { id } }),
+    queryFn: async () => ({ ...(await readChange(send, id)), entry: isCommandId(id) && (await readEntry(send, id)) }),
     staleTime: Infinity,
     gcTime: 0,
   });
-  if (data && isUndoing) return <UndoDialog change={data.change} onClose={onClose} />;
+  if (data && isUndoing) return <UndoDialog id={id} change={data.change} onClose={onClose} />;
   const { verb = "update", user = "", object, time = 0 } = data?.change ?? {};
+  const title = data?.entry ? data.entry.name : object && `${object.kind} ${object.name} was ${PAST[verb]}`;
   return (
-    <Modal wide title={object ? `${object.kind} ${object.name} was ${PAST[verb]}` : `Change ${id}`} onClose={onClose}>
+    <Modal wide title={title || `Change ${id}`} onClose={onClose}>
       <Problems error={error} />
       {data === undefined || object === undefined ? (
         !error && <Loading />
@@ -81,9 +100,13 @@ export function ChangeDialog({ id, onClose }: { id: string; onClose: () => void 
             <p className="muted">
               By <strong title={user}>{formatUser(user)}</strong> on {new Date(time).toLocaleString()}
               {object.namespace && ` in ${object.namespace}`}.{" "}
-              {verb !== "delete" && <Link to={objectLink(object, object)}>Show it as it is now</Link>}
+              {verb !== "delete" && !data.entry && <Link to={objectLink(object, object)}>Show it as it is now</Link>}
             </p>
-            <ObjectDiff label="The change" before={data.before} after={data.after} />
+            {data.entry ? (
+              data.entry.changes.map((one) => <ChangeLine key={one.id} change={one} />)
+            ) : (
+              <ObjectDiff label="The change" before={data.before} after={data.after} />
+            )}
           </div>
           <div className="modal-foot">
             <Button
@@ -104,18 +127,19 @@ export function ChangeDialog({ id, onClose }: { id: string; onClose: () => void 
 
 const STEP_VERBS = { create: "Create", update: "Change", delete: "Delete" } as const;
 
-function UndoDialog({ change, onClose }: { change: Change; onClose: () => void }) {
+function UndoDialog({ id, change, onClose }: { id: string; change: Change; onClose: () => void }) {
   const { data: plan, error } = useQuery({
-    queryKey: ["undo", change.id],
-    queryFn: () => planUndo(send, change.id),
+    queryKey: ["undo", id],
+    queryFn: () => planUndo(send, id),
     refetchInterval: ({ state }) => state.data?.isWaiting === true && 1000,
     staleTime: Infinity,
     gcTime: 0,
   });
-  const subject = `${change.object.kind} ${change.object.name}`;
-  const isRestore = change.verb === "delete";
+  const subject = plan?.command ? plan.command.name || "a release" : `${change.object.kind} ${change.object.name}`;
+  const isRestore = !plan?.command && change.verb === "delete";
   const run = async (): Promise<string> => {
     const losses = await runUndo(send, plan!, undefined, (ms) => new Promise((resolve) => setTimeout(resolve, ms)));
+    if (plan!.steps.at(-1)?.object.kind === "Project") return ["The release has started.", ...losses].join(" ");
     return [isRestore ? `${subject} is restored.` : `The change of ${subject} is undone.`, ...losses].join(" ");
   };
   return (
@@ -123,8 +147,8 @@ function UndoDialog({ change, onClose }: { change: Change; onClose: () => void }
       wide
       title={isRestore ? `Restore ${subject}` : `Undo the change of ${subject}`}
       verb={isRestore ? "Restore" : "Undo"}
-      danger={change.verb === "create"}
-      command={command("tri", "undo", change.id)}
+      danger={plan?.steps.some(({ verb }) => verb === "delete")}
+      command={command("tri", "undo", id)}
       unless={
         plan === undefined
           ? "There is no plan yet."

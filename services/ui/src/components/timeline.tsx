@@ -1,5 +1,14 @@
 import { Link, useNavigate } from "@tanstack/react-router";
-import type { HistoryEntry, HistoryQuery, PodQuery, PostMortem } from "@trireme/history";
+import {
+  type Change,
+  type CommandEntry,
+  type EventEntry,
+  type HistoryEntry,
+  type HistoryQuery,
+  type PodQuery,
+  type PostMortem,
+  groupByCommand,
+} from "@trireme/history";
 import { type ReactNode, useState } from "react";
 import { useHistory, usePostMortems } from "../api/records.ts";
 import { useNow } from "../api/store.ts";
@@ -14,7 +23,10 @@ import { Evidence, describeEnd } from "./problem.tsx";
 import { Shape } from "./status.tsx";
 import { filtered } from "./table.tsx";
 
-type Item = HistoryEntry | (PostMortem & { readonly type: "end"; readonly id: string; readonly time: number });
+type Item =
+  | EventEntry
+  | (Change & { readonly entry: CommandEntry })
+  | (PostMortem & { readonly type: "end"; readonly id: string; readonly time: number });
 
 /** Entries of each type that are read. The period and the filters narrow them. */
 const LIMIT = 1000;
@@ -41,7 +53,8 @@ export function Timeline({ query, pods, includes = () => true, children }: Timel
   const ends = usePostMortems(pods && { ...pods, last }).data;
   const entries = [changes, events].flatMap(({ data }) => data?.entries ?? []).filter(includes);
   const all: Item[] = [
-    ...entries.filter((entry) => routine || entry.type === "change" || entry.severity === "Warning"),
+    ...groupByCommand(entries).map((entry) => ({ ...entry.changes[0]!, id: entry.id, entry })),
+    ...entries.filter((entry) => entry.type === "event").filter(({ severity }) => routine || severity === "Warning"),
     ...(ends?.items ?? []).map((end) => ({
       ...end,
       type: "end" as const,
@@ -91,9 +104,10 @@ export function Timeline({ query, pods, includes = () => true, children }: Timel
 
 function textOf(item: Item): string {
   if (item.type === "end") return `${item.namespace} ${item.pod} ${describeEnd(item)} ${item.lastLines.join(" ")}`;
-  const own =
-    item.type === "change" ? `${item.user} ${item.verb}d ${item.fields.join(" ")}` : `${item.reason} ${item.message}`;
-  return `${item.object.namespace} ${item.object.kind} ${item.object.name} ${own}`;
+  const about = ({ object }: HistoryEntry): string => `${object.namespace} ${object.kind} ${object.name}`;
+  if (item.type === "event") return `${about(item)} ${item.reason} ${item.message}`;
+  const changes = item.entry.changes.map((one) => `${about(one)} ${one.verb}d ${one.fields.join(" ")}`);
+  return `${item.user} ${item.entry.name} ${changes.join(" ")}`;
 }
 
 /** Repeated failures and events share one line. */
@@ -108,7 +122,7 @@ const toneOf = (item: Item): Tone =>
   item.type === "end" ? "failed" : item.type === "change" ? "ok" : item.severity === "Warning" ? "warning" : "idle";
 
 function Line({ item, times }: { item: Item; times: number }) {
-  if (item.type === "change") return <ChangeLine change={item} />;
+  if (item.type === "change") return <ChangeLine change={item} entry={item.entry} />;
   const repeats = times > 1 && <span className="tag">{times} times</span>;
   return (
     <div className="entry">

@@ -1,6 +1,7 @@
 import { Link } from "@tanstack/react-router";
 import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
 import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, stateNotice } from "@trireme/extensions";
+import { groupByCommand } from "@trireme/history";
 import { useProjects, useList } from "../api/lists.ts";
 import { useCluster, useHistory, useUsage } from "../api/records.ts";
 import { useNow } from "../api/store.ts";
@@ -133,20 +134,19 @@ function ClusterCapacity({ nodes, projects }: { nodes: readonly Node[]; projects
 }
 
 function RecentChanges() {
-  const { data, error } = useHistory({ type: "change", system: false, limit: MAX_CHANGES });
+  const { data, error } = useHistory({ type: "change", system: false, limit: 25 * MAX_CHANGES });
   return (
     <Card title="Recent changes" aside={<Link to="/timeline">Timeline</Link>}>
       {data === undefined && (error ? <Problems error={error} /> : <Loading />)}
       {data?.entries.length === 0 && <Empty title="Nobody has changed anything yet." />}
       <ol className="entries">
-        {data?.entries.map(
-          (entry) =>
-            entry.type === "change" && (
-              <li key={entry.id}>
-                <ChangeLine change={entry} />
-              </li>
-            ),
-        )}
+        {groupByCommand(data?.entries ?? [])
+          .slice(0, MAX_CHANGES)
+          .map((entry) => (
+            <li key={entry.id}>
+              <ChangeLine change={entry.changes[0]!} entry={entry} />
+            </li>
+          ))}
       </ol>
     </Card>
   );

@@ -75,7 +75,7 @@ export function podSecurity(audit: (violation: AuditedViolation) => void): Admis
       const { name, namespace = "" } = object.metadata;
       const settings = settingsOf(cluster);
       if (settings["pod-security.exempt-namespaces"].includes(namespace)) return [];
-      if (settings["pod-security.exempt-usernames"].includes(user.name)) return [];
+      if (!request.isUndo && settings["pod-security.exempt-usernames"].includes(user.name)) return [];
       const runtimeClass = subject.spec.runtimeClassName ?? "";
       if (settings["pod-security.exempt-runtime-classes"].includes(runtimeClass)) return [];
       const { labels } = cluster.get(NAMESPACES as Resource, undefined, namespace)?.metadata ?? {};

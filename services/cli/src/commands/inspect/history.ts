@@ -1,24 +1,40 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Project } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
-import { replaceRequestOf } from "@trireme/extensions";
-import { type Change, type Send, type UndoPlan, describeObject, planUndo, readChange, runUndo } from "@trireme/history";
+import { commandHeaders, replaceRequestOf } from "@trireme/extensions";
+import {
+  type Send,
+  type UndoPlan,
+  byObject,
+  describeObject,
+  groupByCommand,
+  isCommandId,
+  isOfProject,
+  lastCommand,
+  planUndo,
+  readChange,
+  readEntry,
+  runUndo,
+} from "@trireme/history";
 import { Command, Option } from "commander";
+import { currentCommand } from "../../access/command.ts";
 import { parseMoment } from "../../access/duration.ts";
 import { painter } from "../../colour.ts";
 import { problemsOf } from "../../errors/classify.ts";
 import { CliError, cliError } from "../../errors/problem.ts";
 import {
   type DiffStyle,
-  changeRows,
+  commandRows,
   describeChange,
   formatDifference,
   formatUndo,
   shownUser,
 } from "../../history/format.ts";
-import { byObject, changesOf, isChangeId, searchedNamespace, sender } from "../../history/query.ts";
+import { changesOf, isChangeId, searchedNamespace, sender } from "../../history/query.ts";
 import { selectChange } from "../../history/select.ts";
 import { formatRows, printLine, printNote } from "../../objects/output.ts";
 import type { Scope } from "../../objects/scope.ts";
+import { awaitRelease } from "../../project/release.ts";
 import { awaitRequest } from "../../volumes/replace.ts";
 import { count } from "../options/cluster-option.ts";
 import { confirm } from "../options/confirm.ts";
@@ -35,21 +51,19 @@ interface HistoryOptions extends ScopeOptions {
 }
 
 const DEFAULT_LIMIT = 50;
-/** How many changes are searched for the last one of the caller. */
-const UNDO_CANDIDATES = 5000;
+const CHANGES_PER_COMMAND = 50;
 /** How long an undo waits for a deletion to finish. Pods have 30 s to terminate by default. */
 const TERMINATION_TIMEOUT_MS = 120_000;
 const TERMINATION_POLL_MS = 2000;
 
 const UNDO_HELP = `
-An undo reverts one write, or one deletion with its dependents. It is refused if the object has changed
-since. For a whole release of a compose project, use tri rollback.
+An undo reverts a whole command, or one change. It is refused if an object has changed since.
 
 Examples:
-  tri undo                    your last change, also a restore or an import of a volume
+  tri undo                    your last command, such as an apply, down --volumes or volume restore
   tri undo deployment/web     the last change of an object, by any user
   tri undo namespace/shop     a deleted namespace, with its content and its volumes
-  tri undo 4711 --dry-run     a change that tri history lists`;
+  tri undo 4711c --dry-run    an entry that tri history lists`;
 
 export function historyCommands(): Command[] {
   const since = (): Option =>
@@ -58,13 +72,13 @@ export function historyCommands(): Command[] {
     );
   const system = "also changes by controllers and other components of the cluster";
   const historyCommand = new Command("history")
-    .description("list who changed what, oldest first, or show one change")
-    .argument("[objects...]", "NAME, KIND [NAME] or KIND/NAME, also of deleted objects; or the ID of a change")
+    .description("list who changed what, oldest first, or show one entry")
+    .argument("[objects...]", "NAME, KIND [NAME] or KIND/NAME, also of deleted objects; or the ID of an entry")
     .addOption(since())
     .option("--system", system)
     .option(
       "--limit <count>",
-      `number of changes, of which the newest are printed (default: ${DEFAULT_LIMIT})`,
+      `number of commands, of which the newest are printed (default: ${DEFAULT_LIMIT})`,
       count(1),
     )
     .addOption(new Option("-o, --output <format>", "print json instead of a table or a difference").choices(["json"]));
@@ -74,8 +88,8 @@ export function historyCommands(): Command[] {
     .addOption(since().makeOptionMandatory())
     .option("--system", system);
   const undoCommand = new Command("undo")
-    .description("revert a change or a deletion")
-    .argument("[objects...]", "ID of a change, or NAME or KIND/NAME for its last change (default: your last change)")
+    .description("revert a command, or one change")
+    .argument("[objects...]", "ID of an entry, or NAME or KIND/NAME for its last change (default: your last command)")
     .option("--dry-run", "only show what would be changed")
     .option("-y, --yes", "do not prompt for confirmation")
     .addHelpText("after", UNDO_HELP);
@@ -96,18 +110,26 @@ function styleOf({ showSecrets }: HistoryOptions): DiffStyle {
 }
 
 async function history(scope: Scope, words: readonly string[], options: HistoryOptions): Promise<void> {
-  if (isChangeId(words)) return showChange(sender(scope.client), words[0]!, options);
+  if (isChangeId(words)) return show(sender(scope.client), words[0]!, options);
   const { since, system = false, limit = DEFAULT_LIMIT } = options;
-  const found = await changesOf(scope, words, { since, system, limit: limit + 1 });
-  const changes = found.slice(0, limit).toReversed();
-  if (options.output === "json") printJson(changes);
-  else if (changes.length === 0)
+  const wanted = limit * CHANGES_PER_COMMAND;
+  const changes = await changesOf(scope, words, { since, system, limit: wanted });
+  const found = groupByCommand(changes);
+  const entries = found.slice(0, limit).toReversed();
+  if (options.output === "json") printJson(entries.flatMap((entry) => entry.changes));
+  else if (entries.length === 0)
     printNote(`No changes found.${system ? "" : " For those of controllers, add --system."}`);
-  else process.stdout.write(formatRows(changeRows(changes, Date.now(), !(await searchedNamespace(scope)))));
-  if (found.length > limit) printNote("Older changes also match: use --limit.");
+  else process.stdout.write(formatRows(commandRows(entries, Date.now(), !(await searchedNamespace(scope)))));
+  if (found.length > limit || changes.length === wanted) printNote("Older changes also match: use --limit.");
 }
 
-async function showChange(send: Send, id: string, options: HistoryOptions): Promise<void> {
+async function show(send: Send, id: string, options: HistoryOptions): Promise<void> {
+  if (isCommandId(id)) {
+    const { changes } = await readEntry(send, id);
+    if (options.output === "json") return printJson(changes);
+    for (const change of changes) await show(send, change.id, options);
+    return;
+  }
   const { change, before, after } = await readChange(send, id);
   if (options.output === "json") {
     const isMasked = change.object.kind === "Secret" && !options.showSecrets;
@@ -141,16 +163,18 @@ async function diff(scope: Scope, words: readonly string[], options: HistoryOpti
 }
 
 async function undo(scope: Scope, words: readonly string[], options: HistoryOptions): Promise<void> {
-  const send = sender(scope.client);
-  const id = isChangeId(words) ? words[0]! : (await lastChange(scope, words)).id;
+  const id = isChangeId(words) ? words[0]! : await lastId(scope, words);
+  const send = sender(scope.client, commandHeaders({ ...currentCommand, name: `tri undo ${id}` }));
   const plan = await planWhenTerminated(send, id);
   if (plan.conflicts.length > 0) throw cliError("undo-refused", plan.conflicts.join(" "), { place: `change ${id}` });
   process.stdout.write(formatUndo(plan, Date.now(), styleOf(options)));
   if (options.dryRun) return;
-  if (!options.yes) await confirm(`This reverts change ${id}.`);
+  if (!options.yes) await confirm(`This reverts ${plan.command ? "command" : "change"} ${id}.`);
   printLine("");
   let done = 0;
-  const report = ({ verb, object }: UndoPlan["steps"][number]): void => {
+  const releases: Project[] = [];
+  const report = ({ verb, object }: UndoPlan["steps"][number], response: unknown): void => {
+    if (isOfProject({ object })) releases.push(response as Project);
     done++;
     printLine(`${describeObject(object)} ${verb}d`);
   };
@@ -161,6 +185,7 @@ async function undo(scope: Scope, words: readonly string[], options: HistoryOpti
     const outcome = `${done} of ${plan.steps.length} steps are done; \`tri undo ${id}\` runs the others`;
     throw new CliError(problemsOf(errorFrom(cause)), { outcome, cause });
   }
+  for (const one of releases) if (!one.spec.suspend) await awaitRelease(scope.client, one, one, [], () => []);
   for (const { object, desired } of plan.steps) {
     const request = desired && object.kind === "PersistentVolumeClaim" && replaceRequestOf(desired);
     const claim = { client: scope.client, namespace: object.namespace ?? "", name: object.name };
@@ -179,21 +204,16 @@ async function planWhenTerminated(send: Send, id: string): Promise<UndoPlan> {
   return plan;
 }
 
-/** Returns the last change of an object, or without arguments that of the caller. */
-async function lastChange(scope: Scope, words: readonly string[]): Promise<Change> {
+/** Returns the id of the last change of an object, or without arguments that of the caller's last command. */
+async function lastId(scope: Scope, words: readonly string[]): Promise<string> {
   const fix = "`tri history` lists the changes that are kept";
   if (words.length === 0) {
-    const body = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };
-    const review = await sender(scope.client)("POST", `/apis/${body.apiVersion}/selfsubjectreviews`, body);
-    const { username } = (review as { status: { userInfo: { username: string } } }).status.userInfo;
-    const everywhere = scope.isExplicit ? scope : { ...scope, namespace: undefined };
-    const query = { system: false, limit: UNDO_CANDIDATES };
-    const own = (await changesOf(everywhere, [], query)).find(({ user }) => user === username);
-    if (own === undefined) throw cliError("not-found", `the history has no recent change by ${username}`, { fix });
-    return own;
+    const id = await lastCommand(sender(scope.client), scope.isExplicit ? scope.namespace : undefined);
+    if (id === undefined) throw cliError("not-found", "the history has no recent command of yours", { fix });
+    return id;
   }
   const name = words.join(" ");
   const change = selectChange(await changesOf(scope, words, {}), name, scope.namespace);
   if (change === undefined) throw cliError("not-found", `the history has no change of ${name}`, { fix });
-  return change;
+  return change.id;
 }

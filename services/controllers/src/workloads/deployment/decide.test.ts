@@ -323,9 +323,13 @@ it("continues revision numbers beyond 2^53", () => {
   expect(annotations).toMatchObject({ "deployment.kubernetes.io/revision": "3546343826724305833" });
 });
 
-it("rolls back only once if the previous template fails as well", () => {
+it.each([
+  ["rolls back only once if the previous template fails as well", "kubectl", [deployment().spec.template]],
+  ["leaves the rollback of a project to its controller", "tri-compose", []],
+])("%s", (_, manager, expected) => {
   let current = deployment({}, "web:2");
   current.metadata.annotations = { [AUTO_ROLLBACK]: "true" };
+  current.metadata.managedFields = [{ manager }];
   let sets = [deployment(), current].map((one) => stored(first(one), { replicas: 2, available: 0 }));
   const restored: unknown[] = [];
   for (let hour = 0; hour < 12; hour++) {
@@ -338,6 +342,6 @@ it("rolls back only once if the previous template fails as well", () => {
       restored.push(current.spec.template);
     }
   }
-  expect(restored).toEqual([deployment().spec.template]);
+  expect(restored).toEqual(expected);
   expect(current.status?.conditions?.at(-1)?.reason).toBe("ProgressDeadlineExceeded");
 });

@@ -1,5 +1,6 @@
 /** Automatic rollback of Deployments that have the annotation {@link AUTO_ROLLBACK}. */
 import { AUTO_ROLLBACK, type Deployment, type DeploymentStatus, type ReplicaSet } from "@trireme/api";
+import { isReleased } from "@trireme/extensions";
 import { STABLE_REPLICA_SET, byRevision } from "./annotations.ts";
 import { availableOf, replicasOf } from "./limits.ts";
 import { hasTimedOut, isComplete, isProgressStale } from "./status.ts";
@@ -16,6 +17,8 @@ export function rollbackTarget(
 ): ReplicaSet | undefined {
   const { annotations = {} } = deployment.metadata;
   if (annotations[AUTO_ROLLBACK] !== "true" || deployment.spec.paused === true) return undefined;
+  // The project controller would take the old pods for those of its release, and record it as good.
+  if (isReleased(deployment)) return undefined;
   // Wait until the failure is stored, so that clients that wait for the rollout report it.
   if (!hasTimedOut(deployment.status) || !hasTimedOut(status) || isProgressStale(status, newSet)) return undefined;
   const stable = annotations[STABLE_REPLICA_SET];

@@ -14,6 +14,7 @@ import { type Pasted, applyCommand, declaredName, describeComposeError } from ".
 import { planProject } from "./plan.ts";
 import { Review } from "./review.tsx";
 import { deployProject } from "./run.ts";
+import { asCommand } from "../../api/http.ts";
 
 const EXAMPLE = `name: website
 services:
@@ -36,7 +37,10 @@ export function DeployPage() {
     mutationFn: (input: Pasted) => planProject(input, { pins: false, report }),
     gcTime: 0,
   });
-  const deploying = useMutation({ mutationFn: (plan: Plan) => deployProject(pasted, plan, report), gcTime: 0 });
+  const deploying = useMutation({
+    mutationFn: (plan: Plan) => asCommand("apply", () => deployProject(pasted, plan, report)),
+    gcTime: 0,
+  });
   // An edit invalidates the plan.
   const plan = planning.variables === pasted ? planning.data : undefined;
   const busy =
