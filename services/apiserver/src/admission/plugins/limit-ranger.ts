@@ -32,6 +32,8 @@ export const limitRanger: AdmissionPlugin = {
   validate(request) {
     const { resource, subresource, object } = request;
     if (subresource !== undefined && subresource !== "resize") return [];
+    // A claim that is older than the limit could otherwise never lose its finalizer.
+    if (subresource === undefined && request.old?.metadata.deletionTimestamp !== undefined) return [];
     const isPod = resource.resource === "pods";
     for (const { spec } of limitRangesOf(request)) {
       const errors = (spec.limits ?? []).flatMap((item) =>
