@@ -26,7 +26,14 @@ function podStatus({ spec: { containers } }: Pod): PodStatus {
   return {
     phase: ready ? "Running" : "Pending",
     conditions: [{ type: "Ready", status: ready ? "True" : "False", lastTransitionTime: since }],
-    containerStatuses: containers.map(({ name, image = "" }) => ({ name, image, imageID: "", restartCount: 0, ready, state })),
+    containerStatuses: containers.map(({ name, image = "" }) => ({
+      name,
+      image,
+      imageID: "",
+      restartCount: 0,
+      ready,
+      state,
+    })),
   };
 }
 

@@ -372,9 +372,7 @@ describe("a file with the same project name", () => {
     useFile(`old: {image: db, ${keys}}`, "data: {}");
     await run("tri apply");
     useFile(`renamed: {image: db, ${keys}}`, "data: {}");
-    await run(
-      `tri apply ${await advice(run("tri apply"), new RegExp(`(?<=share ${reason}[^]*add )[\\w-]+`))}`,
-    );
+    await run(`tri apply ${await advice(run("tri apply"), new RegExp(`(?<=share ${reason}[^]*add )[\\w-]+`))}`);
   });
 });
 

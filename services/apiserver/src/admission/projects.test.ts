@@ -149,3 +149,12 @@ it("gates only the long-running pods of the services under verification", async 
   await patch(ADMIN, { spec: { suspend: true } });
   expect(await gatesOf("web", "ReplicaSet")).toBeUndefined();
 });
+
+it("a patch with a new version inherits no option of the last request", async () => {
+  const options = { deleteVolumes: ["uid"], suspend: true, skipServices: ["db"], removeOrphans: true };
+  await create({ spec: { ...options, source: SOURCE, requestID: "1", onFailure: "Keep", timeoutSeconds: 1 } });
+  const source = { ...SOURCE, secretName: "next" };
+  expect((await patch(ADMIN, { spec: { ...options, source, requestID: "2" } })).spec).toMatchObject(options);
+  const { spec } = await patch(ADMIN, { spec: { objects: [MAP], cause: "own" } });
+  expect(spec).toEqual({ objects: [MAP], cause: "own", author: "admin", onFailure: "RollBack", timeoutSeconds: 300 });
+});

@@ -13,6 +13,7 @@ import type { AddressInfo, Socket } from "node:net";
 import { join } from "node:path";
 import { buffer, text } from "node:stream/consumers";
 import { brotliCompressSync, gzipSync, zstdCompressSync } from "node:zlib";
+import { PROBE_HEADER } from "@trireme/extensions";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type AgentFixture, startAgent } from "../../../testing/agent-fixture.ts";
@@ -138,6 +139,20 @@ async function messageOf(answer: Promise<Answer>): Promise<string> {
   const { code, body } = await answer;
   return `${code} ${(JSON.parse(body) as { message: string }).message}`;
 }
+
+it("a probe has the given host, and returns the pod's status without reading its body", async () => {
+  const closed = new Promise((resolve) => {
+    respond = ({ headers }, response) =>
+      response
+        .writeHead(503)
+        .once("close", () => resolve(headers))
+        .write("endless");
+  });
+  const headers = { [PROBE_HEADER]: "shop.example" };
+  expect(await send("GET", `${PODS}/web/proxy/`, { headers })).toMatchObject({ code: 200, body: "503" });
+  expect(await closed).toMatchObject({ host: "shop.example", "x-forwarded-host": "shop.example" });
+  expect(await send("GET", `${PODS}/waiting/proxy/`, { headers })).not.toMatchObject({ code: 200 });
+});
 
 describe("a proxied request", () => {
   it("has the method, path, query and body of the client, but not its credentials", async () => {

@@ -1,0 +1,90 @@
+import { formatTime } from "@trireme/api";
+import { expect, it } from "vitest";
+import {
+  BASELINE,
+  BROKEN,
+  READY,
+  checkpoint,
+  deleted,
+  entry,
+  live,
+  member,
+  pod,
+  releasing,
+  source,
+  version,
+  workload,
+} from "../../../testing/project-fixture.ts";
+import { type Request, decideAccept, isProven, withSkippedServices } from "./accept.ts";
+
+const web = workload("web");
+const updated = (name: string) => workload(name, { hostname: "new" });
+
+function accept(change: Partial<Request>) {
+  const request = {
+    history: [],
+    good: undefined,
+    source: source(20),
+    skipped: [],
+    secrets: [],
+    live: live([]),
+    working: [],
+  };
+  return decideAccept({ ...releasing([web], { step: "Prune" }), ...request, ...change });
+}
+
+it("deletes only the Secrets of expired revisions and abandoned requests", () => {
+  const now = 3_600_000;
+  const secret = (name: string, at = 0) => member("Secret", name, { creationTimestamp: formatTime(at) });
+  const old = ["v1", "v1.1", "v3", "v20", "v21", "abandoned"].map((name) => secret(name));
+  const secrets = [...old, ...["v2", "v2.1", "pending"].map((name) => secret(name, now))];
+  const history = Array.from({ length: 11 }, (_, i) => entry(i + 1, i === 0 ? "good" : "failed"));
+  const { project } = releasing([], {}, { source: source(21) });
+  expect(deleted(accept({ project, history, secrets, now }))).toEqual(["Secret/abandoned", "Secret/v2", "Secret/v2.1"]);
+});
+
+it("adds no revision for a repetition of the latest", () => {
+  const history = [entry(1), entry(2)];
+  expect([2, 1].map((n) => accept({ history, source: source(n) }).status?.revisions?.at(-1)?.revision)).toEqual([2, 3]);
+});
+
+it("records which services run, which fail, and which a rollback would change", () => {
+  const members = [web, workload("seed"), workload("crashed"), updated("retried")];
+  const completed = { ...READY, containerStatuses: [{ ready: true, state: { terminated: { exitCode: 0 } } }] };
+  const decision = accept({
+    version: version(...members),
+    good: { ...entry(1), version: version(...members.with(3, workload("retried"))) },
+    live: live(members, pod("web"), pod("seed", completed), pod("crashed", BROKEN), pod("retried", BROKEN)),
+  });
+  expect(checkpoint(decision)).toMatchObject({
+    changed: ["retried"],
+    baseline: { running: ["web"], unready: ["crashed", "retried"] },
+  });
+});
+
+it.each([
+  ["Verify", { services: ["web"], running: ["web"] }],
+  ["Done", { services: ["web", "added"], running: ["web"] }],
+  ["Prune", { services: ["web", "added"], running: [] }],
+] as const)("the baseline after a release that has stopped at %s", (step, baseline) => {
+  const { project } = releasing([], { step, baseline: { ...BASELINE, running: ["web"] } });
+  const broken = live([web, workload("added")], pod("web", BROKEN), pod("added", BROKEN));
+  expect(checkpoint(accept({ project, live: broken }))).toMatchObject({ baseline });
+});
+
+it("records a skipped service in its last good form, unless its update is under way", () => {
+  const { project } = releasing([], { changed: ["web"] }, { skipServices: ["web", "db", "new"] });
+  const wanted = version(...["web", "db", "new"].map(updated));
+  expect(withSkippedServices(project, wanted, version(web, workload("db")))).toEqual({
+    skipped: ["db", "new"],
+    version: { ...version(updated("web"), workload("db")), inactive: ["new"] },
+  });
+});
+
+it.each([
+  ["runs", "unchanged", READY, true],
+  ["fails", "unchanged", BROKEN, false],
+  ["is not applied", "changed", READY, false],
+] as const)("the proof of a revision that %s", (_, result, status, expected) => {
+  expect(isProven([{ object: web, before: web, result }], live([web], pod("web", status)))).toBe(expected);
+});

@@ -1,0 +1,84 @@
+import type { KubeObject } from "@trireme/api";
+import { ON_SUCCESS } from "@trireme/extensions";
+import { expect, it } from "vitest";
+import {
+  BASELINE,
+  checkpoint,
+  deleted,
+  member,
+  ofService,
+  pod,
+  releasing,
+  result,
+  workload,
+} from "../../../testing/project-fixture.ts";
+import { type Attempt, decideApply, decideClear, decidePlan } from "./apply.ts";
+
+const web = workload("web");
+const attempt = (object: KubeObject, outcome: Attempt["result"]): Attempt => ({
+  object,
+  before: object,
+  after: object,
+  result: outcome,
+});
+
+it("replaces a workload with an immutable change, but never a claim", () => {
+  const objects = [web, member("PersistentVolumeClaim", "data"), workload("other")];
+  const attempts = objects.map((one, i) => attempt(one, i < 2 ? "replaced" : "changed"));
+  expect(checkpoint(decidePlan({ ...releasing(objects), attempts, members: objects }))).toMatchObject({
+    step: "Clear",
+    obsolete: ["Deployment/web"],
+  });
+});
+
+it("removes a service before the verdict only if it is in the way", () => {
+  const next = workload("new", { hostNetwork: true });
+  const members = [web, workload("old", { hostNetwork: true })];
+  const state = releasing([next], {}, { removeOrphans: true });
+  const decision = decidePlan({ ...state, attempts: [attempt(next, "changed")], members });
+  expect(checkpoint(decision)?.obsolete).toEqual(["Deployment/old"]);
+});
+
+it.each([
+  ["rejected", 0, false, "Failed failed"],
+  ["rejected", 0, true, "Return failed"],
+  ["unavailable", 59_000, false, ""],
+  ["unavailable", 60_000, false, "Failed failed"],
+] as const)("a dry run that is %s after %i ms; supersedes: %s", (outcome, stepMs, hasSuperseded, expected) => {
+  const attempts = [{ ...attempt(web, outcome), message: "no" }];
+  expect(result(decidePlan({ ...releasing([web], { hasSuperseded }), stepMs, attempts, members: [] }))).toBe(expected);
+});
+
+it.each([
+  ["without a healthcheck", web, {}, ["web"]],
+  ["with one", workload("web", { containers: [{ readinessProbe: { exec: {} } }] }), {}, []],
+  ["that stops first", workload("web", {}, { strategy: { type: "Recreate" } }), {}, []],
+  ["in a rollback", web, { returnsTo: 1 }, []],
+])("the gate of a published service %s", (_, object, change, gated) => {
+  const service = member("Service", "web", {}, { spec: { selector: ofService("web").labels } });
+  const baseline = { ...BASELINE, endpoints: [{ service: "web", port: 80, host: "shop", path: "/" }] };
+  const state = releasing([object, service], { baseline, ...change });
+  expect(decidePlan({ ...state, attempts: [], members: [] }).status?.gatedServices).toEqual(gated);
+});
+
+it("clears only the planned objects, and applies nothing until they are gone", () => {
+  const state = releasing([web], { obsolete: ["Deployment/old"] });
+  const members = [web, workload("old")];
+  expect(decideClear({ ...state, members })).toEqual({ deletions: [members[1]], recheckMs: expect.any(Number) });
+  expect(result(decideClear({ ...state, members, stepMs: 301_000 }))).toBe("Return failed");
+  expect(result(decideClear({ ...state, members: [member("Deployment", "old", { uid: "later" })] }))).toBe("Apply");
+});
+
+it("restarts only the ended pods of unchanged servers", () => {
+  const status = { containerStatuses: [{ name: "c", state: { terminated: { exitCode: 0 } } }] };
+  const ended = (name: string, more = {}) =>
+    pod(name, status, {}, { annotations: { [`${ON_SUCCESS}c`]: "stop" }, ...more });
+  const pods = [
+    ended("web"),
+    ended("skipped"),
+    pod("db"),
+    ended("task", { ownerReferences: [{ kind: "Job", controller: true }] }),
+  ];
+  const attempts = ["web", "db", "task"].map((name) => attempt(workload(name), "unchanged"));
+  expect(deleted(decideApply({ ...releasing([]), attempts, pods }))).toEqual(["Pod/web"]);
+});

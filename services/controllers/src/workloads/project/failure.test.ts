@@ -1,0 +1,43 @@
+import { holdingsBefore } from "@trireme/release";
+import { expect, it } from "vitest";
+import {
+  BASELINE,
+  checkpoint,
+  entry,
+  releasing,
+  result,
+  source,
+  version,
+  workload,
+} from "../../../testing/project-fixture.ts";
+import { decideReturn, decideUnreadable, fail } from "./failure.ts";
+
+it.each([
+  ["an update", {}, {}, "Return failed"],
+  ["an update with Keep", {}, { onFailure: "Keep" }, "Failed failed"],
+  ["the last good version", { source: source(1) }, {}, "Failed failed"],
+  ["a rollback", { returnsTo: 1 }, {}, "Failed failed"],
+])("the failure of %s", (_, change, spec, expected) =>
+  expect(result(fail(releasing([], change, spec), []))).toBe(expected),
+);
+
+it("an unreadable version rolls back only a release that is under way", () => {
+  const after = (step: "Verify" | "Done") => result(decideUnreadable({ ...releasing([], { step }), reason: "" }));
+  expect([after("Verify"), after("Done")]).toEqual(["Return failed", "Failed"]);
+});
+
+it("a rollback is a new revision, without the services that were removed before", () => {
+  const target = { ...entry(1, "good"), version: version(workload("web"), workload("removed")) };
+  const decision = decideReturn({ ...releasing([]), target, members: [] });
+  expect(checkpoint(decision)).toMatchObject({ source: source(1), returnsTo: 1, skipped: ["removed"] });
+  expect([result(decision), decision.status?.revisions?.at(-1)?.revision]).toEqual(["Plan", 3]);
+});
+
+it("a rollback does not separate a service from its data", () => {
+  const containers = [{ name: "web", volumeMounts: [{ name: "v", mountPath: "/data" }] }];
+  const using = (claimName: string) =>
+    workload("web", { containers, volumes: [{ name: "v", persistentVolumeClaim: { claimName } }] });
+  const state = releasing([], { baseline: { ...BASELINE, holdings: holdingsBefore([using("new")], []) } });
+  const { status } = decideReturn({ ...state, target: { ...entry(1), version: version(using("old")) }, members: [] });
+  expect(status).toMatchObject({ phase: "Failed", problems: [{ id: "data-at-risk" }] });
+});

@@ -1,0 +1,73 @@
+import type { KubeObject, Pod } from "@trireme/api";
+import { COPY_LABEL, VERSION_OF } from "@trireme/extensions";
+import { expect, it } from "vitest";
+import {
+  BASELINE,
+  deleted,
+  live,
+  member,
+  ofService,
+  pod,
+  releasing,
+  result,
+  workload,
+} from "../../../testing/project-fixture.ts";
+import { decidePrune } from "./prune.ts";
+import type { InRelease } from "./release.ts";
+
+const web = workload("web");
+const claim = (name: string) => member("PersistentVolumeClaim", name);
+const mounts = (claimName: string) => ({ volumes: [{ persistentVolumeClaim: { claimName } }] });
+const reads = (name: string) => ({ volumes: [{ configMap: { name } }] });
+const deleteVolumes = ["PersistentVolumeClaim/a"];
+const prune = (state: InRelease, members: KubeObject[], ...pods: Pod[]) =>
+  decidePrune({ ...state, live: live(members, ...pods), controllerRevisions: [] });
+
+it("deletes only the requested claims, and their copy pods", () => {
+  const copy = (name: string) => pod(name, {}, mounts(name), { labels: { [COPY_LABEL]: "" } });
+  const pods = [copy("a"), copy("b"), pod("user", {}, mounts("a"))];
+  const decision = prune(releasing([], {}, { deleteVolumes }), [claim("a"), claim("b")], ...pods);
+  expect(deleted(decision)).toEqual([...deleteVolumes, "Pod/a"]);
+  expect(decision.status).toMatchObject({ phase: "Succeeded", volumes: ["b"] });
+});
+
+it("deletes no claim in a rollback", () => {
+  const decision = prune(releasing([], { returnsTo: 1 }, { deleteVolumes }), [claim("a")]);
+  expect([deleted(decision), result(decision)]).toEqual([[], "RolledBack"]);
+});
+
+it("keeps the members that the version refers to", () => {
+  const state = releasing([workload("db", mounts("a")), workload("web", reads("a"))], {}, { deleteVolumes });
+  expect(deleted(prune(state, [claim("a"), member("ConfigMap", "a"), member("ConfigMap", "b")]))).toEqual([
+    "ConfigMap/b",
+  ]);
+});
+
+it("removes an orphan only on request, and its pods before its policy", () => {
+  const members = [web, workload("old"), member("NetworkPolicy", "old", ofService("old"))];
+  expect(deleted(prune(releasing([web]), members))).toEqual([]);
+  const state = releasing([web], {}, { removeOrphans: true });
+  expect(prune(state, members)).toEqual({ deletions: [members[1]], recheckMs: expect.any(Number) });
+  expect(deleted(prune(state, members.toSpliced(1, 1)))).toEqual(["NetworkPolicy/old"]);
+});
+
+it("keeps a skipped service, and any volume that may belong to it", () => {
+  const state = releasing([web, workload("db")], { skipped: ["db"] }, { deleteVolumes, removeOrphans: true });
+  expect(deleted(prune(state, [web, workload("db"), claim("a")]))).toEqual([]);
+});
+
+it("rolls back only the services that the failed release has added", () => {
+  const state = releasing([web], { returnsTo: 1, baseline: { ...BASELINE, services: ["web", "orphan"] } });
+  expect(deleted(prune(state, [web, workload("orphan"), workload("added")]))).toEqual(["Deployment/added"]);
+});
+
+it("deletes a version of mounted files once nothing can use it", () => {
+  const files = (name: string, more = {}) => member("ConfigMap", name, { annotations: { [VERSION_OF]: "f" }, ...more });
+  const members = ["unused", "desired", "pod", "history"].map((name) => files(name));
+  const decision = decidePrune({
+    ...releasing([files("desired")]),
+    live: live([...members, files("foreign", { managedFields: [] })], pod("web", {}, reads("pod"))),
+    controllerRevisions: [member("ControllerRevision", "db", {}, { data: workload("db", reads("history")) })],
+  });
+  expect(deleted(decision)).toEqual(["ConfigMap/unused"]);
+});

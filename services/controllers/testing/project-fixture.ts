@@ -1,0 +1,81 @@
+/** Inputs for the pure steps of the project controller. */
+import type { KubeObject, Pod, ProjectRevision, ProjectSpec } from "@trireme/api";
+import { COMPOSE_MANAGER, NAME_LABEL, WARM_UP_SECONDS } from "@trireme/extensions";
+import type { Baseline, Decision, InRelease, Release } from "../src/workloads/project/release.ts";
+import type { Live } from "../src/workloads/project/verify.ts";
+
+export const BASELINE: Baseline = {
+  services: ["web"],
+  running: [],
+  unready: [],
+  endpoints: [],
+  holdings: { mounts: [], privileges: [] },
+};
+
+/** Returns an object that a release has applied. Its uid is `KIND/NAME`. */
+export function member(kind: string, name: string, metadata = {}, content = {}): KubeObject {
+  const managedFields = [{ manager: COMPOSE_MANAGER }];
+  return { kind, metadata: { name, uid: `${kind}/${name}`, managedFields, ...metadata }, ...content };
+}
+
+export const ofService = (name: string) => ({ labels: { [NAME_LABEL]: name } });
+
+/** Returns the Deployment of a compose service, which is rolled out. */
+export function workload(name: string, podSpec = {}, spec = {}): KubeObject {
+  const metadata = { ...ofService(name), annotations: { [WARM_UP_SECONDS]: "0" } };
+  return member("Deployment", name, ofService(name), {
+    apiVersion: "apps/v1",
+    spec: { replicas: 1, template: { metadata, spec: { containers: [{ name }], ...podSpec } }, ...spec },
+    status: { replicas: 1, updatedReplicas: 1, readyReplicas: 1, availableReplicas: 1 },
+  });
+}
+
+export const READY = { conditions: ["Ready", "ContainersReady"].map((type) => ({ type, status: "True" })) };
+export const BROKEN = { containerStatuses: [{ name: "c", state: { waiting: { message: "exec format error" } } }] };
+
+export function pod(name: string, status: object = READY, spec = {}, metadata = {}): Pod {
+  const ownerReferences = [{ kind: "ReplicaSet", uid: `ReplicaSet/${name}`, controller: true }];
+  const content = { spec: { containers: [{ name: "c" }], ...spec }, status };
+  return member("Pod", name, { ...ofService(name), ownerReferences, ...metadata }, content) as Pod;
+}
+
+export function live(members: readonly KubeObject[], ...pods: Pod[]): Live {
+  const replicaSets = pods.map(({ metadata: { name } }) =>
+    member("ReplicaSet", name, { ownerReferences: [{ uid: `Deployment/${name}` }] }),
+  );
+  return { members, pods, replicaSets: replicaSets as Live["replicaSets"] };
+}
+
+export const source = (revision: number) => ({ secretName: `v${revision}`, digest: `v${revision}` });
+
+export function entry(revision: number, outcome?: "good" | "failed"): ProjectRevision {
+  return { ...source(revision), revision, time: "", cause: "apply", ...(outcome && { outcome }) };
+}
+
+export const version = (...objects: KubeObject[]) => ({ name: "shop", objects, inactive: [], images: {}, pins: {} });
+
+/** Returns the release of revision 2, which changes `web`. Revision 1 is good. */
+export function releasing(objects: KubeObject[], change: Partial<Release> = {}, spec: ProjectSpec = {}): InRelease {
+  const release: Release = {
+    step: "Verify",
+    startedAt: 0,
+    source: source(2),
+    baseline: BASELINE,
+    skipped: [],
+    changed: ["web"],
+    ...change,
+  };
+  const status = { observedGeneration: 2, revisions: [entry(1, "good"), entry(2)], release: { ...release } };
+  const project = { metadata: { name: "shop", generation: 2 }, spec, status };
+  return { project, release, version: version(...objects), now: 0, stepMs: 0 };
+}
+
+export const checkpoint = ({ status }: Decision) => status?.release as Release | undefined;
+export const deleted = ({ deletions = [] }: Decision) => deletions.map(({ metadata }) => metadata.uid);
+
+/** Returns the next step or the final phase, and the outcome of the latest revision. */
+export function result(decision: Decision): string {
+  const { step = "Done" } = checkpoint(decision) ?? {};
+  const { phase, revisions } = decision.status ?? {};
+  return [step === "Done" ? phase : step, revisions?.at(-1)?.outcome].join(" ").trim();
+}

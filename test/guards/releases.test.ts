@@ -1,0 +1,261 @@
+/** Goal: a revision is good only if it has run, the last request prevails, and no folder takes the data of another. */
+import { randomBytes } from "node:crypto";
+import { rmSync, writeFileSync } from "node:fs";
+import { gzipSync } from "node:zlib";
+import {
+  CONFIGMAPS,
+  DEPLOYMENTS,
+  type Deployment,
+  type KubeObject,
+  NAMESPACES,
+  PERSISTENTVOLUMECLAIMS,
+  PODS,
+  PROJECTS,
+  type Project,
+  SECRETS,
+  type Secret,
+  podSpecOf,
+} from "@trireme/api";
+import { projectStore } from "@trireme/client";
+import type { ProjectVersion } from "@trireme/compose";
+import { WARM_UP_SECONDS } from "@trireme/extensions";
+import {
+  encodeVersion,
+  listVersionSecrets,
+  readRecord,
+  releaseProgress,
+  submitRelease,
+  writeSpec,
+  writeVersion,
+} from "@trireme/release";
+import { afterAll, beforeEach, describe, expect, it } from "vitest";
+import { listMembers } from "../../services/cli/src/project/prune.ts";
+import { Members } from "../../services/controllers/src/workloads/project/members.ts";
+import { run, startCluster } from "./cluster.ts";
+
+const { client, enter, stop } = await startCluster();
+afterAll(stop);
+
+let count = 0;
+let name: string;
+beforeEach(() => enter((name = `shop${++count}`)));
+
+const store = () => projectStore(client, name);
+const projects = () => client.resource<Project>(PROJECTS, name);
+const secrets = () => client.resource<Secret>(SECRETS, name);
+const deployments = () => client.resource<Deployment>(DEPLOYMENTS, name);
+const claims = () => client.resource<KubeObject>(PERSISTENTVOLUMECLAIMS, name);
+const createNamespace = () => client.resource<KubeObject>(NAMESPACES).create({ metadata: { name } });
+const submit = (version: ProjectVersion) => submitRelease(store(), version, { requestID: "other" });
+
+function up(images: Record<string, string>, flags = ""): Promise<string> {
+  const services = Object.entries(images).map(([key, image]) => `${key}: {image: ${image}}`);
+  writeFileSync("compose.yaml", `services: {${services.join()}}`);
+  return run(`tri apply ${flags}`.trim());
+}
+
+/** Waits for the end of the latest release. Returns its phase, the outcomes and the images of the workloads. */
+async function settled(): Promise<string> {
+  const submitted = await projects().get(name);
+  await expect.poll(async () => releaseProgress(submitted, await projects().get(name))).toBe("finished");
+  const { phase, revisions = [] } = (await projects().get(name)).status!;
+  const images = (await listMembers(client, name)).flatMap(
+    ({ object }) => podSpecOf(object)?.containers[0]?.image ?? [],
+  );
+  return [phase, revisions.map(({ outcome = "none" }) => outcome).join(" "), images.join(" ")].join("; ");
+}
+
+/** Returns the first revision, with another image in place of `v1`. */
+async function versionWith(image: string): Promise<ProjectVersion> {
+  const { revisions } = await readRecord(store(), expect.unreachable);
+  return JSON.parse(JSON.stringify(revisions[0]!.version).replaceAll('"image":"v1"', `"image":"${image}"`));
+}
+
+describe("after a good release", () => {
+  beforeEach(() => up({ web: "v1" }));
+
+  it("rolls back a bad version that a killed client has already stored", async () => {
+    await writeVersion(store(), await versionWith("bad"));
+    await expect(up({ web: "bad", added: "v1" })).rejects.toThrow("rolled back to revision 1");
+    expect(await settled()).toBe("RolledBack; good failed good; v1");
+  });
+
+  it("does not credit a version with the old template that was put back", async () => {
+    const { template } = (await deployments().get("web")).spec;
+    await up({ web: "slow" }, "--detach");
+    await deployments().patch("web", { type: "merge", body: { spec: { template } } });
+    expect(await settled()).toBe("Interrupted; good none; v1");
+    await up({ web: "slow" }, "--detach --timeout 1s");
+    expect(await settled()).toBe("RolledBack; good failed good; v1");
+  });
+
+  it("does not credit a version whose service was stopped", async () => {
+    await up({ web: "slow" }, "--detach");
+    await run("tri stop web");
+    expect(await settled()).toBe("Interrupted; good none; slow");
+    await up({ web: "v3" });
+    expect(await settled()).toBe("Succeeded; good none good; v3");
+    expect(await run("tri rollback")).toContain("to revision 1");
+  });
+
+  it("does not roll back over a later request", async () => {
+    await up({ web: "v2", added: "slow" }, "--detach");
+    await up({ web: "v3" });
+    const pods = client.resource<KubeObject>(PODS, name);
+    const [added] = (await pods.list()).items;
+    const state = { waiting: { message: "exec format error" } };
+    const body = { status: { containerStatuses: [{ name: "added", image: "slow", state }] } };
+    await pods.patch(added!.metadata.name, { type: "merge", subresource: "status", body });
+    await up({ web: "v3" });
+    expect(await settled()).toBe("Succeeded; good none good; slow v3");
+  });
+
+  it("uses no Secret that was swapped, for a release or for a rollback", async () => {
+    const [bad, [own]] = [await versionWith("bad"), await listVersionSecrets(store())];
+    const forged = await encodeVersion(store(), await versionWith("forged"));
+    await secrets().update({ ...own!, data: forged.secrets[0]!.data! });
+    await projects().patch(name, { type: "merge", body: { spec: { requestID: "again" } } });
+    expect(await settled()).toBe("Failed; good; v1");
+    await submit(bad);
+    expect(await settled()).toBe("Failed; good failed; bad");
+    expect(JSON.stringify(await projects().get(name))).toContain("does not match its digest");
+  });
+
+  it.each([
+    ["with outcomes", { "trireme.dev/outcome": "good" }, "good good"],
+    ["without outcomes", {}, "none good"],
+  ])("adopts numbered revisions %s, restarts nothing, and rolls back to them", async (_, labels, outcomes) => {
+    const [own] = await listVersionSecrets(store());
+    for (const [i, image] of ["v0", "v1"].entries()) {
+      const stored = { revision: i + 7, time: new Date(), cause: "apply", application: await versionWith(image) };
+      const data = { revision: gzipSync(JSON.stringify(stored)).toString("base64") };
+      await secrets().create({ metadata: { name: `tri.revision.${i + 7}`, labels }, type: own!.type!, data });
+    }
+    await secrets().delete(own!.metadata.name);
+    const [pod] = (await client.resource<KubeObject>(PODS, name).list()).items;
+    await projects().delete(name);
+    await up({ web: "v1" });
+    expect(await settled()).toBe(`Succeeded; ${outcomes}; v1`);
+    // The first request may also be the bad one.
+    await projects().delete(name);
+    await expect(up({ web: "bad" })).rejects.toThrow("rolled back to revision 8");
+    expect(await settled()).toBe(`RolledBack; ${outcomes} failed good; v1`);
+    expect((await client.resource<KubeObject>(PODS, name).list()).items).toEqual([pod]);
+  });
+
+  it("down ends a release that is under way", async () => {
+    await up({ web: "v1", orphan: "slow" }, "--detach");
+    writeFileSync("compose.yaml", "services: {web: {image: v1}}");
+    await run("tri down -f .");
+    expect((await projects().get(name)).status?.phase).toBe("Suspended");
+    expect(await settled()).toBe("Suspended; good none; slow");
+    expect(await listVersionSecrets(store())).toHaveLength(2);
+  });
+
+  it("down keeps the history of a project that is applied again meanwhile", async () => {
+    const hold = (finalizers: string[]) =>
+      deployments().patch("web", { type: "merge", body: { metadata: { finalizers } } });
+    await hold(["example.com/hold"]);
+    const down = run("tri down -f .").catch(String);
+    await expect.poll(async () => (await deployments().get("web")).metadata.deletionTimestamp).toBeDefined();
+    await submit(await versionWith("v2"));
+    await hold([]);
+    expect(await down).toContain("applied again while it was removed");
+    expect(await listVersionSecrets(store())).toHaveLength(2);
+  });
+});
+
+it("a superseded request fails, gets no outcome, and deletes no service that the later one keeps", async () => {
+  await up({ web: "v1", kept: "kept" });
+  const { uid } = (await deployments().get("kept")).metadata;
+  const first = up({ web: "slow" }, "--remove-orphans").catch(String);
+  await expect.poll(async () => (await projects().get(name)).status?.phase).toBe("Verifying");
+  await submit(await versionWith("v3"));
+  expect(await first).toContain("has superseded this one");
+  expect(await settled()).toBe("Succeeded; good none good; kept v3");
+  expect((await deployments().get("kept")).metadata.uid).toBe(uid);
+});
+
+it("releases inline objects, and rolls them back", async () => {
+  const release = async (image: string): Promise<string> => {
+    const metadata = { labels: { app: "web" }, annotations: { [WARM_UP_SECONDS]: "0" } };
+    const template = { metadata, spec: { containers: [{ name: "web", image }] } };
+    const spec = { selector: { matchLabels: metadata.labels }, template };
+    await writeSpec(store(), {
+      objects: [{ apiVersion: "apps/v1", kind: "Deployment", metadata: { name: "web" }, spec }],
+    });
+    return settled();
+  };
+  await createNamespace();
+  expect([await release("v1"), await release("bad")]).toEqual([
+    "Succeeded; good; v1",
+    "RolledBack; good failed good; v1",
+  ]);
+});
+
+it("releases a version of several Secrets, but none that leaves its project", async () => {
+  const map = (key: string, namespace: string, bytes: number) => ({
+    apiVersion: "v1",
+    kind: "ConfigMap",
+    metadata: { name: key, namespace },
+    data: { text: randomBytes(bytes).toString("base64") },
+  });
+  const version = { name, objects: [map("a", name, 550_000), map("b", name, 550_000)], inactive: [], images: {} };
+  await createNamespace();
+  await submit(version);
+  expect([await settled(), (await listVersionSecrets(store())).length]).toEqual(["Succeeded; good; ", 2]);
+  expect(await client.resource(CONFIGMAPS, name).get("b")).toMatchObject(version.objects[1]!);
+  await submit({ ...version, objects: [map("forged", "kube-system", 1)] });
+  expect(await settled()).toBe("Failed; good; ");
+});
+
+it("the controller replaces no claim, and deletes no later object of the same name", async () => {
+  const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+  const claim = { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "data" }, spec };
+  const changed = { ...claim, spec: { ...spec, storageClassName: "fast" } };
+  await createNamespace();
+  await claims().create(claim);
+  const members = new Members(client, name, new AbortController().signal);
+  expect(await members.apply([changed], { dryRun: true })).toMatchObject([{ result: "rejected" }]);
+  await expect(members.delete({ ...claim, metadata: { name: "data", uid: "earlier" } })).rejects.toThrow(
+    "Precondition",
+  );
+});
+
+describe("another folder of the same name", () => {
+  const file = (service: string, mounts = ""): string =>
+    `services: {${service}: {image: db, volumes: [${mounts}]}}\nvolumes: {${mounts.startsWith("data:") ? "data: {}" : ""}}`;
+
+  /** Runs commands in the first folder, and enters the second. Returns the first. */
+  async function setUp(first: string, second: string, ...commands: string[]): Promise<string> {
+    const folder = process.cwd();
+    writeFileSync("compose.yaml", first);
+    for (const command of ["tri apply --detach", ...commands]) await run(command);
+    enter(`${name}-b`);
+    enter(`${name}-b/${name}`);
+    writeFileSync("compose.yaml", second);
+    return folder;
+  }
+
+  it.each([
+    ["a service", file("db"), file("db"), []],
+    ["a volume", file("db", "data:/data"), file("wiki", "data:/data"), []],
+    ["a volume after down", file("db", "data:/data"), file("wiki", "data:/data"), ["tri down -f ."]],
+    ["an anonymous volume after down", file("db", "/data"), file("db"), ["tri down -f ."]],
+  ])("neither takes nor deletes %s", async (_, first, second, commands) => {
+    const folder = await setUp(first, second, ...commands);
+    for (const command of ["tri down -f . --volumes", "tri apply --detach"])
+      await expect(run(command)).rejects.toThrow(`from the folder ${folder}`);
+  });
+
+  it("takes over with the advised -p, or once the other folder is gone", async () => {
+    const first = await setUp(file("db"), file("db"));
+    const [flag] = /-p \w+/.exec(await run("tri apply").catch(String))!;
+    await run(`tri apply --detach ${flag}`);
+    await expect(run(`tri apply --detach -f ${first}`)).rejects.toThrow(`from the folder ${process.cwd()}`);
+    const second = process.cwd();
+    enter(`${name}-c`);
+    rmSync(second, { recursive: true });
+    await run(`tri apply --detach -f ${first}`);
+  });
+});
