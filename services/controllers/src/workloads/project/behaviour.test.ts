@@ -19,7 +19,7 @@ function effects(messages: string): (Effect | undefined)[] {
     const message = observation
       ? { type: "observed", observation, memory: { key: "", since: 0, tracked: [] } }
       : { type };
-    const next = PROJECT_BEHAVIOUR.receive(state, message as Message, 0);
+    const next = PROJECT_BEHAVIOUR.receive(state, message as Message);
     state = next.state;
     return next.effects[0];
   });

@@ -49,6 +49,8 @@ export interface Live extends Dependents {
 export interface Tracked extends Watched {
   /** Since when one of its pods has not responded to a probe. */
   readonly silentSince?: number | undefined;
+  /** The last server error. Only a response clears it. */
+  readonly error?: Response | undefined;
 }
 
 export interface Verifying extends InRelease {
@@ -129,14 +131,15 @@ export function dueProbes(verifying: Verifying): Probe[] {
 export function withResponses(service: Tracked, { live, responses, stepMs }: Omit<Probed, "logs">): Tracked {
   const pods = currentPods(service.workload, live);
   const own = responses.filter(({ pod }) => pods.includes(pod));
-  const error = own.find(({ status = 0 }) => status >= 500);
-  const silentSince = own.some(({ status }) => status === undefined) ? (service.silentSince ?? stepMs) : undefined;
+  const isSilent = own.some(({ status }) => status === undefined);
+  const error = own.find(({ status = 0 }) => status >= 500) ?? (isSilent ? service.error : undefined);
+  const silentSince = isSilent && !error ? (service.silentSince ?? stepMs) : undefined;
   const isAwaitedYet = silentSince !== undefined && stepMs - silentSince < SILENCE_MS;
-  if (service.state.phase === "failing" || (error === undefined && !isAwaitedYet)) return { ...service, silentSince };
+  if (service.state.phase === "failing" || (error === undefined && !isAwaitedYet)) return { ...service, error, silentSince };
   const state: Partial<ServiceState> = error
     ? errorState(error)
     : { phase: "starting", status: "Started, no HTTP response yet" };
-  return { ...service, silentSince, state: { ...service.state, ...state } };
+  return { ...service, error, silentSince, state: { ...service.state, ...state } };
 }
 
 function errorState({ endpoint, pod, status = 500 }: Response): Partial<ServiceState> {
