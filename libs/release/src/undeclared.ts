@@ -27,14 +27,18 @@ export function undeclaredMembers<T extends Member>(members: readonly T[], files
   return members.filter((one) => used.includes(one.object) || (isVolume(one) && !isDeclaredVolume(one, files)));
 }
 
+/** Returns the services that a claim was made for. One without any is a copy of configuration, and holds no data. */
+export function volumeUsers({ metadata }: KubeObject): string[] | undefined {
+  const { [VOLUME_ANNOTATIONS.source]: source = "", [VOLUME_ANNOTATIONS.mounts]: mounts } = metadata.annotations ?? {};
+  return mounts?.split("\n").map((mount) => mount.split(":")[0]!) ?? /^anonymous:([^:]+)/.exec(source)?.slice(1);
+}
+
 function isDeclaredVolume(claim: Member, { declared, objects }: Files): boolean {
-  const { [VOLUME_ANNOTATIONS.source]: source, [VOLUME_ANNOTATIONS.mounts]: mounts } =
-    claim.object.metadata.annotations ?? {};
+  const source = claim.object.metadata.annotations?.[VOLUME_ANNOTATIONS.source];
   // Release 0.2.0 recorded no source.
   if (source === undefined) return isAmong(claim, objects);
   if (/^(?:volume|docker):/.test(source)) return declared.volumes.includes(source);
-  // A claim with neither is a copy of configuration, and holds no data.
-  const users = mounts?.split("\n").map((mount) => mount.split(":")[0]!) ?? /^anonymous:([^:]+)/.exec(source)?.slice(1);
+  const users = volumeUsers(claim.object);
   return users?.some((name) => declared.services.includes(name)) ?? true;
 }
 

@@ -3,7 +3,7 @@ import { hostname } from "node:os";
 import type { KubeObject, Project } from "@trireme/api";
 import type { Conversion } from "@trireme/compose";
 import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
-import { type Origin, rivalOrigins, serviceNames, withNames, withOrigin } from "@trireme/release";
+import { type Origin, rivalOrigins, serviceNames, volumeUsers, withNames, withOrigin } from "@trireme/release";
 import { plainLine } from "../colour.ts";
 import { cliError } from "../errors/problem.ts";
 
@@ -16,7 +16,9 @@ const asService = (name: string): string => `service:${name}`;
 export function claimOrigin(project: Project | undefined, members: readonly KubeObject[], files: Conversion): Origin[] {
   const { declared, directory, isNamedByFolder, name } = files;
   const sources = members.map(({ metadata }) => metadata.annotations?.[VOLUME_ANNOTATIONS.source]);
-  const existing = [...serviceNames(members).map(asService), ...sources];
+  // An anonymous volume or the copy of a folder is identified by its service, and outlasts it.
+  const services = [...serviceNames(members), ...members.flatMap((one) => volumeUsers(one) ?? [])];
+  const existing = [...services.map(asService), ...sources];
   const recorded = withNames(project?.spec.origins ?? [], (one) => existing.includes(one));
   const names = [...declared.services.map(asService), ...declared.volumes];
   const own = { folder: realpathSync(directory), machine: hostname(), names };
