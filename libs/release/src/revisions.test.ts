@@ -3,15 +3,23 @@ import { type Revision, previousRevision, withoutExpired } from "./revisions.ts"
 
 function history(...entries: string[]): Revision[] {
   return entries.map((text, i) => {
-    const [web, outcome] = text.split(" ");
-    return { revision: i + 1, outcome, digest: web, version: { objects: [], images: { web } } } as unknown as Revision;
+    const [web, outcome, author] = text.split(" ");
+    return {
+      revision: i + 1,
+      outcome,
+      author,
+      digest: web,
+      version: { objects: [], images: { web } },
+    } as unknown as Revision;
   });
 }
 
 it.each([
   ["a failed revision, and one that equals the latest", ["a good", "b good", "c failed", "b good"], 1],
   ["nothing after a failure", ["a good", "b good", "c failed"], 2],
-  ["a version that has failed under another number", ["a good", "b", "b failed", "c good"], 1],
+  ["a version that has failed under another number", ["a", "b", "b failed", "c good"], 1],
+  ["a revision without an outcome", ["a good", "b", "c good"], 1],
+  ["one that was superseded, even without a good one", ["a none ann", "b good"], undefined],
 ])("a rollback skips %s", (_, entries, revision) => {
   expect(previousRevision(history(...entries))?.revision).toBe(revision);
 });

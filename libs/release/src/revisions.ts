@@ -39,13 +39,14 @@ export function lastGoodRevision<T extends ProjectRevision>(history: readonly T[
   return history.findLast(({ outcome }) => outcome === "good");
 }
 
-/** Returns the newest revision that has not failed and differs from the latest. */
+/**
+ * Returns the newest good revision that differs from the latest. Without one, an adopted revision that has not failed
+ * counts, since older releases recorded no outcomes. Those have no author.
+ */
 export function previousRevision(history: readonly Revision[]): Revision | undefined {
   const failed = history.filter(({ outcome }) => outcome === "failed").map(({ digest }) => digest);
-  return history.findLast(
-    ({ version, outcome, digest }) =>
-      (outcome === "good" || !failed.includes(digest)) && !isSameVersion(version, history.at(-1)!.version),
-  );
+  const others = history.filter(({ version }) => !isSameVersion(version, history.at(-1)!.version));
+  return lastGoodRevision(others) ?? others.findLast(({ author, digest }) => !author && !failed.includes(digest));
 }
 
 /** Drops the revisions beyond the limit, except for the last good one. */
