@@ -18,6 +18,8 @@ libs/diagnosis/src/remedies.ts:
   tri volume move: test/e2e/storage/backups.test.ts
 libs/diagnosis/src/unscheduled.ts:
   kubectl create: test/e2e/observability/why.test.ts
+libs/release/src/rollback-data.ts:
+  tri rollback: test/guards/commands.test.ts
 services/cli/src/commands/inspect/history.ts:
   tri undo: null
 services/cli/src/commands/team/secret.ts:
@@ -33,8 +35,8 @@ services/cli/src/project/deploy.ts:
 services/cli/src/project/fill.ts:
   tri volume import: test/e2e/compose/transfer.test.ts
   tar -c: test/e2e/compose/transfer.test.ts
-services/cli/src/project/releases/rollback-data.ts:
-  tri rollback: test/guards/commands.test.ts
+services/cli/src/project/origin.ts:
+  add -p: test/guards/releases.test.ts
 services/cli/src/project/remove.ts:
   --volumes: test/guards/commands.test.ts
 services/cli/src/project/storage.ts:

@@ -95,7 +95,7 @@ describe("after a good release", () => {
     expect(await settled()).toBe("Interrupted; good none; slow");
     await up({ web: "v3" });
     expect(await settled()).toBe("Succeeded; good none good; v3");
-    expect(await run("tri rollback")).toContain("to revision 1");
+    expect(await run("tri rollback --detach")).toContain("to revision 1");
   });
 
   it("does not roll back over a later request", async () => {

@@ -26,7 +26,7 @@ Configuration, caches and credentials that are generated again:
 
 Logs, events and histories, which expire by design:
   - services/apiserver/src/{audit/log-files,history/archive,history/recorder,history/segments,relay/event-expiry}.ts
-  - services/cli/src/project/{prune,releases/history,pins}.ts
+  - services/cli/src/project/pins.ts
   - services/node-agent/src/pods/records/{pod-archive,usage-recorder}.ts
   - services/node-agent/src/runtime/logs/{log-files,rotation}.ts
   - services/supervisor/src/supervisor.ts
@@ -37,7 +37,7 @@ Pods with their temporary volumes, and other objects without data:
   - services/apiserver/src/bootstrap/*.ts
   - services/apiserver/src/trust/{certificates/request-signer,join/server-list}.ts
   - services/cli/src/{access/tokens,commands/deploy/run*,users/accounts,volumes/copy-pod}.ts
-  - services/cli/src/{access/remove,recovery/cluster,project/release}.ts
+  - services/cli/src/{access/remove,recovery/cluster}.ts
   - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
   - services/controllers/src/network/**/*.ts
   - services/controllers/src/workloads/{cronjob/controller,deployment/controller,pod-controller,revisions}.ts
@@ -48,6 +48,7 @@ Carries out the decision of a listed file, or of a client:
   - libs/pki/src/files.ts
   - services/apiserver/src/{grpc/manifest-service,http/resource-handler,memory-api}.ts
   - services/cli/src/{docker/driver,volumes/docker}.ts
+  - services/controllers/src/workloads/project/controller.ts
   - services/ui/src/pages/deploy/run.ts
 
 Has a guard without a unit test:

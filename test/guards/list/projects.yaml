@@ -70,13 +70,13 @@
       code: "!lacksFolderVolume(claim, machine)"
       without: "true"
 
-- file: services/cli/src/project/releases/rollback-data.ts
+- file: libs/release/src/rollback-data.ts
   destroys: the link between a service and its data
   test: test/guards/commands.test.ts
   guards:
     - it: rolls back only as advised
-      code: risks.length === 0
-      without: "true"
+      code: new Set(risks)
+      without: "[]"
 
 - file: services/cli/src/commands/change/delete.ts
   destroys: any object
@@ -247,7 +247,7 @@
       code: "!options.yes"
       without: "false"
 
-- file: services/cli/src/project/undeclared.ts
+- file: libs/release/src/undeclared.ts
   destroys: the services and volumes of another file with the same project name
   test: test/guards/commands.test.ts
   guards:

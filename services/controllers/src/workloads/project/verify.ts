@@ -135,7 +135,8 @@ export function withResponses(service: Tracked, { live, responses, stepMs }: Omi
   const error = own.find(({ status = 0 }) => status >= 500) ?? (isSilent ? service.error : undefined);
   const silentSince = isSilent && !error ? (service.silentSince ?? stepMs) : undefined;
   const isAwaitedYet = silentSince !== undefined && stepMs - silentSince < SILENCE_MS;
-  if (service.state.phase === "failing" || (error === undefined && !isAwaitedYet)) return { ...service, error, silentSince };
+  if (service.state.phase === "failing" || (error === undefined && !isAwaitedYet))
+    return { ...service, error, silentSince };
   const state: Partial<ServiceState> = error
     ? errorState(error)
     : { phase: "starting", status: "Started, no HTTP response yet" };
