@@ -327,8 +327,10 @@ it("run changes neither the network nor the endpoints of the deployed service", 
   const web = "image: web, healthcheck: {test: ok}";
   await apply("", "", "", `web: {${web}}`);
   writeFileSync("compose.yaml", `services: {web: {${web}, networks: [closed]}}\nnetworks: {closed: {internal: true}}`);
+  const policies = async () => (await client.resource(NETWORKPOLICIES, project).list()).items;
+  const before = await policies();
   expect(await run("tri run --detach -o yaml web")).not.toContain("serve-unready");
-  expect(await names(NETWORKPOLICIES)).toEqual([]);
+  expect(await policies()).toEqual(before);
 });
 
 describe("a file with the same project name", () => {
@@ -370,9 +372,11 @@ describe("a file with the same project name", () => {
     ["the route", "x-trireme: {host: renamed.example, port: 80}"],
   ])("starts no second service on %s", async (reason, keys) => {
     useFile(`old: {image: db, ${keys}}`, "data: {}");
-    await run("tri apply");
+    await run("tri apply --detach");
     useFile(`renamed: {image: db, ${keys}}`, "data: {}");
-    await run(`tri apply ${await advice(run("tri apply"), new RegExp(`(?<=share ${reason}[^]*add )[\\w-]+`))}`);
+    await run(
+      `tri apply --detach ${await advice(run("tri apply --detach"), new RegExp(`(?<=share ${reason}[^]*add )[\\w-]+`))}`,
+    );
   });
 });
 

@@ -37,7 +37,7 @@ Pods with their temporary volumes, and other objects without data:
   - services/apiserver/src/bootstrap/*.ts
   - services/apiserver/src/trust/{certificates/request-signer,join/server-list}.ts
   - services/cli/src/{access/tokens,commands/deploy/run*,users/accounts,volumes/copy-pod}.ts
-  - services/cli/src/{access/remove,recovery/cluster}.ts
+  - services/cli/src/{access/remove,project/stop,recovery/cluster}.ts
   - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
   - services/controllers/src/network/**/*.ts
   - services/controllers/src/workloads/{cronjob/controller,deployment/controller,pod-controller,revisions}.ts

@@ -26,11 +26,8 @@
   test: test/guards/commands.test.ts
   guards:
     - it: deletes an unused volume only
-      code: "!options.volumes"
-      without: "false"
-    - it: a service that is not applied
-      code: isPartial && ownerOf
-      without: false && ownerOf
+      code: options.volumes
+      without: "true"
     - it: whose class has changed
       code: "!isVolume(one)"
       without: "true"
@@ -45,12 +42,12 @@
 
 - file: libs/compose/src/deployed/members.ts
   destroys: claims that have left the compose file
-  test: test/guards/commands.test.ts
+  test: libs/compose/src/deployed/members.test.ts
   guards:
-    - it: keeps an external volume
+    - it: declares as external
       code: " || isExternalVolume(one, desired)"
       without: ""
-    - it: an inactive profile
+    - it: inactive services and their volumes
       code: "!isReferenced(one)"
       without: "true"
 
@@ -67,7 +64,7 @@
   test: test/guards/commands.test.ts
   guards:
     - it: a mounted file return
-      code: "!lacksFolderVolume(claim, machine)"
+      code: "!lacksFolderVolume(claim, storage)"
       without: "true"
 
 - file: libs/release/src/rollback-data.ts

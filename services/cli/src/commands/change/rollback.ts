@@ -36,7 +36,7 @@ interface RollbackOptions extends ScopeOptions, WaitOptions {
 const HELP = `
 A project returns to the services, settings, secrets and built images of one of its last 10
 revisions, and Jobs that differ run again. Data in volumes is not rolled back. The result is a new
-revision, so a second rollback undoes the first. Revisions that failed or did not finish are skipped.
+revision, so a second rollback undoes the first. Revisions that failed are skipped.
 
 Examples:
   tri rollback blog
