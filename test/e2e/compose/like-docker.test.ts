@@ -128,7 +128,7 @@ describe.concurrent("as a container", { timeout: 400_000 }, () => {
     const [host, ip] = (await sh("tri exec b sh -c 'hostname; hostname -i'")).split("\n");
     for (const name of ["b", host, "like-names-b-1", "box.like-names_default"])
       expect(await sh(`tri exec a nslookup -type=a ${name}. 127.0.0.11`)).toContain(`${ip}\n`);
-    await sh("tri exec b httpd -p box:9092");
+    expect(await sh("tri exec b cat /etc/hosts")).toContain(`${ip}\tbox\n`);
   });
 
   it("a volume's name is the same volume in each project", async () => {

@@ -109,7 +109,7 @@ class BindMount {
   /** Returns a read-only file itself if the node has it, unless the service has or needs a copy. */
   sharedFile(): Mounted | undefined {
     const { bind, context, mount, service } = this;
-    const { machine, switched = [], workloads = [] } = context.storage ?? {};
+    const { kept = [], machine, switched = [], workloads = [] } = context.storage ?? {};
     const { existing, info } = bind;
     if (service.source.isTrue("x-trireme.copy_files") || info?.refusal) return undefined;
     const isCopied = liveMounts(workloads).some(
@@ -119,7 +119,7 @@ class BindMount {
           ? isWithin(targetOf(mount), target)
           : target === targetOf(mount) && !volume.persistentVolumeClaim),
     );
-    if (isCopied && !switched.includes(service.pod.name)) return undefined;
+    if (isCopied && (kept.includes(service.pod.name) || !switched.includes(service.pod.name))) return undefined;
     if (existing !== undefined) return existing.folder && this.folder(this.isData(bind));
     if (!machine?.canShare || info?.type !== "file" || MACHINE_FILE.test(bind.path)) return undefined;
     const user = (service.source.given("user")?.text ?? service.image?.user ?? "").split(":")[0]!;
