@@ -102,9 +102,9 @@ describe.concurrent("as a container", { timeout: 400_000 }, () => {
     );
     await expect(sh("tri run -d --service-ports web")).rejects.toThrow("18174");
     await sh("tri run -d -p 18175:9000 web httpd -f -p 9000 -h /etc");
-    await eventually("the port", async () =>
-      expect(await (await fetch("http://127.0.0.1:18175/hostname")).text()).toContain("web-run-"),
-    );
+    await sh("tri stop; tri run -d --service-ports web");
+    for (const url of ["http://127.0.0.1:18174/hostname", "http://127.0.0.1:18175/hostname"])
+      await eventually(url, async () => expect(await (await fetch(url)).text()).toContain("web-run-"));
   });
 
   it("mounted files are current at once, and copies after a restart", async () => {

@@ -35,6 +35,7 @@ export interface ServiceOptions extends FileOptions {
 export interface OneOff {
   /** The workload whose template the pod gets. */
   readonly target: Target;
+  readonly isStopped: boolean;
   /** All that the file has for it. */
   readonly objects: readonly KubeObject[];
   /** Creates the pod with all that it needs. */
@@ -113,7 +114,7 @@ export async function planOneOff(
       submit,
     );
   };
-  return { target, objects: desired.conversion!.objects, create };
+  return { target, isStopped: live !== undefined && isStopped(live), objects: desired.conversion!.objects, create };
 }
 
 /** Throws if a one-off pod runs in place of one of the services, such as the server of a database under repair. */

@@ -228,6 +228,11 @@ async function planPorts(
   if (!publish && !servicePorts) return [];
   if (servicePorts && (publish || !service))
     throw cliError("usage", "--service-ports needs the compose file, and cannot be combined with --publish");
+  if (servicePorts && service?.isStopped) {
+    // A stopped service keeps its ports, so the pod receives their traffic in its place.
+    delete pod.spec.readinessGates;
+    return [];
+  }
   const [id, { name }] = [randomUUID().slice(0, 8), pod.spec.containers[0]!];
   pod.metadata.labels = { ...pod.metadata.labels, [ONE_OFF]: id };
   const all = publish
