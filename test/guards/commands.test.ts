@@ -149,6 +149,7 @@ describe("apply", () => {
     await applyData();
     const { uid } = (await claims().get("data")).metadata;
     await expect(apply("data:/data", "data: {x-trireme: {storage_class: fast}}")).rejects.toThrow("immutable");
+    await expect(run("tri plan")).rejects.toThrow("immutable");
     expect((await claims().get("data")).metadata.uid).toBe(uid);
   });
 
