@@ -37,13 +37,13 @@ describe("the verdict", () => {
     const migrate = (second: number): void => {
       database.loggedAt = second * 1000;
       expect(isBusy(database, second * 1000)).toBe(second <= 200);
-      if (second === 200) database.state = ready;
+      if (second === 200) Object.assign(database, { state: ready });
     };
     expect(failsAt({ workload, state: probing, isUpdate: true }, [database], migrate)).toBe(259);
   });
 
   it("waits for the other services before it reports one that was broken before", () => {
-    const web: Watched = { workload, state: probing, isUpdate: true };
+    const web = { workload, state: probing, isUpdate: true };
     const start = (second: number): void => void (web.state = second < 50 ? probing : ready);
     const broken = (): Watched => ({ workload, state: crashing, isUpdate: true, wasBroken: true });
     expect(failsAt(broken(), [web], start)).toBe(74);

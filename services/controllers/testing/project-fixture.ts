@@ -43,7 +43,7 @@ export function live(members: readonly KubeObject[], ...pods: Pod[]): Live {
   const replicaSets = pods.map(({ metadata: { name } }) =>
     member("ReplicaSet", name, { ownerReferences: [{ uid: `Deployment/${name}` }] }),
   );
-  return { members, pods, replicaSets: replicaSets as Live["replicaSets"] };
+  return { members, pods, replicaSets: replicaSets as unknown as Live["replicaSets"] };
 }
 
 export const source = (revision: number) => ({ secretName: `v${revision}`, digest: `v${revision}` });
