@@ -49,5 +49,5 @@ services/cli/src/volumes/request.ts:
 services/cli/src/volumes/transfer.ts:
   tri volume export: test/e2e/compose/transfer.test.ts
   tri volume import: test/e2e/compose/transfer.test.ts
-services/ui/src/model/deploy-plan.ts:
+libs/release/src/plan.ts:
   tri apply --volumes: null

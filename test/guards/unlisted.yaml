@@ -30,7 +30,7 @@ Logs, events and histories, which expire by design:
   - services/node-agent/src/pods/records/{pod-archive,usage-recorder}.ts
   - services/node-agent/src/runtime/logs/{log-files,rotation}.ts
   - services/supervisor/src/supervisor.ts
-  - services/ui/src/pages/deploy/revisions.ts
+  - services/ui/src/pages/deploy/deploy.tsx
 
 Pods with their temporary volumes, and other objects without data:
   - libs/controller/src/drain.ts
@@ -49,7 +49,6 @@ Carries out the decision of a listed file, or of a client:
   - services/apiserver/src/{grpc/manifest-service,http/resource-handler,memory-api}.ts
   - services/cli/src/{docker/driver,volumes/docker}.ts
   - services/controllers/src/workloads/project/controller.ts
-  - services/ui/src/pages/deploy/run.ts
 
 Has a guard without a unit test:
   - libs/machine/src/restic.ts # the check before a prune; test/integration/repositories.test.ts covers it

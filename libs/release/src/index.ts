@@ -9,6 +9,7 @@ export * from "./deletions.ts";
 export * from "./old-revisions.ts";
 export * from "./origins.ts";
 export * from "./overrides.ts";
+export * from "./plan.ts";
 export * from "./revisions.ts";
 export * from "./rollback-data.ts";
 export * from "./selection.ts";

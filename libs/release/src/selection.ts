@@ -3,7 +3,7 @@
  * the others, and the result is then narrowed. Pure.
  */
 import { type KubeObject, type StatefulSet, podSpecOf } from "@trireme/api";
-import { type Conversion, serviceName } from "@trireme/compose";
+import { type Conversion, type ProjectVersion, serviceName } from "@trireme/compose";
 import { NAME_LABEL } from "@trireme/extensions";
 
 export const ownerOf = ({ metadata }: KubeObject): string | undefined => metadata.labels?.[NAME_LABEL];
@@ -77,4 +77,13 @@ export function revisionObjects(
   const byId = new Map([...kept, ...applied].map((object) => [idOf(object), object]));
   // Objects are applied in this order.
   return [...new Set([...whole.objects, ...kept].map(idOf))].flatMap((id) => byId.get(id) ?? []);
+}
+
+/** Returns the version of a conversion, without its images. */
+export function versionOf(whole: Conversion, skipped: readonly string[], latest: ProjectVersion | undefined) {
+  const declared = whole.declared.services;
+  const objects = revisionObjects(whole, skipped, latest?.objects ?? []);
+  // A rollback prunes nothing of an inactive service, so this lists only the orphans that the revision lacks.
+  const missing = skipped.filter((name) => !declared.includes(name) && !objects.some((one) => ownerOf(one) === name));
+  return { name: whole.name, objects, inactive: [...whole.inactive, ...missing], declared };
 }

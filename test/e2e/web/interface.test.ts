@@ -211,6 +211,9 @@ it("deploys a pasted compose file after it has shown the plan", async () => {
   await activate(button("Deploy"));
   await page.getByRole("heading", { name: PASTED }).waitFor();
   await shows("Healthy");
+  await activate(anchor("Releases"));
+  await shows("Succeeded: revision 1");
+  expect(await violations()).toEqual([]);
 });
 
 it("shows markup and escape sequences as text", async () => {

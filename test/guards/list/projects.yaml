@@ -198,15 +198,18 @@
       code: busybox cp -afu "$old." "$new"
       without: ""
 
-- file: services/ui/src/model/deploy-plan.ts
-  destroys: claims that have left the compose file, or have changed
-  test: services/ui/src/model/deploy-plan.test.ts
+- file: libs/release/src/plan.ts
+  destroys: data that a release from the web interface would detach, or open twice
+  test: libs/release/src/plan.test.ts
   guards:
-    - it: never deletes or replaces a volume
-      code: "!isVolume(one)"
-      without: "true"
-    - it: never deletes or replaces a volume
-      code: "!isVolume(asMember(object))"
+    - it: stops a renamed database
+      code: "conflict ? [conflict] : []"
+      without: "[]"
+    - it: stops a rollback to a volume that was deleted
+      code: "rollbackProblems(members, { revision, version })"
+      without: "[]"
+    - it: detects a plan that is out of date
+      code: "jsonEqual(stepsOf(reviewed), stepsOf(fresh))"
       without: "true"
 
 - file: services/cli/src/project/fill.ts

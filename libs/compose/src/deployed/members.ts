@@ -1,21 +1,5 @@
 /** The objects of a project in a cluster. */
-import {
-  CONFIGMAPS,
-  DAEMONSETS,
-  DEPLOYMENTS,
-  HORIZONTALPODAUTOSCALERS,
-  INGRESSES,
-  JOBS,
-  type KubeObject,
-  NETWORKPOLICIES,
-  PERSISTENTVOLUMECLAIMS,
-  SECRETS,
-  SERVICES,
-  STATEFULSETS,
-  type Secret,
-  claimsOf,
-  podSpecOf,
-} from "@trireme/api";
+import { type KubeObject, type Secret, claimsOf, podSpecOf } from "@trireme/api";
 import {
   COMPOSE_MANAGER,
   NAME_LABEL,
@@ -30,21 +14,6 @@ export interface Member {
   readonly resource: { readonly kind: string };
   readonly object: KubeObject;
 }
-
-/** The namespaced kinds that a conversion produces, in the order of deletion. */
-export const MEMBER_KINDS = [
-  INGRESSES,
-  HORIZONTALPODAUTOSCALERS,
-  DEPLOYMENTS,
-  STATEFULSETS,
-  DAEMONSETS,
-  JOBS,
-  SERVICES,
-  NETWORKPOLICIES,
-  CONFIGMAPS,
-  SECRETS,
-  PERSISTENTVOLUMECLAIMS,
-];
 
 /** The label of the Secrets that `tri secret set` writes. */
 export const SECRET_LABEL = "trireme.dev/secret";

@@ -1,12 +1,11 @@
 import { imageInfoOf, isPin } from "@trireme/compose";
 import { ingressHostsOf } from "@trireme/extensions";
 import {
-  ownerOf,
-  revisionObjects,
   skippedServices,
   undeclaredConflict,
   undeclaredNote,
   undeclaredServices,
+  versionOf,
   withoutSkipped,
 } from "@trireme/release";
 import type { Access } from "../access/access.ts";
@@ -65,12 +64,8 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const hasNamedVolumes = draft.volumes.some(({ origin }) => origin && "dockerVolume" in origin);
   const storage = await readStorage(access, draft.name, { ...options, hasNamedVolumes, switchVolumes, kept: skipped });
   const whole = source.convert(target, { images: new Map([...kept, ...images]), storage })!;
-  const { name } = whole;
   const latest = versions.at(-1);
   printReportIfNew(whole, latest?.report, options);
-  const objects = revisionObjects(whole, skipped, latest?.objects ?? []);
-  // A rollback prunes nothing of an inactive service, so this lists only those that the revision lacks.
-  const inactive = [...whole.inactive, ...undeclared.filter((one) => !objects.some((it) => ownerOf(it) === one))];
   const conversion = withoutSkipped(whole, skipped);
   rejectProblems([undeclaredConflict(members, conversion) ?? []].flat());
   await warnOfOldNodes(access.client, conversion.objects, stored.pins === undefined, options.progress);
@@ -81,6 +76,6 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
     conversion,
     isPartial: unselected.length > 0,
     spec: { hosts, origins, skipServices: skipped, removeOrphans: options.removeOrphans === true },
-    version: { name, objects, inactive, declared: whole.declared.services, ...stored, report: reportDigest(whole) },
+    version: { ...versionOf(whole, skipped, latest), ...stored, report: reportDigest(whole) },
   };
 }

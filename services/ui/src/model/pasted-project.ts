@@ -20,6 +20,7 @@ export interface Pasted {
   readonly file: string;
   /** The content of `.env`. */
   readonly variables: string;
+  readonly removeOrphans?: boolean;
 }
 
 type Texts = Omit<Pasted, "project">;
@@ -61,7 +62,8 @@ const nameOption = (pasted: Pasted): string | undefined =>
 /** Returns the command that deploys the same. */
 export function applyCommand(pasted: Pasted): string {
   const name = nameOption(pasted);
-  return command("tri", "apply", "-f", "compose.yaml", ...(name === undefined ? [] : ["-p", name]));
+  const options = [name === undefined ? [] : ["-p", name], pasted.removeOrphans ? "--remove-orphans" : []];
+  return command("tri", "apply", "-f", "compose.yaml", ...options.flat());
 }
 
 /** Throws a ComposeError, even if the project needs a build or a path of the user's machine. */

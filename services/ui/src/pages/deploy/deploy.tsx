@@ -1,20 +1,21 @@
 import { useMutation } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
-import { ComposeError } from "@trireme/compose";
+import { ignoring } from "@trireme/base";
+import { ComposeError, PULLED } from "@trireme/compose";
+import type { Plan } from "@trireme/release";
 import { useId, useMemo, useState } from "react";
 import { useScope } from "../../api/access.ts";
+import { asCommand, request } from "../../api/http.ts";
+import { planRelease, release } from "../../api/release.ts";
 import { Button } from "../../components/action.tsx";
 import { Editor } from "../../components/code-mirror.tsx";
-import { Notice, Page, Problems } from "../../components/page.tsx";
-import { type Plan, obstaclesOf } from "../../model/deploy-plan.ts";
+import { Checkbox, Notice, Page, Problems } from "../../components/page.tsx";
+import { Review } from "../../components/review.tsx";
 import { printable } from "../../model/format.ts";
-import { DEPLOYMENTS } from "../../model/kinds.ts";
+import { CONFIGMAPS, PROJECTS, pathOf } from "../../model/kinds.ts";
 import { projectLink } from "../../model/links.ts";
 import { type Pasted, applyCommand, declaredName, describeComposeError } from "../../model/pasted-project.ts";
-import { planProject } from "./plan.ts";
-import { Review } from "./review.tsx";
-import { deployProject } from "./run.ts";
-import { asCommand } from "../../api/http.ts";
+import { preparePasted } from "./prepare.ts";
 
 const EXAMPLE = `name: website
 services:
@@ -22,19 +23,30 @@ services:
     image: nginx:1.27
     ports: ["8080:80"]`;
 
+async function deployProject(pasted: Pasted, plan: Plan, report: (step: string) => void): Promise<void> {
+  await release(plan, () => preparePasted(pasted, { pins: true, report }));
+  // The version now has the images of `tri pull`.
+  await ignoring("NotFound", request(pathOf(CONFIGMAPS, plan.version.name, PULLED), { method: "DELETE" }));
+}
+
 export function DeployPage() {
   const { all, namespaces } = useScope();
   const [file, setFile] = useState("");
   const [variables, setVariables] = useState("");
   const [typed, setTyped] = useState<string>();
+  const [removeOrphans, setRemoveOrphans] = useState(false);
   const [step, report] = useState("");
   const declared = useMemo(() => declaredName({ file, variables }), [file, variables]);
   const project = typed ?? (!all && namespaces.length === 1 ? namespaces[0] : declared) ?? "";
-  const pasted = useMemo(() => ({ project: project.trim(), file, variables }), [project, file, variables]);
+  const pasted = useMemo(
+    () => ({ project: project.trim(), file, variables, removeOrphans }),
+    [project, file, variables, removeOrphans],
+  );
   const navigate = useNavigate();
+  const open = (name: string): void => void navigate({ to: projectLink({ namespace: name, name }) });
 
   const planning = useMutation({
-    mutationFn: (input: Pasted) => planProject(input, { pins: false, report }),
+    mutationFn: async (input: Pasted) => planRelease(await preparePasted(input, { pins: false, report })),
     gcTime: 0,
   });
   const deploying = useMutation({
@@ -43,13 +55,7 @@ export function DeployPage() {
   });
   // An edit invalidates the plan.
   const plan = planning.variables === pasted ? planning.data : undefined;
-  const busy =
-    (planning.isPending && "The plan is being made.") || (deploying.isPending && "The deployment is running.");
-  const progress = (isShown: boolean) => (
-    <span className="muted" role="status">
-      {isShown && `${printable(step)}…`}
-    </span>
-  );
+  const busy = (planning.isPending && "The plan is being made.") || (deploying.isPending && "The request is running.");
   return (
     <Page title="Deploy" parent={{ to: "/projects", label: "Projects" }} command={applyCommand(pasted)}>
       <div className="stack deploy">
@@ -59,6 +65,11 @@ export function DeployPage() {
           <summary>Variables (.env)</summary>
           <Editor label="Variables" initial="" example="TAG=1.27" onChange={setVariables} />
         </details>
+        <Checkbox
+          label="Remove the services that this file does not name"
+          value={removeOrphans}
+          onChange={setRemoveOrphans}
+        />
         <div className="toolbar">
           <Button
             variant={plan ? undefined : "primary"}
@@ -74,7 +85,7 @@ export function DeployPage() {
           >
             Show the plan
           </Button>
-          {progress(planning.isPending)}
+          <Progress step={planning.isPending && step} />
         </div>
         <Failure error={planning.error} />
         {plan && <Review plan={plan} />}
@@ -83,28 +94,29 @@ export function DeployPage() {
           {plan && (
             <Button
               variant="primary"
-              needs={{ verb: "patch", kind: DEPLOYMENTS, namespace: plan.application.name }}
+              needs={{ verb: "patch", kind: PROJECTS, namespace: plan.version.name }}
               unless={
                 busy ||
-                (obstaclesOf(plan).length > 0 && "The plan has errors.") ||
+                (plan.obstacles.length > 0 && "The plan has errors.") ||
                 (deploying.isError && "Show the plan again first.")
               }
-              onClick={() => {
-                const { name } = plan.application;
-                deploying.mutate(plan, {
-                  onSuccess: () => void navigate({ to: projectLink({ namespace: name, name }) }),
-                });
-              }}
+              onClick={() => deploying.mutate(plan, { onSuccess: () => open(plan.version.name) })}
             >
               Deploy
             </Button>
           )}
-          {progress(deploying.isPending)}
+          <Progress step={deploying.isPending && step} />
         </div>
       </div>
     </Page>
   );
 }
+
+const Progress = ({ step }: { step: string | false }) => (
+  <span className="muted" role="status">
+    {step && `${printable(step)}…`}
+  </span>
+);
 
 function ProjectName({ value, onChange }: { value: string; onChange: (value: string) => void }) {
   const id = useId();

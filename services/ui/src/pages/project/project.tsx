@@ -1,7 +1,8 @@
 import { Link, useSearch } from "@tanstack/react-router";
+import { type Project, isConditionTrue } from "@trireme/api";
 import type { HistoryEntry } from "@trireme/history";
 import { type ReactNode, useState } from "react";
-import { useProjects } from "../../api/lists.ts";
+import { useList, useProjects } from "../../api/lists.ts";
 import { Urls, describeSource } from "../../components/project-table.tsx";
 import { ObjectEditor } from "../../components/deferred.tsx";
 import { Logs } from "../../components/logs.tsx";
@@ -20,10 +21,12 @@ import {
   referencedNames,
 } from "../../model/projects.ts";
 import { projectLink, command, triCommand } from "../../model/links.ts";
+import { PROJECTS } from "../../model/kinds.ts";
+import { LatestRelease, Releases } from "./releases.tsx";
 import { Rollout } from "./rollout.tsx";
 import { Summary } from "./summary.tsx";
 
-const TABS = ["Summary", "Logs", "Usage", "Rollout", "Timeline", "YAML", "Terminal"];
+const TABS = ["Summary", "Logs", "Usage", "Releases", "Timeline", "YAML", "Terminal"];
 const PARENT = { to: "/projects", label: "Projects" };
 /** Each has requests and charts of its own. */
 const MAX_WORKLOADS = 8;
@@ -31,16 +34,19 @@ const MAX_WORKLOADS = 8;
 export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: string; name: string; tab?: string }) {
   const { items, state } = useProjects();
   const project = items.find((one) => one.namespace === namespace && one.name === name);
+  const records = useList(PROJECTS, { namespace });
+  const record = records.items.find(({ metadata }) => metadata.name === name);
   const { pod }: { pod?: string } = useSearch({ strict: false });
   const [chosen, setChosen] = useState("");
-  if (project === undefined) {
+  const isLoading = state === "loading" || records.state === "loading";
+  if (isLoading || project === undefined) {
     return (
       <Page title={name} parent={PARENT} command={command("tri", "history", "-n", namespace)}>
-        {state === "loading" ? <Loading /> : <Missing {...{ namespace, name }} />}
+        {isLoading ? <Loading /> : <Missing {...{ namespace, name, record }} />}
       </Page>
     );
   }
-  const candidates = project.workloads.filter(({ kind }) => tab !== "rollout" || hasRollouts(kind));
+  const candidates = project.workloads.filter(({ kind }) => tab !== "releases" || hasRollouts(kind));
   const isSingle = tab === "yaml" || tab === "terminal";
   const running = tab === "terminal" ? candidates.find(({ ready }) => ready > 0) : undefined;
   const selected =
@@ -55,7 +61,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
       options={isSingle ? options : [["", "All workloads"], ...options]}
     />
   );
-  const { verb, content } = viewOf(tab, { project, workloads, selected, choice, pod });
+  const { verb, content } = viewOf(tab, { project, record, workloads, selected, choice, pod });
   return (
     <Page
       title={name}
@@ -70,6 +76,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
           to: projectLink(project, i === 0 ? undefined : label.toLowerCase()),
         }))}
       />
+      {record && (tab === "summary" || tab === "releases") && <LatestRelease record={record} />}
       {content}
     </Page>
   );
@@ -77,6 +84,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
 
 interface View {
   readonly project: ProjectView;
+  readonly record: Project | undefined;
   /** The selected workload, or all that the tab applies to. */
   readonly workloads: readonly Workload[];
   readonly selected: Workload | undefined;
@@ -88,7 +96,7 @@ interface View {
 
 /** Returns the content of a tab, and the arguments with which `tri` shows the same. */
 function viewOf(tab: string, view: View): { verb: readonly string[]; content: ReactNode } {
-  const { project, workloads, selected, choice, pod } = view;
+  const { project, record, workloads, selected, choice, pod } = view;
   const { namespace, name, source } = project;
   const [first] = workloads;
   const targets = source === "compose" && !selected ? [name] : workloads.slice(0, MAX_WORKLOADS).map(referenceTo);
@@ -102,7 +110,9 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
     }
     case "usage":
       return { verb: ["top"], content: <Usage {...view} /> };
-    case "rollout":
+    case "releases":
+      if (record || source === "compose")
+        return { verb: ["rollback", name, "--history"], content: <Releases {...{ name, record }} /> };
       return {
         verb: first ? ["rollout", "history", referenceTo(first)] : ["ps"],
         content: <Rollout workloads={workloads.slice(0, MAX_WORKLOADS)} controls={choice} />,
@@ -143,7 +153,9 @@ function Subtitle({ of }: { of: ProjectView }) {
   );
 }
 
-function Missing({ namespace, name }: { namespace: string; name: string }) {
+function Missing({ namespace, name, record }: { namespace: string; name: string; record: Project | undefined }) {
+  if (record && !record.spec.suspend && !isConditionTrue(record.status, "Released"))
+    return <LatestRelease record={record} />;
   return (
     <>
       <Notice tone="idle">

@@ -1,11 +1,11 @@
-import { Step } from "../../components/change.tsx";
-import { Card, Notice } from "../../components/page.tsx";
-import { type Plan, type Write, cautionsOf, newNamespaceOf, obstaclesOf, titleOf } from "../../model/deploy-plan.ts";
-import { counted, printable } from "../../model/format.ts";
+import { type Plan, type Write, idOf } from "@trireme/release";
+import { counted, printable } from "../model/format.ts";
+import { Step } from "./change.tsx";
+import { Card, Notice } from "./page.tsx";
 
 /** Shows a plan, and the keys of the file that do not act as they do in Docker. */
 export function Review({ plan }: { plan: Plan }) {
-  const { name, report } = plan.conversion;
+  const { report = [] } = plan.conversion ?? {};
   const changes = plan.writes.filter(({ verb }) => verb !== "keep");
   const kept = plan.writes.filter(({ verb }) => verb === "keep");
   const keys = (["ignored", "adapted"] as const).flatMap((wanted) =>
@@ -13,12 +13,12 @@ export function Review({ plan }: { plan: Plan }) {
   );
   return (
     <>
-      {obstaclesOf(plan).map((text) => (
+      {plan.obstacles.map((text) => (
         <Notice key={text} tone="failed">
           {printable(text)}
         </Notice>
       ))}
-      {[...new Set(cautionsOf(plan))].map((text) => (
+      {plan.cautions.map((text) => (
         <Notice key={text}>{printable(text)}</Notice>
       ))}
       {keys.length > 0 && (
@@ -40,20 +40,9 @@ export function Review({ plan }: { plan: Plan }) {
       >
         <div className="deploy-list">
           {changes.map((write) => (
-            <Steps key={titleOf(write.object)} write={write} open={changes.length === 1} />
+            <Steps key={idOf(write.object)} write={write} open={changes.length === 1} />
           ))}
-          {kept.length > 0 && (
-            <p className="muted">Unchanged: {kept.map(({ object }) => titleOf(object)).join(", ")}.</p>
-          )}
-          {newNamespaceOf(plan) && (
-            <p>
-              The namespace {name} is created first. The server then checks the other objects before any is written.
-            </p>
-          )}
-          <p>
-            A deployment that fails is not rolled back. <code>tri rollback {name}</code> returns to the previous
-            version.
-          </p>
+          {kept.length > 0 && <p className="muted">Unchanged: {kept.map(({ object }) => idOf(object)).join(", ")}.</p>}
         </div>
       </Card>
     </>

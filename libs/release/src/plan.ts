@@ -1,0 +1,171 @@
+/** The preview of a release, for a client without files of its own. The controller decides again. */
+import {
+  type KubeObject,
+  type PersistentVolumeClaim,
+  type ProjectProblem,
+  type ProjectSpec,
+  claimsOf,
+  jsonEqual,
+  podSpecOf,
+} from "@trireme/api";
+import { TriremeError } from "@trireme/base";
+import {
+  type Conversion,
+  type Member,
+  type Pin,
+  type ProjectVersion,
+  type ServiceImage,
+  isVolume,
+} from "@trireme/compose";
+import { IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT, ingressHostsOf } from "@trireme/extensions";
+import { leavingMembers, writtenBy } from "./deletions.ts";
+import { withCurrentVolumes } from "./old-revisions.ts";
+import { isSameVersion } from "./revisions.ts";
+import { rollbackProblems } from "./rollback-data.ts";
+import { idOf, serviceNames, versionOf, withoutSkipped } from "./selection.ts";
+import type { ProjectRecord } from "./store.ts";
+import { undeclaredConflict, undeclaredServices } from "./undeclared.ts";
+
+/** What a cluster holds of a project. */
+export interface Deployed extends ProjectRecord {
+  readonly members: readonly KubeObject[];
+  /** All claims of the namespace. */
+  readonly claims: readonly PersistentVolumeClaim[];
+  /** Why revisions are missing. */
+  readonly warnings: readonly string[];
+}
+
+export interface ReleaseRequest {
+  readonly deployed: Deployed;
+  readonly version: ProjectVersion;
+  readonly spec: ProjectSpec;
+  readonly problems: readonly ProjectProblem[];
+  /** Undefined for a rollback. */
+  readonly conversion?: Conversion;
+}
+
+export interface Write {
+  /** `replace` deletes the object and creates it again. */
+  readonly verb: "create" | "update" | "replace" | "delete" | "keep";
+  /** The object to send, or the one to delete. */
+  readonly object: KubeObject;
+  readonly current?: KubeObject | undefined;
+  /** The result of the dry run, if there was one. */
+  readonly desired?: KubeObject | undefined;
+  readonly warnings?: readonly string[];
+  /** Why the server would reject the object or its pods. */
+  readonly rejection?: string | undefined;
+}
+
+export interface Plan extends ReleaseRequest {
+  readonly writes: readonly Write[];
+  /** The reasons why the release must not be requested. */
+  readonly obstacles: readonly string[];
+  /** Warnings to show before it is requested. */
+  readonly cautions: readonly string[];
+}
+
+const asMember = (object: KubeObject): Member => ({ resource: { kind: object.kind ?? "" }, object });
+
+/** Returns the services that a release of the file leaves as they are, unless it removes orphans. */
+export const keptServices = ({ members }: Deployed, file: Conversion): string[] =>
+  undeclaredServices(members.map(asMember), file);
+
+/** Returns the request for a converted file. Inactive and skipped services keep their images. */
+export function fileRequest(
+  deployed: Deployed,
+  whole: Conversion,
+  { pins, report, spec }: { pins: ReadonlyMap<ServiceImage, Pin>; report: string; spec: ProjectSpec },
+): ReleaseRequest {
+  const { skipServices: skipped = [] } = spec;
+  const conversion = withoutSkipped(whole, skipped);
+  const latest = deployed.revisions.at(-1)?.version;
+  const ofInactive = <T>(values: Readonly<Record<string, T>> = {}): Record<string, T> =>
+    Object.fromEntries(Object.entries(values).filter(([service]) => conversion.inactive.includes(service)));
+  const version = {
+    ...versionOf(whole, skipped, latest),
+    images: ofInactive(latest?.images),
+    pins: { ...ofInactive(latest?.pins), ...Object.fromEntries([...pins].map(([{ service }, pin]) => [service, pin])) },
+    report,
+  };
+  const conflict = spec.removeOrphans ? undefined : undeclaredConflict(deployed.members.map(asMember), conversion);
+  const hosts = ingressHostsOf(conversion.objects);
+  return { deployed, conversion, version, spec: { ...spec, hosts }, problems: conflict ? [conflict] : [] };
+}
+
+/** Returns the request that restores a revision. Throws NotFound if it has expired or is malformed. */
+export function rollbackRequest(deployed: Deployed, revision: number): ReleaseRequest {
+  const { members, revisions, warnings } = deployed;
+  const found = revisions.find((one) => one.revision === revision);
+  if (!found) throw new TriremeError("NotFound", [`revision ${revision} is not available`, ...warnings].join("\n"));
+  const version = withCurrentVolumes(found.version, revisions.at(-1)!.version);
+  const spec = { cause: `rollback to ${revision}`, removeOrphans: true };
+  return { deployed, version, spec, problems: rollbackProblems(members, { revision, version }) };
+}
+
+/** `dryRuns` has an item for each object that the request applies. */
+export function planOf(request: ReleaseRequest, dryRuns: readonly Write[]): Plan {
+  const { conversion, deployed, spec, version } = request;
+  const isClaim = (object: KubeObject): boolean => isVolume(asMember(object));
+  const claimNames = (objects: KubeObject[]): string[] => objects.filter(isClaim).map(({ metadata }) => metadata.name);
+  const leaving = leavingMembers(deployed.members, version, spec);
+  const deletions = leaving.flatMap((object): Write[] =>
+    isClaim(object) ? [] : [{ verb: "delete", object, current: object }],
+  );
+  const created = dryRuns.flatMap(({ verb, object }) => (verb === "create" && conversion ? object : []));
+  const removed = serviceNames(leaving).filter((name) => !serviceNames(version.objects).includes(name));
+  const sentence = (start: string, names: readonly string[], end: string): string[] =>
+    names.length === 0 ? [] : [`${start}: ${names.join(", ")}. ${end}`];
+  const cautions = [
+    ...deployed.warnings,
+    ...(conversion?.warnings ?? []),
+    ...(conversion?.access ?? []).map(({ subject, action }) => `${subject} ${action}`),
+    ...dryRuns.flatMap(({ object, rejection, warnings = [] }) =>
+      warnings.flatMap((text) => (rejection || text.startsWith(PORT_CONFLICT) ? [] : `${idOf(object)}: ${text}`)),
+    ),
+    ...sentence("Not in this file", spec.skipServices ?? [], "These services are kept."),
+    ...sentence("Not in this version", removed, "These services are deleted."),
+    ...sentence("Unused volumes", claimNames(leaving), "They are kept; `tri apply --volumes` deletes them."),
+    ...sentence(
+      "New volumes",
+      claimNames(created),
+      "To start them with the data of Docker or of another project, run `tri apply` instead.",
+    ),
+  ];
+  const obstacles = [
+    ...request.problems.map(({ message, fix }) => (fix === undefined ? message : `${message}\nFix: ${fix}`)),
+    ...importObstacles(deployed, dryRuns),
+    ...dryRuns.flatMap(refusals),
+  ];
+  return { ...request, writes: [...dryRuns, ...deletions], obstacles, cautions: [...new Set(cautions)] };
+}
+
+function importObstacles({ claims }: Deployed, writes: readonly Write[]): string[] {
+  const pods = writes.flatMap(({ object }) => podSpecOf(object) ?? []);
+  return claims.flatMap(({ metadata: { name, annotations = {} } }) => {
+    if (!pods.flatMap(claimsOf).includes(name)) return [];
+    if (["pending", "switching"].includes(annotations[IMPORT_STATE] ?? "")) {
+      return `The import into the volume ${name} is not complete. Repeat \`tri volume import\` or \`tri apply\`.`;
+    }
+    // With this mark, a later apply would replace what the pods have written.
+    const isAtRisk = annotations[IMPORT_READ_ONLY] !== undefined && pods.flatMap(writtenBy).includes(name);
+    return isAtRisk ? `The volume ${name} is a copy of a folder. Run \`tri apply\`.` : [];
+  });
+}
+
+function refusals({ object, rejection, warnings = [] }: Write): string[] {
+  const ports = warnings.flatMap((text) => (text.startsWith(PORT_CONFLICT) ? text.slice(PORT_CONFLICT.length) : []));
+  const fix = object.kind === "Ingress" ? "an Ingress needs ports 80 and 443" : "publish another port";
+  return [rejection ?? [], ports.map((text) => `${text}; ${fix}`)].flat().map((text) => `${idOf(object)}: ${text}`);
+}
+
+/** Returns the obstacles of a fresh plan, which must equal the reviewed one. The namespace may be new since then. */
+export function obstaclesSince(reviewed: Plan, fresh: Plan): readonly string[] {
+  const stepsOf = ({ writes }: Plan): string[] =>
+    writes.flatMap(({ verb, object }) => (object.kind === "Namespace" ? [] : `${verb} ${idOf(object)}`));
+  const isSame =
+    isSameVersion(reviewed.version, fresh.version) &&
+    reviewed.deployed.project?.metadata.generation === fresh.deployed.project?.metadata.generation &&
+    jsonEqual(stepsOf(reviewed), stepsOf(fresh));
+  return isSame ? fresh.obstacles : [...fresh.obstacles, "The project has changed since this plan. Show it again."];
+}

@@ -1,0 +1,31 @@
+import { useQuery } from "@tanstack/react-query";
+import { rollbackRequest } from "@trireme/release";
+import { planRelease, readDeployed, release } from "../../api/release.ts";
+import { Confirm } from "../../components/action.tsx";
+import { Loading, Problems } from "../../components/page.tsx";
+import { Review } from "../../components/review.tsx";
+import { command } from "../../model/links.ts";
+
+export function Rollback({ name, revision, onClose }: { name: string; revision: number; onClose: () => void }) {
+  const prepare = async () => rollbackRequest(await readDeployed(name), revision);
+  const { data: plan, error } = useQuery({
+    queryKey: ["rollback", name, revision],
+    queryFn: async () => planRelease(await prepare()),
+    // The plan must not change under its reader.
+    staleTime: Infinity,
+    gcTime: 0,
+  });
+  return (
+    <Confirm
+      wide
+      title={`Roll back ${name} to revision ${revision}`}
+      verb="Roll back"
+      command={command("tri", "rollback", name, `--to-revision=${revision}`)}
+      unless={plan ? plan.obstacles.length > 0 && "The plan has errors." : "There is no plan yet."}
+      run={() => release(plan!, prepare).then(() => `${name} is returning to revision ${revision}.`)}
+      onClose={onClose}
+    >
+      {plan ? <Review plan={plan} /> : error ? <Problems error={error} /> : <Loading />}
+    </Confirm>
+  );
+}
