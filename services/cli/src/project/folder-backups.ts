@@ -13,7 +13,7 @@ import { BACKUP_FOLDER, PART_OF_LABEL } from "@trireme/extensions";
 import { writtenBy } from "@trireme/release";
 import { ignoreForbidden } from "../objects/scope.ts";
 
-/** Includes the folders that a service can write in the backups, and no others. Needs an administrator's rights. */
+/** Includes the folders that a service can write, and shared volumes, in the backups. Needs an administrator's rights. */
 export async function markSavedFolders(client: ApiClient, { name, objects, volumes }: Conversion): Promise<void> {
   const folders = volumes.flatMap(({ claim, folder }) => (folder ? claim : []));
   if (folders.length === 0) return;
@@ -27,7 +27,9 @@ export async function markSavedFolders(client: ApiClient, { name, objects, volum
     const [mark, node] = [metadata.annotations?.[BACKUP_FOLDER], metadata.labels?.[HOSTNAME_LABEL]];
     // An administrator excludes a folder with "false".
     if (spec.hostPath === undefined || namespace !== name || !folders.includes(claim) || mark === "false") continue;
-    const wanted = written.includes(claim) ? "true" : undefined;
+    // The project that has created a shared volume may be deleted, and its backups then end.
+    const isBorrowed = volumes.some((one) => one.claim === claim && one.folder?.isBorrowed);
+    const wanted = written.includes(claim) || isBorrowed ? "true" : undefined;
     // The nodes of a local cluster all see the folder, and the volume controller later selects that of its writer.
     const saver = !wanted || spec.nodeAffinity || ready.includes(node ?? "") ? node : (ready[0] ?? node);
     if (wanted === mark && saver === node) continue;

@@ -111,5 +111,14 @@ export function describePlan(sets: readonly VolumeSet[], unsaved: readonly Persi
     return volumes.map((volume) => [claimKeyOf(volume), age, node]);
   });
   const all = [...rows, ...unsaved.map((volume) => [claimKeyOf(volume), "none", "cannot be restored"])];
-  return all.length === 0 ? "" : formatTable([["VOLUME", "NEWEST COPY", "NEW NODE"], ...all]);
+  const byPath = Map.groupBy(
+    sets.flatMap(({ volumes }) => volumes),
+    (one) => `${homeOf(one)} ${(one.spec.local ?? one.spec.hostPath)?.path ?? one.metadata.name}`,
+  );
+  const warnings = [...byPath.values()].flatMap((same) =>
+    same.length > 1
+      ? `warning: ${same.map(claimKeyOf).join(", ")} share a folder; on another node, each gets its own copy\n`
+      : [],
+  );
+  return all.length === 0 ? "" : formatTable([["VOLUME", "NEWEST COPY", "NEW NODE"], ...all]) + warnings.join("");
 }

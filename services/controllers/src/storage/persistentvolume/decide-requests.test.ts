@@ -115,6 +115,13 @@ const [AT_HOME, MOVED] = [
 ];
 const MOVE = { source: "move", node: "n2" } as const;
 
+it("does not move a volume away from another project that mounts it", () => {
+  const world = new World();
+  const spec = { hostPath: { path: "/n1/a" }, claimRef: { namespace: "blog", name: "c" } };
+  world.volumes["c"] = { metadata: { name: "c" }, spec };
+  expect(world.request(MOVE).run().outcome()).toContain("stays on its node while project blog");
+});
+
 it("passes a backup to the agent, and shows the snapshots on the claim", () => {
   const world = new World().annotate({ [x.BACKUP_REQUEST]: "x" }).run();
   expect(x.volumeTaskOf(world.volumes["a"]!)).toEqual({ type: "backup", request: "x" });

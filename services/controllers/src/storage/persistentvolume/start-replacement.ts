@@ -98,6 +98,11 @@ function volumeProblem(observed: ClaimObserved, volume: PersistentVolume, next: 
   if (next.source === "move" && replacementOf(volume)?.isTorn) return `${subject} is incomplete: restore it`;
   const leaves = isPinnedElsewhere(volume, next.node);
   if (leaves && next.source === "upload") return `${subject} is not on the node of the pod that receives the data`;
+  const borrower = observed.volumes.find(
+    (one) => spec.local && one.spec.hostPath?.path === spec.local.path && one.status?.phase !== "Released",
+  );
+  if (borrower && leaves && next.from !== undefined)
+    return `${subject} stays on its node while project ${borrower.spec.claimRef?.namespace} has the claim ${claimOf(borrower)} for it`;
   if (metadata.annotations?.[PROVISIONED_BY] === LOCAL_PATH_PROVISIONER) return undefined;
   if ((spec.hostPath ?? spec.local) === undefined) return `${subject} is not a folder of a node`;
   if (next.source === "move" || (leaves && next.from !== undefined))
