@@ -149,7 +149,7 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
       kubectl: async () => kubectl("apply", "-f", await exported()),
       async grpc() {
         const servers = (await status()).servers.map(({ endpoints }) => endpoints.grpc);
-        const client = createGrpcClient({ servers, tls: await adminCredentials() });
+        const client = createGrpcClient({ servers, ...(await adminCredentials()) });
         const applied = await client
           .apply(readFileSync(await exported()), { force: true })
           .finally(() => client.close());

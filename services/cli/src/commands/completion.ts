@@ -7,7 +7,7 @@ import { type Slot, complete } from "../completion/complete.ts";
 import { FILES, SCRIPTS } from "../completion/scripts.ts";
 import { CATALOGUE } from "../errors/catalogue.ts";
 import { clusterNames, readCluster } from "../local/state.ts";
-import { findResource, listApplications } from "../objects/resolve.ts";
+import { findResource, listWorkloads } from "../objects/resolve.ts";
 import { listIn } from "../objects/scope.ts";
 import { kubeconfigFiles } from "./options/access-options.ts";
 import { commandPath } from "./conventions.ts";
@@ -48,7 +48,7 @@ const RESOURCE_OF: Readonly<Record<string, string>> = {
   node: "nodes",
   volume: "persistentvolumeclaims",
 };
-/** Commands whose first argument is a kind rather than an application. */
+/** Commands whose first argument is a kind rather than a service. */
 const KIND_FIRST = ["tri get", "tri delete"];
 /** Commands whose argument is a new name. */
 const CREATING = ["tri run", "tri create app"];
@@ -77,7 +77,7 @@ async function lookUp(slot: Slot): Promise<readonly string[]> {
   return isScoped && /^(?:object|name)s?$/.test(name) ? objectsOf(slot, options) : [];
 }
 
-/** Completes `APPLICATION`, `POD`, `KIND NAME` and `KIND/NAME`. */
+/** Completes `SERVICE`, `POD`, `KIND NAME` and `KIND/NAME`. */
 async function objectsOf({ command, prefix, operands: [first] }: Slot, options: ScopeOptions): Promise<string[]> {
   const [kind = "", rest] = prefix.split("/");
   if (rest !== undefined) return (await namesOf(kind, options)).map((name) => `${kind}/${name}`);
@@ -87,9 +87,9 @@ async function objectsOf({ command, prefix, operands: [first] }: Slot, options: 
   if (first !== undefined && (isKindFirst || [...kinds, ...aliases].includes(first))) return namesOf(first, options);
   if (isKindFirst) return kinds;
   const matches = (name: string): boolean => name.startsWith(prefix);
-  // Prefer applications: pod names share their prefix and would make the completion ambiguous.
-  const applications = (await inScope(options, listApplications)).map(({ object }) => object.metadata.name ?? "");
-  if (applications.some(matches)) return applications;
+  // Prefer services: pod names share their prefix and would make the completion ambiguous.
+  const services = (await inScope(options, listWorkloads)).map(({ object }) => object.metadata.name ?? "");
+  if (services.some(matches)) return services;
   const pods = await namesOf("pods", options);
   return pods.some(matches) ? pods : kinds;
 }

@@ -6,7 +6,7 @@ import { cliError } from "../errors/problem.ts";
 
 /** The sections of `tri help`, with their commands in order. Commands that are not listed form a last section. */
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  "Deploy applications:": [
+  "Deploy projects:": [
     "up",
     "down",
     "config",
@@ -20,7 +20,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     "compose",
     "image",
   ],
-  "Inspect applications:": [
+  "Inspect projects:": [
     "ps",
     "logs",
     "top",
@@ -37,7 +37,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     "cp",
     "port-forward",
   ],
-  "Change applications:": ["stop", "start", "scale", "restart", "rollout", "rollback", "undo", "delete", "volume"],
+  "Change projects:": ["stop", "start", "scale", "restart", "rollout", "rollback", "undo", "delete", "volume"],
   "Work with others:": ["user", "secret", "audit"],
   "Local cluster:": ["status", "kubeconfig", "host"],
   "Machines:": [

@@ -10,7 +10,7 @@ import type { Progress } from "../progress.ts";
 /** Inode numbers by path. A mount keeps showing the old folder after that was deleted and created again. */
 export type Shares = Readonly<Record<string, number>>;
 
-/** The paths that an application mounts. */
+/** The paths that a project mounts. */
 export interface Mounts {
   /** The folder of the compose project. */
   readonly project?: string | undefined;

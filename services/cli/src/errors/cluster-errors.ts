@@ -118,7 +118,7 @@ export const CLUSTER_ERRORS = {
     fix: "check the spelling of the name",
     details:
       "Most objects belong to a namespace, and a command searches only one unless -A is set. The namespace of a " +
-      "compose application is its project name.",
+      "compose project is its name.",
   },
   "ambiguous-name": {
     code: "BadRequest",
@@ -177,7 +177,7 @@ export const CLUSTER_ERRORS = {
   },
   "not-ready": {
     code: "Timeout",
-    title: "an application did not become ready",
+    title: "a service did not become ready",
     fix: "inspect it with `tri describe` and `tri logs`",
     details:
       "A compose project returns to its last good revision, if it has one. Otherwise the objects stay applied, and " +

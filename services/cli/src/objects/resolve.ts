@@ -38,7 +38,7 @@ export interface Reference {
   readonly name?: string;
 }
 
-/** The kinds that count as applications. */
+/** The kinds that count as services. */
 const WORKLOADS: readonly ResourceType[] = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, CRONJOBS, JOBS];
 
 /** Maximum number of names that an error suggests. */
@@ -84,7 +84,7 @@ export async function parseReferences(client: ApiClient, words: readonly string[
 }
 
 /**
- * Resolves kubectl's forms and the names of applications. An application takes precedence over a kind of the same name,
+ * Resolves kubectl's forms and the names of services. A service takes precedence over a kind of the same name,
  * because `node`, `jobs` and `events` are common names of compose services. Throws NotFound, or BadRequest if a name is
  * ambiguous. With `wholeKinds`, a kind without names selects all its objects.
  */
@@ -93,7 +93,7 @@ export async function resolveAll(
   words: readonly string[],
   { wholeKinds = false } = {},
 ): Promise<Target[]> {
-  const known = words.every((word) => word.includes("/")) ? [] : await listApplications(scope);
+  const known = words.every((word) => word.includes("/")) ? [] : await listWorkloads(scope);
   const isByName =
     (words.length === 1 && !wholeKinds) ||
     words.some((word) => word.includes("/")) ||
@@ -134,7 +134,7 @@ export async function resolveReference(scope: Scope, { resource, name }: Referen
 }
 
 /** Lists the workloads in a scope, except for the Jobs of CronJobs. */
-export async function listApplications(scope: Scope): Promise<Target[]> {
+export async function listWorkloads(scope: Scope): Promise<Target[]> {
   const lists = await Promise.all(
     WORKLOADS.map(async (resource) =>
       ((await ignoreForbidden(listIn(scope, resource))) ?? []).map((object) => ({ resource, object })),
@@ -146,17 +146,17 @@ export async function listApplications(scope: Scope): Promise<Target[]> {
 /** Returns the workloads of the selected project or namespace. Throws if that is ambiguous. */
 export async function wholeProject(scope: Scope): Promise<Target[]> {
   const project = await scope.currentProject();
-  if (project !== undefined) return listApplications(narrowed(scope, project));
-  const found = await listApplications(scope);
+  if (project !== undefined) return listWorkloads(narrowed(scope, project));
+  const found = await listWorkloads(scope);
   const namespaces = [...new Set(found.map(({ object }) => `-n ${object.metadata.namespace}`))];
   if (scope.isExplicit || found.length === 0 || (scope.selectors.labelSelector && namespaces.length === 1))
     return found;
-  throw cliError("ambiguous-name", "no application or project is selected", {
-    fix: `name the applications, or select all with ${namespaces.join(" or ")}`,
+  throw cliError("ambiguous-name", "no service or project is selected", {
+    fix: `name the services, or select all with ${namespaces.join(" or ")}`,
   });
 }
 
-/** Returns the workloads with the given name, or else those labelled with it as their application. */
+/** Returns the workloads with the given name, or else those labelled with it as their service. */
 function named(known: readonly Target[], word: string): Target[] {
   // Compose allows names such as `my_api`, which the conversion has changed.
   const exists = known.some(({ object }) => object.metadata.name === word);
@@ -192,7 +192,7 @@ async function resolveWord(scope: Scope, known: readonly Target[], word: string)
       ? "any namespace"
       : `namespace ${[scope.namespace, ...(await scope.projects())].join(", ")}`;
   const hint = names.length === 0 ? "`tri ps -A` lists the pods of all namespaces" : `use one of: ${names.join(", ")}`;
-  throw cliError("not-found", `no application or pod "${word}" in ${where}`, { fix: hint });
+  throw cliError("not-found", `no service or pod "${word}" in ${where}`, { fix: hint });
 }
 
 function ambiguous(word: string, candidates: readonly Target[]): TriremeError {

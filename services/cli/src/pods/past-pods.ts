@@ -9,7 +9,7 @@ import { type Scope, namespacesOf } from "../objects/scope.ts";
 /** A name that no object has now. */
 export interface MissingName {
   readonly name: string;
-  /** Select the past pods of an application with this name, in each namespace of the scope. */
+  /** Select the past pods of a service with this name, in each namespace of the scope. */
   readonly queries: readonly PodQuery[];
   /** The error to throw if there are none. */
   readonly error: unknown;

@@ -16,7 +16,7 @@ export interface HealthFacts {
 /** Maximum number of names in a list. */
 const MAX_NAMES = 3;
 
-/** Returns one sentence on the health of a cluster and its applications. Pure. */
+/** Returns one sentence on the health of a cluster and its services. Pure. */
 export function describeHealth({ servers, nodes, workloads }: HealthFacts): string {
   const stopped = workloads.filter(isStopped);
   const active = workloads.filter((one) => !isStopped(one));

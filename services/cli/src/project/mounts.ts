@@ -1,4 +1,4 @@
-/** The paths of this machine that an application needs in the container of the driver docker. */
+/** The paths of this machine that a project needs in the container of the driver docker. */
 import type { Conversion } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
 import { type Mounts, checkMounts, hostPathsIn, readShares } from "../docker/shares.ts";

@@ -45,7 +45,7 @@ const RECHECKS = 4;
 const RECHECK_MS = 1000;
 
 /**
- * Rejects ports that another Service, an Ingress or, for a compose application, a program holds. The API accepts them,
+ * Rejects ports that another Service, an Ingress or, for a compose project, a program holds. The API accepts them,
  * but the Service would stay pending or take the program's traffic.
  */
 export async function checkPorts(access: Access, changes: readonly Change[], isCompose: boolean): Promise<void> {
@@ -108,7 +108,7 @@ async function findConflicts(
   const wanted = onNodes(changes.flatMap(({ manifest, result }) => (result === "deleted" ? [] : manifest.object)));
   const others = onNodes(live.filter((one) => !replaced.has(idOf(one))));
   const current = active.flatMap(boundPortsOf);
-  // The application's own pods may hold a port while it leaves the host network.
+  // The project's own pods may hold a port while it leaves the host network.
   const wasOnHost = changes.some(({ before }) => (before as Partial<Deployment>)?.spec?.template?.spec?.hostNetwork);
   const nodes = (isCompose ? await readMachines(client) : []).map((one) =>
     wasOnHost ? { ...one, listeners: one.listeners.filter(({ port }) => port === 22) } : one,

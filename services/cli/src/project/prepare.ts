@@ -28,7 +28,7 @@ export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOpt
   readonly removeOrphans?: boolean | undefined;
 }
 
-/** Returns the desired state of the files on this cluster, and prints the report. Changes no running application. */
+/** Returns the desired state of the files on this cluster, and prints the report. Changes no running project. */
 export async function prepareDeploy(access: Access, files: Source, options: PrepareOptions): Promise<DesiredState> {
   const source = files.projectName
     ? files.inCluster(await readStoredSecrets(access, files.projectName), await readMountedFolders(access))

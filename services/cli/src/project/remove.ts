@@ -28,7 +28,7 @@ import { cliError } from "../errors/problem.ts";
 import { stopOrder } from "./stop.ts";
 
 /**
- * Removes an application with its history, as `docker compose down` does. Also deletes its namespace if it is then
+ * Removes a project with its history, as `docker compose down` does. Also deletes its namespace if it is then
  * empty.
  */
 export async function removeProject(

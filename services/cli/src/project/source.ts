@@ -98,7 +98,7 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
   return sourceOf(project);
 }
 
-/** Returns the objects of an application. With a conversion, errors point into the compose file. */
+/** Returns the objects of a project. With a conversion, errors point into the compose file. */
 export function manifestsOf(
   { name, objects }: Pick<ProjectVersion, "name" | "objects">,
   conversion?: Conversion,

@@ -1,4 +1,4 @@
-/** Brings back the images, volumes and applications of a cluster whose state was restored from a repository. */
+/** Brings back the images, volumes and services of a cluster whose state was restored from a repository. */
 import { existsSync } from "node:fs";
 import { connect } from "node:tls";
 import { NODES, type Node, PODS, internalIpv4, isNodeReady } from "@trireme/api";
@@ -16,7 +16,7 @@ import type { Progress } from "../progress.ts";
 import { patchSettings, readCredentials, writeCredentials, s3Credentials } from "../volumes/backup-settings.ts";
 import { restoreImages } from "./images.ts";
 import { groupVolumes, homeOf, volumesLostWithCluster } from "./plan.ts";
-import { awaitApplications, listAll, markLost, readFacts, restoreSets, unsavedProblem } from "./steps.ts";
+import { awaitWorkloads, listAll, markLost, readFacts, restoreSets, unsavedProblem } from "./steps.ts";
 import { waitUntil } from "./wait.ts";
 
 /** A node that does not complete a handshake within this time counts as lost. */
@@ -72,7 +72,7 @@ export async function restoreData(access: Access, cluster: RestoredCluster, prog
   problems.push(...(await restoreSets(client, sets, progress)));
   problems.push(...lost.filter((volume) => !isBackedUpKind(volume)).map(unsavedProblem));
   if (problems.length > 0) throw new CliError(problems, { outcome: "the cluster runs; all else is restored" });
-  await awaitApplications(access, progress);
+  await awaitWorkloads(access, progress);
 }
 
 async function retireIfLost(access: Access, node: Node, server: Machine, progress: Progress): Promise<void> {

@@ -12,7 +12,7 @@ import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
 import { describePlan, placeVolumes, volumesLostWith } from "./plan.ts";
-import { LOST_WITH, awaitApplications, markLost, readFacts, restoreSets, unsavedProblem } from "./steps.ts";
+import { LOST_WITH, awaitWorkloads, markLost, readFacts, restoreSets, unsavedProblem } from "./steps.ts";
 
 export interface RecoverOptions {
   readonly to?: string | undefined;
@@ -59,8 +59,8 @@ export async function recoverNode(access: Access, name: string, options: Recover
   const problems = [...failures.flat(), ...unsaved.map(unsavedProblem)];
   if (problems.length > 0) throw new CliError(problems, { outcome: `${name} is removed; all else is restored` });
   const users = [...[...lost, ...earlier].map(({ spec }) => spec.claimRef), ...pods.map(({ metadata }) => metadata)];
-  await awaitApplications(access, progress, new Set(users.map((one) => one?.namespace)));
-  printLine(`${name} is removed, and its applications run on other nodes`);
+  await awaitWorkloads(access, progress, new Set(users.map((one) => one?.namespace)));
+  printLine(`${name} is removed, and its services run on other nodes`);
   for (const line of await backupWarnings(client)) progress.note(line);
 }
 

@@ -15,7 +15,7 @@ import { restoreClaims } from "../volumes/replace.ts";
 import { type RecoveryFacts, type VolumeSet, homeOf } from "./plan.ts";
 import { waitUntil } from "./wait.ts";
 
-/** PV annotation: the lost node. A repeated command finds its applications by it. */
+/** PV annotation: the lost node. A repeated command finds its services by it. */
 export const LOST_WITH = "trireme.dev/lost-with";
 
 const WORKLOADS = [api.DEPLOYMENTS, api.STATEFULSETS, api.DAEMONSETS];
@@ -51,7 +51,7 @@ export async function readFacts(client: ApiClient): Promise<RecoveryFacts> {
   return { nodes, pods, claims, volumes, classes, templates };
 }
 
-/** Keeps a new machine with the name of the lost one from starting applications on empty folders. */
+/** Keeps a new machine with the name of the lost one from starting services on empty folders. */
 export async function markLost(client: ApiClient, volumes: readonly api.PersistentVolume[]): Promise<void> {
   for (const volume of volumes) {
     const body = { metadata: { annotations: { [VOLUME_HAS_DATA]: "true", [LOST_WITH]: homeOf(volume) } } };
@@ -96,7 +96,7 @@ export function unsavedProblem(volume: api.PersistentVolume): Problem {
 }
 
 /** Waits until the services of `namespaces`, or of all, are ready and their URLs respond. */
-export async function awaitApplications(access: Access, progress: Progress, namespaces?: Set<unknown>): Promise<void> {
+export async function awaitWorkloads(access: Access, progress: Progress, namespaces?: Set<unknown>): Promise<void> {
   const { client } = access;
   const list = async (resources: readonly object[]) =>
     (await listTargets(client, resources)).filter(({ object }) => namespaces?.has(object.metadata.namespace) ?? true);
@@ -112,7 +112,7 @@ export async function awaitApplications(access: Access, progress: Progress, name
   });
   const live = await list([...WORKLOADS, api.SERVICES, api.INGRESSES]);
   const urls = await publishedUrls(access, live, progress);
-  const outcome = "the data is restored; `tri why -A` shows what the applications lack";
+  const outcome = "the data is restored; `tri why -A` shows what the services lack";
   await waitForServices(client, live, { timeoutMs: DEFAULT_TIMEOUT_MS, settleMs: 0, urlsOf: urls.of, outcome });
   printUrls(await urls.confirmed(), live, urls.of);
 }

@@ -11,7 +11,7 @@ import { PART_OF_LABEL } from "@trireme/extensions";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { convertProject, currentProject, readProject } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
-import { listApplications } from "../objects/resolve.ts";
+import { listWorkloads } from "../objects/resolve.ts";
 import { createScope, ignoreForbidden } from "../objects/scope.ts";
 import type { ClaimRef } from "./copy-pod.ts";
 import { claimsOf, mountsOf, podSpecOf, serviceOf } from "./mounts.ts";
@@ -92,7 +92,7 @@ export async function findVolume(
   const namespace = options.namespace ?? defaultNamespace(access);
   const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
   const existing = items.map(({ metadata }) => metadata.name);
-  const live = await listApplications(createScope(access, { namespace }));
+  const live = await listWorkloads(createScope(access, { namespace }));
   const objects: KubeObject[] = live.map(({ object }) => object);
   const several = options.mayBeSeveral ? claimsNamed(word, existing, objects) : [];
   let name = several[0] ?? claimNamed(word, existing, objects);

@@ -34,7 +34,7 @@ function useTargets(): Target[] {
       detail: `Project in ${one.namespace}`,
       status: one.status,
     })),
-    ...["Logs", "Terminal", "Rollout"].flatMap((tab) =>
+    ...["Logs", "Terminal", "Releases"].flatMap((tab) =>
       projects.map((one) => ({
         to: projectLink(one, tab.toLowerCase()),
         label: `${tab} of ${one.name}`,

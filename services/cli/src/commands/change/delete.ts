@@ -45,7 +45,7 @@ export function deleteCommand(): Command {
     .description("delete objects by name, by label or from files")
     .argument("[objects...]", "KIND NAME..., KIND/NAME..., or KIND with -l or --all")
     .option("-f, --file <file>", "compose file, manifest or folder, - for stdin; repeatable", collect)
-    .option("-v, --volumes", "also delete the volumes of a compose application, with their data")
+    .option("-v, --volumes", "also delete the volumes of a compose project, with their data")
     .option("--remove-orphans", "include the services and volumes that the compose file does not name")
     .option("--all", "all objects of the kind in the namespace")
     .option("--field-selector <fields>", "only objects with these fields, e.g. status.phase=Failed")
@@ -105,11 +105,11 @@ export async function deleteFiles(scope: Scope, files: readonly string[], option
     throw cliError("usage", "-f cannot be combined with --all, -A or a selector");
   }
   const source = readSource(files, options);
-  const application = source.convert("trireme");
+  const project = source.convert("trireme");
   const targets: Target[] = [];
   const missing: string[] = [];
   for (const { object, place, resource: builtIn } of source.manifests) {
-    const { name, namespace = application?.name ?? scope.namespace } = object.metadata;
+    const { name, namespace = project?.name ?? scope.namespace } = object.metadata;
     const resource =
       builtIn ??
       (await ignoreNotFound(findResource(scope.client, `${object.kind}.${object.apiVersion?.split("/")[0]}`)));
@@ -119,7 +119,7 @@ export async function deleteFiles(scope: Scope, files: readonly string[], option
   }
   const due = options.isDown && !options.volumes ? await withoutVolumes(scope.client, targets) : targets;
   await deleteFound(scope, due, missing, options);
-  if (application) await removeProject(scope.client, application, deletionOf(options), options);
+  if (project) await removeProject(scope.client, project, deletionOf(options), options);
 }
 
 async function deleteFound(scope: Scope, targets: Target[], missing: string[], options: DeleteOptions): Promise<void> {

@@ -5,7 +5,7 @@ import { deadlineAfter } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
 import { waitFor } from "../../objects/follow.ts";
 import { formatRows, formatYaml, printLine } from "../../objects/output.ts";
-import { type Target, listApplications, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
+import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
 import {
   findRevision,
   hasRollouts,
@@ -37,12 +37,12 @@ type Action = (
   deadline?: AbortSignal,
 ) => Promise<string | undefined>;
 
-const NAMES = "applications, KIND [NAME...] or KIND/NAME...";
-const RESTART = "replace the pods of applications with a rolling update";
+const NAMES = "services, KIND [NAME...] or KIND/NAME...";
+const RESTART = "replace the pods of services with a rolling update";
 
 /** `rollout`, and `restart` as in compose. */
 export function rolloutCommands(): Command[] {
-  const rollout = new Command("rollout").description("watch, pause and undo the updates of an application");
+  const rollout = new Command("rollout").description("watch, pause and undo the updates of a service");
   const add = (name: string, description: string, action: Action): Command =>
     withAction(rollout.command(name).description(description).argument("<names...>", NAMES), action, false);
   add("status", "wait until a rollout is complete", status)
@@ -61,7 +61,7 @@ export function rolloutCommands(): Command[] {
   add("resume", "resume a paused Deployment", (client, target) => setPaused(client, target, false));
   const restart = new Command("restart")
     .description(RESTART)
-    .argument("[names...]", "applications or KIND/NAME... (default: all of the selected project)");
+    .argument("[names...]", "services or KIND/NAME... (default: all of the selected project)");
   return [rollout, withAction(restart, restartRollout, true)];
 }
 
@@ -73,7 +73,7 @@ function withAction(command: Command, action: Action, isCompose: boolean): Comma
       const deadline = deadlineAfter(options.timeout);
       const found =
         words.length === 0 ? await wholeProject(scope) : await resolveAll(scope, words, { wholeKinds: !isCompose });
-      if (found.length === 0) throw cliError("not-found", "no applications found");
+      if (found.length === 0) throw cliError("not-found", "no services found");
       // A project may contain Jobs. They are skipped unless they are named.
       const isNamed = ({ object }: Target): boolean =>
         words.some((word) => word.split("/").at(-1) === object.metadata.name);
@@ -86,9 +86,7 @@ function withAction(command: Command, action: Action, isCompose: boolean): Comma
               : "name a Deployment, StatefulSet or DaemonSet",
         });
       }
-      const all = isCompose
-        ? withRestartedDependents(found, await listApplications({ ...scope, selectors: {} }))
-        : found;
+      const all = isCompose ? withRestartedDependents(found, await listWorkloads({ ...scope, selectors: {} })) : found;
       const released = isCompose ? await refreshFiles(access, all.filter(hasRollouts)) : [];
       for (const target of all.filter((one) => hasRollouts(one) && !released.includes(one.object.metadata.name))) {
         const outcome = await action(scope.client, target, options, deadline);

@@ -22,7 +22,7 @@ interface Change {
 export function scaleCommand(): Command {
   const command = new Command("scale")
     .description("set the number of replicas")
-    .argument("<names...>", "NAME=COUNT..., or with --replicas: applications, KIND NAME... or KIND/NAME...")
+    .argument("<names...>", "NAME=COUNT..., or with --replicas: services, KIND NAME... or KIND/NAME...")
     .option("--replicas <count>", "the new number of replicas", count(0))
     .option("--current-replicas <count>", "fail unless this is the current number", count(0))
     .option("--all", "all objects of the kind in the namespace");

@@ -5,7 +5,7 @@ import { isFinished, startPatch, stopPatch } from "@trireme/release";
 import { parseDuration } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
 import { printLine, printNote } from "../../objects/output.ts";
-import { type Target, listApplications, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
+import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
 import type { Scope } from "../../objects/scope.ts";
 import {
   isStopped,
@@ -51,7 +51,7 @@ function define(name: string, description: string, action: typeof stop): Command
 
 async function findWorkloads(scope: Scope, words: readonly string[]): Promise<Target[]> {
   const found = words.length === 0 ? await wholeProject(scope) : await resolveAll(scope, words);
-  if (found.length === 0) throw cliError("not-found", "no applications found", { fix: "start one with `tri up`" });
+  if (found.length === 0) throw cliError("not-found", "no services found", { fix: "start one with `tri up`" });
   const other = found.find(
     ({ resource: { kind } }) => !/^(?:Deployment|StatefulSet|DaemonSet|(?:Cron)?Job)$/.test(kind),
   );
@@ -79,7 +79,7 @@ async function stop({ client }: Scope, targets: Target[], { timeout }: Options, 
 
 /** Starts the stopped ones among workloads and their dependencies. Returns all of them, dependencies first. */
 export async function startStopped(scope: Scope, named: readonly Target[]): Promise<Target[]> {
-  const targets = withStoppedDependencies(named, await listApplications({ ...scope, selectors: {} }));
+  const targets = withStoppedDependencies(named, await listWorkloads({ ...scope, selectors: {} }));
   const started = [];
   for (const target of stopOrder(targets).flat().toReversed()) {
     const { name } = target.object.metadata;

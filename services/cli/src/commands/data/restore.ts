@@ -31,7 +31,7 @@ import { withServers } from "./backup.ts";
 const RESTORE_HELP = `
 From a repository, it needs only the recovery key, and for S3 AWS_ACCESS_KEY_ID and
 AWS_SECRET_ACCESS_KEY. It starts this machine as a server and node, removes the machines that do not
-respond, restores their images, volumes and folders here, and waits for the applications. Other
+respond, restores their images, volumes and folders here, and waits for the services. Other
 machines then join as usual. An interrupted command can be repeated.
 
 A file has only the cluster's state. With --name and --address, it is restored to --data-dir for

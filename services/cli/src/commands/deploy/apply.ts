@@ -29,7 +29,7 @@ export function applyCommands(): Command[] {
 }
 
 function applyCommand(): Command {
-  const command = new Command("apply").description("create or update an application from compose files or manifests");
+  const command = new Command("apply").description("create or update a project from compose files or manifests");
   command.option("--export <file>", "prepare images and volumes, and write the release to a file for kubectl or gRPC");
   return withScope(withApplyOptions(command)).action((services: string[], options: ApplyOptions & ScopeOptions) =>
     applyFiles({ ...options, services }),

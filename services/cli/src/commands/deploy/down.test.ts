@@ -24,7 +24,7 @@ async function down(hasLocal: boolean, current: string, ...flags: string[]): Pro
   return machine.deletedIn;
 }
 
-it("removes an application only if its cluster is unambiguous", async () => {
+it("removes a project only if its cluster is unambiguous", async () => {
   expect(await down(false, "production")).toBe("production");
   expect(await down(true, "local")).toBe("local");
   expect(await down(true, "production", "--cluster", "local")).toBe("local");

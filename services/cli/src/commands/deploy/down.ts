@@ -30,7 +30,7 @@ export function downCommand(): Command {
         .argParser(collect)
         .conflicts("purge"),
     )
-    .option("-v, --volumes", "also delete the volumes of the application, with their data")
+    .option("-v, --volumes", "also delete the volumes of the project, with their data")
     .addOption(new Option("--all", "stop the local cluster, also in a project's folder").conflicts("file"))
     .option("--remove-orphans", "include the services and volumes that the compose file does not name")
     .addOption(new Option("--as-compose").hideHelp())
@@ -44,7 +44,7 @@ export function downCommand(): Command {
     if (project !== undefined)
       return removeProject(project.file, { ...options, cluster: selectsOther ? undefined : project.cluster });
     if (options.volumes || options.projectName !== undefined) {
-      throw cliError("usage", "--volumes and -p require -f", { fix: "add -f compose.yaml to remove an application" });
+      throw cliError("usage", "--volumes and -p require -f", { fix: "add -f compose.yaml to remove a project" });
     }
     if (selectsOther) throw cliError("usage", "--context, --kubeconfig and --data-dir require -f");
     return stopCluster(options);
@@ -103,7 +103,7 @@ async function stopCluster({ cluster = "local", purge: isPurged }: DownOptions):
 function checkUnambiguous(server: string): void {
   if (findCluster("local") === undefined) return requireReadable("local");
   if (localClusterAt(server)?.name === "local") return;
-  throw cliError("usage", `the application may be in the local cluster or in the cluster at ${server}`, {
+  throw cliError("usage", `the project may be in the local cluster or in the cluster at ${server}`, {
     fix: "add --cluster local for the first, or use `tri delete -f` for the second",
   });
 }

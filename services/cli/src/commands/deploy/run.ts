@@ -18,7 +18,7 @@ import {
   printNote,
   printingNotes,
 } from "../../objects/output.ts";
-import { type Target, listApplications, nameOf, resolveOne } from "../../objects/resolve.ts";
+import { type Target, listWorkloads, nameOf, resolveOne } from "../../objects/resolve.ts";
 import { type Scope, createScope } from "../../objects/scope.ts";
 import type { Interaction } from "../../pods/exec.ts";
 import { addMount, attachToNew, setUser } from "../../pods/run.ts";
@@ -75,7 +75,7 @@ interface RunOptions extends ScopeOptions, ServiceOptions, ProcessOptions, Outpu
 export function runCommand(): Command {
   const command = new Command("run")
     .description("run a command in a new pod")
-    .argument("<name>", "an application, or with --image the name of the pod")
+    .argument("<name>", "a service, or with --image the name of the pod")
     .argument("[command...]", "arguments for the image's entrypoint")
     .option("--image <image>", "image of the pod")
     .option("-f, --file <file>", "compose file or folder of the service; repeatable", collect)
@@ -202,7 +202,7 @@ async function addVolumes(
   for (const mount of volume) checkSharedFolder(access, addMount(pod, mount, machine, claims));
   if (!isServer) return;
   const workloads = [
-    ...(await listApplications(createScope(access, { namespace }))),
+    ...(await listWorkloads(createScope(access, { namespace }))),
     ...(service && !rm ? [service.target] : []),
   ];
   const { items } = await access.client.resource<Pod>(PODS, namespace).list();

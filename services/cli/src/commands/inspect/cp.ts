@@ -11,8 +11,8 @@ import { withContainer } from "../options/container-options.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 const HELP = `
-NAME is an application, a pod, KIND/NAME or NAMESPACE/POD. As with cp -r, an existing folder receives
-a copy under the source's name, and FOLDER/. copies only the contents. A copy to an application goes
+NAME is a service, a pod, KIND/NAME or NAMESPACE/POD. As with cp -r, an existing folder receives
+a copy under the source's name, and FOLDER/. copies only the contents. A copy to a service goes
 to all its running pods. Symbolic links are not copied out of a container. The image must contain tar.`;
 
 /** A local path with a colon must start with "." or "/". */

@@ -12,7 +12,7 @@ import { type ScopeOptions, inScope, withScope } from "../options/scope-options.
 export function describeCommand(): Command {
   const command = new Command("describe")
     .description("show the details of objects, with their pods and events")
-    .argument("<objects...>", "applications, KIND [NAME...] or KIND/NAME...");
+    .argument("<objects...>", "services, KIND [NAME...] or KIND/NAME...");
   return withScope(command, { all: true, selector: true }).action((words: string[], options: ScopeOptions) =>
     inScope(options, async (scope) => {
       const targets = await resolveAll(scope, words, { wholeKinds: true });

@@ -27,7 +27,7 @@ interface EventsOptions extends ScopeOptions, OutputOptions {
 export function eventsCommand(): Command {
   const command = new Command("events")
     .description("list recent events, oldest first")
-    .argument("[names...]", "only events of these applications and their pods")
+    .argument("[names...]", "only events of these services and their pods")
     .option("--for <kind/name>", "only events of this object, which may have been deleted")
     .option("--types <types>", "Normal, Warning or both", (text) => {
       const types = text.toLowerCase().split(",");

@@ -25,7 +25,7 @@ const DETACH = 'command -v "$0" >/dev/null || exec "$0"; "$0" "$@" </dev/null >/
 export function execCommand(): Command {
   const command = new Command("exec")
     .description("run a command in a running container")
-    .argument("<name>", "application, pod or KIND/NAME")
+    .argument("<name>", "service, pod or KIND/NAME")
     .argument("<command...>", "the command and its arguments")
     .option("-d, --detach", "run the command in the background")
     .option("-f, --file <file>", "compose file or folder of the project; repeatable", collect)

@@ -38,8 +38,8 @@ interface LogsOptions extends ScopeOptions {
 
 export function logsCommand(): Command {
   const command = new Command("logs")
-    .description("print the logs of all pods of applications")
-    .argument("[names...]", "applications, pods or KIND/NAME (default: all pods)")
+    .description("print the logs of all pods of services")
+    .argument("[names...]", "services, pods or KIND/NAME (default: all pods)")
     .option("-f, --follow", "keep printing, including new pods and restarted containers")
     .addOption(new Option("-p, --previous", "the logs from before the last restart").conflicts("follow"))
     .option("-c, --container <name>", "only this container")

@@ -16,8 +16,8 @@ const LOCALHOST = "127.0.0.1";
 
 export function openCommand(): Command {
   const command = new Command("open")
-    .description("open an application in the browser; forwards a port if none is published")
-    .argument("[name]", "application or KIND/NAME (default: the only one with a URL)")
+    .description("open a service in the browser; forwards a port if none is published")
+    .argument("[name]", "service or KIND/NAME (default: the only one with a URL)")
     .argument("[port]", "forward this port instead of using a published one")
     .option("--url", "only print the published URLs");
   return withScope(command).action(
@@ -38,7 +38,7 @@ export function openCommand(): Command {
         for (const url of urls) printLine(url);
         if (options.url) return;
         if (target !== undefined || urls.length === 1) await openBrowser(urls[0]);
-        else printNote("There are several URLs. Name an application to open one.");
+        else printNote("There are several URLs. Name a service to open one.");
       }),
   );
 }

@@ -8,8 +8,8 @@ import { type ScopeOptions, inScope, withScope } from "../options/scope-options.
 
 export function portForwardCommand(): Command {
   const command = new Command("port-forward")
-    .description("forward local ports to an application until interrupted")
-    .argument("<name>", "application, pod or KIND/NAME, e.g. service/db")
+    .description("forward local ports to a service until interrupted")
+    .argument("<name>", "service, pod or KIND/NAME, e.g. service/db")
     .argument("<ports...>", "[LOCAL:]REMOTE; :REMOTE selects a free local port")
     .option("--address <addresses>", "addresses to listen on, separated by commas", "127.0.0.1");
   return withScope(command).action((name: string, ports: string[], options: ScopeOptions & { address: string }) =>

@@ -10,7 +10,7 @@ import {
   printLine,
   printNote,
 } from "../../objects/output.ts";
-import { listApplications, selectPods } from "../../objects/resolve.ts";
+import { listWorkloads, selectPods } from "../../objects/resolve.ts";
 import { type Scope, needsNamespaceColumn } from "../../objects/scope.ts";
 import { rowsOf } from "../../objects/tables.ts";
 import { isRunning } from "../../pods/containers.ts";
@@ -28,11 +28,11 @@ const OMITTED = new Set(["NOMINATED NODE", "READINESS GATES"]);
 
 export function psCommand(): Command {
   const command = new Command("ps")
-    .description("list the pods of applications, with their state and URLs")
-    .argument("[names...]", "applications (default: all)")
+    .description("list the pods of services, with their state and URLs")
+    .argument("[names...]", "services (default: all)")
     .option("-a, --all", "include completed pods")
     .option("-q, --quiet", "only the names of the pods")
-    .option("--services", "only the names of the applications")
+    .option("--services", "only the names of the services")
     .option("--no-headers", "omit the header of the table")
     .addOption(outputOption());
   return withScope(command, { all: true, selector: true }).action((words: string[], options: PsOptions) =>
@@ -43,7 +43,7 @@ export function psCommand(): Command {
 async function ps(scope: Scope, words: readonly string[], options: PsOptions): Promise<void> {
   const { pods: all, targets } = await selectPods(scope, words);
   const isListing = !options.quiet && !options.services && isTable(options.output);
-  const workloads = !isListing ? [] : words.length > 0 ? targets : await listApplications(scope);
+  const workloads = !isListing ? [] : words.length > 0 ? targets : await listWorkloads(scope);
   const idle = workloads.map(({ object }) => object).filter((one) => isStopped(one) || scheduleOf(one));
   const pods = all.filter(({ status }) => options.all || words.length > 0 || status?.phase !== "Succeeded");
   if (options.services) for (const name of new Set(pods.map(serviceOf))) printLine(name);
@@ -101,7 +101,7 @@ async function tableOf(
   return [header, ...rows, ...others].map((row) => row.slice(skipped));
 }
 
-/** Returns the name of a pod's application, as other commands accept it. */
+/** Returns the name of a pod's service, as other commands accept it. */
 function serviceOf({ metadata: { name, labels = {}, ownerReferences } }: Pod): string {
   const owner = ownerReferences?.find(({ controller }) => controller);
   if (owner === undefined) return name;

@@ -44,7 +44,7 @@ interface Sample {
 export function topCommand(): Command {
   const command = new Command("top")
     .description("show the CPU and memory usage of pods or nodes, live on a terminal")
-    .argument("[names...]", "[pods] [APPLICATION or POD...], or nodes [NODE...]")
+    .argument("[names...]", "[pods] [SERVICE or POD...], or nodes [NODE...]")
     .option("--containers", "one row for each container")
     .addOption(new Option("--sort-by <resource>", "highest usage first").choices(["cpu", "memory"]))
     .option("--no-stream", "print once, even on a terminal")

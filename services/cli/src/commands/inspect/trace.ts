@@ -28,7 +28,7 @@ Examples:
 export function traceCommand(): Command {
   const command = new Command("trace")
     .description("show where the time of a rollout goes")
-    .argument("<object...>", "an application, KIND NAME or KIND/NAME")
+    .argument("<object...>", "a service, KIND NAME or KIND/NAME")
     .option("--restart", "restart the workload instead of waiting for a change")
     .option("--timeout <duration>", "stop and print the trace so far after this time; 0 for never", "5m")
     .addOption(new Option("-o, --output <format>", "print an OTLP export request instead of a table").choices(["otlp"]))

@@ -8,7 +8,7 @@ import { Command, Option } from "commander";
 import { type Paint, painter, plainLine } from "../../colour.ts";
 import { checkNodeNetwork } from "../../doctor/network.ts";
 import { formatYaml, printNote } from "../../objects/output.ts";
-import { type Target, listApplications } from "../../objects/resolve.ts";
+import { type Target, listWorkloads } from "../../objects/resolve.ts";
 import { type MissingName, podQueryOf, resolvePresentAndPast } from "../../pods/past-pods.ts";
 import { type Failure, formatFailure, latestFailure } from "../../pods/post-mortems.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
@@ -19,7 +19,7 @@ const LOG_BYTES = 2000;
 const MAX_CHECKED_NODES = 8;
 /** A server runs no more queries of one user at once. */
 const PARALLEL_LOOKUPS = 3;
-/** How long a failure is shown after its application has recovered. */
+/** How long a failure is shown after its service has recovered. */
 const RECENT_MS = 86_400_000;
 
 /** A diagnosis with the latest failure of the object's pods. */
@@ -29,23 +29,23 @@ const HELP = `
 Explains pods, workloads, Services, Ingresses, claims and nodes. In the proposed commands, replace the
 words in capitals. Make the same change in your manifest, or the next apply reverts it. For administrators,
 it also sends packets through the network of the nodes on which the pods run. It shows the last failure
-of a container and the changes before it, even if the pod or the application no longer exists.
+of a container and the changes before it, even if the pod or the service no longer exists.
 
 Examples:
-  tri why                 all applications
-  tri why api             one application
+  tri why                 all services
+  tri why api             one service
   tri why pod/api-0 service/db pvc/data`;
 
 export function whyCommand(): Command {
   const command = new Command("why")
     .description("explain why something does not work, and how to fix it")
-    .argument("[objects...]", "applications, KIND [NAME...] or KIND/NAME... (default: all applications)")
+    .argument("[objects...]", "services, KIND [NAME...] or KIND/NAME... (default: all services)")
     .addOption(new Option("-o, --output <format>", "print a list of diagnoses").choices(["json", "yaml"]))
     .addHelpText("after", HELP);
   return withScope(command, { all: true, selector: true }).action(
     (words: string[], options: ScopeOptions & { output?: string }) =>
       inScope(options, async (scope) => {
-        const all = async () => (await listApplications(scope)).filter(({ resource }) => resource.kind !== "CronJob");
+        const all = async () => (await listWorkloads(scope)).filter(({ resource }) => resource.kind !== "CronJob");
         const { targets, missing } =
           words.length > 0
             ? await resolvePresentAndPast(scope, words, { wholeKinds: true })

@@ -11,7 +11,7 @@ import { hostPid } from "../../local/keeper.ts";
 import { observe } from "../../local/observe.ts";
 import { findCluster, readCluster } from "../../local/state.ts";
 import { type ClusterStatus, statusOf } from "../../local/status.ts";
-import { listApplications } from "../../objects/resolve.ts";
+import { listWorkloads } from "../../objects/resolve.ts";
 import { printLine } from "../../objects/output.ts";
 import { createScope, ignoreForbidden } from "../../objects/scope.ts";
 import { type HealthFacts, describeHealth } from "../../project/health.ts";
@@ -20,7 +20,7 @@ import { backupWarnings } from "../../volumes/backup-notice.ts";
 
 export function statusCommand(): Command {
   const command = new Command("status")
-    .description("show the health of the cluster and its applications, with servers, nodes and addresses")
+    .description("show the health of the cluster and its services, with servers, nodes and addresses")
     .option("-o, --output <format>", "output format: json or text (default)");
   return withAccess(command).action(async (options: AccessOptions & { output?: string }) => {
     const isJson = options.output === "json";
@@ -50,13 +50,13 @@ export function statusCommand(): Command {
 }
 
 async function projectHealth(access: Access): Promise<string> {
-  // Throws for a user without access to the namespace, whose lists of applications would be empty.
+  // Throws for a user without access to the namespace, whose lists of services would be empty.
   await access.client.resource(DEPLOYMENTS, access.namespace).list();
   return `${await healthOf(access, {})}\nThis covers project ${access.namespace}; only an administrator can see the servers and nodes.`;
 }
 
 async function healthOf(access: Access, machines: Omit<HealthFacts, "workloads">): Promise<string> {
-  const found = await listApplications(createScope(access, { allNamespaces: machines.nodes !== undefined }));
+  const found = await listWorkloads(createScope(access, { allNamespaces: machines.nodes !== undefined }));
   const health = plainLine(
     describeHealth({ ...machines, workloads: found.map(({ object, resource: { kind } }) => ({ ...object, kind })) }),
   );

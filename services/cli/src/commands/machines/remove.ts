@@ -57,7 +57,7 @@ export function nodeCommand(): Command {
 
 const RECOVER_HELP = `
 Shows each volume of the node with the age of its newest copy, and prompts. It then removes the
-machine, restores its volumes and folders on other nodes, and waits for their applications. It exits
+machine, restores its volumes and folders on other nodes, and waits for their services. It exits
 with 1 if a volume has no copy. An interrupted command can be repeated.`;
 
 function recoverNodeCommand(): Command {

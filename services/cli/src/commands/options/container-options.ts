@@ -11,11 +11,11 @@ export interface ProcessOptions {
   readonly workdir?: string;
 }
 
-/** Adds the options that select one container of an application. */
+/** Adds the options that select one container of a service. */
 export function withContainer(command: Command): Command {
   return command
     .option("-c, --container <name>", "container of the pod")
-    .option("--index <number>", "replica of the application, counted from 1 (default: the first ready one)", count(1));
+    .option("--index <number>", "replica of the service, counted from 1 (default: the first ready one)", count(1));
 }
 
 /** Adds the options that `exec` and `run` share. Their actions must call {@link commandLineOf} first. */

@@ -17,7 +17,7 @@ export function LatestRelease({ record: { metadata, status = {} } }: { record: P
   const details = problems.flatMap((one) => [one.message, one.fix ? `Fix: ${one.fix}` : []].flat()).join("\n");
   return (
     <Notice tone={TONES[phase] ?? (isConditionTrue(status, "Finished") ? "warning" : "busy")}>
-      <p role="status">{printable(`${phase}: ${message}`)}</p>
+      <p role="status">{printable(message ? `${phase}: ${message}` : phase)}</p>
       {details && <pre className="excerpt">{printable(details)}</pre>}
     </Notice>
   );
