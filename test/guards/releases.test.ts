@@ -1,6 +1,6 @@
 /** Goal: a revision is good only if it has run, the last request prevails, and no folder takes the data of another. */
 import { randomBytes } from "node:crypto";
-import { rmSync, writeFileSync } from "node:fs";
+import { rmSync, statSync, writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import {
   CONFIGMAPS,
@@ -258,4 +258,10 @@ describe("another folder of the same name", () => {
     rmSync(second, { recursive: true });
     await run(`tri apply --detach -f ${first}`);
   });
+});
+
+it("exports the secrets of a project to a private file, also if the file exists", async () => {
+  writeFileSync("release.yaml", "", { mode: 0o644 });
+  await up({ web: "v1" }, "--export release.yaml");
+  expect(statSync("release.yaml").mode & 0o777).toBe(0o600);
 });

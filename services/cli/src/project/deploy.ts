@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { writeFileSync } from "node:fs";
+import { chmodSync, statSync, writeFileSync } from "node:fs";
 import type { ProjectSpec } from "@trireme/api";
 import { type ApiClient, projectStore } from "@trireme/client";
 import { type Conversion, type ProjectVersion, isAmong, isExternalVolume, isVolume } from "@trireme/compose";
@@ -198,6 +198,8 @@ async function exportRelease(
     ...object,
     metadata: { namespace: version.name, ...object.metadata },
   }));
+  // The mode of a write applies only to a new file.
+  if (statSync(file, { throwIfNoEntry: false })?.isFile()) chmodSync(file, 0o600);
   writeFileSync(file, formatManifests([...others, ...secrets, project], "yaml"), { mode: 0o600 });
   printLine(`nothing is released yet: apply ${file}, which contains the secrets of the project`);
 }
