@@ -8,7 +8,7 @@ export type * from "./conversion.ts";
 export { localBindsOf } from "./convert/storage/bind-sources.ts";
 export { convert } from "./convert/convert.ts";
 export { edgesOf } from "./convert/dependencies.ts";
-export { type MountPoint, isSameMount, liveMounts } from "./convert/existing.ts";
+export { type MountPoint, liveMounts } from "./convert/existing.ts";
 export * from "./deployed/drift.ts";
 export * from "./deployed/folders.ts";
 export * from "./deployed/images.ts";

@@ -41,7 +41,8 @@ export function conflicts(leaving: KubeObject, arriving: KubeObject): boolean {
   // A service that changes its kind overlaps with itself only if its updates do.
   if (leaving.metadata.name === arriving.metadata.name) return !startsFirst(arriving);
   // A renamed database must stop before its successor opens the same volume.
-  return writtenBy(old).some((store) => writtenBy(next).includes(store));
+  const stores = new Set(writtenBy(next));
+  return writtenBy(old).some((store) => stores.has(store));
 }
 
 /** Whether the object claims a port of the nodes or a host name. */
@@ -64,7 +65,8 @@ export function startsFirst(workload: KubeObject): boolean {
 /** Returns the claims and the folders of the node that a pod's containers can write. */
 export function writtenBy({ containers, volumes = [] }: PodSpec): string[] {
   const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts.filter(({ readOnly }) => !readOnly));
+  const names = new Set(mounts.map(({ name }) => name));
   return volumes
-    .filter((volume) => mounts.some(({ name }) => name === volume.name))
+    .filter(({ name }) => names.has(name))
     .flatMap(({ hostPath, persistentVolumeClaim }) => persistentVolumeClaim?.claimName ?? hostPath?.path ?? []);
 }

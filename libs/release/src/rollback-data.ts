@@ -7,7 +7,7 @@ import {
   podSpecOf,
   podTemplateOf,
 } from "@trireme/api";
-import { type MountPoint, isSameMount, liveMounts } from "@trireme/compose";
+import { type MountPoint, liveMounts } from "@trireme/compose";
 import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import type { Revision } from "./revisions.ts";
 import { ownerOf } from "./selection.ts";
@@ -55,11 +55,10 @@ export interface Holdings {
 export function holdingsBefore(before: readonly KubeObject[], desired: readonly KubeObject[]): Holdings {
   const previous = claimMounts(before);
   const unused = before.filter(({ metadata }) => metadata.annotations?.[VOLUME_ANNOTATIONS.source] === undefined);
-  const imported = claimMounts(desired).filter(
-    (mount) =>
-      claimNames(unused).includes(mount.claim) &&
-      !previous.some((old) => old.claim === mount.claim || isSameMount(old, mount)),
-  );
+  const free = new Set(claimNames(unused));
+  for (const { claim } of previous) free.delete(claim);
+  const taken = new Set(previous.map(describe));
+  const imported = claimMounts(desired).filter((mount) => free.has(mount.claim) && !taken.has(describe(mount)));
   return { mounts: [...previous, ...imported], privileges: before.flatMap(privileges) };
 }
 
@@ -70,9 +69,9 @@ export function recoveryProblems(held: Holdings, target: Target): ProjectProblem
 
 function displaced(mounts: readonly ClaimMount[], { version: { objects, pins } }: Target): string[] {
   const services = objects.filter(isWorkload).map(({ metadata }) => metadata.name);
-  const restored = claimMounts(objects);
+  const restored = Map.groupBy(claimMounts(objects), describe);
   return mounts.flatMap((mount) => {
-    const next = restored.find((one) => isSameMount(one, mount))?.claim;
+    const next = restored.get(describe(mount))?.[0]?.claim;
     if (mount.isReadOnly || next === mount.claim || !services.includes(mount.service)) return [];
     // Once the images were inspected, each of their VOLUMEs has a claim. A path without one was not meant to hold data.
     if (next === undefined && pins !== undefined) return [];

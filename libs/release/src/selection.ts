@@ -22,14 +22,14 @@ export function skippedServices({ objects }: Conversion, keys: readonly string[]
 /** Returns the objects of some services, with the claims, configs and secrets that they refer to. */
 export function usedBy(objects: readonly KubeObject[], isService: (name: string) => boolean): KubeObject[] {
   const own = objects.filter((object) => ownerOf(object) !== undefined && isService(ownerOf(object)!));
-  const references = JSON.stringify(own);
+  const references = new Set(JSON.stringify(own).match(/"[a-z\d.-]+"/g));
   const prefixes = own.flatMap((object) =>
     ((object as Partial<StatefulSet>).spec?.volumeClaimTemplates ?? []).map(
       ({ metadata }) => `${metadata.name}-${object.metadata.name}-`,
     ),
   );
   const isReferenced = ({ kind, metadata: { name } }: KubeObject): boolean =>
-    kind !== "Namespace" && (references.includes(JSON.stringify(name)) || prefixes.some((one) => name.startsWith(one)));
+    kind !== "Namespace" && (references.has(JSON.stringify(name)) || prefixes.some((one) => name.startsWith(one)));
   return objects.filter((object) => (ownerOf(object) === undefined ? isReferenced(object) : own.includes(object)));
 }
 

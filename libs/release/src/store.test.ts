@@ -63,6 +63,17 @@ test("rejects a Secret with other content, and a forged version with the right d
   expect(await decodeVersion(store, forged.secrets, forged.source)).toBe("it belongs to another project");
 });
 
+test("bounds the values and services of a version, but not the JSON in its files", async () => {
+  const read = async (extra: object) => {
+    const { secrets, source } = await encodeVersion(store, { ...VERSION, ...extra });
+    return decodeVersion(store, secrets, source);
+  };
+  const many = ['"', ...Array.from({ length: 100_000 }, () => ({}))];
+  expect(await read({ many })).toBe("it has more than 200000 values");
+  expect(await read({ many: JSON.stringify(many) })).toBeTypeOf("object");
+  expect(await read({ inactive: Array.from({ length: 2001 }, String) })).toBe("it names too many services");
+});
+
 test("adopts numbered Secrets in order, without their author, and skips malformed ones", async () => {
   const secrets = [
     numbered(10, { ...ENTRY, revision: "3", author: "forged", outcome: "good" }),

@@ -49,6 +49,8 @@ const PART_BYTES = 1024 * 1024;
 /** These bound the work that one project causes in the controller. */
 const MAX_JSON_BYTES = 16 * 1024 * 1024;
 const MAX_OBJECTS = 1000;
+/** Once parsed, a value such as `{}` takes twenty times the memory of its text. */
+const MAX_VALUES = 200_000;
 /** Before the kind Project existed, the name of a Secret had the number of its revision, and a label the outcome. */
 const NUMBERED = /^tri\.revision\.([1-9]\d{0,14})$/;
 const OUTCOME_LABEL = "trireme.dev/outcome";
@@ -108,7 +110,20 @@ async function inflate(store: Decoder, secrets: readonly Secret[], secretName: s
     parts.push(fromBase64(secret.data?.["revision"] ?? ""));
   } while (parts.at(-1)!.length === PART_BYTES && parts.length * PART_BYTES <= MAX_JSON_BYTES);
   const json = await store.gunzip(parts, MAX_JSON_BYTES);
+  if (countValues(json) > MAX_VALUES) throw new Error(`it has more than ${MAX_VALUES} values`);
   return { json, digest: `sha256:${await store.sha256(json)}` };
+}
+
+/** Estimates the number of values in a JSON text without parsing it. */
+function countValues(json: string): number {
+  let count = 0;
+  for (let i = 0, isQuoted = false; i < json.length; i++) {
+    const char = json[i];
+    if (char === '"') isQuoted = !isQuoted;
+    else if (char === "\\") i++;
+    else if (!isQuoted && (char === "," || char === "[" || char === "{")) count++;
+  }
+  return count;
 }
 
 /** Returns the version that `source` names, or why it must not be used. */
@@ -135,6 +150,7 @@ export function checkedVersion(project: string, version: ProjectVersion): Projec
     if (!lists.every((list) => Array.isArray(list) && list.every((one) => typeof one === "string")))
       return "it is malformed";
     if (objects.length > MAX_OBJECTS) return `it has more than ${MAX_OBJECTS} objects`;
+    if (inactive.length + declared.length > 2 * MAX_OBJECTS) return "it names too many services";
     const twice = [...Map.groupBy(objects, idOf)].find(([, same]) => same.length > 1);
     if (twice !== undefined) return `it has ${twice[0]} twice`;
     return objects.map((object) => objectProblem(project, object)).find(Boolean) ?? version;

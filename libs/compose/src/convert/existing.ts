@@ -50,10 +50,11 @@ export function liveMounts(workloads: readonly KubeObject[]): LiveMount[] {
       name,
       persistentVolumeClaim: { claimName: `${name}-${service}-0` },
     }));
+    const byName = new Map<string, LiveMount["volume"]>([...volumes, ...ofFirstReplica].map((one) => [one.name, one]));
     return containers
       .flatMap(({ volumeMounts = [] }) => volumeMounts)
       .flatMap(({ mountPath: target, name, readOnly: isReadOnly = false }) => {
-        const volume = [...ofFirstReplica, ...volumes].find((one) => one.name === name);
+        const volume = byName.get(name);
         return volume ? { service, target, volume, isReadOnly } : [];
       });
   });

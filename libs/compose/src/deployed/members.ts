@@ -43,9 +43,10 @@ export function orphansOf<T extends Member>(
 ): T[] {
   const isInactive = ({ object }: Member): boolean => inactive.includes(object.metadata.labels?.[NAME_LABEL] ?? "");
   // Volumes, configs and secrets belong to no service. Keep them while an inactive service refers to them.
-  const references = JSON.stringify(members.filter(isInactive).map(({ object }) => Reflect.get(object, "spec")));
+  const specs = JSON.stringify(members.filter(isInactive).map(({ object }) => Reflect.get(object, "spec")));
+  const references = new Set(specs.match(/"[a-z\d.-]+"/g));
   const isReferenced = ({ object: { metadata } }: Member): boolean =>
-    metadata.labels?.[NAME_LABEL] === undefined && references.includes(JSON.stringify(metadata.name));
+    metadata.labels?.[NAME_LABEL] === undefined && references.has(JSON.stringify(metadata.name));
   const isWanted = (one: Member): boolean => isAmong(one, desired) || isExternalVolume(one, desired);
   return members.filter(
     (one) => isConverted(one) && !isWanted(one) && !isInactive(one) && !isReferenced(one) && !isVersion(one),

@@ -50,6 +50,7 @@ it("rejects invalid Projects", async () => {
   for (const [spec, error] of [
     [{ timeoutSeconds: 0 }, "spec.timeoutSeconds"],
     [{ timeoutSeconds: 86_401 }, "spec.timeoutSeconds"],
+    [{ skipServices: Array.from({ length: 1001 }, String) }, "spec.skipServices"],
     [{ onFailure: "Retry" }, "spec.onFailure"],
     [{ cause: "x".repeat(1025) }, "spec.cause"],
     [{ source: { ...SOURCE, digest: "0" } }, "spec.source.digest"],

@@ -11,6 +11,8 @@ import type { Project } from "./schema.ts";
 const MAX_TIMEOUT_SECONDS = 86_400;
 /** Bounds the texts that the status repeats. */
 const MAX_TEXT_LENGTH = 1024;
+/** The controller, which all projects share, compares each entry of a list with each object. */
+const MAX_ENTRIES = 1000;
 /** The role `view` may read Projects, but not Secrets. */
 const INLINE_KINDS = MEMBER_KINDS.filter(({ kind }) => kind !== "Secret");
 
@@ -27,6 +29,10 @@ function validateProject({ metadata: { name, namespace }, spec }: Project, probl
   inRange("spec.timeoutSeconds", spec.timeoutSeconds, 1, MAX_TIMEOUT_SECONDS, problems);
   for (const key of ["requestID", "cause"] as const) {
     if ((spec[key] ?? "").length > MAX_TEXT_LENGTH) problems.tooLong(`spec.${key}`, MAX_TEXT_LENGTH);
+  }
+  for (const key of ["skipServices", "deleteVolumes"] as const) {
+    const { length } = spec[key] ?? [];
+    if (length > MAX_ENTRIES) problems.tooMany(`spec.${key}`, length, MAX_ENTRIES);
   }
   validateObjects(name, spec.objects ?? [], problems);
   if (spec.source === undefined) return;
