@@ -36,7 +36,9 @@ const SHARED_KINDS = new Set(["ConfigMap", "PersistentVolumeClaim"]);
 
 /** Returns the version of `spec.objects`. An object without a service's label belongs to the service of its name. */
 export function inlineVersion({ metadata: { name }, spec }: Project): ProjectVersion {
-  const objects = (spec.objects as unknown as KubeObject[]).map((object) => {
+  // An empty key in YAML is null, which the API takes as unset.
+  const given = JSON.parse(JSON.stringify(spec.objects, (_, value: unknown) => value ?? undefined)) as KubeObject[];
+  const objects = given.map((object) => {
     const owner = SHARED_KINDS.has(object.kind ?? "") ? {} : { [NAME_LABEL]: object.metadata.name };
     const labels = { ...owner, ...object.metadata.labels, [PART_OF_LABEL]: name };
     return { ...object, metadata: { namespace: name, ...object.metadata, labels } };

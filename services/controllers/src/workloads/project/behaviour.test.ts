@@ -8,6 +8,7 @@ const clearing = { type: "Clear", ...releasing([], { obsolete: ["Deployment/old"
 const OBSERVATIONS: Record<string, Observation> = {
   complete: { ...clearing, members: [] },
   waiting: { ...clearing, members: [workload("old")] },
+  malformed: { type: "Plan", ...releasing([workload("web", { containers: null })]), attempts: [], members: [] },
   done: { type: "Done", project: undefined, pods: [gated, pod("db")] },
 };
 
@@ -46,4 +47,9 @@ it.each([
 
 it("opens the gates that outlast their Project", () => {
   expect(effects("changed done")[1]).toEqual({ type: "act", decision: { admitted: [gated] } });
+});
+
+it("fails a release with a malformed object, instead of restarting", () => {
+  const problems = [{ message: expect.stringContaining("malformed") }];
+  expect(effects("changed malformed")[1]).toMatchObject({ decision: { status: { problems } } });
 });

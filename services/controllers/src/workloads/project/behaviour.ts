@@ -1,7 +1,7 @@
 /** The actor of one project. It observes the present step, decides, acts, and starts over. Pure. */
 import type { Behaviour, Transition } from "@trireme/actor";
 import type { Pod, Project } from "@trireme/api";
-import { backoffDelay } from "@trireme/base";
+import { backoffDelay, errorFrom } from "@trireme/base";
 import { decideAccept, decideSuspend } from "./accept.ts";
 import { decideApply, decideClear, decidePlan } from "./apply.ts";
 import { isGated } from "./endpoints.ts";
@@ -74,8 +74,17 @@ const wait = (state: State, activity: State["activity"], ms: number): Next => ({
   effects: ms === Infinity ? [] : [{ type: "timer", ms }],
 });
 
+function decide(observation: Observation): Decision & Partial<Pick<Memory, "tracked">> {
+  try {
+    return (DECIDE[observation.type] as (input: Observation) => Decision)(observation);
+  } catch (thrown) {
+    // These steps read objects that the API has not validated. A restart would meet the same ones.
+    if (observation.type !== "Accept" && observation.type !== "Plan") throw thrown;
+    return decideUnreadable({ ...observation, reason: `an object is malformed (${errorFrom(thrown).message})` });
+  }
+}
+
 function act(state: State, observation: Observation, memory: Memory): Next {
-  const decide = DECIDE[observation.type] as (input: Observation) => Decision & Partial<Pick<Memory, "tracked">>;
   const { tracked = [], ...decision } = decide(observation);
   const recheckMs = decision.recheckMs ?? (observation.type === "Done" ? Infinity : 0);
   return {
