@@ -135,9 +135,9 @@ it("keeps a folder read-only for an edited pod, and shows the edits in the plan"
   expect(imported.stderr).toContain("is read-only");
   expect(readdirSync(site)).toEqual(["index.html"]);
 
-  await kubectl("-n", SHOP, "create", "deployment", "stray", "--image=trireme.local/hello:1", "--replicas=0");
+  await kubectl("-n", SHOP, "create", "deployment", "extra", "--image=trireme.local/hello:1", "--replicas=0");
   const lines = await plan();
-  for (const added of ["web: container miner", "web: environment EXTRA", "deployment stray:"])
+  for (const added of ["web: container miner", "web: environment EXTRA", "deployment extra:"])
     expect(lines).toContain(`${added} is not in the file, and apply keeps it`);
 });
 

@@ -1,4 +1,4 @@
-/** Goal: while no apiserver is available, a pod starts only if no policy can apply to it. */
+/** Goal: while no apiserver is available, a pod starts without rules only if no policy can apply to it. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -18,13 +18,12 @@ const unavailable = {
 };
 
 it.each([
-  ["whose namespace had no policies", '["x"]', "y", true],
-  ["whose namespace had policies", '["x"]', "x", false],
+  ["whose namespace had no policies", '{"policies":[{"metadata":{"namespace":"x"}}]}', "y", true],
   ["of a new node", undefined, "y", false],
   ["with hostNetwork", undefined, "x", true],
 ])("a pod %s", async (title, saved, namespace, starts) => {
   const dir = mkdtempSync(join(tmpdir(), "enforcer-"));
-  if (saved !== undefined) writeFileSync(join(dir, "policy-namespaces.json"), saved);
+  if (saved !== undefined) writeFileSync(join(dir, "policies.json"), saved);
   const clock = new ManualClock(0);
   const [pods, policies, namespaces, nodes] = Array.from({ length: 4 }, () => unavailable) as never[];
   const informers = { pods: pods!, policies: policies!, namespaces: namespaces!, nodes: nodes!, peers: () => pods! };

@@ -10,9 +10,9 @@ import { hasProxySource, proxySource } from "../network/ingress-identity.ts";
 import { tunnelSource } from "../network/paths.ts";
 import { LocalPods, byAddress, podAddress } from "./local-pods.ts";
 import { withEnforcedLevels } from "./peers.ts";
-import { LOCAL_PODS, NO_RULES, type PolicyRules, policyRules, selects } from "./policy-rules.ts";
+import { LOCAL_PODS, NO_RULES, type PolicyRules, type PolicyState, policyRules, selects } from "./policy-rules.ts";
 import { POLICY_TABLE, renderBase, renderIpv6, renderChanges } from "./render.ts";
-import { SavedNamespaces } from "./saved-namespaces.ts";
+import { SavedPolicies } from "./saved-policies.ts";
 
 /** Minimum interval between updates: GAP_FACTOR times the last update's duration, clamped to these bounds. */
 const GAP_MS = 20;
@@ -63,7 +63,9 @@ export interface PolicyGate {
 export class PolicyEnforcer implements PolicyGate {
   private readonly options: PolicyEnforcerOptions;
   private readonly local = new LocalPods();
-  private readonly saved: SavedNamespaces;
+  private readonly saved: SavedPolicies;
+  /** Whether the rules come from the saved policies until the caches have synced. */
+  private usesSaved = false;
   private peers: Source<Pod> | undefined;
   /** The rules installed in the kernel. If undefined, they are unknown and the next update replaces the table. */
   private applied: PolicyRules | undefined;
@@ -81,7 +83,7 @@ export class PolicyEnforcer implements PolicyGate {
 
   constructor(options: PolicyEnforcerOptions) {
     this.options = options;
-    this.saved = new SavedNamespaces(join(options.dir, "policy-namespaces.json"));
+    this.saved = new SavedPolicies(join(options.dir, "policies.json"));
   }
 
   start(): void {
@@ -108,16 +110,21 @@ export class PolicyEnforcer implements PolicyGate {
     this.local.start(pod, ip);
     const { clock } = this.options;
     const start = clock.monotonic();
-    if (!(await this.until(() => this.hasSynced(), API_WAIT_MS)) && (await this.wasEnforced(pod, ip))) return;
+    if (!(await this.until(() => this.hasSynced(), API_WAIT_MS))) {
+      if (!this.usesSaved && (await this.wasEnforced(pod, ip))) return;
+      // The table of an earlier agent protects running pods, which this one has not observed.
+      if (this.saved.current !== undefined && !(await hasTable())) this.usesSaved = true;
+    }
     this.requestUpdate();
-    const isDone = (): boolean => this.hasSynced() && (!this.isSelected(pod) || this.isEnforced(pod, ip));
+    const isDone = (): boolean =>
+      this.hasSynced() ? !this.isSelected(pod) || this.isEnforced(pod, ip) : this.usesSaved && this.isEnforced(pod, ip);
     if (await this.until(isDone, start + RULES_WAIT_MS - clock.monotonic())) return this.announce(pod, ip);
     throw new TriremeError("ServiceUnavailable", "the NetworkPolicies of the pod are not enforced yet");
   }
 
   /** Replaces the tables at once, and waits for that. Returns false if they have not been installed yet. */
   async repair(): Promise<boolean> {
-    if (!this.hasSynced()) return false;
+    if (!this.hasSynced() && !this.usesSaved) return false;
     this.isDamaged = true;
     this.isStale = true;
     if (!this.isSyncing) this.schedule(0);
@@ -133,7 +140,7 @@ export class PolicyEnforcer implements PolicyGate {
     const { clock, informers, publish } = this.options;
     const { namespace, uid } = pod.metadata;
     const hasPolicies = informers.policies.list().some(({ metadata }) => metadata.namespace === namespace);
-    if (!hasPolicies) return;
+    if (!hasPolicies || !this.hasSynced()) return;
     // A pod that no policy selects may still be the client of one on this node.
     await this.until(() => this.isEnforced(pod, ip), API_WAIT_MS);
     const isKnown = (): boolean =>
@@ -213,6 +220,10 @@ export class PolicyEnforcer implements PolicyGate {
     try {
       // Rules built from unsynced caches would block allowed connections.
       if (this.hasSynced()) await this.update(verify);
+      else if (this.usesSaved) {
+        const local = new Map(this.local.all());
+        await this.install({ ...this.saved.current!, local, peers: local }, verify);
+      }
       this.gap = Math.min(MAX_GAP_MS, Math.max(GAP_MS, (clock.monotonic() - this.lastAt) * GAP_FACTOR));
       this.schedule(this.isStale ? this.gap : REFRESH_MS);
     } catch (error) {
@@ -227,29 +238,35 @@ export class PolicyEnforcer implements PolicyGate {
 
   private async update(verify: boolean): Promise<void> {
     const { namespaces, nodes, pods, policies } = this.options.informers;
-    const list = policies.list();
     this.local.update(pods.list());
-    const local = new Map(this.local.all());
-    const rules = policyRules({
-      policies: list,
+    const cluster = {
+      policies: policies.list(),
       namespaces: withEnforcedLevels(namespaces.list(), this.options.settings()),
-      // Local state overrides the API for this node's pods, because it is newer.
-      peers: new Map([...byAddress(this.peers?.list() ?? []), ...this.local.running(pods.list())]),
-      local,
       nodes: nodes.list().flatMap((node) => internalIpv4(node) ?? []),
       aliases: nodes.list().flatMap(aliasesOf),
       proxies: nodes.list().flatMap(proxiesOf),
-    });
-    if (verify && !(await tryTool("nft", ["list", "chain", "ip", POLICY_TABLE, "deny"]))) this.applied = undefined;
-    if (this.applied === undefined) await prepareBridge(list.length > 0);
+    };
+    // Local state overrides the API for this node's pods, because it is newer.
+    const peers = new Map([...byAddress(this.peers?.list() ?? []), ...this.local.running(pods.list())]);
+    this.usesSaved = false;
+    await this.install({ ...cluster, peers, local: new Map(this.local.all()) }, verify);
+    await this.saved.save(cluster);
+  }
+
+  private async install(state: PolicyState, verify: boolean): Promise<void> {
+    const { local, policies } = state;
+    const rules = policyRules(state);
+    if (verify && !(await hasTable())) this.applied = undefined;
+    if (this.applied === undefined) await prepareBridge(policies.length > 0);
     const base = this.applied === undefined ? renderBase() : [];
     const commands = [...base, ...renderChanges(this.applied ?? NO_RULES, rules)];
     if (commands.length > 0) await runTool("nft", ["-f", "-"], `${commands.join("\n")}\n`);
     this.applied = rules;
     this.enforcedPods = new Map([...local].map(([ip, { metadata }]) => [ip, metadata.uid]));
-    await this.saved.save(new Set(list.map(({ metadata }) => metadata.namespace ?? "")));
   }
 }
+
+const hasTable = (): Promise<boolean> => tryTool("nft", ["list", "chain", "ip", POLICY_TABLE, "deny"]);
 
 /** Pairs the node's internal IP with the source IPs of its tunnel and its ingress proxy. */
 function aliasesOf(node: Node): [Ipv4, Ipv4][] {
