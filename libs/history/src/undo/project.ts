@@ -35,12 +35,12 @@ export async function planRelease(
   const { name } = change.object;
   const { before, after } = states as { before?: Project; after: Project };
   const live = await read<Project>(send, objectPath(change.object));
-  const target = before?.status?.revisions?.findLast(({ outcome }) => isDown || outcome !== "failed");
+  const target = before?.status?.revisions?.findLast(({ outcome }) => isDown || outcome === "good");
   const fix = `\`tri rollback ${name} --history\` lists its revisions.`;
   if (live === undefined) return refusal(`Project ${name} has been deleted since. Undo the deletion first.`);
   if (isDown && (before === undefined || before.spec.suspend)) return nothingLeft(`Project ${name} was not running.`);
   if (before === undefined || before.spec.suspend || (target === undefined && !isDown)) {
-    return refusal(`No release of ${name} ran before this one. \`tri down\` removes the project, and ${fix}`);
+    return refusal(`No good release of ${name} ran before this one. \`tri down\` removes the project, and ${fix}`);
   }
   const { uid = "", generation } = live.metadata;
   const present = live.status?.observedGeneration === generation ? live.status?.revisions?.at(-1) : live.spec.source;
