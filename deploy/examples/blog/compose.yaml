@@ -7,6 +7,9 @@ x-defaults: &defaults
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   mem_limit: 160m
+  # Copies of nginx.conf and the password are part of a revision, and tie no pod to this machine.
+  x-trireme:
+    copy_files: true
 
 x-environment: &environment
   PORT: "8080"
@@ -55,6 +58,7 @@ services:
       redis:
         condition: service_healthy
     x-trireme:
+      copy_files: true
       autoscale: { min: 2, max: 4, cpu: 80 }
 
   migrate:
@@ -97,8 +101,9 @@ services:
     healthcheck:
       <<: *healthcheck
       test: [CMD, /usr/lib/postgresql/15/bin/pg_isready, --host=/run/postgresql]
-    # Optional: each backup also contains a dump, which a newer PostgreSQL can read.
     x-trireme:
+      copy_files: true
+      # Optional: each backup also contains a dump, which a newer PostgreSQL can read.
       backup:
         before: >-
           /usr/lib/postgresql/15/bin/pg_dump -h /run/postgresql -U postgres --clean --if-exists

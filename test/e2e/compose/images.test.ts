@@ -101,7 +101,7 @@ describe("images without a registry", () => {
 
   it("rolls out new content under the same tag, and returns to the old one", async () => {
     expect((await as(own, "image", "push", await archiveOf("app:1", "a"))).stdout).toContain(`pushed app:1 for ${OWN}`);
-    await triOk("apply", "-d", ...project("app:1"));
+    await triOk("apply", ...project("app:1"));
     await runs("a");
     expect((await as(own, "image", "push", await archiveOf("app:1", "b"))).stdout).toContain("(1 of 2 layers");
     await triOk("apply", "-d", ...project("app:1"));
@@ -213,7 +213,7 @@ describe("images in a private registry", () => {
 
     await publish("2");
     expect(await triOk("apply", "-d", ...project(image))).toContain("unchanged");
-    await triOk("apply", "-d", "--pull", ...project(image));
+    await triOk("apply", "--pull", ...project(image));
     expect(await deployed()).toBe(`${image}@${await digestOfVersion("2")}`);
 
     await publish("3");

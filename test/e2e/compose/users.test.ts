@@ -228,15 +228,18 @@ it("applies a forged history with no more than the project's permissions", async
   });
   await applyText(JSON.stringify(ingress(SHOP)));
   const application = { name: OTHER, objects: [ingress(OTHER)], inactive: [], images: {} };
-  const forged = gzipSync(JSON.stringify({ revision: 1, time: "now", cause: "\u001B]0;x\u0007", application }));
+  const forged = gzipSync(JSON.stringify({ revision: 1, time: "2026-01-01", cause: "\u001B]0;x\u0007", application }));
   for (const [i, content] of [forged, Buffer.from("malformed")].entries()) {
     const metadata = { name: `tri.revision.${i + 1}`, labels: { "trireme.dev/revision": String(i + 1) } };
     const secret = { metadata, type: "trireme.dev/revision.v1", data: { revision: content.toString("base64") } };
     expect(await request(kubeconfigs.get("rival")!, "POST", `/api/v1/namespaces/${OTHER}/secrets`, secret)).toBe(201);
   }
   const history = await tri(["rollback", OTHER, "--history"]);
-  expect(history).toMatchObject({ code: 0, stderr: expect.stringContaining("revision 2 of users-other is skipped") });
-  expect(history.stdout).toMatch(/^1 +now +\uFFFD\]0;x\uFFFD /m);
+  expect(history).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining("tri.revision.2 of users-other is skipped"),
+  });
+  expect(history.stdout).toMatch(/^1 +2026\S+ +- +\uFFFD\]0;x\uFFFD /m);
   const { code, stderr } = await tri(["rollback", OTHER, "--to-revision", "1"]);
   expect([code > 0, stderr]).toEqual([true, expect.stringContaining("in use by an Ingress of another namespace")]);
   expect((await getJson("ingresses", "-n", OTHER)).items).toEqual([]);

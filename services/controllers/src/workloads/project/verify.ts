@@ -97,7 +97,10 @@ export function trackedServices(verifying: Verifying): Tracked[] {
   const { live, release, version } = verifying;
   const { baseline, changed, returnsTo, skipped } = release;
   const endpoints = checkedEndpoints(verifying);
-  return live.members.filter(isRolledOut).flatMap((workload) => {
+  const order = new Map(version.objects.map((one, i) => [idOf(one), i]));
+  const rank = (workload: KubeObject): number => order.get(idOf(workload)) ?? order.size;
+  const workloads = live.members.filter(isRolledOut).toSorted((a, b) => rank(a) - rank(b));
+  return workloads.flatMap((workload) => {
     const { name } = workload.metadata;
     // A rollback may return to a version in which the service was a task.
     const isServer = returnsTo === undefined && changed.includes(name) && baseline.running.includes(name);
