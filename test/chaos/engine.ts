@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, mkdirSync, openSync, readFileSync, readdirSync, rmSync, rmdirSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { must, run, eventually, within } from "../e2e/process.ts";
 
 /** A running Docker engine. */
@@ -17,9 +17,6 @@ export interface Engine {
 
 /** Data directory of the private engine (images, volumes, containers). Deleted when the engine stops. */
 const DIR = "/var/lib/trireme-chaos";
-const SOCKET = `${DIR}/docker.sock`;
-/** The parent cgroup of all containers. */
-const CGROUP = "trireme-chaos";
 /** Host end of the veth pair into the engine's network namespace. */
 const LINK = "trichaos0";
 /** CPU shares above the default, so that concurrent builds do not delay heartbeats. */
@@ -32,7 +29,7 @@ export async function openEngine(): Promise<Engine> {
   if (await responds(usual)) {
     return { url: usual, isPrivate: false, reach: () => Promise.resolve(), stop: () => Promise.resolve() };
   }
-  return startPrivateEngine();
+  return startPrivateEngine(DIR);
 }
 
 async function responds(url: string): Promise<boolean> {
@@ -49,36 +46,40 @@ async function responds(url: string): Promise<boolean> {
 /**
  * Starts dockerd in its own process, mount, network and IPC namespaces: its processes end with it, and neither its
  * mounts nor its bridge affect the machine. It sets no firewall rules, since containers of one bridge reach each other
- * without them.
+ * without them. Its containers' cgroup has the name of `dir`, and `settings` override its daemon.json.
+ * `network` is the path of its network namespace.
  */
-async function startPrivateEngine(): Promise<Engine> {
-  if (await responds(`unix://${SOCKET}`)) throw new Error(`another run uses the engine at ${SOCKET}`);
-  await removeLeftovers();
-  mkdirSync(DIR, { recursive: true, mode: 0o700 });
-  makeCgroup();
+export async function startPrivateEngine(dir: string, settings = {}): Promise<Engine & { readonly network: string }> {
+  const name = basename(dir);
+  const socket = `${dir}/docker.sock`;
+  if (await responds(`unix://${socket}`)) throw new Error(`another run uses the engine at ${socket}`);
+  await removeLeftovers(dir);
+  mkdirSync(dir, { recursive: true, mode: 0o700 });
+  makeCgroup(name);
   const config = {
-    "data-root": `${DIR}/data`,
-    "exec-root": `${DIR}/exec`,
-    pidfile: `${DIR}/dockerd.pid`,
-    hosts: [`unix://${SOCKET}`],
+    "data-root": `${dir}/data`,
+    "exec-root": `${dir}/exec`,
+    pidfile: `${dir}/dockerd.pid`,
+    hosts: [`unix://${socket}`],
     bridge: "none",
     iptables: false,
     "ip-forward": false,
     "ip-masq": false,
     "userland-proxy": false,
     "storage-driver": "overlay2",
-    "cgroup-parent": `/${CGROUP}`,
+    "cgroup-parent": `/${name}`,
     "log-opts": { "max-size": "20m" },
+    ...settings,
   };
-  writeFileSync(`${DIR}/daemon.json`, JSON.stringify(config));
+  writeFileSync(`${dir}/daemon.json`, JSON.stringify(config));
   // containerd shims create their sockets in /run/containerd.
   const boot = `set -e
 mount --make-rprivate /
 mkdir -p /run/containerd
 mount -t tmpfs tmpfs /run/containerd
 ip link set lo up
-exec dockerd --config-file ${DIR}/daemon.json`;
-  const log = openSync(`${DIR}/dockerd.log`, "a");
+exec dockerd --config-file ${dir}/daemon.json`;
+  const log = openSync(`${dir}/dockerd.log`, "a");
   // dockerd is killed when this process ends.
   const own = ["unshare", "--mount", "--pid", "--fork", "--net", "--ipc", "--mount-proc", "--kill-child"];
   const child = spawn("setpriv", ["--pdeathsig", "KILL", ...own, "sh", "-c", boot], {
@@ -87,18 +88,18 @@ exec dockerd --config-file ${DIR}/daemon.json`;
   });
   const failed = new Promise<never>((_, reject) => {
     child.once("error", reject).once("exit", (code) => {
-      reject(new Error(`dockerd ended with ${code}: ${readFileSync(`${DIR}/dockerd.log`, "utf8").slice(-2_000)}`));
+      reject(new Error(`dockerd ended with ${code}: ${readFileSync(`${dir}/dockerd.log`, "utf8").slice(-2_000)}`));
     });
   });
   failed.catch(() => undefined);
-  const url = `unix://${SOCKET}`;
+  const url = `unix://${socket}`;
   const stop = async (): Promise<void> => {
     const gone = new Promise((resolve) => child.once("exit", resolve));
     if (child.exitCode === null && child.kill("SIGKILL")) await gone;
-    await removeLeftovers();
+    await removeLeftovers(dir);
   };
   const ready = within(START_MS, "dockerd responds", async () => {
-    if (!(await responds(url))) throw new Error(readFileSync(`${DIR}/dockerd.log`, "utf8").slice(-500));
+    if (!(await responds(url))) throw new Error(readFileSync(`${dir}/dockerd.log`, "utf8").slice(-500));
   });
   try {
     await Promise.race([ready, failed]);
@@ -109,6 +110,7 @@ exec dockerd --config-file ${DIR}/daemon.json`;
   return {
     url,
     isPrivate: true,
+    network: `/proc/${child.pid}/ns/net`,
     reach: (bridge, address) => reach(child, bridge, address),
     stop,
   };
@@ -132,11 +134,11 @@ function cgroupRoots(): string[] {
     .flatMap(([, path = "", type]) => (type === "cgroup" || type === "cgroup2" ? [path] : []));
 }
 
-function makeCgroup(): void {
+function makeCgroup(name: string): void {
   for (const root of cgroupRoots()) {
-    const shares = join(root, CGROUP, "cpu.shares");
+    const shares = join(root, name, "cpu.shares");
     if (!existsSync(join(root, "cpu.shares"))) continue;
-    mkdirSync(join(root, CGROUP), { recursive: true });
+    mkdirSync(join(root, name), { recursive: true });
     writeFileSync(shares, String(CPU_SHARES));
   }
 }
@@ -145,12 +147,11 @@ function makeCgroup(): void {
  * Deletes a private engine's files, cgroups and link, including those left by a killed run. The engine must have
  * exited.
  */
-async function removeLeftovers(): Promise<void> {
+async function removeLeftovers(dir: string): Promise<void> {
+  const name = basename(dir);
   await run("ip", ["link", "del", LINK]);
-  await eventually("the engine's cgroups are empty", () =>
-    cgroupRoots().forEach((it) => removeGroups(join(it, CGROUP))),
-  );
-  await eventually(`${DIR} can be removed`, () => rmSync(DIR, { recursive: true, force: true }));
+  await eventually("the engine's cgroups are empty", () => cgroupRoots().forEach((it) => removeGroups(join(it, name))));
+  await eventually(`${dir} can be removed`, () => rmSync(dir, { recursive: true, force: true }));
 }
 
 function removeGroups(path: string): void {

@@ -6,7 +6,7 @@ export const ROOT = join(import.meta.dirname, "../..");
 const UNIT = [
   "{libs,services}/*/{src,testing}/**/*.test.ts",
   "deploy/**/*.test.ts",
-  "test/{bench,faults,guarantees,guards,runner,sim}/**/*.test.ts",
+  "test/{bench,differential,faults,guarantees,guards,runner,sim}/**/*.test.ts",
 ];
 
 /** Removes the cluster that the files of `e2e` share, so it runs last. */

@@ -87,6 +87,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
 
   bounds: ["etcdctl"],
   conformance: E2E,
+  differential: [...E2E, "dockerd"],
   faults: [...STORES, "faketime", "git", "mkfs.ext4", "mount", "nsenter", "ps"],
   fresh: ["containers", "debootstrap", "git"],
   guards: ["containers", "/usr/bin/python3", "age", "mount", "rclone", "restic", "rsync"],

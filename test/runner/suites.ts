@@ -56,6 +56,7 @@ export const SUITES: readonly Suite[] = [
   vitestSuite("e2e", "a local cluster with real clients"),
   vitestSuite("chaos", "machines as containers, killed, paused, restarted and cut off: --rounds N, --fault NAME"),
   vitestSuite("machines", "the release on Debian 13 with systemd, in containers and a virtual machine"),
+  scriptSuite("differential", "random projects and commands, compared with docker compose: --seed N, --seeds N"),
   scriptSuite("soak", "writes, rollouts and faults for an hour, to find leaks; in no tier: --minutes N, --seed N"),
   scriptSuite(
     "conformance",

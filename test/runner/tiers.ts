@@ -57,7 +57,7 @@ const FULL: Stages<Command> = [
   [[["check"], ["tidy"], ["unit"], ["guards"], ["bounds"]]],
   [[["integration"], ["fresh"], ["faults", "--ci"], ["e2e", "test/e2e/operations/"]], [["machines", ...IN_CONTAINERS]]],
   [
-    [["e2e"], ["chaos"]],
+    [["e2e"], ["chaos"], ["differential"]],
     [files("machines", "virtual-machine"), SIM_CONTROL, ["sim", "--ci"]],
   ],
 ];

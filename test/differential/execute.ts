@@ -1,0 +1,152 @@
+/** Runs a scenario on both sides, and compares them after each step. */
+import { sleep } from "@trireme/base";
+import type { Finished } from "../e2e/process.ts";
+import { Instance, parseLines } from "./instance.ts";
+import { type Scenario, type State, type Step, advance, commandOf, initialState, serviceOf } from "./scenario.ts";
+import type { Side } from "./sides.ts";
+import { type Facts, type Mismatch, compare, isWantedRefusal } from "./wanted.ts";
+
+export interface Both<T> {
+  readonly docker: T;
+  readonly trireme: T;
+}
+
+export interface Difference {
+  /** The index of the step. */
+  readonly at: number;
+  readonly mismatches: readonly Mismatch[];
+  /** What the commands of that step printed. */
+  readonly output: string;
+}
+
+interface Project extends Both<Instance> {
+  state: State;
+}
+
+type Outcome = Omit<Difference, "at">;
+
+/** The pauses between observations double up to this time. Their number is the limit, so load extends the wait. */
+const MAX_PAUSE_MS = 2_000;
+const MAX_OBSERVATIONS = 100;
+/** A mismatch is a difference once this many observations in a row have shown it. */
+const LASTING = 16;
+
+let projectCount = 0;
+
+const onBoth = <T, R>({ docker, trireme }: Both<T>, act: (one: T) => Promise<R>) =>
+  Promise.all([act(docker), act(trireme)]);
+
+/** Observes until there is no mismatch, or a lasting one. */
+async function converge(observe: () => Promise<Mismatch[]>): Promise<Mismatch[]> {
+  let [last, repeats] = ["", 0];
+  for (let i = 1; ; i++) {
+    const found = await observe();
+    repeats = JSON.stringify(found) === last && found[0]?.aspect !== "settled" ? repeats + 1 : 1;
+    if (found.length === 0 || repeats === LASTING || i === MAX_OBSERVATIONS) return found;
+    last = JSON.stringify(found);
+    await sleep(Math.min(MAX_PAUSE_MS, 200 * 2 ** i));
+  }
+}
+
+async function observe(project: Project, neighbour: Project | undefined, step: Step): Promise<Mismatch[]> {
+  const { state } = project;
+  const trireme = await project.trireme.observe(state, neighbour?.trireme);
+  if (trireme === undefined) return [{ service: "", aspect: "settled", docker: undefined, trireme: "no" }];
+  const docker = await project.docker.observe(state, neighbour?.docker);
+  if (docker === undefined) return [{ service: "", aspect: "settled", docker: "no", trireme: undefined }];
+  return compare(docker, trireme, state, step);
+}
+
+function factsOf({ code, stdout }: Finished, step: Step, service: string): Facts {
+  const exit = code === 0 || ("code" in step && code === step.code) ? String(code) : "error";
+  return Object.fromEntries(
+    Object.entries({ exit, ...parseLines(stdout) }).map(([aspect, value]) => [`${service} ${aspect}`, value]),
+  );
+}
+
+/** Trireme goes first. After a wanted refusal, it gets the option that the error names, or Docker skips the step. */
+async function runCommand(project: Project, step: Step, args: readonly string[]): Promise<Outcome | undefined> {
+  const { state } = project;
+  const trireme = await project.trireme.command(args);
+  return finish(trireme, []);
+
+  async function finish(result: Finished, switched: readonly string[]): Promise<Outcome | undefined> {
+    if (result.code !== 0 && isWantedRefusal(result.stderr, state, step)) {
+      const [, name] = /--switch-volumes ([\w-]+)/.exec(result.stderr) ?? [];
+      if (name === undefined || step.do !== "up") return undefined;
+      const options = [...switched, `--switch-volumes=${name}`];
+      if (!switched.includes(options.at(-1)!))
+        return finish(await project.trireme.command([...args, ...options]), options);
+    }
+    const docker = await project.docker.command(args);
+    const service = serviceOf(state, step)?.name ?? "";
+    return {
+      mismatches: compare(factsOf(docker, step, service), factsOf(result, step, service), state, step),
+      output: `docker compose ${args.join(" ")}\n${docker.stderr}${docker.stdout}tri\n${result.stderr}${result.stdout}`,
+    };
+  }
+}
+
+/** Docker's watch misses some changes, depending on timing. So an exact copy of the folder is accepted as well. */
+async function runWatch(
+  project: Project,
+  service: string,
+  changes: readonly string[],
+  label: string,
+): Promise<Outcome> {
+  await using docker = project.docker.watch(service, label);
+  await using trireme = project.trireme.watch(service, label);
+  await onBoth({ docker, trireme }, (one) => one.started());
+  for (const line of ["mkdir a; echo >a/c; echo >b", ...changes]) {
+    await onBoth({ docker, trireme }, (one) => one.change(line));
+    const local = await trireme.local();
+    const mismatches = await converge(async () => {
+      const wrong = (await trireme.synced()).find((tree) => tree !== local);
+      return wrong === undefined
+        ? []
+        : [{ service, aspect: "synced", docker: (await docker.synced())[0], trireme: wrong }];
+    });
+    if (mismatches.some((one) => one.docker !== one.trireme || process.env.STRICT))
+      return { mismatches, output: `${line}\nlocal: ${local}\n${docker.output()}${trireme.output()}` };
+  }
+  return { mismatches: [], output: "" };
+}
+
+async function perform(project: Project, step: Step, label: string): Promise<Outcome | undefined> {
+  const { state } = project;
+  const service = serviceOf(state, step)?.name ?? "";
+  const args = commandOf(state, step, label);
+  if (args !== undefined) return runCommand(project, step, args);
+  if (step.do === "watch") return runWatch(project, service, step.changes, label);
+  if (step.do === "crash") await onBoth(project, (one) => one.crash(service, step.code));
+  return { mismatches: [], output: "" };
+}
+
+/** Returns the first difference, if there is one. */
+export async function execute(sides: Both<Side>, scenario: Scenario): Promise<Difference | undefined> {
+  await using cleanup = new AsyncDisposableStack();
+  const projects = scenario.projects.map((file): Project => {
+    const identity = { name: `p${++projectCount}`, firstPort: 10_000 + 4 * (projectCount % 4_000) };
+    const both = { docker: new Instance(sides.docker, identity), trireme: new Instance(sides.trireme, identity) };
+    cleanup.defer(async () => void (await onBoth(both, (one) => one.remove())));
+    return { ...both, state: initialState(file) };
+  });
+  for (const [at, step] of scenario.steps.entries()) {
+    const project = projects[step.project]!;
+    const next = advance(project.state, step);
+    // An earlier step that Trireme has refused may have made this one impossible.
+    if (next === undefined) continue;
+    for (const one of [project.docker, project.trireme]) one.begin(next);
+    const outcome = await perform(project, step, `step${at}`);
+    if (outcome?.mismatches.length) return { ...outcome, at };
+    if (outcome !== undefined) project.state = next;
+    const neighbour = projects.find((one) => one !== project);
+    const mismatches = await converge(() => observe(project, neighbour, step));
+    if (mismatches.length === 0 && neighbour !== undefined) {
+      for (const one of [neighbour.docker, neighbour.trireme]) one.begin(neighbour.state);
+      mismatches.push(...(await converge(() => observe(neighbour, project, { do: "logs", project: step.project }))));
+    }
+    if (mismatches.length > 0) return { at, mismatches, output: outcome?.output ?? "" };
+  }
+  return undefined;
+}

@@ -1,0 +1,79 @@
+#!/bin/sh
+# The program of every container. It prints what it observes as lines of the form ASPECT=VALUE.
+
+# Prints the mounted folders below /data.
+mounts() {
+  while read -r _ path _; do
+    case $path in /data/*) echo "$path" ;; esac
+  done </proc/mounts
+}
+
+describe() {
+  echo "variables=${X_PLAIN-unset},${X_PASSWORD-unset},${X_FILE-unset},$HOME"
+  echo "user=$(id -u):$(id -g) in $1"
+  [ -w /tmp ] && echo "writable=yes"
+  for pair in file=/mounted/app.conf folder=/mounted/site/index.html secret=/run/secrets/key; do
+    [ -e "${pair#*=}" ] && read -r line <"${pair#*=}" && echo "${pair%=*}=$line"
+  done
+  read -r line </proc/sys/kernel/hostname
+  case $line in host?) echo "hostname=$line" ;; esac
+}
+
+# Prints the paths below a folder with their types, modes and contents.
+tree() {
+  cd "$1" || return
+  find . -mindepth 1 -name '*.log' -prune -o -print | sort | while read -r path; do
+    if [ -L "$path" ]; then echo "$path->$(readlink "$path")"
+    elif [ -d "$path" ]; then echo "$path/"
+    else echo "$path:$(stat -c %a "$path"):$(cat "$path")"
+    fi
+  done | tr '\n' ' '
+}
+
+if [ -n "${QUERY_STRING:-}" ]; then
+  printf 'Content-Type: text/plain\r\n\r\n'
+  IFS=,
+  # shellcheck disable=SC2086
+  set -- $QUERY_STRING
+  unset IFS
+fi
+
+case $1 in
+serve)
+  trap 'exit 0' TERM
+  trap 'exit "$(cat /dev/shm/code)"' USR1
+  read -r START </proc/sys/kernel/random/uuid
+  export START NAME="$2" FOLDER="$PWD" KEPT_FILES=no KEPT_TMPFS=no
+  [ -e /tmp/started ] && KEPT_FILES=yes
+  [ -e /scratch/started ] && KEPT_TMPFS=yes
+  touch /tmp/started /scratch/started 2>/dev/null
+  for path in $(mounts); do [ -e "$path/$NAME" ] || touch "$path/$NAME"; done
+  echo "log=$NAME ${X_PLAIN:-}"
+  # Port 8081 is never published or exposed.
+  httpd -p 8080 -h /www
+  httpd -f -p 8081 -h /www &
+  wait
+  ;;
+once)
+  describe "$PWD"
+  echo "input=$(cat)"
+  # Either side may choose any replica, so exec leaves the volumes of one replica alone.
+  for path in $(mounts); do
+    case $path in /data/anonymous | /data/image) ;; *) touch "$path/$2" ;; esac
+  done
+  exit "$3"
+  ;;
+name) echo "$NAME" ;;
+crash) echo "$2" >/dev/shm/code && kill -USR1 1 ;;
+tree) tree "$2" ;;
+observe)
+  printf 'name=%s\nstart=%s\nkept-files=%s\nkept-tmpfs=%s\n' "$NAME" "$START" "$KEPT_FILES" "$KEPT_TMPFS"
+  describe "$FOLDER"
+  for path in $(mounts); do cd "$path" && echo "$path=$(stat -c %a:%u .)" ./*; done
+  shift
+  for peer; do
+    echo "reaches:${peer%=*}=$(printf 'GET /cgi-bin/probe?name HTTP/1.0\r\n\r\n' | nc -w 2 "${peer#*=}" 8081 2>/dev/null | tail -n 1)" &
+  done
+  wait
+  ;;
+esac

@@ -1,0 +1,124 @@
+/** Docker and Trireme behind one interface. */
+import { once } from "node:events";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import * as http from "node:http";
+import * as https from "node:https";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { type Pod, isPodTerminal } from "@trireme/api";
+import { busyboxImage } from "../../deploy/images/hello.ts";
+import { layerOf, packImages } from "../../deploy/images/image.ts";
+import { startPrivateEngine } from "../chaos/engine.ts";
+import { type Any, CLUSTER, ROOT, adminCredentials, leaveNamespace, status, triOk } from "../e2e/cluster.ts";
+import { expectThat, must } from "../e2e/process.ts";
+import { IMAGES } from "./project.ts";
+
+export const PROBE = join(import.meta.dirname, "probe.sh");
+const COMPOSE_VERSION = "5.5.1";
+
+export interface Side {
+  /** The parent of the projects' folders. */
+  readonly folder: string;
+  readonly program: string;
+  readonly env: Readonly<Record<string, string>>;
+  /** The network namespace from which containers and published ports are reachable. */
+  readonly network: string;
+  /** Translates the arguments of docker compose. */
+  readonly translate: (args: readonly string[]) => readonly string[];
+  /** Returns the addresses of a project's running containers, or undefined while one starts or ends. */
+  readonly addresses: (project: string) => Promise<string[] | undefined>;
+  readonly remove: (project: string) => Promise<unknown>;
+}
+
+async function responseOf(request: http.ClientRequest): Promise<Any> {
+  const [response] = (await once(request, "response", { signal: AbortSignal.timeout(120_000) })) as [
+    http.IncomingMessage,
+  ];
+  const body = await text(response);
+  expectThat(response.statusCode === 200, `${request.path}: ${response.statusCode} ${body}`);
+  return JSON.parse(body);
+}
+
+/** Writes an archive with the images of all services, and returns its path. */
+export async function writeImages(folder: string): Promise<string> {
+  const folders = ["app", "data", "data/own", "data/shared", "data/anonymous", "data/image"];
+  const layer = await layerOf([
+    ...folders.map((path) => ({ type: "directory", path, mode: 0o777 }) as const),
+    { type: "file", path: "data/own/from-image", content: Buffer.alloc(0) },
+    { type: "file", path: "bin/probe", content: readFileSync(PROBE), mode: 0o755 },
+    { type: "symlink", path: "www/cgi-bin/probe", target: "/bin/probe" },
+  ]);
+  const layers = [...(await busyboxImage()).layers, layer];
+  const images = [
+    { name: IMAGES.plain, layers, config: { entrypoint: [] } },
+    { name: IMAGES.withVolume, layers, config: { entrypoint: [], volumes: ["/data/image"] } },
+  ];
+  const path = join(folder, "images.tar");
+  writeFileSync(path, await packImages(images, process.arch));
+  return path;
+}
+
+/** Returns the path of conda-forge's docker-compose, which is downloaded once. Debian 12 has only version 1. */
+async function composePath(): Promise<string> {
+  const dir = join(ROOT, `.tools/docker-compose-${COMPOSE_VERSION}`);
+  const path = join(dir, "bin/docker-compose");
+  const args = ["create", "-qy", "-p", dir, "--override-channels", "-c", "conda-forge"];
+  if (!existsSync(path))
+    await must("micromamba", [...args, `docker-compose=${COMPOSE_VERSION}`], { timeoutMs: 240_000 });
+  return path;
+}
+
+export async function startDocker(folder: string, images: string, cleanup: AsyncDisposableStack): Promise<Side> {
+  const program = await composePath();
+  const engine = await startPrivateEngine(`/var/tmp/trireme-docker-${CLUSTER}`, {
+    iptables: true,
+    "ip-forward": true,
+    "userland-proxy": true,
+    "default-address-pools": [{ base: "172.20.0.0/16", size: 24 }],
+  });
+  cleanup.defer(() => engine.stop());
+  const socketPath = new URL(engine.url).pathname;
+  await must("curl", ["-fsS", "--unix-socket", socketPath, "-XPOST", "-T", images, "http://docker/images/load"]);
+  const env = { DOCKER_HOST: engine.url, DOCKER_CONFIG: folder, XDG_RUNTIME_DIR: folder };
+  return {
+    folder,
+    program,
+    env,
+    network: engine.network,
+    translate: (args) => (args[0] === "up" ? args.toSpliced(1, 0, "--detach") : args),
+    async addresses(project) {
+      const filters = encodeURIComponent(JSON.stringify({ label: [`com.docker.compose.project=${project}`] }));
+      const list: Any[] = await responseOf(http.get({ socketPath, path: `/containers/json?filters=${filters}` }));
+      if (list.some(({ State }) => State !== "running")) return undefined;
+      return list.map(({ NetworkSettings }) => Object.values<Any>(NetworkSettings.Networks)[0]?.IPAddress);
+    },
+    remove: (project) =>
+      must(program, ["-p", project, "down", "--volumes", "--remove-orphans"], { env, cwd: "/", timeoutMs: 300_000 }),
+  };
+}
+
+export async function startTrireme(folder: string, images: string, cleanup: AsyncDisposableStack): Promise<Side> {
+  await triOk("down", "--purge");
+  cleanup.defer(async () => void (await triOk("down", "--purge")));
+  await triOk("up", "--servers", "1", "--nodes", "1");
+  await triOk("image", "load", images);
+  const { server, ...identity } = await adminCredentials();
+  const agent = new https.Agent({ ...identity, keepAlive: true, timeout: 3_000 });
+  const { kubeconfig, nodes } = await status();
+  return {
+    folder,
+    program: join(ROOT, "tri"),
+    env: { KUBECONFIG: kubeconfig, TRIREME_CLUSTER: CLUSTER, TRIREME_NO_BUILD: "1" },
+    network: `/run/netns/${nodes[0]!.netns}`,
+    // `up` would also take the lock of the cluster.
+    translate: (args) => (args[0] === "up" ? args.with(0, "apply") : args),
+    async addresses(project) {
+      const list = await responseOf(https.get(`${server}/api/v1/namespaces/${project}/pods`, { agent }));
+      const pods = (list.items as Pod[]).filter((pod) => !isPodTerminal(pod));
+      const stateOf = (pod: Pod) => pod.status?.containerStatuses?.[0]?.state ?? { waiting: {} };
+      if (pods.some((pod) => pod.metadata.deletionTimestamp ?? stateOf(pod).waiting)) return undefined;
+      return pods.filter((pod) => stateOf(pod).running).map((pod) => pod.status!.podIP!);
+    },
+    remove: leaveNamespace,
+  };
+}
