@@ -69,7 +69,10 @@ tree) tree "$2" ;;
 observe)
   printf 'name=%s\nstart=%s\nkept-files=%s\nkept-tmpfs=%s\n' "$NAME" "$START" "$KEPT_FILES" "$KEPT_TMPFS"
   describe "$FOLDER"
-  for path in $(mounts); do cd "$path" && echo "$path=$(stat -c %a:%u .)" ./*; done
+  for path in $(mounts); do
+    cd "$path" && echo "$path=" ./* && stat -c "owner:$path=%u
+mode:$path=%a" .
+  done
   shift
   for peer; do
     echo "reaches:${peer%=*}=$(printf 'GET /cgi-bin/probe?name HTTP/1.0\r\n\r\n' | nc -w 2 "${peer#*=}" 8081 2>/dev/null | tail -n 1)" &

@@ -1,5 +1,5 @@
 /** Compares observations, and accepts the differences that docs/compose.md lists. Pure. */
-import type { DIFFERENCES } from "../../libs/compose/src/index.ts";
+import type { DIFFERENCES } from "../../libs/compose/src/convert/differences.ts";
 import { type Service, has } from "./project.ts";
 import { type State, type Step, deployedAs, selectionOf, serviceOf } from "./scenario.ts";
 
@@ -47,10 +47,13 @@ const RULES: Readonly<Record<keyof typeof DIFFERENCES, Rule>> = {
       return updated.some((one) => (deployedAs(state, one) ?? one) !== one);
     },
   },
-  copies: {
+  // Every generated version works, and services are observed by their responses once they have settled.
+  releases: {},
+  addresses: {},
+  owner: { explains: ({ aspect, trireme }) => aspect.startsWith("owner:") && trireme?.includes("1000") === true },
+  configuration: {
     explains(mismatch, state, step) {
       if (state.content === 0) return false;
-      if (["file", "secret"].includes(mismatch.aspect)) return step.do !== "up" || step.service !== undefined;
       return (
         mismatch.aspect === "started" && step.do === "up" && has(named(state, mismatch), "file", "folder", "secret")
       );

@@ -25,4 +25,3 @@ export type { StoredSecret } from "./load/stored-secrets.ts";
 export { dnsLabel, serviceName } from "./names.ts";
 export { type WatchRule, watchRulesOf } from "./watch.ts";
 export { foldersOf } from "./convert/storage/bind-sources.ts";
-export { DIFFERENCES } from "./differences.ts";

@@ -9,6 +9,7 @@ import { Context, type Draft, type Service } from "./context.ts";
 import { checkData } from "./storage/data-checks.ts";
 import { convertDependencies, isReplicated, isScheduled, networkOwner, startOrder } from "./dependencies.ts";
 import { addServices, convertResolver } from "./discovery.ts";
+import { reportDifferences } from "./differences.ts";
 import { convertEnvironment } from "./environment.ts";
 import { convertKernelSettings } from "./host.ts";
 import { buildOf, convertImage, imageOf } from "./images.ts";
@@ -61,6 +62,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
   colocate(context, (pod) => owners.some((service) => service.pod === pod && overlaps(service)));
   const ports = convertNetworking(context, kinds);
   for (const service of owners) addWorkload(context, service, kinds.get(service.pod)!);
+  if (!context.isPortable) reportDifferences(context);
 
   const objects = withStoredSecrets(project, context.objects());
   const large = context.isPortable ? objects.filter(needsServerSideApply) : [];

@@ -113,7 +113,6 @@ export function convertRestart(context: Context, service: Service, routed: reado
   if (policy !== "on-failure" && !context.isPortable) pod.annotations[ON_FAILURE + container.name] = "stop";
   if (policy === undefined) return;
   if (context.isPortable) note(key, "adapted", "other clusters always restart it; for a task, set x-trireme.kind: Job");
-  else if (policy === "no") note(key, "adapted", "it restarts if a signal kills it, or if its node restarts");
 }
 
 /** The keys that only some kinds support. */

@@ -2,6 +2,7 @@ import { once } from "node:events";
 import { PODS, type Pod, containersOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { LogLine, PodQuery } from "@trireme/history";
+import { isStopped } from "@trireme/extensions";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { parseDuration } from "../../access/duration.ts";
 import { painter, plainLine } from "../../colour.ts";
@@ -145,6 +146,10 @@ async function printLine(options: LogsOptions, prefix: string, line: Pick<LogLin
 
 async function logs(scope: Scope, words: readonly string[], options: LogsOptions): Promise<void> {
   const { targets, pods, matches } = await selectPods(scope, words);
+  // As in compose, a stopped service keeps its log.
+  const stopped = pods.length > 0 ? [] : targets.filter(({ object }) => isStopped(object));
+  const [created] = stopped.flatMap(({ object }) => object.metadata.creationTimestamp ?? []).toSorted();
+  if (created && (await searchPast(scope, words, { sinceTime: { sinceTime: created }, ...options }))) return;
   const isSingle = targets.length === 1 && targets[0]?.resource === PODS && !options.allContainers;
   const only = options.container ?? (isSingle ? defaultContainer(targets[0]!.object as Pod) : undefined);
   const refsOf = (pod: Pod): ContainerRef[] =>

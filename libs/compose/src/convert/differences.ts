@@ -1,0 +1,43 @@
+import { ON_FAILURE, ON_SUCCESS } from "@trireme/extensions";
+import type { Context, Service } from "./context.ts";
+import { writesAlone } from "./workload.ts";
+
+/**
+ * The intended differences from docker compose. docs/compose.md lists them in these words, and test/differential
+ * accepts no others.
+ */
+export const DIFFERENCES = {
+  files: "a restart discards the files outside of volumes",
+  releases: "up starts a new version beside the old one where it can, and rolls back if it fails",
+  deployed: "stop, start, restart, scale and the dependencies of run use services as they were last applied",
+  addresses: "the name of a service with ports is one stable address",
+  signals: "a container also restarts if a signal kills it, or if its node restarts",
+  tasks: "a service without ports or a healthcheck that exits with 0 has completed, and up does not repeat it",
+  configuration: "up also restarts a service whose mounted configuration has changed",
+  owner: "a new volume belongs to the user of its service",
+  writers: "scale refuses a second replica of the only writer of a volume",
+  data: "up and run stop if a mount would no longer show its data",
+} as const;
+
+/** Reports, once for the project, the differences that can affect one of its services. */
+export function reportDifferences(context: Context): void {
+  const has = ({ source }: Service, ...keys: string[]): boolean => keys.some((key) => source.get(key) !== undefined);
+  const hasClaim = ({ pod }: Service): boolean =>
+    pod.claimTemplates.length > 0 || (pod.spec.volumes ?? []).some((one) => one.persistentVolumeClaim);
+  const affects: Record<keyof typeof DIFFERENCES, (service: Service) => boolean> = {
+    files: ({ source }) => !source.isTrue("read_only"),
+    releases: () => true,
+    deployed: () => true,
+    addresses: (service) => has(service, "scale", "deploy.replicas"),
+    signals: ({ name, pod }) => ON_FAILURE + name in pod.annotations,
+    tasks: ({ name, pod }) => pod.annotations[ON_SUCCESS + name] === "complete" || pod.spec.restartPolicy !== undefined,
+    configuration: (service) =>
+      has(service, "configs", "secrets") || service.source.list("volumes").some((one) => one.get("type")?.text === "bind"),
+    owner: (service) => has(service, "user") && hasClaim(service),
+    writers: (service) => writesAlone(context, service),
+    data: hasClaim,
+  };
+  const note = context.report.noteFor("", context.project.root);
+  for (const id of Object.keys(DIFFERENCES) as (keyof typeof DIFFERENCES)[])
+    if (context.services.values().some(affects[id])) note("services", "adapted", DIFFERENCES[id]);
+}
