@@ -16,7 +16,7 @@ function start(name: string) {
   writeFileSync(at("src/a"), "");
   const changed = new Set<string>();
   const matches = (path: string): boolean => !path.includes("ignored");
-  const onChange = (path: string): void => void changed.add(relative(dir, path));
+  const onChange = (path: string): void => void changed.add(path.slice(dir.length + 1));
   const events = { onChange, onError: expect.unreachable as () => void, signal: stop.signal };
   const found = watchFiles({ path: at(name), matches, enters: matches }, events).map((path) => relative(dir, path));
   const reports = async (path: string, change: () => void): Promise<void> => {
@@ -24,7 +24,7 @@ function start(name: string) {
     change();
     await vi.waitFor(() => expect(changed).toContain(path), { timeout: 30_000 });
   };
-  return { at, found, reports };
+  return { at, changed, found, reports };
 }
 
 it("reports each save of a file that an editor replaces", async () => {
@@ -44,4 +44,20 @@ it("follows folders that are moved in, deleted and created again", async () => {
   await reports("src/lib/deep/b", () => rmSync(at("src"), { recursive: true }));
   await reports("src/lib", () => mkdirSync(at("src/lib"), { recursive: true }));
   await reports("src/lib/c", () => writeFileSync(at("src/lib/c"), ""));
+});
+
+it("reports a change of type, and the files of a folder that another one replaces", async () => {
+  const { at, changed, reports } = start("src");
+  const replace = (to: string) => (): void => {
+    renameSync(at("src/a"), at(to));
+    mkdirSync(at("src/a"));
+  };
+  await reports("src/a/", replace("file"));
+  await reports("src/a/b", () => writeFileSync(at("src/a/b"), ""));
+  // Drains the events of that write.
+  await reports("src/c", () => writeFileSync(at("src/c"), ""));
+  changed.clear();
+  await reports("src/a/b", replace("folder"));
+  // The container's folder may have files of its own.
+  expect(changed).not.toContain("src/a/");
 });

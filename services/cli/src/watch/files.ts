@@ -6,7 +6,10 @@ import { cliError } from "../errors/problem.ts";
 type Filter = Pick<WatchRule, "path" | "matches" | "enters">;
 
 export interface FileEvents {
-  /** Called for each path that was created, changed or deleted, possibly several times. */
+  /**
+   * Called for each path that was created, changed or deleted, possibly several times. If a folder has replaced a file
+   * or the reverse, it is also called with `PATH/`, which stands for the deleted predecessor.
+   */
   readonly onChange: (path: string) => void;
   readonly onError: (error: unknown) => void;
   readonly signal: AbortSignal;
@@ -20,7 +23,9 @@ export function watchFiles(
   { path: root, matches, enters }: Filter,
   { onChange, onError, signal }: FileEvents,
 ): string[] {
-  const watchers = new Map<string, FSWatcher>();
+  const watchers = new Map<string, { readonly watcher: FSWatcher; readonly reported: Set<string> }>();
+  /** The last type of each reported path. The journal bounds their number. */
+  const wasFolder = new Map<string, boolean>();
   const listen = (folder: string, accepts: (path: string) => boolean): FSWatcher =>
     watch(folder, (_, name) => {
       const path = join(folder, name ?? "");
@@ -30,24 +35,29 @@ export function watchFiles(
         onError(thrown);
       }
     }).on("error", onError);
-  const unwatch = (path: string): void => {
-    for (const [folder, watcher] of watchers.has(path) ? watchers : []) {
+  const unwatch = (path: string, report?: (path: string) => void): void => {
+    for (const [folder, { reported, watcher }] of watchers.has(path) ? watchers : []) {
       if (!`${folder}/`.startsWith(`${path}/`)) continue;
       watcher.close();
       watchers.delete(folder);
+      // The files of a folder that was moved away have no events of their own.
+      for (const one of reported) report?.(one);
     }
   };
   const visit = (path: string, report: (path: string) => void): void => {
     // A folder of this name may be another one now.
-    unwatch(path);
+    unwatch(path, path === root ? undefined : report);
     if (matches(path)) report(path);
     try {
-      if (!(path === root ? statSync : lstatSync)(path).isDirectory() || !enters(path)) return;
+      const isFolder = (path === root ? statSync : lstatSync)(path).isDirectory();
+      if (matches(path) && path !== root) {
+        if (wasFolder.get(path) === !isFolder) report(`${path}/`);
+        wasFolder.set(path, isFolder);
+        watchers.get(dirname(path))?.reported.add(path);
+      }
+      if (!isFolder || !enters(path)) return;
       // Watch before listing, so that no file is missed.
-      watchers.set(
-        path,
-        listen(path, () => true),
-      );
+      watchers.set(path, { watcher: listen(path, () => true), reported: new Set() });
       for (const name of readdirSync(path)) visit(join(path, name), report);
     } catch (thrown) {
       if (!isMissing(thrown)) throw explained(thrown, path);
@@ -64,7 +74,7 @@ export function watchFiles(
 }
 
 export function isMissing(thrown: unknown): boolean {
-  return ["ENOENT", "ENOTDIR"].includes((thrown as NodeJS.ErrnoException).code ?? "");
+  return ["ELOOP", "ENOENT", "ENOTDIR"].includes((thrown as NodeJS.ErrnoException).code ?? "");
 }
 
 function explained(cause: unknown, place: string): unknown {

@@ -1,6 +1,6 @@
 import type { Stats } from "node:fs";
 import { lstat, readlink, stat } from "node:fs/promises";
-import { join, relative } from "node:path";
+import { dirname, join, relative } from "node:path";
 import type { Readable } from "node:stream";
 import type { WatchRule } from "@trireme/compose";
 import { type Header, pack } from "tar-stream";
@@ -32,20 +32,32 @@ const FIXES = {
 /** Makes paths in a container equal to their local state: deletes those that are gone, and copies the others. */
 export async function syncPaths(to: Destination, rule: WatchRule, paths: readonly string[]): Promise<void> {
   const targetOf = (path: string): string => join(rule.target ?? "", relative(rule.path, path));
-  const present = new Map<string, Stats>();
-  const deleted: string[] = [];
-  for (const path of paths.toSorted()) {
-    const stats = await unlessMissing((path === rule.path ? stat : lstat)(path));
-    // The target itself stays as it is: it may be a mount point, or have files that the local folder never had.
-    if (path === rule.path && (stats === undefined || stats.isDirectory())) continue;
-    if (stats === undefined) deleted.push(targetOf(path));
-    else present.set(path, stats);
-  }
-  for (const batch of batches(deleted)) await runTool(to, ["rm", "-rf", "--", ...batch]);
+  const { deleted, present } = await planSync(rule.path, paths);
+  for (const batch of batches(deleted.map(targetOf))) await runTool(to, ["rm", "-rf", "--", ...batch]);
   if (present.size === 0) return;
   // The gate runs as root, so it gives the files the owner of the target. In the service, they belong to its user.
   const owner = to.isGate ? await ownerOf(to, rule.target ?? "/") : {};
   await runTool(to, ["tar", to.isGate ? "-xmf" : "-xmof", "-", "-C", "/"], archiveOf(rule, present, targetOf, owner));
+}
+
+/** Splits changed paths into those to delete, and those to copy afterwards. */
+export async function planSync(root: string, paths: readonly string[]) {
+  const present = new Map<string, Stats>();
+  const deleted = paths.filter((path) => path.endsWith("/")).map((path) => path.slice(0, -1));
+  const notFolders = new Set<string>();
+  // A path below a former folder may now lead through a link.
+  const isVoid = (path: string): boolean =>
+    path.length > root.length && (notFolders.has(path) || isVoid(dirname(path)));
+  for (const path of paths.toSorted()) {
+    if (path.endsWith("/") || isVoid(path)) continue;
+    const stats = await unlessMissing((path === root ? stat : lstat)(path));
+    // The target itself stays as it is: it may be a mount point, or have files that the local folder never had.
+    if (path === root && (stats === undefined || stats.isDirectory())) continue;
+    if (stats === undefined) deleted.push(path);
+    else present.set(path, stats);
+    if (!stats?.isDirectory()) notFolders.add(path);
+  }
+  return { deleted, present };
 }
 
 async function ownerOf(to: Destination, path: string): Promise<{ uid: number; gid: number }> {
