@@ -64,27 +64,25 @@ function factsOf({ code, stdout }: Finished, step: Step, service: string): Facts
   );
 }
 
-/** Trireme goes first. After a wanted refusal, it gets the option that the error names, or Docker skips the step. */
+/** Runs a command of Trireme. If `up` stops to protect data, repeats it with the option that the error names. */
+async function insist(trireme: Instance, args: readonly string[]): Promise<Finished> {
+  const result = await trireme.command(args);
+  const option = /--switch-volumes [\w-]+/.exec(result.stderr)?.[0].replace(" ", "=");
+  const repeats = result.code !== 0 && args[0] === "up" && option !== undefined && !args.includes(option);
+  return repeats ? insist(trireme, [...args, option]) : result;
+}
+
+/** Returns undefined after a wanted refusal. Docker then skips the step. */
 async function runCommand(project: Project, step: Step, args: readonly string[]): Promise<Outcome | undefined> {
   const { state } = project;
-  const trireme = await project.trireme.command(args);
-  return finish(trireme, []);
-
-  async function finish(result: Finished, switched: readonly string[]): Promise<Outcome | undefined> {
-    if (result.code !== 0 && isWantedRefusal(result.stderr, state, step)) {
-      const [, name] = /--switch-volumes ([\w-]+)/.exec(result.stderr) ?? [];
-      if (name === undefined || step.do !== "up") return undefined;
-      const options = [...switched, `--switch-volumes=${name}`];
-      if (!switched.includes(options.at(-1)!))
-        return finish(await project.trireme.command([...args, ...options]), options);
-    }
-    const docker = await project.docker.command(args);
-    const service = serviceOf(state, step)?.name ?? "";
-    return {
-      mismatches: compare(factsOf(docker, step, service), factsOf(result, step, service), state, step),
-      output: `docker compose ${args.join(" ")}\n${docker.stderr}${docker.stdout}tri\n${result.stderr}${result.stdout}`,
-    };
-  }
+  const trireme = await insist(project.trireme, args);
+  if (trireme.code !== 0 && isWantedRefusal(trireme.stderr, state, step)) return undefined;
+  const docker = await project.docker.command(args);
+  const service = serviceOf(state, step)?.name ?? "";
+  return {
+    mismatches: compare(factsOf(docker, step, service), factsOf(trireme, step, service), state, step),
+    output: `docker compose ${args.join(" ")}\n${docker.stderr}${docker.stdout}tri\n${trireme.stderr}${trireme.stdout}`,
+  };
 }
 
 /** Docker's watch misses some changes, depending on timing. So an exact copy of the folder is accepted as well. */

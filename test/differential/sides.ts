@@ -101,6 +101,8 @@ export async function startTrireme(folder: string, images: string, cleanup: Asyn
   await triOk("down", "--purge");
   cleanup.defer(async () => void (await triOk("down", "--purge")));
   await triOk("up", "--servers", "1", "--nodes", "1");
+  // All further commands use this build, even if the sources change.
+  process.env.TRIREME_NO_BUILD = "1";
   await triOk("image", "load", images);
   const { server, ...identity } = await adminCredentials();
   const agent = new https.Agent({ ...identity, keepAlive: true, timeout: 3_000 });
@@ -108,7 +110,7 @@ export async function startTrireme(folder: string, images: string, cleanup: Asyn
   return {
     folder,
     program: join(ROOT, "tri"),
-    env: { KUBECONFIG: kubeconfig, TRIREME_CLUSTER: CLUSTER, TRIREME_NO_BUILD: "1" },
+    env: { KUBECONFIG: kubeconfig, TRIREME_CLUSTER: CLUSTER },
     network: `/run/netns/${nodes[0]!.netns}`,
     // `up` would also take the lock of the cluster.
     translate: (args) => (args[0] === "up" ? args.with(0, "apply") : args),

@@ -47,9 +47,10 @@ const RULES: Readonly<Record<keyof typeof DIFFERENCES, Rule>> = {
       return updated.some((one) => (deployedAs(state, one) ?? one) !== one);
     },
   },
-  // Every generated version works, and services are observed by their responses once they have settled.
+  // Not observed: every generated version works, and only the responses of settled services are compared.
   releases: {},
   addresses: {},
+  loopback: {},
   owner: { explains: ({ aspect, trireme }) => aspect.startsWith("owner:") && trireme?.includes("1000") === true },
   configuration: {
     explains(mismatch, state, step) {
@@ -66,7 +67,7 @@ const RULES: Readonly<Record<keyof typeof DIFFERENCES, Rule>> = {
       has(running(state, step), "volume", "shared", "bind", "anonymous", "imageVolume") &&
       /writers: many|anonymous/.test(error),
   },
-  data: { refuses: (error) => error.includes("--switch-volumes") },
+  data: { refuses: (error, _, step) => step.do === "run" && error.includes("--switch-volumes") },
 };
 
 const rules = Object.values(RULES);

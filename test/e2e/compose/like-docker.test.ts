@@ -50,6 +50,12 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     expect(await sh("tri run --rm -u 1000 -v .:/mnt tool")).toBe("1000\nWORD=two\n");
   });
 
+  it("a stopped service keeps its log", async () => {
+    const { sh } = project("like-logs", { web: service(`echo serving; ${SERVE}`) });
+    await sh("tri apply; tri stop");
+    expect(await sh("tri logs --no-log-prefix web")).toBe("serving\n");
+  });
+
   it("depends_on orders down and restart", async () => {
     const last = "trap 'sleep 3; wget -qO /dev/null db:8080/hosts && echo >>/notes/saved; exit' TERM";
     const { count, sh } = project("like-order", {
