@@ -4,7 +4,7 @@ import type { Finished } from "../e2e/process.ts";
 import { Instance, parseLines } from "./instance.ts";
 import { type Scenario, type State, type Step, advance, commandOf, initialState, serviceOf } from "./scenario.ts";
 import type { Side } from "./sides.ts";
-import { type Facts, type Mismatch, compare, isWantedRefusal } from "./wanted.ts";
+import { type Facts, type Mismatch, compare, isExcluded, isWantedRefusal } from "./wanted.ts";
 
 export interface Both<T> {
   readonly docker: T;
@@ -48,13 +48,18 @@ async function converge(observe: () => Promise<Mismatch[]>): Promise<Mismatch[]>
   }
 }
 
-async function observe(project: Project, neighbour: Project | undefined, step: Step): Promise<Mismatch[]> {
+async function observe(
+  project: Project,
+  neighbour: Project | undefined,
+  before: State,
+  step: Step,
+): Promise<Mismatch[]> {
   const { state } = project;
   const trireme = await project.trireme.observe(state, neighbour?.trireme);
   if (trireme === undefined) return [{ service: "", aspect: "settled", docker: undefined, trireme: "no" }];
   const docker = await project.docker.observe(state, neighbour?.docker);
   if (docker === undefined) return [{ service: "", aspect: "settled", docker: "no", trireme: undefined }];
-  return compare(docker, trireme, state, step);
+  return compare(docker, trireme, before, step);
 }
 
 function factsOf({ code, stdout }: Finished, step: Step, service: string): Facts {
@@ -131,18 +136,21 @@ export async function execute(sides: Both<Side>, scenario: Scenario): Promise<Di
   });
   for (const [at, step] of scenario.steps.entries()) {
     const project = projects[step.project]!;
-    const next = advance(project.state, step);
+    const before = project.state;
+    const next = advance(before, step);
     // An earlier step that Trireme has refused may have made this one impossible.
-    if (next === undefined) continue;
+    if (next === undefined || isExcluded(before, step)) continue;
     for (const one of [project.docker, project.trireme]) one.begin(next);
     const outcome = await perform(project, step, `step${at}`);
     if (outcome?.mismatches.length) return { ...outcome, at };
     if (outcome !== undefined) project.state = next;
     const neighbour = projects.find((one) => one !== project);
-    const mismatches = await converge(() => observe(project, neighbour, step));
+    const mismatches = await converge(() => observe(project, neighbour, before, step));
     if (mismatches.length === 0 && neighbour !== undefined) {
       for (const one of [neighbour.docker, neighbour.trireme]) one.begin(neighbour.state);
-      mismatches.push(...(await converge(() => observe(neighbour, project, { do: "logs", project: step.project }))));
+      mismatches.push(
+        ...(await converge(() => observe(neighbour, project, neighbour.state, { do: "logs", project: step.project }))),
+      );
     }
     if (mismatches.length > 0) return { at, mismatches, output: outcome?.output ?? "" };
   }

@@ -26,7 +26,9 @@ describe("generate", () => {
 /** A planted difference: the last step restarts a project that has a volume. */
 function differs({ projects, steps }: Scenario): boolean {
   const last = steps.at(-1);
-  return last?.do === "restart" && last.service === undefined && projects[last.project]!.some((it) => has(it, "volume"));
+  return (
+    last?.do === "restart" && last.service === undefined && projects[last.project]!.some((it) => has(it, "volume"))
+  );
 }
 
 function shrunk(scenario: Scenario, maxRuns: number) {

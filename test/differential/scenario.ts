@@ -20,11 +20,18 @@ export interface Scenario {
   readonly steps: readonly Step[];
 }
 
+export interface Deployed extends Service {
+  /** The files from which it was created. */
+  readonly from: Pick<State, "content" | "file">;
+  /** The number of replicas, if `scale` has set it. */
+  readonly scaled?: number;
+}
+
 export interface State {
   /** The services of the compose file. */
   readonly file: readonly Service[];
   /** The services that have containers, as they were defined at their creation. */
-  readonly deployed: readonly Service[];
+  readonly deployed: readonly Deployed[];
   /** The version of the mounted files. */
   readonly content: number;
 }
@@ -36,7 +43,7 @@ export const serviceOf = ({ file }: State, step: Step) => file.find(({ id }) => 
 export const deployedAs = ({ deployed }: State, service: Service | undefined) =>
   deployed.find(({ name }) => name === service?.name);
 
-export const orphansOf = ({ deployed, file }: State): Service[] =>
+export const orphansOf = ({ deployed, file }: State): Deployed[] =>
   deployed.filter(({ name }) => !file.some((one) => one.name === name));
 
 export const hasFlag = (step: Step, flag: string): boolean => "flags" in step && step.flags.includes(flag);
@@ -60,9 +67,12 @@ export function advance(state: State, step: Step): State | undefined {
     return file.every(isValid) ? { ...state, file } : undefined;
   };
   const create = (services: readonly Service[]): State | undefined => {
-    const current = state.file.flatMap((one) => (services.includes(one) ? one : (deployedAs(state, one) ?? [])));
+    const current = state.file.flatMap((one) =>
+      services.includes(one) ? { ...one, from: state } : (deployedAs(state, one) ?? []),
+    );
     return orphans.some(isSingleton) ? undefined : { ...state, deployed: [...orphans, ...current] };
   };
+  const exists = selectionOf(state, step).every((one) => deployedAs(state, one));
   switch (step.do) {
     case "edit": {
       const { features, value } = service!;
@@ -77,13 +87,22 @@ export function advance(state: State, step: Step): State | undefined {
     case "up":
       return create(selectionOf(state, step));
     case "run":
-      return create(selectionOf(state, step).slice(0, -1));
+      return create(selectionOf(state, step).filter((one) => one !== service && !deployedAs(state, one)));
     case "down":
       return { ...state, deployed: orphans };
+    case "scale": {
+      if (!exists || (step.replicas > 1 && isSingleton(service!))) return undefined;
+      const old = deployedAs(state, service);
+      return {
+        ...state,
+        deployed: state.deployed.map((one) => (one === old ? { ...one, scaled: step.replicas } : one)),
+      };
+    }
     default:
-      if (step.do === "scale" && step.replicas > 1 && isSingleton(service!)) return undefined;
+      if (step.do === "start" && selectionOf(state, step).some((one) => deployedAs(state, one)?.scaled === 0))
+        return undefined;
       if (step.do === "watch" && !(has(service, "watch") && has(deployedAs(state, service), "watch"))) return undefined;
-      return selectionOf(state, step).every((one) => deployedAs(state, one)) ? state : undefined;
+      return exists ? state : undefined;
   }
 }
 

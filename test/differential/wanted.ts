@@ -1,7 +1,17 @@
 /** Compares observations, and accepts the differences that docs/compose.md lists. Pure. */
+import { isDeepStrictEqual } from "node:util";
 import type { DIFFERENCES } from "../../libs/compose/src/convert/differences.ts";
 import { type Service, has } from "./project.ts";
-import { type State, type Step, deployedAs, selectionOf, serviceOf } from "./scenario.ts";
+import {
+  type Deployed,
+  type State,
+  type Step,
+  deployedAs,
+  hasFlag,
+  orphansOf,
+  selectionOf,
+  serviceOf,
+} from "./scenario.ts";
 
 /** Observed values by `SERVICE ASPECT`. The values of replicas are sorted and joined. */
 export type Facts = Readonly<Record<string, string>>;
@@ -13,6 +23,7 @@ export interface Mismatch {
   readonly trireme: string | undefined;
 }
 
+/** Each function receives the state before the step. */
 interface Rule {
   /** Whether the two sides would differ from this step on. Such a step is not generated. */
   readonly excludes?: (state: State, step: Step) => boolean;
@@ -22,10 +33,26 @@ interface Rule {
   readonly refuses?: (error: string, state: State, step: Step) => boolean;
 }
 
+const VOLUMES = ["volume", "shared", "bind", "anonymous", "imageVolume"] as const;
+
 const running = (state: State, step: Step) => deployedAs(state, serviceOf(state, step));
 const named = ({ deployed }: State, { service }: Mismatch) => deployed.find(({ name }) => name === service);
 const order = (services: readonly Service[]): string =>
   services.map((one) => [one.name, has(one, "depends"), has(one, "restartsWith"), has(one, "healthcheck")]).join();
+
+/** Returns the inputs of a service for whose change only one side restarts it. */
+function surroundings(from: Deployed["from"], id: number): unknown[] {
+  const at = from.file.findIndex((one) => one.id === id);
+  const [service, previous] = [from.file[at], from.file[at - 1]];
+  const keys = ["port", "alias", "back", "containerName", "watch", "never", "depends", "restartsWith"] as const;
+  return [
+    keys.filter((one) => has(service, one)),
+    has(service, "file", "folder", "secret") && from.content,
+    has(service, "depends") && previous && order([previous]),
+    has(service, "restartsWith") && previous && [previous, surroundings(from, previous.id)],
+    has(service, ...VOLUMES) && from.file.map((one) => [...VOLUMES, "replicas" as const].filter((it) => has(one, it))),
+  ];
+}
 
 const RULES: Readonly<Record<keyof typeof DIFFERENCES, Rule>> = {
   files: { explains: ({ aspect, trireme }) => aspect === "kept-files" && trireme?.includes("yes") === false },
@@ -44,7 +71,11 @@ const RULES: Readonly<Record<keyof typeof DIFFERENCES, Rule>> = {
       if (["stop", "start", "restart"].includes(step.do)) return order(state.file) !== order(state.deployed);
       const selected = selectionOf(state, step);
       const updated = step.do === "scale" ? selected : step.do === "run" ? selected.slice(0, -1) : [];
-      return updated.some((one) => (deployedAs(state, one) ?? one) !== one);
+      return updated.some((one) => {
+        const old = deployedAs(state, one);
+        if (old === undefined) return false;
+        return !old.from.file.includes(one) || (old.scaled !== undefined && one.id !== step.service);
+      });
     },
   },
   // Not observed: every generated version works, and only the responses of settled services are compared.
@@ -52,19 +83,22 @@ const RULES: Readonly<Record<keyof typeof DIFFERENCES, Rule>> = {
   addresses: {},
   loopback: {},
   owner: { explains: ({ aspect, trireme }) => aspect.startsWith("owner:") && trireme?.includes("1000") === true },
-  configuration: {
+  updates: {
     explains(mismatch, state, step) {
-      if (state.content === 0) return false;
-      return (
-        mismatch.aspect === "started" && step.do === "up" && has(named(state, mismatch), "file", "folder", "secret")
-      );
+      const old = named(state, mismatch);
+      if (mismatch.aspect !== "started" || step.do !== "up" || old === undefined) return false;
+      return !isDeepStrictEqual(surroundings(old.from, old.id), surroundings(state, old.id));
     },
   },
   writers: {
+    excludes: (state, step) =>
+      ["up", "run"].includes(step.do) &&
+      !hasFlag(step, "--remove-orphans") &&
+      orphansOf(state).some((one) => has(one, "volume", "shared", "bind")),
     refuses: (error, state, step) =>
       step.do === "scale" &&
       step.replicas > 1 &&
-      has(running(state, step), "volume", "shared", "bind", "anonymous", "imageVolume") &&
+      has(running(state, step), ...VOLUMES) &&
       /writers: many|anonymous/.test(error),
   },
   data: { refuses: (error, _, step) => step.do === "run" && error.includes("--switch-volumes") },

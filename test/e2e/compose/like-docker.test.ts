@@ -56,6 +56,26 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     expect(await sh("tri logs --no-log-prefix web")).toBe("serving\n");
   });
 
+  it("start and scale also start dependencies, and restart only dependents", async () => {
+    const script = (name: string) => `echo >>/notes/${name}; trap 'exit 1' USR1; ${SERVE}`;
+    const { count, sh } = project("like-start", {
+      db: service(script("db")),
+      app: service(script("app"), { depends_on: { db: { condition: "service_started", restart: true } } }),
+    });
+    const starts = (db: number, app: number) =>
+      eventually("the starts", () => expect([count("db"), count("app")]).toEqual([db, app]));
+    const crash = "tri exec db kill -USR1 1 || true; until tri ps db | grep -q Error; do sleep 1; done";
+    await sh("tri apply; tri stop; tri restart app");
+    await starts(1, 2);
+    await sh("tri stop; tri restart db");
+    await starts(2, 3);
+    await sh(`tri rollout status db; ${crash}; tri start app`);
+    await starts(3, 3);
+    await sh("tri stop; tri scale app=2");
+    await starts(4, 5);
+    await expect(sh("tri scale app=0; tri start app")).rejects.toThrow("app has no replica to start");
+  });
+
   it("depends_on orders down and restart", async () => {
     const last = "trap 'sleep 3; wget -qO /dev/null db:8080/hosts && echo >>/notes/saved; exit' TERM";
     const { count, sh } = project("like-order", {

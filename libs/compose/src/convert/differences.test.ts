@@ -13,7 +13,10 @@ function reported(services: string): string[] {
 it("equals the list of the manual", () => {
   const page = readFileSync(new URL("../../../../docs/compose.md", import.meta.url), "utf8");
   const section = page.split("\n## ").find((one) => one.startsWith("Differences"))!;
-  const items = section.replaceAll("`", "").replaceAll("\n  ", " ").matchAll(/^- \S+: (.*)\.$/gm);
+  const items = section
+    .replaceAll("`", "")
+    .replaceAll("\n  ", " ")
+    .matchAll(/^- \S+: (.*)\.$/gm);
   expect([...items].map(([, text]) => text)).toEqual(Object.values(DIFFERENCES));
 });
 

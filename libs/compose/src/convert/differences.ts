@@ -14,9 +14,10 @@ export const DIFFERENCES = {
   loopback: "other projects reach a port that is published on 127.0.0.1",
   signals: "a container also restarts if a signal kills it, or if its node restarts",
   tasks: "a service without ports or a healthcheck that exits with 0 has completed, and up does not repeat it",
-  configuration: "up also restarts a service whose mounted configuration has changed",
+  updates:
+    "up also restarts a service for its mounted configuration, dependencies or shared volumes, but not for ports or networks",
   owner: "a new volume belongs to the user of its service",
-  writers: "scale refuses a second replica of the only writer of a volume",
+  writers: "the only writer of a volume gets no second pod, from scale or under a new name",
   data: "up and run stop if a mount would no longer show its data",
 } as const;
 
@@ -33,8 +34,7 @@ export function reportDifferences(context: Context): void {
     loopback: ({ source }) => source.list("ports").some((one) => one.get("host_ip")?.text.startsWith("127.")),
     signals: ({ name, pod }) => ON_FAILURE + name in pod.annotations,
     tasks: ({ name, pod }) => pod.annotations[ON_SUCCESS + name] === "complete" || pod.spec.restartPolicy !== undefined,
-    configuration: (service) =>
-      has(service, "configs", "secrets") || service.source.list("volumes").some((one) => one.get("type")?.text === "bind"),
+    updates: (service) => has(service, "configs", "secrets", "depends_on", "ports", "networks", "volumes"),
     owner: (service) => has(service, "user") && hasClaim(service),
     writers: (service) => writesAlone(context, service),
     data: hasClaim,

@@ -25,20 +25,20 @@ export function stopOrder(targets: readonly Target[]): Target[][] {
   return [unused, ...stopOrder(targets.filter((one) => !unused.includes(one)))];
 }
 
-/** Adds the stopped workloads that the targets depend on, directly or not. */
-export function withStoppedDependencies(targets: readonly Target[], all: readonly Target[]): Target[] {
+/** Adds the workloads that the targets depend on, directly or not. */
+export function withDependencies(targets: readonly Target[], all: readonly Target[]): Target[] {
   const found = new Map(targets.map((one) => [one.object.metadata.uid, one]));
   for (const one of found.values()) {
     for (const other of all) if (dependsOn(one, other)) found.set(other.object.metadata.uid, other);
   }
-  return [...found.values()].filter((one, i) => i < targets.length || isStopped(one.object));
+  return [...found.values()];
 }
 
-/** Adds the running workloads that depend on the targets with `restart: true`. Dependencies come first. */
+/** Adds the workloads that depend on the targets with `restart: true`. Dependencies come first. */
 export function withRestartedDependents(targets: readonly Target[], all: readonly Target[]): Target[] {
   const found = new Map(targets.map((one) => [one.object.metadata.uid, one]));
   for (const one of found.values()) {
-    for (const other of all.filter((it) => dependsOn(it, one) && !isStopped(it.object))) {
+    for (const other of all.filter((it) => dependsOn(it, one))) {
       const { annotations, uid } = other.object.metadata;
       if (annotations?.[RESTARTS_WITH]?.split(",").includes(one.object.metadata.name)) found.set(uid, other);
     }

@@ -92,7 +92,7 @@ function withAction(command: Command, action: Action, isCompose: boolean): Comma
         const outcome = await action(scope.client, target, options, deadline);
         if (outcome !== undefined) printLine(`${nameOf(target)} ${outcome}`);
       }
-      const stopped = isCompose ? found.filter(({ object }) => isStopped(object)) : [];
+      const stopped = isCompose ? all.filter(({ object }) => isStopped(object)) : [];
       if (stopped.length > 0) await startStopped(scope, stopped);
     }),
   );

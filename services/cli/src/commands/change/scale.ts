@@ -1,12 +1,16 @@
 import { HORIZONTALPODAUTOSCALERS, type HorizontalPodAutoscaler, type Scale } from "@trireme/api";
+import { isConverted } from "@trireme/compose";
+import { STOPPED } from "@trireme/extensions";
 import { Command } from "commander";
 import { ignoreNotFound } from "../../access/access.ts";
 import { cliError } from "../../errors/problem.ts";
 import { printLine, printNote } from "../../objects/output.ts";
 import { type Target, clientFor, nameOf, resolveAll, resolveOne } from "../../objects/resolve.ts";
 import { type Scope, ignoreForbidden } from "../../objects/scope.ts";
+import { patchWorkload } from "../../project/stop.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+import { resume } from "./stop.ts";
 
 interface ScaleOptions extends ScopeOptions {
   readonly replicas?: number;
@@ -34,6 +38,15 @@ export function scaleCommand(): Command {
         changes.map(({ target }) => checkScalable(scope, target, options.currentReplicas)),
       );
       for (const [i, change] of changes.entries()) await scale(scope, change, checks[i]!);
+      // As in compose, `scale NAME=COUNT` also starts the service and its dependencies.
+      const services = options.replicas === undefined ? changes.map(({ target }) => target).filter(isConverted) : [];
+      const unstopped = services.map(async (one) => {
+        const patch = one.object.metadata.annotations?.[STOPPED]
+          ? { metadata: { annotations: { [STOPPED]: null } } }
+          : undefined;
+        return { ...one, object: await patchWorkload(scope.client, one, patch) };
+      });
+      if (services.length > 0) await resume(scope, await Promise.all(unstopped));
     }),
   );
 }

@@ -1,6 +1,6 @@
 import { isConverted } from "@trireme/compose";
 import { Command, Option } from "commander";
-import { type CronJob, JOBS } from "@trireme/api";
+import { type CronJob, type Deployment, JOBS } from "@trireme/api";
 import { isFinished, startPatch, stopPatch } from "@trireme/release";
 import { parseDuration } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
@@ -12,7 +12,7 @@ import {
   patchWorkload,
   stopOrder,
   waitUntilStopped,
-  withStoppedDependencies,
+  withDependencies,
   restartEnded,
 } from "../../project/stop.ts";
 import { waitForServices } from "../../project/progress/wait.ts";
@@ -44,7 +44,7 @@ function define(name: string, description: string, action: typeof stop): Command
   return withScope(command, { selector: true }).action((words: string[], options: Options) => {
     const namespace = options.namespace ?? (options.file && readProject(options.file, { secrets: "unknown" }).name);
     return inScope({ ...options, namespace }, async (scope) =>
-      action(scope, await findWorkloads(scope, words), options, words.length > 0),
+      action(scope, await findWorkloads(scope, words), options, words),
     );
   });
 }
@@ -61,7 +61,7 @@ async function findWorkloads(scope: Scope, words: readonly string[]): Promise<Ta
   });
 }
 
-async function stop({ client }: Scope, targets: Target[], { timeout }: Options, _isNamed: boolean): Promise<void> {
+async function stop({ client }: Scope, targets: Target[], { timeout }: Options, _words: string[]): Promise<void> {
   for (const group of stopOrder(targets)) {
     const stopping = group.map(async (target) => {
       const { kind, metadata, status } = (await patchWorkload(client, target, stopPatch(target.object))) as CronJob;
@@ -77,26 +77,37 @@ async function stop({ client }: Scope, targets: Target[], { timeout }: Options, 
   }
 }
 
-/** Starts the stopped ones among workloads and their dependencies. Returns all of them, dependencies first. */
-export async function startStopped(scope: Scope, named: readonly Target[]): Promise<Target[]> {
-  const targets = withStoppedDependencies(named, await listWorkloads({ ...scope, selectors: {} }));
+/** Starts the stopped ones among workloads. Returns all of them, dependencies first. */
+export async function startStopped({ client }: Scope, targets: readonly Target[]): Promise<Target[]> {
   const started = [];
   for (const target of stopOrder(targets).flat().toReversed()) {
-    const { name } = target.object.metadata;
-    const object = await patchWorkload(scope.client, target, startPatch(target.object));
-    if (isStopped(target.object)) printLine(`${name}: started`);
+    const object = await patchWorkload(client, target, startPatch(target.object));
+    if (isStopped(target.object)) printLine(`${object.metadata.name}: started`);
     started.push({ ...target, object });
   }
   return started;
 }
 
-async function start(scope: Scope, named: Target[], options: Options, isNamed: boolean): Promise<void> {
+/** Starts what is stopped or has ended, of workloads and their dependencies. Returns the named and the stopped ones. */
+export async function resume(scope: Scope, named: readonly Target[]): Promise<Target[]> {
+  const all = withDependencies(named, await listWorkloads({ ...scope, selectors: {} }));
+  for (const { metadata } of all.filter(isConverted).map(({ object }) => object))
+    await restartEnded(scope.client, metadata.namespace ?? "", [metadata.name]);
+  return startStopped(
+    scope,
+    all.filter(({ object }, i) => i < named.length || isStopped(object)),
+  );
+}
+
+async function start(scope: Scope, named: Target[], options: Options, words: string[]): Promise<void> {
   const started = [];
-  for (const target of await startStopped(scope, named)) {
-    const { name, namespace = "" } = target.object.metadata;
-    if (isConverted(target)) await restartEnded(scope.client, namespace, [name]);
+  for (const target of await resume(scope, named)) {
+    const { name } = target.object.metadata;
+    if (words.includes(name) && (target.object as Deployment).spec.replicas === 0)
+      throw cliError("invalid-request", `${name} has no replica to start`, { fix: `run \`tri scale ${name}=1\`` });
     if (!isFinished(target.object)) started.push({ ...target, place: nameOf(target) });
-    else if (isNamed) printNote(`${name} has ended and is not started again; \`tri run ${name}\` runs it once more`);
+    else if (words.length > 0)
+      printNote(`${name} has ended and is not started again; \`tri run ${name}\` runs it once more`);
   }
   const timeoutMs = waitTimeout(options);
   if (timeoutMs === undefined || started.length === 0) return;

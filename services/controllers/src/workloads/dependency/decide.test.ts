@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { DEPENDS_ON, NAME_LABEL, STOPPED } from "@trireme/extensions";
+import { DEPENDS_ON, NAME_LABEL, ON_FAILURE, STOPPED } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { type DependencyState, decideGate } from "./decide.ts";
 
@@ -44,6 +44,22 @@ it("waits only briefly for a service that the user has stopped", () => {
   const state = { workloads: [{ metadata: { ...metadata, annotations: { [STOPPED]: "1" } }, spec: { replicas: 0 } }] };
   expect(decide("db", state, 4000)).toMatchObject({ type: "wait", recheckMs: 6000 });
   expect([decide("db", state, 10_000).type, decide("db,cache", state, 10_000).type]).toEqual(["release", "wait"]);
+});
+
+it("does not wait for a service without replicas, or for one that had ended earlier", () => {
+  const after = (state: object) => decide("db=healthy", state, 10_000).type;
+  const ended = (createdMs: number, endedMs: number) => {
+    const terminated = { exitCode: 1, finishedAt: new Date(endedMs).toISOString() };
+    const own = {
+      creationTimestamp: new Date(createdMs).toISOString(),
+      annotations: { [`${ON_FAILURE}db`]: "stop" },
+      ownerReferences: [{ controller: true }],
+    };
+    const status = { containerStatuses: [{ name: "db", state: { terminated } }] };
+    return after({ pods: [{ metadata: { ...metadata, ...own }, status }] });
+  };
+  expect(after({ workloads: [{ metadata, spec: { replicas: 0 } }] })).toBe("release");
+  expect([ended(-9000, 0), ended(-9000, 1000), ended(-1000, 0)]).toEqual(["release", "wait", "wait"]);
 });
 
 it("names the unmet dependencies", () => {

@@ -1,5 +1,6 @@
 import { type Deployment, type Job, type KubeObject, type Pod, type StatefulSet, isConditionTrue } from "@trireme/api";
-import { DEPENDS_ON, type Dependency, NAME_LABEL, isStopped, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, type Dependency, NAME_LABEL, parseDependencies } from "@trireme/extensions";
+import { hasEnded } from "@trireme/release";
 import { isReady } from "../../shared/ownership.ts";
 
 /** The objects in the namespace of a gated pod. */
@@ -30,11 +31,26 @@ export function decideGate(pod: Pod, state: DependencyState, now = 0): GateDecis
   if (unmet.length === 0) return { type: "release" };
   const list = unmet.map(({ service, condition }) => `${service} (${condition})`);
   const message = `Waiting for ${list.join(", ")}`;
-  // As in compose, a service restarts without a dependency that the user has stopped.
-  const stopped = state.workloads.filter(isStopped).map(({ metadata }) => metadata.labels?.[NAME_LABEL]);
-  if (!unmet.every(({ service }) => stopped.includes(service))) return { type: "wait", message };
+  // As in compose, a service restarts without a dependency that is down for good.
+  if (!unmet.every(({ service }) => isDown(service, pod, state))) return { type: "wait", message };
   const recheckMs = Date.parse(pod.metadata.creationTimestamp ?? "") + STOPPED_GRACE_MS - now;
   return recheckMs > 0 ? { type: "wait", message, recheckMs } : { type: "release" };
+}
+
+/** Pods that were created within this time may belong to one command, whose failed dependency must hold the others. */
+const SAME_COMMAND_MS = 5_000;
+
+/** Whether a service has no replicas, or had ended before `pod` was created. */
+function isDown(service: string, pod: Pod, { pods, workloads }: DependencyState): boolean {
+  const belongs = ({ metadata }: KubeObject): boolean => metadata.labels?.[NAME_LABEL] === service;
+  const msBefore = (time?: string | null): number =>
+    Date.parse(pod.metadata.creationTimestamp ?? "") - Date.parse(time ?? "");
+  const hadEnded = (one: Pod): boolean =>
+    hasEnded(one) &&
+    msBefore(one.metadata.creationTimestamp) >= SAME_COMMAND_MS &&
+    msBefore(one.status?.containerStatuses?.[0]?.state?.terminated?.finishedAt) >= 0;
+  const own = pods.filter(belongs);
+  return workloads.some((one) => belongs(one) && one.spec.replicas === 0) || (own.length > 0 && own.every(hadEnded));
 }
 
 /** Whether a dependency is met. One replica is enough, so that a degraded service does not block its clients' pods. */
