@@ -109,7 +109,7 @@ async function runWatch(
         ? []
         : [{ service, aspect: "synced", docker: (await docker.synced())[0], trireme: wrong }];
     });
-    if (mismatches.some((one) => one.docker !== one.trireme || process.env.STRICT))
+    if (mismatches.some((one) => one.docker !== one.trireme))
       return { mismatches, output: `${line}\nlocal: ${local}\n${docker.output()}${trireme.output()}` };
   }
   return { mismatches: [], output: "" };

@@ -70,14 +70,20 @@ export function advance(state: State, step: Step): State | undefined {
     const current = state.file.flatMap((one) =>
       services.includes(one) ? { ...one, from: state } : (deployedAs(state, one) ?? []),
     );
-    return orphans.some(isSingleton) ? undefined : { ...state, deployed: [...orphans, ...current] };
+    // docker compose creates containers while it removes the orphans.
+    const collides = orphans.some(isSingleton) || orphansOf(state).some((one) => has(one, "containerName"));
+    return collides ? undefined : { ...state, deployed: [...orphans, ...current] };
   };
   const exists = selectionOf(state, step).every((one) => deployedAs(state, one));
   switch (step.do) {
     case "edit": {
       const { features, value } = service!;
       if (step.feature === undefined) return edit({ value: value + 1 });
-      return edit({ features: [...new Set(features).symmetricDifference(new Set([step.feature]))] });
+      return edit({
+        features: has(service, step.feature)
+          ? features.filter((one) => one !== step.feature)
+          : [...features, step.feature],
+      });
     }
     case "rename":
       return edit({ name: `${service!.name}x` });

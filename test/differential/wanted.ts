@@ -80,8 +80,13 @@ const RULES: Readonly<Record<keyof typeof DIFFERENCES, Rule>> = {
   },
   // Not observed: every generated version works, and only the responses of settled services are compared.
   releases: {},
-  addresses: {},
   loopback: {},
+  addresses: {
+    explains: ({ aspect, docker, service }, { deployed, file }) =>
+      aspect.startsWith("reaches:alias") &&
+      !/\w/.test(docker ?? "") &&
+      [...deployed, ...file].some((one) => one.name === service && has(one, "back") && !has(one, "alias")),
+  },
   owner: { explains: ({ aspect, trireme }) => aspect.startsWith("owner:") && trireme?.includes("1000") === true },
   updates: {
     explains(mismatch, state, step) {

@@ -10,7 +10,8 @@ export const DIFFERENCES = {
   files: "a restart discards the files outside of volumes",
   releases: "up starts a new version beside the old one where it can, and rolls back if it fails",
   deployed: "stop, start, restart, scale and the dependencies of run use services as they were last applied",
-  addresses: "the name of a service with ports is one stable address, and there is no broadcast or multicast",
+  addresses:
+    "a service with ports has one stable address, its aliases apply on all its networks, and there is no broadcast or multicast",
   loopback: "other projects reach a port that is published on 127.0.0.1",
   signals: "a container also restarts if a signal kills it, or if its node restarts",
   tasks: "a service without ports or a healthcheck that exits with 0 has completed, and up does not repeat it",
@@ -41,5 +42,5 @@ export function reportDifferences(context: Context): void {
   };
   const note = context.report.noteFor("", context.project.root);
   for (const id of Object.keys(DIFFERENCES) as (keyof typeof DIFFERENCES)[])
-    if (context.services.values().some(affects[id])) note("services", "adapted", DIFFERENCES[id]);
+    if ([...context.services.values()].some(affects[id])) note("services", "adapted", DIFFERENCES[id]);
 }

@@ -44,6 +44,7 @@ export class DependencyController implements ReconcilerSpec {
       pods: pods.list(namespace),
       jobs: jobs.list(namespace),
       workloads: [...deployments.list(namespace), ...statefulSets.list(namespace)],
+      skipped: this.context.caches.projects.list(namespace)[0]?.spec?.skipServices,
     };
     const decision = decideGate(pod, state, this.context.clock.now());
     if (decision.type === "wait") {

@@ -46,7 +46,7 @@ it("waits only briefly for a service that the user has stopped", () => {
   expect([decide("db", state, 10_000).type, decide("db,cache", state, 10_000).type]).toEqual(["release", "wait"]);
 });
 
-it("does not wait for a service without replicas, or for one that had ended earlier", () => {
+it("does not wait for a service that has no replicas, is left out, or had ended earlier", () => {
   const after = (state: object) => decide("db=healthy", state, 10_000).type;
   const ended = (createdMs: number, endedMs: number) => {
     const terminated = { exitCode: 1, finishedAt: new Date(endedMs).toISOString() };
@@ -59,6 +59,8 @@ it("does not wait for a service without replicas, or for one that had ended earl
     return after({ pods: [{ metadata: { ...metadata, ...own }, status }] });
   };
   expect(after({ workloads: [{ metadata, spec: { replicas: 0 } }] })).toBe("release");
+  const skipped = ["db"];
+  expect([{}, { skipped }, { skipped, pods: [pending] }].map(after)).toEqual(["wait", "release", "wait"]);
   expect([ended(-9000, 0), ended(-9000, 1000), ended(-1000, 0)]).toEqual(["release", "wait", "wait"]);
 });
 

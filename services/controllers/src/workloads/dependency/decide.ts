@@ -8,6 +8,8 @@ export interface DependencyState {
   readonly pods: readonly Pod[];
   readonly jobs: readonly Job[];
   readonly workloads: readonly (Deployment | StatefulSet)[];
+  /** The services that the current release leaves out, as with `up --no-deps`. */
+  readonly skipped?: readonly string[] | undefined;
 }
 
 export type GateDecision =
@@ -40,8 +42,8 @@ export function decideGate(pod: Pod, state: DependencyState, now = 0): GateDecis
 /** Pods that were created within this time may belong to one command, whose failed dependency must hold the others. */
 const SAME_COMMAND_MS = 5_000;
 
-/** Whether a service has no replicas, or had ended before `pod` was created. */
-function isDown(service: string, pod: Pod, { pods, workloads }: DependencyState): boolean {
+/** Whether a service has no replicas, is not going to be deployed, or had ended before `pod` was created. */
+function isDown(service: string, pod: Pod, { jobs, pods, skipped, workloads }: DependencyState): boolean {
   const belongs = ({ metadata }: KubeObject): boolean => metadata.labels?.[NAME_LABEL] === service;
   const msBefore = (time?: string | null): number =>
     Date.parse(pod.metadata.creationTimestamp ?? "") - Date.parse(time ?? "");
@@ -49,6 +51,7 @@ function isDown(service: string, pod: Pod, { pods, workloads }: DependencyState)
     hasEnded(one) &&
     msBefore(one.metadata.creationTimestamp) >= SAME_COMMAND_MS &&
     msBefore(one.status?.containerStatuses?.[0]?.state?.terminated?.finishedAt) >= 0;
+  if (![...jobs, ...pods, ...workloads].some(belongs)) return skipped?.includes(service) === true;
   const own = pods.filter(belongs);
   return workloads.some((one) => belongs(one) && one.spec.replicas === 0) || (own.length > 0 && own.every(hadEnded));
 }
