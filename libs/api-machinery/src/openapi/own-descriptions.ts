@@ -3,7 +3,8 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   Project: "A set of objects that are released, verified and rolled back together. It has the name of its namespace.",
   ProjectSpec: "The requested release. Each change starts a release, which supersedes an unfinished one.",
   "ProjectSpec.objects": "The version, as manifests. Excludes source, and may not contain Secrets.",
-  "ProjectSpec.requestID": "Identifies the request. A new value releases the same version again.",
+  "ProjectSpec.requestID":
+    "Identifies the request. A new value releases the same version again. The prefix tri- is reserved.",
   "ProjectSpec.cause": "Reason for the release, as the list of revisions shows it.",
   "ProjectSpec.author": "The user who last changed the spec. Set by the server.",
   "ProjectSpec.timeoutSeconds": "Time for the services to become ready, from 1 to 86400. Default: 300.",

@@ -153,9 +153,19 @@ it("gates only the long-running pods of the services under verification", async 
 
 it("a patch with a new version inherits no option of the last request", async () => {
   const options = { deleteVolumes: ["uid"], suspend: true, skipServices: ["db"], removeOrphans: true };
-  await create({ spec: { ...options, source: SOURCE, requestID: "1", onFailure: "Keep", timeoutSeconds: 1 } });
+  await create({ spec: { ...options, source: SOURCE, requestID: "tri-1", onFailure: "Keep", timeoutSeconds: 1 } });
   const source = { ...SOURCE, secretName: "next" };
-  expect((await patch(ADMIN, { spec: { ...options, source, requestID: "2" } })).spec).toMatchObject(options);
+  expect((await patch(ADMIN, { spec: { ...options, source, requestID: "tri-2" } })).spec).toMatchObject(options);
   const { spec } = await patch(ADMIN, { spec: { objects: [MAP], cause: "own" } });
   expect(spec).toEqual({ objects: [MAP], cause: "own", author: "admin", onFailure: "RollBack", timeoutSeconds: 300 });
+});
+
+it("a manifest with an id of its own inherits nothing either, and keeps its options", async () => {
+  await create({ spec: { source: SOURCE, requestID: "tri-1", deleteVolumes: ["uid"] } });
+  for (const secretName of ["a", "b"]) {
+    const { spec } = await patch(ADMIN, {
+      spec: { source: { ...SOURCE, secretName }, requestID: "own", removeOrphans: true },
+    });
+    expect([spec.deleteVolumes, spec.removeOrphans]).toEqual([undefined, true]);
+  }
 });

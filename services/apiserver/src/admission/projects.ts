@@ -19,13 +19,17 @@ const isProject = (resource: Resource): boolean => groupResource(resource) === g
 
 const REQUEST_FIELDS = ["requestID", "cause", "suspend", "skipServices", "removeOrphans", "deleteVolumes"] as const;
 
+/** The command line and the web interface replace the whole spec, with a new id of this form. */
+const isOfTri = (spec: ProjectSpec | undefined): boolean => spec?.requestID?.startsWith("tri-") ?? false;
+
 /**
  * Drops the options of an earlier request from a spec with a new version. A patch, as by `kubectl apply`, would otherwise
  * inherit the `--volumes` or the `down` of the last `tri` command.
  */
 function withoutLeftovers(spec: ProjectSpec, before: ProjectSpec | undefined): ProjectSpec {
   const isInherited = (key: keyof ProjectSpec): boolean => deepEqual(spec[key], before?.[key]);
-  if (!before?.requestID || !isInherited("requestID") || (isInherited("source") && isInherited("objects"))) return spec;
+  const isPatch = isOfTri(before) && (isInherited("requestID") || !isOfTri(spec));
+  if (!isPatch || (isInherited("source") && isInherited("objects"))) return spec;
   const kept = { ...spec };
   for (const key of [...REQUEST_FIELDS, "source", "objects"] as const) if (isInherited(key)) delete kept[key];
   return {

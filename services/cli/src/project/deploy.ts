@@ -175,7 +175,7 @@ const resultsOf = (changes: readonly Change[]): ResolvedManifest[] =>
 function specFor(plan: Plan, options: DeployOptions) {
   return {
     ...plan.spec,
-    requestID: randomUUID(),
+    requestID: `tri-${randomUUID()}`,
     cause: options.cause,
     timeoutSeconds: Math.max(1, Math.ceil((options.timeoutMs ?? options.timeout ?? DEFAULT_TIMEOUT_MS) / 1000)),
     onFailure: options.rollback === false ? "Keep" : "RollBack",

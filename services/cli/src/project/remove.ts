@@ -55,7 +55,7 @@ export async function removeProject(
   );
   // A release that is under way would create members again.
   if (project !== undefined && !deletion.dryRun)
-    await suspendProject(client, name, { origins, cause: "down", requestID: randomUUID() });
+    await suspendProject(client, name, { origins, cause: "down", requestID: `tri-${randomUUID()}` });
   const members = await list();
   const secrets = await listVersionSecrets(store);
   const undeclared = removeOrphans ? [] : undeclaredMembers(members, conversion);

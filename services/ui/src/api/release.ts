@@ -72,7 +72,11 @@ export async function release(reviewed: Plan, prepare: () => Promise<ReleaseRequ
   const obstacles = obstaclesSince(reviewed, plan);
   const outcome = namespace ? "Only the empty namespace was created." : "Nothing was changed.";
   if (obstacles.length > 0) throw new TriremeError("Conflict", [...obstacles, outcome].join("\n"));
-  const spec = { ...plan.spec, origins: plan.deployed.project?.spec.origins ?? [], requestID: crypto.randomUUID() };
+  const spec = {
+    ...plan.spec,
+    origins: plan.deployed.project?.spec.origins ?? [],
+    requestID: `tri-${crypto.randomUUID()}`,
+  };
   await submitRelease(storeOf(plan.version.name), plan.version, spec);
 }
 

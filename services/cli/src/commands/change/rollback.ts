@@ -1,6 +1,5 @@
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
-import { plainLine } from "../../colour.ts";
 import { isCompose } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
 import { printLine } from "../../objects/output.ts";
@@ -102,6 +101,7 @@ async function rollBackProject(
   await deploy(access, desired, {
     progress,
     timeoutMs: waitTimeout(options),
+    timeout: options.timeout,
     cause: `rollback to ${target.revision}`,
   });
 }
@@ -112,8 +112,8 @@ function formatHistory(history: readonly Revision[]): string {
     return [
       String(revision),
       time,
-      plainLine(author ?? "-"),
-      plainLine(cause),
+      author ?? "-",
+      cause,
       outcome ?? "unknown",
       previous === undefined ? "" : changedNames(previous, version).join(", "),
     ];
