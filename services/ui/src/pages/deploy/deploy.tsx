@@ -65,11 +65,7 @@ export function DeployPage() {
           <summary>Variables (.env)</summary>
           <Editor label="Variables" initial="" example="TAG=1.27" onChange={setVariables} />
         </details>
-        <Checkbox
-          label="Remove the services that this file does not name"
-          value={removeOrphans}
-          onChange={setRemoveOrphans}
-        />
+        <Checkbox label="Remove the services that this file lacks" value={removeOrphans} onChange={setRemoveOrphans} />
         <div className="toolbar">
           <Button
             variant={plan ? undefined : "primary"}
