@@ -7,13 +7,14 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { helloImages } from "../../../deploy/images/hello.ts";
 import { layerOf, packImages } from "../../../deploy/images/image.ts";
-import { ensureCluster, leaveNamespace, triOk, tryKubectl } from "../cluster.ts";
+import { CLUSTER, ensureCluster, leaveNamespace, triOk, tryKubectl } from "../cluster.ts";
 
 const NAME = "undone";
 const dir = mkdtempSync("/tmp/trireme-undone-");
 const FILES = ["-p", NAME, "-f", dir];
 
-const sh = (script: string): Promise<string> => triOk("exec", "-T", "-n", NAME, "web", "sh", "-c", script);
+const sh = (script: string): Promise<string> =>
+  triOk("exec", "--cluster", CLUSTER, "-T", "-n", NAME, "web", "sh", "-c", script);
 const state = (): Promise<string> => sh("echo $VERSION $(cat /own /data/post /x.ini)");
 
 async function apply(VERSION: string, others = {}): Promise<void> {

@@ -40,6 +40,7 @@ function testCommand(): Command {
 /** The programs that only some benchmarks need. */
 const BENCH_PROGRAMS: Readonly<Record<string, readonly ProgramName[]>> = {
   backup: ["mkfs.ext4", "mkfs.xfs", "pg_ctlcluster", "restic", "rsync"],
+  compose: ["dockerd"],
   store: ["etcd", "etcdctl"],
   ui: ["chromium"],
 };
