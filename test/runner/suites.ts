@@ -67,6 +67,7 @@ export const SUITES: readonly Suite[] = [
   scriptSuite("faults", "the store's processes under faults F1-F26: [F1 F7 ...] [--rounds N]"),
   simulationSuite("sim", "the store", "test/sim/main.ts"),
   simulationSuite("sim-control", "the control plane", "test/sim/control/main.ts"),
+  simulationSuite("sim-projects", "releases", "test/sim/control/projects/main.ts"),
 ];
 
 /** Options of `chaos`. vitest rejects unknown options, so they are passed as variables. */

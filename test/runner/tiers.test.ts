@@ -11,7 +11,7 @@ const full = items("full");
 
 it("runs every test file of the repository but one once in the full tier", () => {
   const files = globSync("**/*.test.ts", { cwd: ROOT, exclude: ["**/node_modules/**"] });
-  const scripts = ["bounds", "check", "faults", "fresh", "guards", "sim", "sim-control"];
+  const scripts = ["bounds", "check", "faults", "fresh", "guards", "sim", "sim-control", "sim-projects"];
   expect([...full, "test/machines/virtual-laptop.test.ts"].toSorted()).toEqual([...files, ...scripts].toSorted());
 });
 
@@ -30,7 +30,11 @@ it("records only runs that equal those of the full tier", () => {
   const file = "test/tidy/manual.test.ts";
   expect(steps("tidy", `./${file}`)).toMatchObject([{ items: [file], args: [], isRecorded: true }]);
   expect(steps("tidy", "-t", "x", "manual")).toMatchObject([{ items: [file], args: ["-t", "x"], isRecorded: false }]);
-  expect(steps().flatMap(({ suite, isRecorded }) => (isRecorded ? [] : suite.name))).toEqual(["chaos", "sim"]);
+  expect(steps().flatMap(({ suite, isRecorded }) => (isRecorded ? [] : suite.name))).toEqual([
+    "chaos",
+    "sim-projects",
+    "sim",
+  ]);
 });
 
 it("resumes with the files whose last run did not pass", () => {

@@ -42,7 +42,7 @@ const SHORT: Stages<Command> = [
       ),
       ["chaos", "--fault", "kill the leader"],
     ],
-    [SIM_CONTROL, ["sim", "--ci", "--seeds=100"]],
+    [SIM_CONTROL, ["sim-projects", "--ci", "--jobs=1"], ["sim", "--ci", "--seeds=100"]],
   ],
 ];
 
@@ -58,7 +58,7 @@ const FULL: Stages<Command> = [
   [[["integration"], ["fresh"], ["faults", "--ci"], ["e2e", "test/e2e/operations/"]], [["machines", ...IN_CONTAINERS]]],
   [
     [["e2e"], ["chaos"], ["differential"]],
-    [files("machines", "virtual-machine"), SIM_CONTROL, ["sim", "--ci"]],
+    [files("machines", "virtual-machine"), SIM_CONTROL, ["sim-projects", "--jobs=1"], ["sim", "--ci"]],
   ],
 ];
 

@@ -6,6 +6,7 @@ import {
   type PodStatus,
   findCondition,
   formatTime,
+  isConditionTrue,
   isPodReady,
   isPodTerminal,
 } from "@trireme/api";
@@ -13,6 +14,7 @@ import type { MemoryApi } from "@trireme/apiserver";
 import { hasCode, sleepOn } from "@trireme/base";
 import { type Bus, heartbeatCodec, heartbeatSubject } from "@trireme/bus";
 import type { ApiClient } from "@trireme/client";
+import { SERVES_GATE } from "@trireme/extensions";
 import type { VirtualTime } from "./virtual-time.ts";
 
 /** Returns the durations of a pod's life in milliseconds. Infinity means that the next stage is never reached. */
@@ -23,6 +25,10 @@ export type PodModel = (pod: Pod) => {
   readonly runMs: number;
   /** Time from deletion until its containers have stopped. */
   readonly stopMs: number;
+  /** If set, the containers wait with this reason instead of starting. */
+  readonly waiting?: string | undefined;
+  /** The response to the probes of a release. */
+  readonly httpStatus?: number;
 };
 
 export interface AgentsOptions {
@@ -104,6 +110,8 @@ export class Agents {
     const { deletionTimestamp, deletionGracePeriodSeconds } = pod.metadata;
     if (isPodTerminal(pod)) return deletionGracePeriodSeconds ? "stopMs" : undefined;
     if (deletionTimestamp !== undefined) return "stopMs";
+    if (pod.status?.containerStatuses?.[0]?.state?.waiting && this.options.model(pod).waiting) return undefined;
+    if (isGated(pod) && isConditionTrue(pod.status, "ContainersReady")) return undefined;
     return isPodReady(pod) ? "runMs" : "startMs";
   }
 
@@ -122,19 +130,22 @@ export class Agents {
     }
   }
 
-  private statusAfter({ spec, status = {} }: Pod, step: Step): PodStatus {
+  private statusAfter(pod: Pod, step: Step): PodStatus {
+    const { spec, status = {} } = pod;
     const now = formatTime(this.options.time.now());
-    const ready = step === "startMs";
+    const reason = step === "startMs" ? this.options.model(pod).waiting : undefined;
+    const ready = step === "startMs" && reason === undefined;
+    const isMet = (type: string): boolean => ready && !(type === "Ready" && isGated(pod));
     const podIP = status.podIP ?? `10.244.${(++this.addresses >> 8) & 0xff}.${this.addresses & 0xff}`;
     const terminated = { exitCode: step === "runMs" ? 0 : 143, finishedAt: now };
-    const state = ready ? { running: { startedAt: now } } : { terminated };
+    const state = ready ? { running: { startedAt: now } } : reason ? { waiting: { reason } } : { terminated };
     return {
       ...status,
-      phase: ({ startMs: "Running", runMs: "Succeeded", stopMs: "Failed" } as const)[step],
+      phase: ({ startMs: ready ? "Running" : "Pending", runMs: "Succeeded", stopMs: "Failed" } as const)[step],
       podIP,
       conditions: [
         ...(status.conditions ?? []).filter(({ type }) => !READINESS.includes(type)),
-        ...READINESS.map((type) => ({ type, status: ready ? "True" : "False", lastTransitionTime: now })),
+        ...READINESS.map((type) => ({ type, status: isMet(type) ? "True" : "False", lastTransitionTime: now })),
       ],
       containerStatuses: spec.containers.map(({ name, image = "" }) => ({
         name,
@@ -147,6 +158,13 @@ export class Agents {
       })),
     };
   }
+}
+
+/** Other readiness gates count as open, since their controllers are not simulated. */
+function isGated({ spec: { readinessGates = [] }, status }: Pod): boolean {
+  return (
+    readinessGates.some(({ conditionType }) => conditionType === SERVES_GATE) && !isConditionTrue(status, SERVES_GATE)
+  );
 }
 
 function readinessOf({ status }: Node): string | undefined {

@@ -1,9 +1,10 @@
-import { EVENTS, type Event, LEASES, resourceFor } from "@trireme/api";
+import { EVENTS, type Event, type KubeObject, LEASES, PODS, resourceFor, resourceForKind } from "@trireme/api";
 import type { MemoryApi, MemoryRequest } from "@trireme/apiserver";
 import { TriremeError, sleepOn } from "@trireme/base";
 import { eventSubject } from "@trireme/bus";
 import type { ApiClient, ApiObject, ResourceClient, ResourceRef, WatchEvent } from "@trireme/client";
 import { ELECTION_NAMESPACE, type LeaseObject, type LeasePort } from "@trireme/controller";
+import type { PodModel } from "./agents.ts";
 import type { Network } from "./network.ts";
 import type { VirtualProcess } from "./virtual-time.ts";
 
@@ -13,19 +14,21 @@ export interface Connection extends Pick<MemoryRequest, "user" | "as"> {
   readonly network: Network;
   readonly process: VirtualProcess;
   readonly fence?: () => string | undefined;
+  readonly model?: PodModel;
   /** Receives new Events. They are not stored, since no component reads them. */
   readonly onEvent?: ((event: Event) => void) | undefined;
 }
 
 const VERBS = { GET: "get", POST: "create", PUT: "update" } as const;
+const POD_PATH = /^\/api\/v1\/namespaces\/([^/]+)\/pods\/(?:https?:)?([^/:]+)(?::\d+)?\/(log|proxy)/;
 
 /** Creates a client for the built-in resources. Discovery reports no others. */
 export function createVirtualClient(connection: Connection): ApiClient {
   const client: ApiClient = {
     resource: (resource, namespace) => resourceClient(connection, resource, namespace),
-    async raw(method, path) {
-      if (path === "/apis") return { status: 200, headers: {}, body: Buffer.from('{"items":[]}') };
-      throw new TriremeError("NotFound", `${method} ${path} is not simulated`);
+    async raw(method, path, options) {
+      const result = await sendRaw(connection, method, path, options?.body);
+      return { status: result === undefined ? 404 : 200, headers: {}, body: Buffer.from(JSON.stringify(result ?? {})) };
     },
     as: (user) => createVirtualClient({ ...connection, as: user }),
     metadataOnly: () => client,
@@ -33,6 +36,25 @@ export function createVirtualClient(connection: Connection): ApiClient {
     close() {},
   };
   return client;
+}
+
+/** Serves discovery, and the applies and probes of a release. Pods have no logs. */
+async function sendRaw(connection: Connection, method: string, path: string, body: unknown): Promise<unknown> {
+  if (path === "/apis") return { items: [] };
+  if (method === "PATCH") {
+    const { apiVersion = "", kind = "", metadata } = body as KubeObject;
+    const query = Object.fromEntries(new URLSearchParams(path.split("?")[1]));
+    const patch = { ...query, type: "apply", body, force: "force" in query, dryRun: "dryRun" in query };
+    const target = { resource: resourceForKind(apiVersion, kind)!, namespace: metadata.namespace, name: metadata.name };
+    return send(connection, { ...target, verb: "patch", body: patch });
+  }
+  const [, namespace, name, subresource] = POD_PATH.exec(path) ?? [];
+  if (name === undefined) throw new TriremeError("NotFound", `${method} ${path} is not simulated`);
+  await sleepOn(connection.process, 1);
+  const pod = connection.api
+    .objects(PODS)
+    .find(({ metadata }) => metadata.namespace === namespace && metadata.name === name);
+  return pod && subresource === "proxy" ? connection.model?.(pod).httpStatus : undefined;
 }
 
 /** The latest renewal of each stored Lease. Renewals bypass the API, because they would dominate the run time. */

@@ -69,10 +69,10 @@ export class SimulatedCluster {
 
   /** Starts a candidate of a component. The name of the process is its identity in the election. */
   start(component: Component, identity: string = component): VirtualProcess {
-    const { time, network, prng, log, onEvent } = this.options;
+    const { time, network, prng, log, model, onEvent } = this.options;
     const process = new VirtualProcess(time, identity);
     const user = { name: USERS[component], groups: ["system:authenticated"] };
-    const connection: Connection = { api: this.api, network, process, user, onEvent };
+    const connection: Connection = { api: this.api, network, process, user, model, onEvent };
     const options = {
       identity,
       connect: (fence: () => string | undefined) => createVirtualClient({ ...connection, fence }),

@@ -18,6 +18,8 @@ export interface FaultsOptions {
   readonly prng: Prng;
   readonly count: (what: Counted) => void;
   readonly note: (line: string) => void;
+  /** Whether a request may be invalid, because it carries a user's input. */
+  readonly mayBeInvalid?: (request: MemoryRequest) => boolean;
 }
 
 /** A request of the scheduler or a controller that the apiserver is executing. */
@@ -103,15 +105,16 @@ export class Faults implements Network {
   /** Executes a request as {@link writer}. Fails the run if it is malformed or lacks a permission. */
   private async attribute(
     from: VirtualProcess,
-    { as }: MemoryRequest,
+    request: MemoryRequest,
     execute: () => Promise<unknown>,
   ): Promise<unknown> {
     const component = from.name.startsWith("scheduler") ? "scheduler" : "controllers";
-    this.writer = { process: from.name, component, actor: as?.split(":").at(-1) ?? component };
+    this.writer = { process: from.name, component, actor: request.as?.split(":").at(-1) ?? component };
     try {
       return await execute();
     } catch (thrown) {
       if (hasCode(thrown, "Fenced")) this.options.count("writes fenced");
+      if (hasCode(thrown, "Invalid") && this.options.mayBeInvalid?.(request)) throw thrown;
       const isExpected = (["Fenced", "Conflict", "NotFound", "AlreadyExists"] as const).some((code) =>
         hasCode(thrown, code),
       );
@@ -131,26 +134,28 @@ export class Faults implements Network {
     note(`fault: ${process.name} receives no ${resource.resource} for ${ms} ms`);
   }
 
-  private interrupt(process: VirtualProcess): void {
+  /** May crash or pause a process, and returns whether it did. */
+  interrupt(process: VirtualProcess, profile = this.profile): boolean {
     const { time, prng, note } = this.options;
     const component = this.running.get(process);
-    if (component === undefined) return;
-    if (this.happens("crash", "crashes")) {
+    if (component === undefined) return false;
+    if (this.happens("crash", "crashes", 1, profile)) {
       note(`fault: ${process.name} crashes`);
       process.isAlive = false;
       this.running.delete(process);
       this.lasts(1000);
       time.after(prng.int(20, 250), () => this.running.set(this.cluster!.start(component, process.name), component));
-    } else if (time.monotonic() > this.pausedUntil && this.happens("pause", "pauses")) {
+    } else if (time.monotonic() > this.pausedUntil && this.happens("pause", "pauses", 1, profile)) {
       note(`fault: ${process.name} is paused`);
       const ms = prng.int(8000, 10_000);
       this.pausedUntil = this.lasts(ms);
       process.pause(ms);
-    }
+    } else return false;
+    return true;
   }
 
-  private happens(fault: keyof Profile, what: Counted, factor = 1): boolean {
-    const happens = this.options.prng.next() < this.profile[fault] * factor;
+  private happens(fault: keyof Profile, what: Counted, factor = 1, profile = this.profile): boolean {
+    const happens = this.options.prng.next() < profile[fault] * factor;
     if (happens) this.options.count(what);
     return happens;
   }

@@ -1,8 +1,6 @@
 // ./tri test sim-control: simulates the control plane in virtual time. See DESIGN.md.
-import { enableCompileCache } from "node:module";
-import { join } from "node:path";
-import { dispatch, flags, printSeed, show } from "../command.ts";
 import { BUGS } from "./bugs.ts";
+import { runCommand } from "./command.ts";
 import { COUNTED, profileOf } from "./profiles.ts";
 
 const simulation = {
@@ -15,18 +13,4 @@ const simulation = {
   ciSeeds: 50,
 };
 
-await dispatch(simulation);
-enableCompileCache(join(import.meta.dirname, "../../../.build/compile-cache"));
-// Import dynamically, after the bug is planted.
-const { runSeed } = await import("./run-seed.ts");
-if (flags.worker) {
-  // Capturing stack traces is slow, and many requests fail in each seed.
-  Error.stackTraceLimit = 0;
-  process.on(
-    "message",
-    (seed: number) => void runSeed(seed).then((report) => process.connected && process.send!(report)),
-  );
-  process.send!("ready");
-} else {
-  for (const seed of flags.seed!) printSeed(simulation, await runSeed(Number(seed), show));
-}
+await runCommand(simulation, async () => (await import("./run-seed.ts")).playSeed);

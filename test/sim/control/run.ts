@@ -18,7 +18,7 @@ export interface RunOptions {
   readonly note: (line: string) => void;
 }
 
-const EPOCH_MS = Date.parse("2026-01-01T00:00:00Z");
+export const EPOCH_MS = Date.parse("2026-01-01T00:00:00Z");
 /** Faults end this long after the start of a round, unless it has converged earlier. */
 const FAULTS_MS = 20_000;
 /** A round must converge in this time. It is shorter than the periodic resync, which would hide a missed event. */
@@ -81,7 +81,7 @@ export class Run {
       // Without event faults, use API watches only, like a cluster without NATS.
       relayed: this.options.profile.event > 0 ? Object.values(OBSERVED) : [],
       network: faults,
-      log: this.logger({}),
+      log: createLogger(time, (line) => this.note(line)),
       model: (pod) => ({
         startMs: prng.int(50, 700),
         runMs: appOf(pod) === "batch" ? prng.int(50, 700) : Infinity,
@@ -148,24 +148,24 @@ export class Run {
   private note(line: string): void {
     this.options.note(`${(this.time.monotonic() / 1000).toFixed(3)} ${line}`);
   }
+}
 
-  /** Returns a logger that fails the run on errors. */
-  private logger(context: LogKeys): Logger {
-    const format = (message: string, keys?: LogKeys): string =>
-      `${message}: ${Object.values({ ...context, ...keys }).join(" ")}`;
-    const note = (message: string, keys?: LogKeys): void => this.note(format(message, keys));
-    return {
-      debug() {},
-      info: note,
-      warn: note,
-      error: (message, keys) => this.time.fail(new Error(format(message, keys))),
-      child: (keys) => this.logger({ ...context, ...keys }),
-    };
-  }
+/** Returns a logger that fails the run on errors. */
+export function createLogger(time: VirtualTime, print: (line: string) => void, context: LogKeys = {}): Logger {
+  const format = (message: string, keys?: LogKeys): string =>
+    `${message}: ${Object.values({ ...context, ...keys }).join(" ")}`;
+  const note = (message: string, keys?: LogKeys): void => print(format(message, keys));
+  return {
+    debug() {},
+    info: note,
+    warn: note,
+    error: (message, keys) => time.fail(new Error(format(message, keys))),
+    child: (keys) => createLogger(time, print, { ...context, ...keys }),
+  };
 }
 
 /** Derives the uids and names that the apiserver generates, and all jitter, from the seed. */
-function seedGlobals(prng: Prng): void {
+export function seedGlobals(prng: Prng): void {
   const randomBytes = (length: number): Buffer => Buffer.from(Array.from({ length }, () => prng.int(0, 255)));
   const hex = (): string => prng.int(0x1000_0000, 0xffff_ffff).toString(16);
   Object.assign(crypto, { randomBytes, randomUUID: () => `${hex()}-0000-4000-8000-0000${hex()}` });
@@ -173,7 +173,7 @@ function seedGlobals(prng: Prng): void {
   Math.random = () => prng.next();
 }
 
-function describe(change: ObjectChange): string {
+export function describe(change: ObjectChange): string {
   const { before, after } = change;
   const { kind, metadata, spec, status } = (after ?? before) as KubeObject & Record<string, Record<string, unknown>>;
   const verb =

@@ -287,6 +287,6 @@ function patch(client: ApiClient, resource: Resource, name: string, spec: object
   return client.resource(resource, NAMESPACE).patch(name, { type: "strategic", body: { spec } });
 }
 
-function pick<T>(prng: Prng, choices: readonly T[]): T {
+export function pick<T>(prng: Prng, choices: readonly T[]): T {
   return choices[prng.int(0, choices.length - 1)]!;
 }

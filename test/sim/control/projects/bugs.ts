@@ -1,0 +1,25 @@
+import type { Bug } from "../../bugs.ts";
+
+function bug(name: string, file: string, from: string, to: string, profile = "races"): Bug<string> {
+  return { name, profile, changes: [{ file: `controllers/src/workloads/project/${file}`, from, to }] };
+}
+
+/** Every bug that the simulation of projects must be able to find. */
+export const BUGS: readonly Bug<string>[] = [
+  bug("delete every volume that has left the version", "prune.ts", "!isClaim(one) || isRequested(one)", "true"),
+  bug("remove orphans without a request", "prune.ts", "spec.removeOrphans === true", "true"),
+  bug("judge a workload that was changed by hand", "verify.ts", "=== stamp(workload)", "!== undefined"),
+  bug(
+    "continue a release under a new spec",
+    "release.ts",
+    "!== project.metadata.generation)",
+    "!== project.metadata.generation && !isUnderWay(project))",
+  ),
+  bug(
+    "do not resume a release as the new leader",
+    "controller.ts",
+    'Message => ({ type: "changed" })',
+    'Message => ({ type: this.context.caches.projects.get(name, name)?.status ? "acted" : "changed" })',
+    "crashes",
+  ),
+];
