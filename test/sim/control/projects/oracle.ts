@@ -43,6 +43,10 @@ export class Oracle {
   private settled = new Set<string>();
   /** Whether the controller has changed a workload since then. */
   private isDirty = false;
+  /** The services that have had a good revision since they were created. */
+  private readonly proven = new Set<string>();
+  /** Whether a failed release has been left in place, which opens its gates. */
+  private hasFailed = false;
   /** The services that were changed by hand since the last request. */
   private readonly edited = new Set<string>();
 
@@ -87,6 +91,7 @@ export class Oracle {
     else if (object.kind === "Pod") {
       const pod = object as api.Pod;
       if (isServing(pod)) this.ran.add(imageOf(pod)!);
+      if (isServing(pod) && flawOf(imageOf(pod))) check(this.hasFailed, "server errors reach no visitor", name);
       if (before === undefined && pod.spec.readinessGates) this.count("pods gated");
     } else if (object.kind === "PersistentVolumeClaim" && isDeletion(change)) {
       const { spec, wanted } = this.accepted;
@@ -94,6 +99,7 @@ export class Oracle {
       check(isGood && spec.deleteVolumes?.includes(uid!) === true, "no volume is deleted unasked", name);
       this.count("volumes deleted");
     } else if (object.kind === "Deployment" || object.kind === "StatefulSet") {
+      if (after === undefined) this.proven.delete(name);
       if (actor === undefined) this.edited.add(name);
       else if (isDeletion(change)) this.onServiceDeleted(name);
       else if (after && before?.metadata.generation !== after.metadata.generation) this.isDirty = true;
@@ -123,10 +129,12 @@ export class Oracle {
     const good = (one?: Project) => (one?.status?.revisions ?? []).filter(({ outcome }) => outcome === "good");
     for (const entry of good(project).filter(({ revision }) => !good(before).some((it) => it.revision === revision))) {
       this.lastGood = this.stored(entry);
+      for (const [name, image] of this.lastGood) if (this.isServing(name, image)) this.proven.add(name);
       for (const image of this.lastGood.values())
         check(this.ran.has(image) && !flawOf(image), "a good revision has run", `${image} of ${entry.revision}`);
     }
     if (api.isConditionTrue(status, "Finished")) this.count(status!.phase!);
+    this.hasFailed ||= status?.phase === "Failed";
     // A request that supersedes a release without a verdict also answers for the changes of that release.
     const wasSettled =
       before?.status === undefined ||
@@ -171,7 +179,8 @@ export class Oracle {
       const isExempt = this.edited.has(name) || isSkipped(name) || (isBack && !settled.has(name));
       if (!isExempt && !this.isServing(name, image)) found.push(`${image} does not run`);
     }
-    for (const name of images(this.workloads()).keys()) {
+    for (const [name, image] of images(this.workloads())) {
+      if (isBack && flawOf(image) && wanted.has(name) && this.proven.has(name)) found.push(`${image} was not undone`);
       const mayStay = isBack ? settled.has(name) || this.lastGood!.has(name) : wanted.has(name) || !spec.removeOrphans;
       if (!mayStay && !isSkipped(name)) found.push(`${name} was not removed`);
     }

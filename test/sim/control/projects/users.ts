@@ -77,7 +77,6 @@ export class Users {
     // Server errors are a flaw only in comparison with a version that responds.
     const hasBaseline = oracle.isServing("web") && second !== "edit" && second !== "suspend";
     const fails = /back|Return/.test(step) || this.chance(second === "edit" ? 0.6 : 0.3);
-    const earlier = this.file;
     const first = this.edit(
       fails ? pick(prng, hasBaseline ? [...flaws, "errors" as const] : flaws) : undefined,
       step.startsWith("Clear"),
@@ -88,11 +87,7 @@ export class Users {
     if (second === "repeat") await this.apply(first);
     if (second === "edit") await this.editByHand();
     if (second === "suspend") await writeSpec(this.store, { suspend: true, requestID: `${++this.serial}` });
-    if (second === "apply") {
-      // This user may lack the edit of the first.
-      if (this.chance(0.5)) this.file = earlier;
-      await this.apply(this.edit(this.chance(0.4) ? pick(prng, flaws) : undefined, false));
-    }
+    if (second === "apply") await this.apply(this.edit(this.chance(0.5) ? pick(prng, flaws) : undefined, false));
     await client;
   }
 
@@ -109,7 +104,8 @@ export class Users {
     if (change === "queue") toggle("queue");
     if (change === "database") toggle("store" in file ? "store" : "db");
     if (change === "rename" && ("db" in file || "store" in file)) ["db", "store"].forEach(toggle);
-    this.file = file;
+    // The next user may lack this edit.
+    if (this.chance(0.5)) this.file = file;
     const chosen = flaw === "errors" ? "web" : pick(prng, Object.keys(file));
     const command = this.command(flaw ? { ...file, [chosen]: `${tag}-${flaw}` } : file);
     const spec = {
@@ -122,7 +118,7 @@ export class Users {
   }
 
   private command(file: File): Command {
-    return { file, unselected: [], deletesVolumes: this.chance(0.5), isInline: this.chance(0.25), spec: {} };
+    return { file, unselected: [], deletesVolumes: this.chance(0.5), isInline: this.chance(0.35), spec: {} };
   }
 
   /** Requests a release, and follows it until it ends or the client is killed. */

@@ -123,16 +123,20 @@ export function withRevision(
   ]);
 }
 
+const remainingServices = ({ members }: Pick<Live, "members">): string[] =>
+  serviceNames(members.filter(({ metadata }) => metadata.deletionTimestamp === undefined));
+
 /** The damage of an unfinished or failed release must not lower the bar for the next one. */
 function baseline({ project, version, live, working }: Request): Baseline {
-  const { step = "Prune", baseline: earlier } = releaseIn(project) ?? {};
-  const inherited = step === "Prune" ? undefined : earlier;
+  const { step = "Prune", baseline: earlier, returnsTo } = releaseIn(project) ?? {};
+  // Until a rollback has pruned, the services that the failed release has added still exist.
+  const inherited = step === "Prune" && returnsTo === undefined ? undefined : earlier;
   const states = live.members
     .filter(isRolledOut)
     .map((one) => ({ name: one.metadata.name, ...serviceState(one, live) }));
   const running = states.filter((one) => isRunning(one) || inherited?.running.includes(one.name));
   return {
-    services: inherited && step !== "Done" ? inherited.services : serviceNames(live.members),
+    services: inherited && step !== "Done" ? inherited.services : remainingServices(live),
     running: running.map(({ name }) => name),
     unready: states.flatMap(({ name, phase }) => (phase === "ready" ? [] : name)),
     endpoints: distinctEndpoints([...working, ...(inherited?.endpoints ?? [])]),
