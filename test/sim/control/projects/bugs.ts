@@ -8,6 +8,7 @@ function bug(name: string, file: string, from: string, to: string, profile = "ra
 export const BUGS: readonly Bug<string>[] = [
   bug("delete every volume that has left the version", "prune.ts", "!isClaim(one) || isRequested(one)", "true"),
   bug("remove orphans without a request", "prune.ts", "spec.removeOrphans === true", "true"),
+  bug("leave a kept orphan out of the revision", "accept.ts", "!removeOrphans &&", "false &&"),
   bug("judge a workload that was changed by hand", "verify.ts", "=== stamp(workload)", "!== undefined"),
   bug(
     "continue a release under a new spec",

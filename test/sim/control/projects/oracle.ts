@@ -76,6 +76,10 @@ export class Oracle {
     return [...this.objects(api.DEPLOYMENTS), ...this.objects(api.STATEFULSETS)];
   }
 
+  private services(): string[] {
+    return this.workloads().flatMap(({ metadata }) => (metadata.deletionTimestamp ? [] : metadata.name));
+  }
+
   /** Whether a service has exactly one pod, which works and has the image. */
   isServing(name: string, image = images(this.workloads()).get(name)): boolean {
     const pods = this.objects(api.PODS).filter(({ metadata }) => metadata.labels?.[NAME_LABEL] === name);
@@ -128,8 +132,11 @@ export class Oracle {
     }
     const good = (one?: Project) => (one?.status?.revisions ?? []).filter(({ outcome }) => outcome === "good");
     for (const entry of good(project).filter(({ revision }) => !good(before).some((it) => it.revision === revision))) {
+      const earlier = this.services().filter((name) => this.lastGood?.has(name));
       this.lastGood = this.stored(entry);
       for (const [name, image] of this.lastGood) if (this.isServing(name, image)) this.proven.add(name);
+      for (const name of step === "Verify" && !spec.removeOrphans ? earlier : [])
+        check(this.lastGood.has(name), "a good revision has the orphans that stay", name);
       for (const image of this.lastGood.values())
         check(this.ran.has(image) && !flawOf(image), "a good revision has run", `${image} of ${entry.revision}`);
     }
@@ -141,7 +148,7 @@ export class Oracle {
       api.isConditionTrue(before.status, "Finished") ||
       before.status.phase === "Pruning";
     if (step === "Accept" && wasSettled) {
-      this.settled = new Set(this.workloads().flatMap(({ metadata: one }) => (one.deletionTimestamp ? [] : one.name)));
+      this.settled = new Set(this.services());
       this.isDirty = false;
     }
   }
@@ -176,7 +183,8 @@ export class Oracle {
     const { settled } = this;
     const isBack = phase === "RolledBack";
     for (const [name, image] of isBack ? this.lastGood! : wanted) {
-      const isExempt = this.edited.has(name) || isSkipped(name) || (isBack && !settled.has(name));
+      const isKeptOrphan = !wanted.has(name) && !spec.removeOrphans;
+      const isExempt = this.edited.has(name) || isSkipped(name) || isKeptOrphan || (isBack && !settled.has(name));
       if (!isExempt && !this.isServing(name, image)) found.push(`${image} does not run`);
     }
     for (const [name, image] of images(this.workloads())) {

@@ -57,12 +57,26 @@ export function isProven(planned: readonly Attempt[], live: Live): boolean {
  * Returns the version to record, and the services to skip. A good revision contains only what has run, so skipped
  * services have the form of the last good one. The unfinished update of such a service continues in this release.
  */
-export function withSkippedServices(project: Project, wanted: ProjectVersion, good: ProjectVersion | undefined) {
+export function withSkippedServices(
+  project: Project,
+  given: ProjectVersion,
+  good: ProjectVersion | undefined,
+  members: readonly KubeObject[] = [],
+) {
   const { changed = [] } = releaseIn(project) ?? {};
   const proven = serviceNames(good?.objects ?? []);
+  const { skipServices = [], removeOrphans } = project.spec;
+  const { declared = serviceNames(given.objects) } = given;
+  const named = [...declared, ...serviceNames(given.objects), ...skipServices];
+  // An orphan that stays counts as skipped, or no later rollback could restore it.
+  const orphans = remainingServices(members).filter(
+    (name) => !removeOrphans && proven.includes(name) && !named.includes(name),
+  );
+  const wanted =
+    orphans.length === 0 ? given : { ...given, declared, objects: revisionObjects(given, orphans, good!.objects) };
   const isContinued = (name: string): boolean =>
     isUnderWay(project) && [changed, proven, serviceNames(wanted.objects)].every((names) => names.includes(name));
-  const skipped = (project.spec.skipServices ?? []).filter((name) => !isContinued(name));
+  const skipped = [...skipServices, ...orphans].filter((name) => !isContinued(name));
   if (skipped.length === 0) return { skipped, version: wanted };
   const objects = revisionObjects(wanted, skipped, good?.objects ?? []);
   const inactive = [...new Set([...wanted.inactive, ...skipped.filter((name) => !proven.includes(name))])];
@@ -123,7 +137,7 @@ export function withRevision(
   ]);
 }
 
-const remainingServices = ({ members }: Pick<Live, "members">): string[] =>
+const remainingServices = (members: readonly KubeObject[]): string[] =>
   serviceNames(members.filter(({ metadata }) => metadata.deletionTimestamp === undefined));
 
 /** The damage of an unfinished or failed release must not lower the bar for the next one. */
@@ -136,7 +150,7 @@ function baseline({ project, version, live, working }: Request): Baseline {
     .map((one) => ({ name: one.metadata.name, ...serviceState(one, live) }));
   const running = states.filter((one) => isRunning(one) || inherited?.running.includes(one.name));
   return {
-    services: inherited && step !== "Done" ? inherited.services : remainingServices(live),
+    services: inherited && step !== "Done" ? inherited.services : remainingServices(live.members),
     running: running.map(({ name }) => name),
     unready: states.flatMap(({ name, phase }) => (phase === "ready" ? [] : name)),
     endpoints: distinctEndpoints([...working, ...(inherited?.endpoints ?? [])]),

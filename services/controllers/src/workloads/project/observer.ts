@@ -94,7 +94,7 @@ export class Observer {
     const history =
       latest && (await this.hasRun(project, latest, live, responses)) ? withOutcome(stored, "good") : stored;
     const good = await this.revision(secrets, lastGoodRevision(history));
-    const { version, skipped } = withSkippedServices(project, wanted, good?.version);
+    const { version, skipped } = withSkippedServices(project, wanted, good?.version, live.members);
     const known = [latest, good, given && { ...given, version: wanted }].find(
       (one) => one && isSameVersion(one.version, version),
     );
