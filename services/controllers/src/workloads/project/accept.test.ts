@@ -88,3 +88,20 @@ it.each([
 ] as const)("the proof of a revision that %s", (_, result, status, expected) => {
   expect(isProven([{ object: web, before: web, result }], live([web], pod("web", status)))).toBe(expected);
 });
+
+it.each([
+  ["a rollback has yet to remove", { returnsTo: 1 }, {}],
+  ["is terminating", {}, { deletionTimestamp: formatTime(0) }],
+])("leaves a service out of the baseline that %s", (_, release, metadata) => {
+  const { project } = releasing([], { step: "Prune", ...release });
+  const added = workload("added");
+  const members = [web, { ...added, metadata: { ...added.metadata, ...metadata } }];
+  expect(checkpoint(accept({ project, live: live(members) }))).toMatchObject({ baseline: { services: ["web"] } });
+});
+
+it.each([false, true])("records an orphan in its last good form unless it is removed: %s", (removeOrphans) => {
+  const { project } = releasing([], { step: "Done" }, { removeOrphans });
+  const good = version(web, workload("db"), workload("gone"));
+  const { objects } = withSkippedServices(project, version(web), good, [web, updated("db")]).version;
+  expect(objects).toEqual(removeOrphans ? [web] : [web, workload("db")]);
+});
