@@ -105,3 +105,9 @@ it.each([false, true])("records an orphan in its last good form unless it is rem
   const { objects } = withSkippedServices(project, version(web), good, [web, updated("db")]).version;
   expect(objects).toEqual(removeOrphans ? [web] : [web, workload("db")]);
 });
+
+it("supersedes a rollback that has not pruned yet", () => {
+  const { project } = releasing([], { step: "Prune", returnsTo: 1 });
+  const status = { ...project.status, phase: "RollingBack" };
+  expect(checkpoint(accept({ project: { ...project, status } }))).toMatchObject({ hasSuperseded: true });
+});

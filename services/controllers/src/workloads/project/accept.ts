@@ -114,7 +114,7 @@ export function decideAccept(request: Request): Decision {
     baseline: baseline(request),
     skipped,
     changed,
-    hasSuperseded: isUnderWay(project),
+    hasSuperseded: isUnderWay(project) || project.status?.phase === "RollingBack",
   };
   const used = [...revisions, project.spec.source ?? source];
   const isOld = (secret: Secret): boolean =>
