@@ -7,8 +7,10 @@ import {
   type Service,
   podSpecOf,
 } from "@trireme/api";
-import { type ProjectVersion, orphansOf } from "@trireme/compose";
+import { type Member, type ProjectVersion, orphansOf } from "@trireme/compose";
 import { ownerOf, selectedObjects, serviceNames } from "./selection.ts";
+
+export const asMember = (object: KubeObject): Member => ({ resource: { kind: object.kind ?? "" }, object });
 
 /** Returns the members that have left a version. They include claims, whose deletion needs a request of its own. */
 export function leavingMembers(
@@ -17,8 +19,7 @@ export function leavingMembers(
   { skipServices = [], removeOrphans }: Pick<ProjectSpec, "skipServices" | "removeOrphans">,
 ): KubeObject[] {
   const undeclared = removeOrphans ? [] : serviceNames(members).filter((name) => !declared.includes(name));
-  const wrapped = members.map((object) => ({ object, resource: { kind: object.kind ?? "" } }));
-  const orphans = orphansOf(wrapped, selectedObjects(objects, skipServices), [
+  const orphans = orphansOf(members.map(asMember), selectedObjects(objects, skipServices), [
     ...inactive,
     ...skipServices,
     ...undeclared,

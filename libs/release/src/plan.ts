@@ -9,16 +9,9 @@ import {
   podSpecOf,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import {
-  type Conversion,
-  type Member,
-  type Pin,
-  type ProjectVersion,
-  type ServiceImage,
-  isVolume,
-} from "@trireme/compose";
+import { type Conversion, type Pin, type ProjectVersion, type ServiceImage, isVolume } from "@trireme/compose";
 import { IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT, ingressHostsOf } from "@trireme/extensions";
-import { leavingMembers, writtenBy } from "./deletions.ts";
+import { asMember, leavingMembers, writtenBy } from "./deletions.ts";
 import { withCurrentVolumes } from "./old-revisions.ts";
 import { isSameVersion } from "./revisions.ts";
 import { rollbackProblems } from "./rollback-data.ts";
@@ -64,8 +57,6 @@ export interface Plan extends ReleaseRequest {
   /** Warnings to show before it is requested. */
   readonly cautions: readonly string[];
 }
-
-const asMember = (object: KubeObject): Member => ({ resource: { kind: object.kind ?? "" }, object });
 
 /** Returns the services that a release of the file leaves as they are, unless it removes orphans. */
 export const keptServices = ({ members }: Deployed, file: Conversion): string[] =>

@@ -82,3 +82,19 @@ it("restarts only the ended pods of unchanged servers", () => {
   const attempts = ["web", "db", "task"].map((name) => attempt(workload(name), "unchanged"));
   expect(deleted(decideApply({ ...releasing([]), attempts, pods }))).toEqual(["Pod/web"]);
 });
+
+it("starts no renamed database beside the old one, whichever client requests it", () => {
+  const containers = [{ name: "c", image: "postgres", volumeMounts: [{ name: "v", mountPath: "/data" }] }];
+  const db = (name: string) =>
+    workload(name, { containers, volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }] });
+  const results = [false, true].map((removeOrphans) =>
+    result(
+      decidePlan({
+        ...releasing([db("new")], {}, { removeOrphans }),
+        attempts: [attempt(db("new"), "changed")],
+        members: [db("old")],
+      }),
+    ),
+  );
+  expect(results).toEqual(["Failed failed", "Clear"]);
+});

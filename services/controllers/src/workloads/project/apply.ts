@@ -1,6 +1,7 @@
 /** The steps that check a version against the API, make room for it and apply it. Pure. */
 import { type KubeObject, type Pod, type ProjectProblem, controllerOf } from "@trireme/api";
 import {
+  asMember,
   conflicts,
   hasEnded,
   idOf,
@@ -8,7 +9,9 @@ import {
   ownerOf,
   runsAgain,
   selectedObjects,
+  serviceNames,
   startsFirst,
+  undeclaredConflict,
 } from "@trireme/release";
 import { hasHealthcheck, servedBy } from "./endpoints.ts";
 import { fail } from "./failure.ts";
@@ -55,16 +58,25 @@ function rejections({ attempts }: Attempted): ProjectProblem[] {
   );
 }
 
+/** A renamed database must not start beside the old one, which stays as an orphan. */
+function orphanConflicts(state: InRelease, members: readonly KubeObject[]): ProjectProblem[] {
+  if (state.project.spec.removeOrphans || state.release.returnsTo !== undefined) return [];
+  const objects = appliedObjects(state);
+  const declared = { services: [...(state.version.declared ?? []), ...serviceNames(objects)], volumes: [] };
+  return [undeclaredConflict(members.map(asMember), { declared, objects }) ?? []].flat();
+}
+
 export function decidePlan(planned: Attempted & { readonly members: readonly KubeObject[] }): Decision {
   const { attempts, members, project, release } = planned;
   if (isRetried(planned)) return { recheckMs: RETRY_MS };
-  if (rejections(planned).length > 0) {
-    if (release.returnsTo !== undefined || release.hasSuperseded) return fail(planned, rejections(planned));
+  const obstacles = [...rejections(planned), ...orphanConflicts(planned, members)];
+  if (obstacles.length > 0) {
+    if (release.returnsTo !== undefined || release.hasSuperseded) return fail(planned, obstacles);
     const revisions = withOutcome(project.status?.revisions, "failed");
     return {
       status: finish(planned, "Failed", "nothing was applied", {
         revisions,
-        problems: withProblems(project, rejections(planned)),
+        problems: withProblems(project, obstacles),
       }),
     };
   }

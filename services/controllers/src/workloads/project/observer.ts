@@ -89,7 +89,8 @@ export class Observer {
     if (typeof wanted === "string") return { type: "Unreadable", ...moment, reason: wanted };
 
     const live = await this.members.live();
-    const responses = await this.probeAll(live);
+    const isRepeated = stored.at(-1)?.outcome === "good" && stored.at(-1)?.digest === given?.digest;
+    const responses = isRepeated ? [] : await this.probeAll(live);
     const latest = await this.revision(secrets, stored.at(-1));
     const history =
       latest && (await this.hasRun(project, latest, live, responses)) ? withOutcome(stored, "good") : stored;
@@ -116,14 +117,16 @@ export class Observer {
     return isProven(await this.members.apply(latest.version.objects, { dryRun: true }), live);
   }
 
-  private probeAll({ members, pods }: Live): Promise<Response[]> {
+  /** An endpoint without a response is not checked in the release, so it gets a second request. */
+  private async probeAll({ members, pods }: Live): Promise<Response[]> {
     const oldestFirst = pods
       .filter(isUp)
       .toSorted((a, b) => a.metadata.creationTimestamp!.localeCompare(b.metadata.creationTimestamp!));
     const probes = publishedEndpoints(members).flatMap((one) =>
       oldestFirst.flatMap((pod) => probesFor(pod, [one], members)).slice(0, 1),
     );
-    return this.members.probe(probes);
+    const first = await this.members.probe(probes);
+    return [...first, ...(await this.members.probe(first.filter(({ status }) => status === undefined)))];
   }
 
   private async progress(moment: Moment, release: Release, tracked: readonly Tracked[]): Promise<Observation> {
