@@ -260,7 +260,7 @@ describe("another folder of the same name", () => {
   });
 });
 
-it("exports the secrets of a project to a private file, also if the file exists", async () => {
+it("exports the secrets of a project to a private file, even if the file exists", async () => {
   writeFileSync("release.yaml", "", { mode: 0o644 });
   await up({ web: "v1" }, "--export release.yaml");
   expect(statSync("release.yaml").mode & 0o777).toBe(0o600);

@@ -20,7 +20,7 @@ const NOTHING: Deployed = { project: undefined, revisions: [], members: [], clai
 
 function converted(text: string): Conversion {
   const file = { type: "file", bytes: text.length, mode: 0o644, uid: 0, gid: 0 } as const;
-  const paths = ["/shop/compose.yaml"];
+  const paths: [string] = ["/shop/compose.yaml"];
   const stat = (path: string) => (paths.includes(path) ? file : undefined);
   const files = { read: () => new TextEncoder().encode(text), list: () => [], stat };
   return convert(loadProject({ paths, environment: new Map(), files }), { target: "trireme" });

@@ -47,8 +47,8 @@ export interface Wait {
   readonly settleMs: number;
 }
 
-/** Judges the present states of services. Also returns the services with their new times, for the next call. */
-export function judge<T extends Watched>(
+/** Evaluates the present states of services. Also returns the services with their new times, for the next call. */
+export function evaluate<T extends Watched>(
   observed: readonly T[],
   now: number,
   { elapsedMs, timeoutMs, settleMs }: Wait,

@@ -143,7 +143,7 @@
   test: services/cli/src/watch/sync.test.ts
   guards:
     - it: that has vanished
-      code: path === rule.path && (
+      code: path === root && (
       without: false && (
 
 - file: libs/pki/src/apply-rotation.ts

@@ -122,7 +122,7 @@ export function decideRestore(
     return { ...refusal(...conflicts), isWaiting: true };
   }
   const finished = dependents.filter(isFinished);
-  // A user who has lost access since could have attached the binding to any object.
+  // A former user could have attached the binding to any object.
   const bindings = dependents.filter(
     ({ change: { object } }) =>
       builtInKind(object) === "RoleBinding" && !roots.some((root) => contains(root.change.object, object)),

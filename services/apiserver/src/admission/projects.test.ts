@@ -81,7 +81,7 @@ it("records the user who changed the spec, and no other", async () => {
   expect(changed).toMatchObject({ metadata: { generation: 2 }, spec: { author: "bob" } });
 });
 
-it("rejects a spec from a user who may write only Projects", async () => {
+it("rejects a spec from a user with rights only on Projects", async () => {
   const role = { metadata: { name: "projects" }, rules: [ruleFor("*", "trireme.dev", "*")] };
   await fixture.create({ apiVersion: `${RBAC}/v1`, kind: "ClusterRole", ...role });
   const mallory = await bound("mallory", "projects");

@@ -9,7 +9,7 @@ export const BUGS: readonly Bug<string>[] = [
   bug("delete every volume that has left the version", "prune.ts", "!isClaim(one) || isRequested(one)", "true"),
   bug("remove orphans without a request", "prune.ts", "spec.removeOrphans === true", "true"),
   bug("leave a kept orphan out of the revision", "accept.ts", "!removeOrphans &&", "false &&"),
-  bug("judge a workload that was changed by hand", "verify.ts", "=== stamp(workload)", "!== undefined"),
+  bug("evaluate a workload that was changed by hand", "verify.ts", "=== stamp(workload)", "!== undefined"),
   bug(
     "continue a release under a new spec",
     "release.ts",

@@ -1,4 +1,4 @@
-/** Judges a project by the commits of the API. It uses no function of the controller or of libs/release. */
+/** Evaluates a project by the commits of the API. It uses no function of the controller or of libs/release. */
 import { gunzipSync } from "node:zlib";
 import * as api from "@trireme/api";
 import type { KubeObject, Project, ProjectSpec } from "@trireme/api";
@@ -14,7 +14,7 @@ type Images = ReadonlyMap<string, string>;
 /** A generation of the spec. */
 interface Request {
   readonly spec: ProjectSpec;
-  /** The services that it asks for. */
+  /** The services that it requests. */
   readonly wanted: Images;
   /** Whether it skips a flawed service. It fails if it continues the unfinished update of that service. */
   readonly mayFail: boolean;

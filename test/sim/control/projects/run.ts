@@ -98,7 +98,7 @@ async function play(seed: number, time: VirtualTime, recorder: Recorder): Promis
     }
     faults.profile = NO_FAULTS;
     const deadline = Math.max(time.monotonic(), faults.healedAt) + SETTLE_MS;
-    // A paused leader resumes before the result is judged.
+    // A paused leader resumes before the result is evaluated.
     await sleepOn(time, Math.max(0, faults.healedAt - time.monotonic()) + 500);
     while (oracle.differences().length > 0) {
       if (time.monotonic() > deadline)

@@ -8,7 +8,7 @@ import {
   dueLogPath,
   isAwaited,
   isRolledOut,
-  judge,
+  evaluate,
   serviceProblem,
   serviceState,
   serviceStatus,
@@ -62,8 +62,8 @@ export async function waitForServices(
     const groups = Map.groupBy(services, ({ workload }) => namespaceOf(workload));
     const observed = await Promise.all([...groups].map(([namespace, group]) => observe(client, namespace, group)));
     const now = performance.now();
-    const { verdict, services: judged } = judge(observed.flat(), now, { ...options, elapsedMs: now - start });
-    services = judged;
+    const { verdict, services: evaluated } = evaluate(observed.flat(), now, { ...options, elapsedMs: now - start });
+    services = evaluated;
     tree[verdict.type === "wait" ? "update" : "finish"](services.map(rowOf));
     if (verdict.type === "ready") return;
     if (verdict.type === "failed") {

@@ -1,5 +1,5 @@
 /** The step that turns a new spec into a revision. Pure. */
-import { type KubeObject, type Project, type ProjectRevision, type Secret, formatTime } from "@trireme/api";
+import { type KubeObject, type Project, type ProjectRevision, type Secret } from "@trireme/api";
 import type { ProjectVersion } from "@trireme/compose";
 import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
 import {
@@ -14,7 +14,6 @@ import {
   selectedObjects,
   serviceNames,
   serviceState,
-  withoutExpired,
 } from "@trireme/release";
 import type { Attempt } from "./apply.ts";
 import { type Endpoint, distinctEndpoints } from "./endpoints.ts";
@@ -27,6 +26,7 @@ import {
   finish,
   isUnderWay,
   releaseIn,
+  withRevision,
 } from "./release.ts";
 import type { Live } from "./verify.ts";
 
@@ -124,17 +124,6 @@ export function decideAccept(request: Request): Decision {
     deletions: request.secrets.filter((secret) => isOld(secret) && !used.some((one) => isPartOf(secret, one))),
     status: advance(request, release, { revisions, problems: [], services: [] }),
   };
-}
-
-export function withRevision(
-  history: readonly ProjectRevision[],
-  entry: Omit<ProjectRevision, "revision" | "time">,
-  now: number,
-): ProjectRevision[] {
-  return withoutExpired([
-    ...history,
-    { ...entry, revision: (history.at(-1)?.revision ?? 0) + 1, time: formatTime(now) },
-  ]);
 }
 
 const remainingServices = (members: readonly KubeObject[]): string[] =>

@@ -1,7 +1,6 @@
 /** What follows from a failure. Pure. */
 import type { KubeObject, ProjectProblem, ProjectRevision, ProjectStatus } from "@trireme/api";
 import { type Revision, lastGoodRevision, recoveryProblems, serviceNames } from "@trireme/release";
-import { withRevision } from "./accept.ts";
 import {
   type Decision,
   type InRelease,
@@ -14,6 +13,7 @@ import {
   releaseIn,
   withOutcome,
   withProblems,
+  withRevision,
 } from "./release.ts";
 
 type Failing = Pick<InRelease, keyof Moment | "release">;

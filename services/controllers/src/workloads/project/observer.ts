@@ -36,7 +36,7 @@ import { type Members, REJECTIONS } from "./members.ts";
 import { type InRelease, type Moment, type Release, currentStep, releaseIn, withOutcome } from "./release.ts";
 import { type Live, type Tracked, dueProbes, trackedServices, withResponses } from "./verify.ts";
 
-const JUDGED_KINDS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, SERVICES];
+const VERIFIED_KINDS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, SERVICES];
 
 /**
  * Sends the requests of a project's present step, and returns their results. It reads from the API, because a stale
@@ -168,7 +168,7 @@ export class Observer {
   }
 
   private async verify(state: InRelease, tracked: readonly Tracked[]): Promise<Observation> {
-    const verifying = { ...state, tracked, live: await this.members.live(JUDGED_KINDS) };
+    const verifying = { ...state, tracked, live: await this.members.live(VERIFIED_KINDS) };
     const responses = await this.members.probe(dueProbes(verifying));
     const logs = trackedServices(verifying).map(async (one) => {
       const path = dueLogPath(withResponses(one, { ...verifying, responses }), state.stepMs);

@@ -10,7 +10,7 @@ import {
   formatTime,
 } from "@trireme/api";
 import type { ProjectVersion } from "@trireme/compose";
-import { DEFAULT_TIMEOUT_MS, type Holdings, type VersionSource } from "@trireme/release";
+import { DEFAULT_TIMEOUT_MS, type Holdings, type VersionSource, withoutExpired } from "@trireme/release";
 import type { Endpoint } from "./endpoints.ts";
 
 /**
@@ -46,7 +46,7 @@ export interface Release {
   readonly hasSuperseded?: boolean;
   /** The uids of the members that must be gone before the version is applied. */
   readonly obsolete?: readonly string[];
-  /** The applied form of each workload, by kind and name. Only a workload that still has it is judged. */
+  /** The applied form of each workload, by kind and name. Only a workload that still has it is evaluated. */
   readonly stamps?: Readonly<Record<string, string>>;
   /** Set during a rollback: the number of its target. */
   readonly returnsTo?: number;
@@ -141,6 +141,17 @@ function withConditions({ project, now }: Moment, isFinished: boolean, status: P
     return { type, status: value, reason, message, observedGeneration, lastTransitionTime };
   });
   return { ...status, observedGeneration, conditions };
+}
+
+export function withRevision(
+  history: readonly ProjectRevision[],
+  entry: Omit<ProjectRevision, "revision" | "time">,
+  now: number,
+): ProjectRevision[] {
+  return withoutExpired([
+    ...history,
+    { ...entry, revision: (history.at(-1)?.revision ?? 0) + 1, time: formatTime(now) },
+  ]);
 }
 
 /** Sets the outcome of the latest revision. One that has been good is not the cause of a later failure. */

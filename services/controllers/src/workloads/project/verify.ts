@@ -1,4 +1,4 @@
-/** The step that judges an applied version. Pure. */
+/** The step that evaluates an applied version. Pure. */
 import { type Deployment, type Job, type KubeObject, type Pod, RESTARTED_AT, podSpecOf } from "@trireme/api";
 import { fnv1a } from "@trireme/base";
 import { isStopped } from "@trireme/extensions";
@@ -11,7 +11,7 @@ import {
   idOf,
   isAwaited,
   isRolledOut,
-  judge,
+  evaluate,
   serviceProblem,
   serviceState,
   serviceStatus,
@@ -125,7 +125,7 @@ export function dueProbes(verifying: Verifying): Probe[] {
   const { live } = verifying;
   const samples = trackedServices(verifying).flatMap(({ workload }) => currentPods(workload, live).find(isUp) ?? []);
   const pods = new Set([...live.pods.filter((pod) => isGated(pod) && isUp(pod)), ...samples]);
-  // The gated pods of a release that is rolled back stay gated, also if its target has a healthcheck.
+  // The gated pods of a release that is rolled back stay gated, even if its target has a healthcheck.
   const endpoints = (pod: Pod) => (isGated(pod) ? verifying.release.baseline.endpoints : checkedEndpoints(verifying));
   return [...pods].flatMap((pod) => probesFor(pod, endpoints(pod), live.members));
 }
@@ -171,7 +171,7 @@ export function decideVerify(probed: Probed): Decision & { readonly tracked: rea
   const observed = trackedServices(probed).map((one) =>
     withLog(withResponses(one, probed), logs.get(idOf(one.workload)), stepMs),
   );
-  const { services: tracked, verdict } = judge(observed, stepMs, { ...timeBudget(probed), settleMs: SETTLE_MS });
+  const { services: tracked, verdict } = evaluate(observed, stepMs, { ...timeBudget(probed), settleMs: SETTLE_MS });
   if (verdict.type === "failed") return { tracked, ...decideFailed(probed, tracked, verdict) };
   if (verdict.type === "ready" && !isDraining(probed, tracked)) return { tracked, ...decideReady(probed, tracked) };
   const status = { ...project.status, services: tracked.map(serviceStatus) };
