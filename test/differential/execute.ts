@@ -153,6 +153,7 @@ export async function execute(sides: Both<Side>, scenario: Scenario): Promise<Di
       );
     }
     if (mismatches.length > 0) return { at, mismatches, output: outcome?.output ?? "" };
+    await onBoth(project, (one) => one.mark());
   }
   return undefined;
 }

@@ -59,6 +59,14 @@ export class Instance {
     return this.current.filter(({ name }) => name === service);
   }
 
+  /** Writes a file into the volumes of new containers. No start writes it, so it shows whether a volume was lost. */
+  async mark(): Promise<void> {
+    for (const { address } of this.current.filter(({ start }) => !this.previous.some((one) => one.start === start)))
+      await eventually(`${address} writes`, async () =>
+        expectThat((await this.request(address, ["mark"])) !== "", "no response"),
+      );
+  }
+
   /** Makes all containers of a service exit. */
   async crash(service: string, code: number): Promise<void> {
     this.crashed = this.containersOf(service);

@@ -63,6 +63,10 @@ once)
   done
   exit "$3"
   ;;
+mark)
+  for path in $(mounts); do [ -e "$path/marked" ] || touch "$path/marked"; done
+  echo marked
+  ;;
 name) echo "$NAME" ;;
 crash) echo "$2" >/dev/shm/code && kill -USR1 1 ;;
 tree) tree "$2" ;;

@@ -106,7 +106,18 @@ const RULES: Readonly<Record<keyof typeof DIFFERENCES, Rule>> = {
       has(running(state, step), ...VOLUMES) &&
       /writers: many|anonymous/.test(error),
   },
-  data: { refuses: (error, _, step) => step.do === "run" && error.includes("--switch-volumes") },
+  data: {
+    explains(mismatch, state, step) {
+      const old = named(state, mismatch);
+      if (old === undefined || !["/data/anonymous", "/data/image"].includes(mismatch.aspect)) return false;
+      const next = state.file.find(({ id }) => id === old.id);
+      const isChanged = (["anonymous", "imageVolume", "replicas"] as const).some(
+        (one) => has(old, one) !== has(next, one),
+      );
+      return step.do === "scale" || (step.do === "up" && (isChanged || old.scaled !== undefined));
+    },
+    refuses: (error, _, step) => step.do === "run" && error.includes("--switch-volumes"),
+  },
 };
 
 const rules = Object.values(RULES);

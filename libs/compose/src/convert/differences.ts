@@ -19,7 +19,7 @@ export const DIFFERENCES = {
     "up also restarts a service for its mounted configuration, dependencies or shared volumes, but not for ports or networks",
   owner: "a new volume belongs to the user of its service",
   writers: "the only writer of a volume gets no second pod, from scale or under a new name",
-  data: "up and run stop if a mount would no longer show its data",
+  data: "up and run stop if a mount would no longer show its data, and an anonymous volume lasts until down",
 } as const;
 
 /** Reports, once for the project, the differences that can affect one of its services. */
