@@ -11,7 +11,17 @@ const full = items("full");
 
 it("runs every test file of the repository but one once in the full tier", () => {
   const files = globSync("**/*.test.ts", { cwd: ROOT, exclude: ["**/node_modules/**"] });
-  const scripts = ["bounds", "check", "faults", "fresh", "guards", "sim", "sim-control", "sim-projects"];
+  const scripts = [
+    "bounds",
+    "check",
+    "differential",
+    "faults",
+    "fresh",
+    "guards",
+    "sim",
+    "sim-control",
+    "sim-projects",
+  ];
   expect([...full, "test/machines/virtual-laptop.test.ts"].toSorted()).toEqual([...files, ...scripts].toSorted());
 });
 
