@@ -97,3 +97,25 @@ it.each([
   );
   expect(probe(gated, codes)).toContain(expected.replace("good", "admitted"));
 });
+
+it.each([
+  ["itself", "web", "Failed"],
+  ["a changed service behind it", "app", "Failed"],
+  ["only an unchanged service", "db", "Return failed"],
+])("a lasting 503 of a service, if %s writes a volume", (_, writer, expected) => {
+  const storage = {
+    containers: [{ name: "c", volumeMounts: [{ name: "v" }] }],
+    volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }],
+  };
+  const names = ["web", "app", "db"];
+  const all = names.map((name) => workload(name, name === writer ? storage : {}, { strategy: { type: "Recreate" } }));
+  const stamps = Object.fromEntries(all.map((one) => [one.metadata.uid!, stamp(one)]));
+  const baseline = { ...BASELINE, endpoints: [{ service: "web", port: 80, host: "shop", path: "/" }] };
+  const state = {
+    ...observed(pod("web"), { stamps, baseline, changed: ["web", "app"] }),
+    live: live([...all, service], ...names.map((name) => pod(name))),
+  };
+  const responses = dueProbes(state).map((one) => ({ ...one, status: 503 }));
+  const { tracked } = decideVerify({ ...state, responses });
+  expect(result(decideVerify({ ...state, responses, tracked, stepMs: 60_000 }))).toBe(expected);
+});

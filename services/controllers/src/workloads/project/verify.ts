@@ -219,12 +219,15 @@ function decideFailed(
   tracked: readonly Tracked[],
   verdict: Verdict<Tracked> & { type: "failed" },
 ): Decision {
-  const { project, responses } = probed;
+  const { project, release } = probed;
   const services = tracked.map(serviceStatus);
-  const isInMaintenance = verdict.failed.every(({ state }) =>
-    responses.some(
-      ({ pod, status }) => status === 503 && state.writesAlone && state.container?.pod === pod.metadata.name,
-    ),
+  // A proxy passes on the 503 of the program behind it.
+  const hasWriter = tracked.some(
+    (one) => one.state.writesAlone && release.changed.includes(one.workload.metadata.name),
+  );
+  const isInMaintenance = verdict.failed.every(
+    ({ error, state }) =>
+      error?.status === 503 && state.container?.pod === error.pod.metadata.name && (state.writesAlone || hasWriter),
   );
   const objection = isInMaintenance ? "a service that responds with 503 may be migrating its data" : verdict.objection;
   const found = verdict.failed.map((one) => serviceProblem(one, verdict.isLate, !objection && rollsBack(probed)));
