@@ -71,3 +71,9 @@ it("deletes a version of mounted files once nothing can use it", () => {
   });
   expect(deleted(decision)).toEqual(["ConfigMap/unused"]);
 });
+
+it("ends a release whose deletions keep failing", () => {
+  const decision = prune({ ...releasing([]), stepMs: 400_000 }, [member("ConfigMap", "held")]);
+  expect([deleted(decision), result(decision)]).toEqual([[], "Failed"]);
+  expect(decision.status?.problems?.[0]?.message).toContain("ConfigMap/held");
+});

@@ -12,8 +12,11 @@ import {
 import { isConverted, isVersion } from "@trireme/compose";
 import { COPY_LABEL, urlsOf } from "@trireme/extensions";
 import { idOf, leavingMembers, serviceNames } from "@trireme/release";
-import { type Decision, type InRelease, RECHECK_MS, finish, timeBudget } from "./release.ts";
+import { type Decision, type InRelease, RECHECK_MS, finish, timeBudget, withProblems } from "./release.ts";
 import type { Live } from "./verify.ts";
+
+/** How long after the timeout a deletion is repeated. A webhook or a policy may refuse it for ever. */
+const REFUSED_MS = 60_000;
 
 const isClaim = ({ kind }: KubeObject): boolean => kind === "PersistentVolumeClaim";
 
@@ -66,6 +69,12 @@ export function decidePrune(pruning: Pruning): Decision {
   const blocksClaim = ({ metadata, spec }: Pod): boolean =>
     metadata.labels?.[COPY_LABEL] !== undefined && claimsOf(spec).some((name) => claims.includes(name));
   const deletions = pending([...removed, ...unusedFiles(pruning), ...live.pods.filter(blocksClaim)]);
+  if (deletions.length > 0 && pruning.stepMs > timeoutMs + REFUSED_MS) {
+    const fix = "`tri delete` of the object shows the reason; then apply again";
+    const found = deletions.map((one) => ({ id: "conflict", message: `${idOf(one)} was not deleted`, fix }));
+    const problems = withProblems(project, found);
+    return { status: finish(pruning, "Failed", "the latest revision is running", { problems }) };
+  }
   const record = inventory(live.members.filter((one) => !removed.includes(one)));
   if (release.returnsTo === undefined) {
     const message = `revision ${project.status?.revisions?.at(-1)?.revision} is running`;
