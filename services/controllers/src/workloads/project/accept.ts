@@ -1,5 +1,5 @@
 /** The step that turns a new spec into a revision. Pure. */
-import { type KubeObject, type Project, type ProjectRevision, type Secret } from "@trireme/api";
+import type { Deployment, KubeObject, Project, ProjectRevision, Secret } from "@trireme/api";
 import type { ProjectVersion } from "@trireme/compose";
 import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
 import {
@@ -28,7 +28,7 @@ import {
   releaseIn,
   withRevision,
 } from "./release.ts";
-import type { Live } from "./verify.ts";
+import { type Live, stamp } from "./verify.ts";
 
 /** A client stores a version before it writes the spec, so an unused Secret is kept for this long. */
 const UNUSED_SECRET_MS = 600_000;
@@ -48,9 +48,12 @@ export function inlineVersion({ metadata: { name }, spec }: Project): ProjectVer
 
 /** Whether a revision whose release reached no verdict is what runs now. `planned` is a dry run of its objects. */
 export function isProven(planned: readonly Attempt[], live: Live): boolean {
-  const runs = (workload: KubeObject): boolean =>
-    ["Running", "Completed"].includes(serviceState(workload, live).status);
-  return planned.every(({ before, result }) => result === "unchanged" && (!isRolledOut(before!) || runs(before!)));
+  return planned.every(({ object, before, after, result }) => {
+    if (before === undefined || !isRolledOut(before)) return result === "unchanged";
+    const isApplied = result === "unchanged" || (after !== undefined && stamp(before) === stamp(after));
+    const expected = (object as Deployment).spec.replicas === 0 ? ["Stopped"] : ["Running", "Completed"];
+    return isApplied && expected.includes(serviceState(before, live).status);
+  });
 }
 
 /**
