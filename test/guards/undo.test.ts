@@ -105,3 +105,25 @@ it("an undo starts no release without the claims, and the next one continues it"
   expect(await undo()).toContain(`PersistentVolumeClaim ${name}/data created`);
   await released();
 });
+
+it("the undo of an apply removes the service that it added, but neither its volume nor other services", async () => {
+  const add = (service: string, image: string, flags = ""): Promise<string> => {
+    const services = { [service]: { image, volumes: [`${service}:/${service}`] } };
+    writeFileSync("compose.yaml", JSON.stringify({ services, volumes: { [service]: {} } }));
+    return run(`tri apply ${flags}`.trim());
+  };
+  // No good revision has this service.
+  await add("other", "slow", "--detach");
+  await add("first", "v1");
+  await add("added", "v1");
+  await undo();
+  expect.soft((await run(`tri get statefulsets -n ${name} -o name`)).match(/\w+$/gm)).toEqual(["first", "other"]);
+  expect((await claims().get("added")).metadata.deletionTimestamp).toBeUndefined();
+});
+
+it("undoes down --volumes of a project from before the kind Project", async () => {
+  await apply("db:1");
+  await projects().delete(name);
+  await run("tri down -f . --volumes");
+  expect(await undo()).toContain(`PersistentVolumeClaim ${name}/data created`);
+});

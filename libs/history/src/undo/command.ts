@@ -73,7 +73,9 @@ async function planCommand(send: Send, all: readonly Change[]): Promise<Decision
     // The other writes of a restore or an import only prepare its request.
     const requests = own.filter(({ fields }) => fields.includes(`metadata.annotations[${REPLACE_REQUEST}]`));
     const changes = requests.length > 0 ? byObject(requests).map((same) => same.at(-1)!) : own;
-    return merge(await planObjects(send, await netChanges(send, changes)));
+    // A project of an earlier release has no Project, but `down` has deleted its revisions.
+    const withProject = own.some((one) => isOfRevision(one) && one.command?.name === "tri down");
+    return merge(await planObjects(send, await netChanges(send, changes), withProject));
   }
   const { after } = await readChange(send, specs[0]!.id);
   const isDown = after === undefined || fieldAt(after, ["spec", "suspend"]) === true;
