@@ -1,6 +1,6 @@
 /** Goal: a revision is good only if it has run, the last request prevails, and no folder takes the data of another. */
 import { randomBytes } from "node:crypto";
-import { rmSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import {
   CONFIGMAPS,
@@ -13,13 +13,15 @@ import {
   PROJECTS,
   type Project,
   SECRETS,
+  SERVICES,
   type Secret,
   podSpecOf,
 } from "@trireme/api";
 import { projectStore } from "@trireme/client";
 import type { ProjectVersion } from "@trireme/compose";
-import { WARM_UP_SECONDS } from "@trireme/extensions";
+import { STOPPED, WARM_UP_SECONDS } from "@trireme/extensions";
 import {
+  WATCH_MANAGER,
   encodeVersion,
   listVersionSecrets,
   readRecord,
@@ -28,8 +30,11 @@ import {
   writeSpec,
   writeVersion,
 } from "@trireme/release";
-import { afterAll, beforeEach, describe, expect, it } from "vitest";
+import { afterAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { ImageApi } from "../../services/cli/src/images/image-api.ts";
+import { removeUnusedPins } from "../../services/cli/src/project/pins.ts";
 import { listMembers } from "../../services/cli/src/project/prune.ts";
+import { readFolders } from "../../services/cli/src/users/pod-security.ts";
 import { Members } from "../../services/controllers/src/workloads/project/members.ts";
 import { run, startCluster } from "./cluster.ts";
 
@@ -264,4 +269,69 @@ it("exports the secrets of a project to a private file, even if the file exists"
   writeFileSync("release.yaml", "", { mode: 0o644 });
   await up({ web: "v1" }, "--export release.yaml");
   expect(statSync("release.yaml").mode & 0o777).toBe(0o600);
+});
+
+it("returns to a revision that ran after its verdict was due, also with scaled services", async () => {
+  writeFileSync("compose.yaml", "services: {web: {image: v1, scale: 1}, idle: {image: v1, scale: 0}}");
+  await run("tri apply");
+  await run("tri scale web=2");
+  await run("tri rollout status web");
+  const { outcome: _outcome, ...unproven } = (await projects().get(name)).status!.revisions![0]!;
+  await projects().patch(name, { type: "merge", subresource: "status", body: { status: { revisions: [unproven] } } });
+  await expect(up({ web: "bad" })).rejects.toThrow("rolled back to revision 1");
+});
+
+it("fails with --detach if the controller cannot apply an object", async () => {
+  await createNamespace();
+  // Each dry run passes, since none takes the address.
+  const services = ["a", "b"].map((key) => ({
+    apiVersion: "v1",
+    kind: "Service",
+    metadata: { name: key, namespace: name },
+    spec: { clusterIP: "10.96.0.99", ports: [{ port: 80 }] },
+  }));
+  await submit({ name, objects: services, inactive: [], images: {} });
+  await settled();
+  await client.resource(SERVICES, name).delete("a");
+  await expect(run(`tri rollback ${name} --to-revision 1 --detach`)).rejects.toThrow("the objects are applied");
+});
+
+it("a release starts a stopped service, and removes the additions of watch", async () => {
+  await up({ web: "v1" });
+  await run("tri stop web");
+  const body = { apiVersion: "apps/v1", kind: "Deployment", metadata: { name: "web", labels: { synced: "yes" } } };
+  await deployments().patch("web", { type: "apply", body, fieldManager: `${WATCH_MANAGER}web` });
+  await up({ web: "v1" });
+  const { labels, annotations = {} } = (await deployments().get("web")).metadata;
+  expect([labels?.["synced"], annotations[STOPPED]]).toEqual([undefined, undefined]);
+});
+
+it("a workload that the controller deletes outlasts its pods", async () => {
+  await up({ web: "v1" });
+  const pods = client.resource<KubeObject>(PODS, name);
+  const [pod] = (await pods.list()).items;
+  await pods.patch(pod!.metadata.name, { type: "merge", body: { metadata: { finalizers: ["example.com/hold"] } } });
+  await new Members(client, name, new AbortController().signal).delete(await deployments().get("web"));
+  expect((await deployments().get("web")).metadata.deletionTimestamp).toBeDefined();
+});
+
+it("removes only the pinned images that no revision uses", async () => {
+  await up({ web: "v1" });
+  await up({ web: "v2" });
+  // An agent would remove them.
+  const remove = vi.spyOn(ImageApi.prototype, "remove").mockResolvedValue();
+  onTestFinished(() => remove.mockRestore());
+  await removeUnusedPins(client, name, ["v0", "v1", "v2"]);
+  expect(remove.mock.calls).toEqual([["v0"]]);
+});
+
+it("a folder stays writable for the rollback of a release that mounts it read-only", async () => {
+  const mount = (image: string, mode: string) => up({ web: `${image}, volumes: ["./data:/data:${mode}"]` });
+  const mode = async () => (await readFolders(client, name))?.[0]?.readOnly;
+  mkdirSync("data");
+  await mount("v1", "rw");
+  await expect(mount("bad", "ro")).rejects.toThrow("was rolled back");
+  expect(await mode()).toBe(false);
+  await mount("v1", "ro");
+  expect(await mode()).toBe(true);
 });

@@ -98,3 +98,8 @@ it("starts no renamed database beside the old one, whichever client requests it"
   );
   expect(results).toEqual(["Failed failed", "Clear"]);
 });
+
+it("rolls back if an object is rejected after its dry run has passed", () => {
+  const attempts = [{ ...attempt(member("Service", "web"), "rejected"), message: "no" }];
+  expect(result(decideApply({ ...releasing([web]), attempts, pods: [] }))).toBe("Return failed");
+});

@@ -41,3 +41,9 @@ it("a rollback does not separate a service from its data", () => {
   const { status } = decideReturn({ ...state, target: { ...entry(1), version: version(using("old")) }, members: [] });
   expect(status).toMatchObject({ phase: "Failed", problems: [{ id: "data-at-risk" }] });
 });
+
+it("a good revision stays good if its repetition fails", () => {
+  const state = releasing([]);
+  const project = { ...state.project, status: { revisions: [entry(2, "good")] } };
+  expect(result(fail({ ...state, project }, []))).toBe("Failed good");
+});
