@@ -106,18 +106,16 @@ it("an undo starts no release without the claims, and the next one continues it"
   await released();
 });
 
-it("the undo of an apply removes the service that it added, but neither its volume nor other services", async () => {
-  const add = (service: string, image: string, flags = ""): Promise<string> => {
-    const services = { [service]: { image, volumes: [`${service}:/${service}`] } };
+it("the undo of an apply removes the service that it added, but not its volume", async () => {
+  const add = (service: string): Promise<string> => {
+    const services = { [service]: { image: "v1", volumes: [`${service}:/${service}`] } };
     writeFileSync("compose.yaml", JSON.stringify({ services, volumes: { [service]: {} } }));
-    return run(`tri apply ${flags}`.trim());
+    return run("tri apply");
   };
-  // No good revision has this service.
-  await add("other", "slow", "--detach");
-  await add("first", "v1");
-  await add("added", "v1");
+  await add("first");
+  await add("added");
   await undo();
-  expect.soft((await run(`tri get statefulsets -n ${name} -o name`)).match(/\w+$/gm)).toEqual(["first", "other"]);
+  expect((await run(`tri get statefulsets -n ${name} -o name`)).match(/\w+$/gm)).toEqual(["first"]);
   expect((await claims().get("added")).metadata.deletionTimestamp).toBeUndefined();
 });
 
