@@ -10,7 +10,6 @@ const isWorkload = (object: KubeObject): object is Deployment =>
  * VOLUME. Release 0.2.0 kept that data in the pod, so its revisions would start a database empty. Pure.
  */
 export function withCurrentVolumes(target: ProjectVersion, current: ProjectVersion): ProjectVersion {
-  if (target.pins !== undefined) return target;
   const claims = current.objects.filter(({ kind }) => kind === "PersistentVolumeClaim");
   const objects = structuredClone(target.objects);
   const added = new Set<KubeObject>();
@@ -18,6 +17,8 @@ export function withCurrentVolumes(target: ProjectVersion, current: ProjectVersi
     const now = current.objects.filter(isWorkload).find(({ metadata }) => metadata.name === old.metadata.name);
     const { containers = [], volumes = [] } = now?.spec.template.spec ?? {};
     for (const { name, volumeMounts = [] } of containers) {
+      // A revision can have such a service beside inspected ones, if its release has skipped it.
+      if (target.pins?.[name] !== undefined) continue;
       const pin = current.pins?.[name];
       const declared = pin !== undefined && isPin(pin) ? imageInfoOf(pin).volumes : [];
       for (const mount of volumeMounts) {

@@ -19,7 +19,11 @@ export function storedForm(version: ProjectVersion): ProjectVersion {
 /** Compares all that a release acts on. The order of the objects does not count. */
 export function isSameVersion(a: ProjectVersion, b: ProjectVersion): boolean {
   const comparable = (version: ProjectVersion): object => {
-    const { objects, ...rest } = storedForm({ ...version, declared: undefined });
+    // Adopted versions have no list of declared services.
+    const { objects, ...rest } = storedForm({
+      ...version,
+      declared: a.declared && b.declared && version.declared?.toSorted(),
+    });
     return { ...rest, objects: Object.fromEntries(objects.map((one) => [idOf(one), one])) };
   };
   return jsonEqual(comparable(a), comparable(b));

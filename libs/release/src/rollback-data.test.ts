@@ -2,6 +2,7 @@ import type { KubeObject } from "@trireme/api";
 import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { holdingsBefore, recoveryProblems, rollbackProblems } from "./rollback-data.ts";
+import { withCurrentVolumes } from "./old-revisions.ts";
 
 function db(claimName?: string, readOnly = false): KubeObject {
   const containers = [{ volumeMounts: [{ name: "v", mountPath: "/data", readOnly }] }];
@@ -25,7 +26,10 @@ const uninspected = (...objects: KubeObject[]) => ({
 });
 const inspected = (...objects: KubeObject[]) => ({
   revision: 1,
-  version: { ...uninspected(...objects).version, pins: {} },
+  version: {
+    ...uninspected(...objects).version,
+    pins: { db: { image: "db", reference: "db", architectures: [], config: {} } },
+  },
 });
 
 const problem = (text: string) => [expect.objectContaining({ message: expect.stringContaining(text) })];
@@ -75,4 +79,11 @@ it.each([
   expect(rollbackProblems([{ ...object, spec: other } as KubeObject], inspected(object))).toEqual(
     problem(`x: ${reason}`),
   );
+});
+
+it("a service of 0.2.0 keeps its data in a later revision that has skipped it", () => {
+  const version = { ...uninspected(db()).version, pins: {} };
+  const current = inspected(db("a"), claim("a", { [VOLUME_ANNOTATIONS.source]: "anonymous:db:/data" })).version;
+  expect(rollbackProblems(current.objects, { revision: 1, version })).toEqual(problem("would get no volume"));
+  expect(rollbackProblems(current.objects, { revision: 1, version: withCurrentVolumes(version, current) })).toEqual([]);
 });

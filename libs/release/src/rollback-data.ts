@@ -74,7 +74,7 @@ function displaced(mounts: readonly ClaimMount[], { version: { objects, pins } }
     const next = restored.get(describe(mount))?.[0]?.claim;
     if (mount.isReadOnly || next === mount.claim || !services.includes(mount.service)) return [];
     // Once the images were inspected, each of their VOLUMEs has a claim. A path without one was not meant to hold data.
-    if (next === undefined && pins !== undefined) return [];
+    if (next === undefined && pins?.[mount.service] !== undefined) return [];
     const other = next === undefined ? "no volume" : `the volume ${next}`;
     return `${describe(mount)} has its data in the volume ${mount.claim}, but would get ${other}`;
   });

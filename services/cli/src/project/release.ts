@@ -13,6 +13,8 @@ import { type Row, createTree } from "./progress/tree.ts";
 
 /** How long a request may wait for a server, and then for the controller. Enough for an election of each. */
 const ACCEPT_MS = 90_000;
+/** How much longer than its timeout a release may leave its status unchanged. A health check can extend the timeout. */
+const STALLED_MS = 600_000;
 
 /** Sends an idempotent request for a Project, and repeats it while a server fails over. */
 export async function submit(request: () => Promise<Project>): Promise<Project> {
@@ -39,11 +41,13 @@ async function follow(
 ): Promise<Project> {
   const { name } = submitted.metadata;
   const ignored = new AbortController();
-  const timer = setTimeout(() => ignored.abort(), ACCEPT_MS);
+  const stalledMs = (submitted.spec.timeoutSeconds ?? 0) * 1000 + STALLED_MS;
+  let timer = setTimeout(() => ignored.abort(), ACCEPT_MS);
   const check = (current: Project | undefined): Project | CliError | undefined => {
     const progress = releaseProgress(submitted, current);
     if (progress === "pending") return undefined;
     clearTimeout(timer);
+    timer = setTimeout(() => ignored.abort(), stalledMs);
     if (progress !== "superseded") return isEnough(current!) || progress === "finished" ? current : undefined;
     const { author = "another user", cause = "change" } = current?.spec ?? {};
     return cliError(
@@ -61,7 +65,7 @@ async function follow(
   } catch (cause) {
     if (!ignored.signal.aborted) throw cause;
     const fix = "see `tri status`, and finish any upgrade; the request stays, and runs once a controller is up";
-    throw cliError("not-ready", `no controller has accepted the request for ${name}`, { fix, cause });
+    throw cliError("not-ready", `the controller reports no progress for ${name}`, { fix, cause });
   } finally {
     clearTimeout(timer);
   }

@@ -208,7 +208,7 @@ async function planWhenTerminated(send: Send, id: string): Promise<UndoPlan> {
 async function lastId(scope: Scope, words: readonly string[]): Promise<string> {
   const fix = "`tri history` lists the changes that are kept";
   if (words.length === 0) {
-    const id = await lastCommand(sender(scope.client), scope.isExplicit ? scope.namespace : undefined);
+    const id = await lastCommand(sender(scope.client), await searchedNamespace(scope));
     if (id === undefined) throw cliError("not-found", "the history has no recent command of yours", { fix });
     return id;
   }

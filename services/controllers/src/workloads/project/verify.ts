@@ -1,5 +1,5 @@
 /** The step that evaluates an applied version. Pure. */
-import { type Deployment, type Job, type KubeObject, type Pod, RESTARTED_AT, podSpecOf } from "@trireme/api";
+import { type Deployment, type KubeObject, type Pod, RESTARTED_AT, podSpecOf } from "@trireme/api";
 import { fnv1a } from "@trireme/base";
 import { isStopped } from "@trireme/extensions";
 import {
@@ -192,7 +192,7 @@ function decideReady(probed: Probed, tracked: readonly Tracked[]): Decision {
   const services = tracked.map(serviceStatus);
   const hasRun = (object: KubeObject): boolean => {
     const found = tracked.find(({ workload }) => idOf(workload) === idOf(object));
-    if (found === undefined) return (object as Job).spec.ttlSecondsAfterFinished !== undefined;
+    if (found === undefined) return false;
     const isHeld =
       found.state.status === "Paused" ||
       (found.state.status === "Stopped" && (object as Deployment).spec.replicas !== 0);
