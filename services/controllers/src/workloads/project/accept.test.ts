@@ -1,4 +1,5 @@
 import { formatTime } from "@trireme/api";
+import { CONFIG_CHECKSUM } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import {
   BASELINE,
@@ -110,4 +111,20 @@ it("supersedes a rollback that has not pruned yet", () => {
   const { project } = releasing([], { step: "Prune", returnsTo: 1 });
   const status = { ...project.status, phase: "RollingBack" };
   expect(checkpoint(accept({ project: { ...project, status } }))).toMatchObject({ hasSuperseded: true });
+});
+
+const endpoints = [{ service: "web", port: 80, host: "shop", path: "/" }];
+
+it.each([
+  ["has left a server error", READY, [], "failed", { changed: ["web"], stale: ["web"] }],
+  ["has left a failing pod", BROKEN, endpoints, "failed", { changed: ["web"], stale: ["web"] }],
+  ["may still be migrating", READY, [], undefined, { changed: ["web"], stale: [] }],
+  ["has recovered since", READY, endpoints, "failed", { changed: [], stale: [] }],
+] as const)("the good version again, after a rollback that %s", (_, status, working, outcome, expected) => {
+  const template = { metadata: { annotations: { [CONFIG_CHECKSUM]: "1" } }, spec: { containers: [] } };
+  const same = version(workload("web", {}, { template }), workload("db", {}, { template }));
+  const { project } = releasing([], { step: "Done", returnsTo: 1, baseline: { ...BASELINE, endpoints } });
+  const request = { project, working, version: same, good: { ...entry(1), version: same } };
+  const decision = accept({ ...request, history: [entry(3, outcome)], live: live([web], pod("web", status)) });
+  expect(checkpoint(decision)).toMatchObject(expected);
 });

@@ -1,7 +1,14 @@
 /** The step that turns a new spec into a revision. Pure. */
-import type { Deployment, KubeObject, Project, ProjectRevision, Secret } from "@trireme/api";
+import {
+  type Deployment,
+  type KubeObject,
+  type Project,
+  type ProjectRevision,
+  type Secret,
+  podTemplateOf,
+} from "@trireme/api";
 import type { ProjectVersion } from "@trireme/compose";
-import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
+import { CONFIG_CHECKSUM, NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
 import {
   type Revision,
   type VersionSource,
@@ -107,9 +114,18 @@ export function decideAccept(request: Request): Decision {
     ? [...history]
     : withRevision(history, { ...source, cause, ...(author && { author }) }, now);
   const differing = good === undefined ? serviceNames(version.objects) : changedNames(good.version, version);
-  const changed = selectedObjects(version.objects, skipped)
-    .filter((one) => isRolledOut(one) && differing.includes(one.metadata.labels?.[NAME_LABEL] ?? one.metadata.name))
+  const workloads = selectedObjects(version.objects, skipped).filter(isRolledOut);
+  const broken = leftBroken(request);
+  const changed = workloads
+    .filter(
+      ({ metadata: { name, labels } }) => broken.includes(name) || differing.includes(labels?.[NAME_LABEL] ?? name),
+    )
     .map(({ metadata }) => metadata.name);
+  // A rollback restores the checksum of a mounted file but not the file, so its repair looks like no change.
+  const stale = workloads
+    .filter((one) => one.kind !== "Job" && podTemplateOf(one)?.metadata?.annotations?.[CONFIG_CHECKSUM] !== undefined)
+    .map(({ metadata }) => metadata.name)
+    .filter((name) => broken.includes(name) && history.at(-1)?.outcome === "failed");
   const release: Release = {
     step: "Plan",
     startedAt: now,
@@ -117,6 +133,7 @@ export function decideAccept(request: Request): Decision {
     baseline: baseline(request),
     skipped,
     changed,
+    stale,
     hasSuperseded: isUnderWay(project) || project.status?.phase === "RollingBack",
   };
   const used = [...revisions, project.spec.source ?? source];
@@ -127,6 +144,16 @@ export function decideAccept(request: Request): Decision {
     deletions: request.secrets.filter((secret) => isOld(secret) && !used.some((one) => isPartOf(secret, one))),
     status: advance(request, release, { revisions, problems: [], services: [] }),
   };
+}
+
+/** Returns the workloads that a rollback has changed, if it has not repaired the project. */
+function leftBroken({ project, live, working }: Request): readonly string[] {
+  const earlier = releaseIn(project);
+  if (earlier?.returnsTo === undefined) return [];
+  const fails = (one: KubeObject): boolean =>
+    earlier.changed.includes(one.metadata.name) && serviceState(one, live).phase !== "ready";
+  const lacksEndpoint = distinctEndpoints([...working, ...earlier.baseline.endpoints]).length > working.length;
+  return lacksEndpoint || live.members.filter(isRolledOut).some(fails) ? earlier.changed : [];
 }
 
 const remainingServices = (members: readonly KubeObject[]): string[] =>

@@ -103,3 +103,10 @@ it("rolls back if an object is rejected after its dry run has passed", () => {
   const attempts = [{ ...attempt(member("Service", "web"), "rejected"), message: "no" }];
   expect(result(decideApply({ ...releasing([web]), attempts, pods: [] }))).toBe("Return failed");
 });
+
+it("replaces a stale workload, unless it changes anyway", () => {
+  const same = [web, member("Service", "web"), workload("db")].map((one) => attempt(one, "unchanged"));
+  const attempts = [...same, attempt(workload("api"), "changed")];
+  const decision = decidePlan({ ...releasing([], { stale: ["web", "api"] }), attempts, members: [] });
+  expect(checkpoint(decision)?.obsolete).toEqual(["Deployment/web"]);
+});

@@ -86,7 +86,8 @@ export function decidePlan(planned: Attempted & { readonly members: readonly Kub
     // A claim is never replaced, since its data would be lost.
     if (before === undefined || before.kind === "PersistentVolumeClaim") return [];
     const isRepeated = runsAgain(before, release.returnsTo === undefined ? objects : []);
-    return result === "replaced" || isRepeated || before.metadata.deletionTimestamp ? before : [];
+    const isStale = result === "unchanged" && isRolledOut(before) && release.stale?.includes(before.metadata.name);
+    return result === "replaced" || isRepeated || isStale || before.metadata.deletionTimestamp ? before : [];
   });
   const inTheWay = removedMembers(planned, members).filter((one) => arriving.some((other) => conflicts(one, other)));
   const obsolete = [...replaced, ...inTheWay].map(({ metadata }) => metadata.uid!);

@@ -42,6 +42,8 @@ export interface Release {
   readonly skipped: readonly string[];
   /** The workloads that the release changes, or that differ from the last good revision. */
   readonly changed: readonly string[];
+  /** The workloads that start anew even if they are unchanged. */
+  readonly stale?: readonly string[];
   /** Whether it has superseded an unfinished release, whose objects a rejection must not leave in place. */
   readonly hasSuperseded?: boolean;
   /** The uids of the members that must be gone before the version is applied. */
