@@ -38,6 +38,7 @@ services/cli/src/project/fill.ts:
 services/cli/src/project/origin.ts:
   add -p: test/guards/releases.test.ts
 services/cli/src/project/remove.ts:
+  tri undo: test/guards/undo.test.ts
   --volumes: test/guards/commands.test.ts
 services/cli/src/project/storage.ts:
   --volumes: test/guards/commands.test.ts

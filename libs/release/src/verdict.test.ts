@@ -1,6 +1,7 @@
+import { DEPENDS_ON } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import type { ServiceState } from "./service-state.ts";
-import { type Watched, failedServices, isBusy, timeoutOf } from "./verdict.ts";
+import { type Watched, evaluate, failedServices, isBusy, timeoutOf } from "./verdict.ts";
 
 const workload = { metadata: { name: "web" } };
 
@@ -55,4 +56,24 @@ describe("the verdict", () => {
     const services = [{ workload, state: { ...probing, startMs: 600_000 }, isUpdate: true }];
     expect([300_000, 30_000].map((ms) => timeoutOf(services, ms))).toEqual([660_000, 30_000]);
   });
+});
+
+it.each([
+  ["db=started", "failed"],
+  ["other=started", "wait"],
+])("a crashing database beside a service that logs and depends on %s", (dependsOn, type) => {
+  const base = { status: "", ready: 0, desired: 1, startMs: 0, writesAlone: true };
+  const spec = { template: { metadata: { annotations: { [DEPENDS_ON]: dependsOn } } } };
+  const client = { ...workload, spec };
+  const failure = { id: "not-ready", graceMs: 25_000 } as const;
+  const services: Watched[] = [
+    {
+      workload: { metadata: { name: "db" } },
+      state: { ...base, phase: "failing", failure },
+      isUpdate: true,
+      failingSince: 0,
+    },
+    { workload: client, state: { ...base, phase: "starting", isProbing: true }, isUpdate: true, loggedAt: 30_000 },
+  ];
+  expect(evaluate(services, 30_000, { elapsedMs: 30_000, timeoutMs: 300_000, settleMs: 0 }).verdict.type).toBe(type);
 });

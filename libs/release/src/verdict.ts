@@ -1,5 +1,6 @@
 /** Decides when the wait for a release has failed. Pure; times are monotonic milliseconds. */
-import type { KubeObject } from "@trireme/api";
+import { type KubeObject, podTemplateOf } from "@trireme/api";
+import { DEPENDS_ON, parseDependencies } from "@trireme/extensions";
 import type { ServiceState } from "./service-state.ts";
 
 export const DEFAULT_TIMEOUT_MS = 300_000;
@@ -53,7 +54,10 @@ export function evaluate<T extends Watched>(
   now: number,
   { elapsedMs, timeoutMs, settleMs }: Wait,
 ): { services: T[]; verdict: Verdict<T> } {
-  const services = observed.map((one) => ({ ...one }));
+  const services = observed.map((one) => ({
+    ...one,
+    state: waitsForDatabase(one, observed) ? { ...one.state, ...WAITING } : one.state,
+  }));
   const failing = failedServices(services, now);
   const unready = services.filter(({ state }) => state.phase !== "ready");
   if (unready.length === 0 && services.every((one) => isSettled(one, now, settleMs)))
@@ -68,6 +72,16 @@ export function evaluate<T extends Watched>(
     : undefined;
   const objection = busy ? `${busy.workload.metadata.name} may still be migrating its data` : unrelated;
   return { services, verdict: { type: "failed", failed, isLate, objection } };
+}
+
+const WAITING = { phase: "waiting", isProbing: false } as const;
+
+/** Whether a starting service depends on a failing one with a volume. Its log then shows retries, and no migration. */
+function waitsForDatabase({ state, workload }: Watched, all: readonly Watched[]): boolean {
+  if (state.phase !== "starting") return false;
+  const dependencies = parseDependencies(podTemplateOf(workload)?.metadata?.annotations?.[DEPENDS_ON] ?? "") ?? [];
+  const failing = all.filter((one) => one.state.writesAlone && one.state.failure !== undefined);
+  return failing.some((one) => dependencies.some(({ service }) => service === one.workload.metadata.name));
 }
 
 /** Updates the times of the services from their states, and returns those that have failed. */

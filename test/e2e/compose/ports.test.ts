@@ -103,6 +103,8 @@ it("publishes on the nodes' loopback, and on ports 22, 53 and 8443 while they ar
   const file = fileOf(PEER, `services:\n  web: {${SERVER}, ports: ${ports}}`);
   const { items } = JSON.parse(await must(`${ROOT}/tri`, ["compose", "convert", "-o", "json", "-f", file]));
   const published = items.filter(({ metadata }: { metadata: { name: string } }) => metadata.name.startsWith("web-"));
+  // The policy of the deployed project does not have these ports.
+  await kubectl("-n", PEER, "delete", "networkpolicy", "web");
   await applyText(JSON.stringify({ apiVersion: "v1", kind: "List", items: published }));
   const node = nodes[0]!;
   for (const port of [22, 53, 8443]) await eventually(`port ${port}`, () => clientOf(`${node.address}:${port}`));

@@ -79,6 +79,7 @@ export async function removeProject(
     );
   for (const { object } of kept) progress.note(await keepClaim(client, object, Boolean(deletion.dryRun)));
   if (deletion.dryRun) return;
+  if (targets.some(isVolume)) progress.note("if this was a mistake, run `tri undo` before the next `tri up`");
   await deleteFolderVolumes(
     client,
     name,
