@@ -229,7 +229,7 @@ describe("images in a private registry", () => {
 
 it("removes the images of a project once another namespace has its name", async () => {
   await kubectl("delete", "namespace", OWN, OTHER);
-  await kubectl("create", "namespace", OWN);
+  for (const name of [OWN, OTHER]) await kubectl("create", "namespace", name);
   await eventually("no image of the projects", async () => expect(await triOk("image", "ls")).not.toContain(OWN));
-  await kubectl("delete", "namespace", OWN, "--wait=false");
+  await kubectl("delete", "namespace", OWN, OTHER, "--wait=false");
 });
