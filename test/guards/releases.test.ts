@@ -335,3 +335,8 @@ it("a folder stays writable for the rollback of a release that mounts it read-on
   await mount("v1", "ro");
   expect(await mode()).toBe(true);
 });
+
+it("status names a release that has failed and is still in place", async () => {
+  await expect(up({ web: "bad" })).rejects.toThrow("the objects are applied");
+  expect(await run("tri status")).toContain(`the last release of ${name} has failed`);
+});

@@ -1,5 +1,5 @@
-import { DEPLOYMENTS } from "@trireme/api";
-import { errorFrom } from "@trireme/base";
+import { DEPLOYMENTS, PROJECTS, type Project } from "@trireme/api";
+import { errorFrom, ignoring } from "@trireme/base";
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
 import { describeApiStatus, readApiStatus } from "../../access/api-status.ts";
@@ -60,7 +60,14 @@ async function healthOf(access: Access, machines: Omit<HealthFacts, "workloads">
   const health = plainLine(
     describeHealth({ ...machines, workloads: found.map(({ object, resource: { kind } }) => ({ ...object, kind })) }),
   );
-  return [health, ...(await backupWarnings(access.client))].join("\n");
+  const projects = access.client.resource<Project>(PROJECTS, machines.nodes ? undefined : access.namespace);
+  // Ready pods may serve the errors of a release that was not rolled back.
+  const failed = ((await ignoring(["Forbidden", "NotFound"], projects.list()))?.items ?? [])
+    .filter(({ status }) => status?.phase === "Failed")
+    .map(({ metadata, status }) =>
+      plainLine(`warning: the last release of ${metadata.name} has failed: ${status?.message}`),
+    );
+  return [health, ...failed, ...(await backupWarnings(access.client))].join("\n");
 }
 
 /** How long the API of a local cluster may take to respond. */
