@@ -392,3 +392,8 @@ it("run does not take the place of the release that carries over a copied config
   writeFileSync("app.ini", "a=2");
   expect(await pod()).not.toContain("claimName");
 });
+
+it("run has the hostname of its service, as in compose", async () => {
+  writeFileSync("compose.yaml", "services: {web: {image: web, hostname: box}}");
+  expect(await run("tri run --dry-run=client -o yaml web")).toContain("hostname: box");
+});

@@ -1,15 +1,9 @@
 import { hash, randomBytes } from "node:crypto";
 import { gunzipSync, gzipSync } from "node:zlib";
 import type { Secret } from "@trireme/api";
+import { ADOPTED_REVISIONS } from "@trireme/extensions";
 import { expect, test } from "vitest";
-import {
-  ADOPTED_REVISIONS,
-  type ProjectStore,
-  checkedVersion,
-  decodeVersion,
-  encodeVersion,
-  historyEntries,
-} from "./store.ts";
+import { type ProjectStore, checkedVersion, decodeVersion, encodeVersion, historyEntries } from "./store.ts";
 
 const store = {
   name: "app",

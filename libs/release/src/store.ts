@@ -17,6 +17,7 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom, ignoring } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
+import { ADOPTED_REVISIONS } from "@trireme/extensions";
 import { MAX_REVISIONS, type Revision, storedForm } from "./revisions.ts";
 import { idOf } from "./selection.ts";
 
@@ -54,8 +55,6 @@ const MAX_VALUES = 200_000;
 /** Before the kind Project existed, the name of a Secret had the number of its revision, and a label the outcome. */
 const NUMBERED = /^tri\.revision\.([1-9]\d{0,14})$/;
 const OUTCOME_LABEL = "trireme.dev/outcome";
-/** On a Project that is created again: its earlier `status.revisions` as JSON, which it adopts. */
-export const ADOPTED_REVISIONS = "trireme.dev/revisions";
 
 const partName = (secretName: string, index: number): string => (index === 0 ? secretName : `${secretName}.${index}`);
 

@@ -60,7 +60,10 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     const script = (name: string) => `echo >>/notes/${name}; trap 'exit 1' USR1; ${SERVE}`;
     const { count, sh } = project("like-start", {
       db: service(script("db")),
-      app: service(script("app"), { depends_on: { db: { condition: "service_started", restart: true } } }),
+      app: service(script("app"), {
+        depends_on: { db: { condition: "service_started", restart: true } },
+        "x-trireme": { writers: "many" },
+      }),
     });
     const starts = (db: number, app: number) =>
       eventually("the starts", () => expect([count("db"), count("app")]).toEqual([db, app]));

@@ -37,7 +37,7 @@ export function oneOffPod(workload: KubeObject, main: string, services: readonly
   const { name, namespace = "" } = workload.metadata;
   const owner = ((workload as CronJob).spec?.jobTemplate ?? workload) as StatefulSet;
   const { template, selector, volumeClaimTemplates = [], ordinals } = structuredClone(owner.spec);
-  const { hostname: _hostname, subdomain: _subdomain, ...spec } = template.spec;
+  const { subdomain: _subdomain, ...spec } = template.spec;
   const container: Container = spec.containers.find((one) => one.name === main)!;
   for (const field of ["ports", "livenessProbe", "readinessProbe", "startupProbe"] as const) delete container[field];
   // Keep the labels for NetworkPolicies. Drop only those that would get the pod adopted or send it traffic.

@@ -14,7 +14,6 @@ import {
 import { readChange, readHistory } from "../read.ts";
 import { fieldAt } from "./fields.ts";
 import { inBatches, planRestore, planRevert } from "./plan.ts";
-import { planRelease } from "./project.ts";
 import { releaseConflict } from "./releases.ts";
 import { isReplacedByController, isSameName } from "./restore.ts";
 import { type Decision, nothingLeft, refusal } from "./revert.ts";
@@ -89,6 +88,8 @@ async function planCommand(send: Send, all: readonly Change[]): Promise<Decision
   const deleted = projects.filter((one) => one.after === undefined);
   const decisions = await planObjects(send, [...(await netChanges(send, others)), ...deleted], true);
   const restored = decisions.flatMap(({ steps }) => steps.flatMap(({ desired }) => desired ?? []));
+  // Deferred, because it needs the schemas of the API, which the first page of the web interface must not load.
+  const { planRelease } = await import("./project.ts");
   for (const one of projects)
     if (one.after !== undefined) decisions.push(await planRelease(send, one, { changes: all, restored, isDown }));
   return merge(decisions);

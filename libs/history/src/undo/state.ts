@@ -18,8 +18,8 @@ import {
   RESTORE_REQUEST,
   USED_BYTES,
   namespaceIdentity,
+  ADOPTED_REVISIONS,
 } from "@trireme/extensions";
-import { ADOPTED_REVISIONS } from "@trireme/release";
 import type { ChangeObjects, ObjectRef } from "../changes.ts";
 import { type Path, differences, fieldAt, withField, without } from "./fields.ts";
 import type { UndoStep } from "./types.ts";
