@@ -15,6 +15,7 @@ import {
   type Any,
   CLUSTER,
   ROOT,
+  dropKeptImages,
   ensureCluster,
   getJson,
   kubectl,
@@ -129,6 +130,7 @@ async function fill(dir: string): Promise<() => Promise<unknown>> {
 
 beforeAll(async () => {
   await ensureCluster();
+  await dropKeptImages();
   writeFileSync(join(home, "compose.yaml"), COMPOSE);
   await must("install", ["-d", "-m", "777", join(home, "second")]);
   await triOk("apply", "-f", home);

@@ -10,6 +10,7 @@ import {
   CLUSTER,
   applyText,
   cachedStatus,
+  dropKeptImages,
   ensureCluster,
   freshNamespace,
   getJson,
@@ -92,6 +93,7 @@ it("one command enables the backups of volumes and of the cluster's state", asyn
   expect((await tri(["backup", "enable", join(repository, "missing")])).stderr).toContain("error[backup-failed]");
   expect(await triOk("backup", "status")).toContain("Backups are disabled");
 
+  await dropKeptImages();
   const enabled = await triOk("backup", "enable", repository);
   expect(enabled).toMatch(/password of the repository.*\n\n {2}[0-9a-f]{40}\n/);
   expect(enabled).toContain(`backup of volume ${NS}/${CLAIM}`);

@@ -8,7 +8,16 @@ import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { ensureCluster, freshNamespace, kubectl, leaveNamespace, tri, triOk, tryKubectl } from "../cluster.ts";
+import {
+  dropKeptImages,
+  ensureCluster,
+  freshNamespace,
+  kubectl,
+  leaveNamespace,
+  tri,
+  triOk,
+  tryKubectl,
+} from "../cluster.ts";
 import { eventually, must, run } from "../process.ts";
 import { DATABASES, type Database, DATABASE_UID, onMachine, startDatabase } from "./databases.ts";
 
@@ -22,6 +31,7 @@ beforeAll(async () => {
   chmodSync(work, 0o755);
   mkdirSync(repository);
   await ensureCluster();
+  await dropKeptImages();
   await freshNamespace(NS);
   const { code, stderr } = await tri(["backup", "enable", repository, "--schedule", "none"], { env });
   expect(code, stderr).toBe(0);

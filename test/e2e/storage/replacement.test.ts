@@ -15,6 +15,7 @@ import {
   type NodeStatus,
   ROOT,
   applyText,
+  dropKeptImages,
   ensureCluster,
   freshNamespace,
   getJson,
@@ -123,6 +124,7 @@ async function watch(begin: () => void, onPhase: (state: Replacement) => Promise
 
 beforeAll(async () => {
   nodes = (await ensureCluster()).nodes.slice(0, 2);
+  await dropKeptImages();
   await freshNamespace(NS);
   for (const node of nodes) await onNode(node, 'mkdir -p "$0"; mount -t tmpfs -o size=32m small "$0"');
   await applyText(application(nodes.map(({ name }) => name)));
