@@ -42,7 +42,7 @@ export interface Release {
   readonly skipped: readonly string[];
   /** The workloads that the release changes, or that differ from the last good revision. */
   readonly changed: readonly string[];
-  /** The workloads that start anew even if they are unchanged. */
+  /** The workloads that are replaced even if they are unchanged. */
   readonly stale?: readonly string[];
   /** Whether it has superseded an unfinished release, whose objects a rejection must not leave in place. */
   readonly hasSuperseded?: boolean;
