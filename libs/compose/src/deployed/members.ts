@@ -2,6 +2,7 @@
 import { type KubeObject, type Secret, claimsOf, podSpecOf } from "@trireme/api";
 import {
   COMPOSE_MANAGER,
+  MANIFEST_MANAGER,
   NAME_LABEL,
   PART_OF_LABEL,
   USERS_NAMESPACE,
@@ -47,10 +48,18 @@ export function orphansOf<T extends Member>(
   const references = new Set(specs.match(/"[a-z\d.-]+"/g));
   const isReferenced = ({ object: { metadata } }: Member): boolean =>
     metadata.labels?.[NAME_LABEL] === undefined && references.has(JSON.stringify(metadata.name));
-  const isWanted = (one: Member): boolean => isAmong(one, desired) || isExternalVolume(one, desired);
+  const isWanted = (one: Member): boolean => isAmong(one, desired) || isExternalVolume(one, desired) || isManifest(one);
   return members.filter(
     (one) => isConverted(one) && !isWanted(one) && !isInactive(one) && !isReferenced(one) && !isVersion(one),
   );
+}
+
+/** Whether a manifest has taken a member over from the compose file. */
+function isManifest({ object: { metadata } }: Member): boolean {
+  const appliedAt = (name: string): string | undefined =>
+    metadata.managedFields?.find(({ manager, operation }) => manager === name && operation === "Apply")?.time;
+  const time = appliedAt(MANIFEST_MANAGER);
+  return time !== undefined && time >= (appliedAt(COMPOSE_MANAGER) ?? "");
 }
 
 /** Whether the objects mount a claim without defining it. The project may have created it before it became external. */

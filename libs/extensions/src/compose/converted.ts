@@ -3,6 +3,8 @@ import type { KubeObject } from "@trireme/api";
 
 /** The field manager of `tri apply` for compose projects. It distinguishes their objects from others with the same labels. */
 export const COMPOSE_MANAGER = "tri-compose";
+/** The field manager of the manifests that `tri` applies. */
+export const MANIFEST_MANAGER = "tri";
 
 /** Annotation of the objects that `tri compose convert` prints. Objects of `tri apply` do not store it. */
 export const CONVERTED = "trireme.dev/converted";

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { type KubeObject, parseWarnings } from "@trireme/api";
 import { type ErrorCode, errorFrom, hasCode, sleep } from "@trireme/base";
 import type { ApiClient, RawResponse } from "@trireme/client";
+import { MANIFEST_MANAGER } from "@trireme/extensions";
 import { desiredState } from "@trireme/release";
 import { ignoreNotFound } from "../access/access.ts";
 import { CliError, type Problem } from "../errors/problem.ts";
@@ -19,9 +20,6 @@ export interface Change {
   /** The warnings of the dry run. */
   readonly warnings?: readonly string[];
 }
-
-/** Field manager name used for server-side apply. */
-export const FIELD_MANAGER = "tri";
 
 /** Dry-runs the objects, so that an invalid one does not cause a partial apply. */
 export async function planChanges(client: ApiClient, manifests: readonly ResolvedManifest[]): Promise<Change[]> {
@@ -122,7 +120,7 @@ const TRANSIENT_CODES: ReadonlySet<ErrorCode> = new Set([
 
 async function send(client: ApiClient, manifest: ResolvedManifest, dryRun: boolean): Promise<RawResponse> {
   const query = new URLSearchParams({
-    fieldManager: manifest.fieldManager ?? FIELD_MANAGER,
+    fieldManager: manifest.fieldManager ?? MANIFEST_MANAGER,
     force: "true",
     fieldValidation: "Strict",
   });

@@ -19,11 +19,11 @@ const OBJECTS = [
 const NEW = { metadata: { name: "new", annotations: { "trireme.dev/agent-level": "1" } } };
 const OLD = { metadata: { name: "old" } };
 
-async function warnings(objects: KubeObject[], items: KubeObject[], hasOldServers = false): Promise<string> {
+async function warnings(objects: KubeObject[], items: KubeObject[]): Promise<string> {
   const notes: string[] = [];
   const client = { resource: () => ({ list: async () => ({ items }) }) } as unknown as ApiClient;
   const progress = { note: (text: string) => void notes.push(text) } as Progress;
-  await warnOfOldNodes(client, objects, hasOldServers, progress);
+  await warnOfOldNodes(client, objects, progress);
   return notes.join("\n");
 }
 
@@ -31,10 +31,9 @@ it("names the old nodes and the keys that they ignore", async () => {
   expect(await warnings(OBJECTS, [NEW, OLD])).toContain(
     "on old ignores the ulimits of db, devices of db, shared networks of web, loopback ports of admin;",
   );
-  expect(await warnings(OBJECTS, [], true)).toContain("on the cluster ignores");
 });
 
 it("is silent if the nodes are new, or if the project needs nothing new", async () => {
   expect(await warnings(OBJECTS, [NEW])).toBe("");
-  expect(await warnings([service("web", { [HOST_IP]: "0.0.0.0" })], [OLD], true)).toBe("");
+  expect(await warnings([service("web", { [HOST_IP]: "0.0.0.0" })], [OLD])).toBe("");
 });

@@ -20,18 +20,17 @@ function keysNeedingUpgrade(objects: readonly KubeObject[]): string[] {
   return [...new Set(keys)];
 }
 
-/** Warns if nodes would ignore a part of the project. `hasOldServers` stands in for nodes that the caller cannot read. */
+/** Warns if nodes would ignore a part of the project. */
 export async function warnOfOldNodes(
   client: ApiClient,
   objects: readonly KubeObject[],
-  hasOldServers: boolean,
   progress: Progress,
 ): Promise<void> {
   const keys = keysNeedingUpgrade(objects);
   if (keys.length === 0) return;
   const nodes = (await ignoreForbidden(client.resource<Node>(NODES).list()))?.items ?? [];
   const old = nodes.flatMap(({ metadata }) => (metadata.annotations?.[AGENT_LEVEL] ? [] : metadata.name));
-  if (old.length === 0 && !hasOldServers) return;
-  const subject = `the older release on ${old.join(", ") || "the cluster"}`;
+  if (old.length === 0) return;
+  const subject = `the older release on ${old.join(", ")}`;
   progress.note(`warning: ${subject} ignores the ${keys.join(", ")}; run \`tri upgrade\`, then restart these services`);
 }

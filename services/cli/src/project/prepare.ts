@@ -68,7 +68,7 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   printReportIfNew(whole, latest?.report, options);
   const conversion = withoutSkipped(whole, skipped);
   rejectProblems([undeclaredConflict(members, conversion) ?? []].flat());
-  await warnOfOldNodes(access.client, conversion.objects, stored.pins === undefined, options.progress);
+  await warnOfOldNodes(access.client, conversion.objects, options.progress);
   // Only the caller's own files may request a host. The skipped services come from the history.
   const hosts = ingressHostsOf(conversion.objects);
   return {

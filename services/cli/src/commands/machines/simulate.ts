@@ -1,9 +1,10 @@
 import type { ApiClient } from "@trireme/client";
 import type { DrainOptions, WhatIf } from "@trireme/controller";
 import { Command, Option } from "commander";
+import { MANIFEST_MANAGER } from "@trireme/extensions";
 import { formatForecast } from "../../forecast/format.ts";
 import { runForecast } from "../../forecast/run.ts";
-import { type Change, FIELD_MANAGER } from "../../manifests/apply.ts";
+import type { Change } from "../../manifests/apply.ts";
 import { withClient } from "../options/access-options.ts";
 import { planFiles, readFiles } from "../deploy/apply.ts";
 import { type FileOptions, withFileOptions } from "../options/deploy-options.ts";
@@ -51,7 +52,7 @@ function whatIfApplied(changes: readonly Change[]): WhatIf {
     ),
     applied: changes
       .filter(({ result }) => result !== "deleted" && result !== "unchanged")
-      .map(({ manifest: { object, fieldManager = FIELD_MANAGER } }) => ({ object, fieldManager })),
+      .map(({ manifest: { object, fieldManager = MANIFEST_MANAGER } }) => ({ object, fieldManager })),
   };
 }
 

@@ -77,3 +77,12 @@ it("ends a release whose deletions keep failing", () => {
   expect([deleted(decision), result(decision)]).toEqual([[], "Failed"]);
   expect(decision.status?.problems?.[0]?.message).toContain("ConfigMap/held");
 });
+
+it("keeps an object that has moved from the compose file to a manifest", () => {
+  const applied = (name: string, ...managers: string[]) =>
+    member("ConfigMap", name, {
+      managedFields: managers.map((manager, i) => ({ manager, operation: "Apply", time: `2026-01-01T00:00:0${i}Z` })),
+    });
+  const members = [applied("moved", "tri-compose", "tri"), applied("adopted", "tri", "tri-compose")];
+  expect(deleted(prune(releasing([]), members))).toEqual(["ConfigMap/adopted"]);
+});
