@@ -11,5 +11,7 @@ lint:
     - proto/grpc
     - proto/containerd
     - proto/runtime
+    - proto/csi
+    - proto/pluginregistration
 breaking:
   use: [FILE]
