@@ -46,6 +46,7 @@ export { endOfQuotaUsage, missingQuotaAmounts, quotaUsage } from "./groups/core/
 export * from "./groups/networking/annotations.ts";
 export { aggregatedRules } from "./groups/rbac/aggregation.ts";
 export * from "./groups/scheduling/priority.ts";
+export * from "./groups/storage/csi.ts";
 export * from "./groups/storage/default-class.ts";
 export * from "./groups/core/volumes/replacement.ts";
 export { findCondition, isConditionTrue } from "./objects/conditions.ts";
