@@ -72,7 +72,7 @@ export {
   type UrlVariable,
   wildcardOf,
 } from "./ingress/text.ts";
-export { FENCED_PODS, fencedPodsOf, fencedPodsValue, fencingPeriodOf, outageOf } from "./nodes/fencing.ts";
+export * from "./nodes/fencing.ts";
 export { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck, type PathResult } from "./nodes/network-check.ts";
 export { otherNodesSelector, peerView } from "./nodes/node-peers.ts";
 export { AGENT_RESTARTING, NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown } from "./nodes/node-shutdown.ts";
@@ -99,6 +99,7 @@ export {
 } from "./settings/settings.ts";
 export type { StubDomain } from "./settings/stub-domains.ts";
 export { type ClientCommand, UNDO_MANAGER, commandHeaders, commandIn } from "./history.ts";
+export * from "./volumes/access.ts";
 export * from "./volumes/backup-verdict.ts";
 export * from "./volumes/deleted-volumes.ts";
 export * from "./volumes/folders.ts";

@@ -11,6 +11,7 @@
 export { ClusterState, clusterOf } from "./cluster-state.ts";
 export type { ClusterObjects, ClusterView } from "./cluster-view.ts";
 export { type FilterFailure, type NodeExplanation, type SchedulingExplanation, explainScheduling } from "./explain.ts";
+export { type Failover, failoverOf } from "./failover.ts";
 export type { FilterName, Remedy } from "./filter.ts";
 export { hostPortKeys, hostPortsOf, isPortFree } from "./host-ports.ts";
 export { matchesNodeSelector } from "./node-affinity.ts";

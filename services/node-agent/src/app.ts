@@ -308,7 +308,6 @@ export class Agent {
       node: config.name,
       client: cluster.client,
       informers: cluster.informers,
-      servers: () => cluster.servers.servers.length,
       periodMs: () => this.kubelet.settings.current["nodes.fencing-seconds"] * 1000,
       cgroups: this.kubelet.cgroups,
       watchdog: new Watchdog(join(config.dir, "fence"), log),

@@ -1,4 +1,15 @@
-import { type Node, findCondition } from "@trireme/api";
+import { type Node, findCondition, isNodeReady } from "@trireme/api";
+
+/** Pod annotation: with "true", a node that loses the control plane kills the pod. "false" disables all fencing. */
+export const FENCING = "trireme.dev/fencing";
+
+/** An administrator sets this taint to confirm that a node is shut down. */
+export const OUT_OF_SERVICE = "node.kubernetes.io/out-of-service";
+
+/** Whether the node has the taint {@link OUT_OF_SERVICE}, and is not evidently running. */
+export function isOutOfService(node: Node): boolean {
+  return !isNodeReady(node) && node.spec?.taints?.some(({ key }) => key === OUT_OF_SERVICE) === true;
+}
 
 /**
  * Node annotation with the agent's version, its fencing period in seconds, and the UIDs of the pods that it fences. The

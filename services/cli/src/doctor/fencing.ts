@@ -12,7 +12,7 @@ export function countFencedPods(dir: string): number {
 
 export function checkFencing(pods = 0): CheckResult[] {
   if (pods === 0) return [];
-  const message = `the node has lost the control plane, and has killed pods of StatefulSets that can move: ${pods}`;
+  const message = `the node has lost the control plane, and has killed the pods that request fencing: ${pods}`;
   return [
     fail("fencing", message, "restore the connection to the servers; the pods then restart unless they have moved"),
   ];

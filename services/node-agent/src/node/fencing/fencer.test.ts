@@ -6,9 +6,9 @@ import { describe, expect, it } from "vitest";
 import { Fencer, type FencerOptions } from "./fencer.ts";
 import { needsFencing } from "./policy.ts";
 
-function pod(spec: Partial<Pod["spec"]> = {}, choice?: string, kind = "StatefulSet"): Pod {
+function pod(spec: Partial<Pod["spec"]> = {}, choice = "true", kind = "StatefulSet"): Pod {
   const ownerReferences = [{ apiVersion: "apps/v1", kind, name: "db", uid: "set", controller: true }];
-  const annotations = choice === undefined ? {} : { "trireme.dev/fencing": choice };
+  const annotations = choice === "" ? {} : { "trireme.dev/fencing": choice };
   return {
     metadata: { name: "db-0", namespace: "a", uid: "u", ownerReferences, annotations },
     spec: { containers: [], ...spec },
@@ -22,21 +22,21 @@ describe("needsFencing", () => {
   ];
 
   it.each([
-    ["a StatefulSet's pod", true, pod(), {}],
-    ["a ReplicaSet's pod", false, pod({}, undefined, "ReplicaSet"), {}],
+    ["a StatefulSet's pod", false, pod({}, ""), {}],
     ["a ReplicaSet's pod that opts in", true, pod({}, "true", "ReplicaSet"), {}],
     ["a pod that opts out", false, pod({}, "false"), {}],
-    ["one server", false, pod(), { servers: 1 }],
-    ["one server and a pod that opts in", true, pod({}, "true"), { servers: 1 }],
     ["one node", false, pod(), { nodes: 1 }],
     ["a host path", false, pod({ volumes: [{ name: "a", hostPath: { path: "/a" } }] }), {}],
     ["a selected host", false, pod({ nodeSelector: { "kubernetes.io/hostname": "n" } }), {}],
     ["an unlimited toleration", false, pod({ tolerations: [{ operator: "Exists" }] }), {}],
     ["an unknown volume", false, claim, {}],
     ["a local volume", false, claim, { volumes: volumes({ local: { path: "/a" } }) }],
-    ["a volume of no node", true, claim, { volumes: volumes({}) }],
+    ["a shared volume", true, claim, { volumes: volumes({ nfs: {}, accessModes: ["ReadWriteMany"] }) }],
+    ["an NFS volume with one writer", false, claim, { volumes: volumes({ nfs: {} }) }],
+    ["a disk of a zone", true, claim, { volumes: volumes({ csi: {}, nodeAffinity: {} }) }],
+    ["a disk, without the annotation", false, pod(claim.spec, ""), { volumes: volumes({ csi: {} }) }],
   ])("%s: %s", (_, expected, one, change) => {
-    expect(needsFencing(one, { servers: 3, nodes: 2, volumes: [], ...change })).toBe(expected);
+    expect(needsFencing(one, { nodes: 2, volumes: [], ...change })).toBe(expected);
   });
 });
 
@@ -72,7 +72,6 @@ function setUp() {
     node: "n",
     client: { resource: (resource: unknown) => (resource === NODES ? nodes : { get: async () => world.stored }) },
     informers: { pods: informer(() => world.cached), nodes: informer(() => [1, 2]), volumes: informer(() => []) },
-    servers: () => 3,
     periodMs: () => world.periodMs,
     cgroups: { uids: () => ["u"], directoriesOf: (uid: string) => [uid] },
     watchdog: {

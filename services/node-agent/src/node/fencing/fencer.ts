@@ -21,7 +21,6 @@ export interface FencerOptions {
   readonly node: string;
   readonly client: Pick<ApiClient, "resource">;
   readonly informers: Pick<AgentInformers, "pods" | "nodes" | "volumes">;
-  readonly servers: () => number;
   /** Returns the configured period. */
   readonly periodMs: () => number;
   readonly cgroups: Pick<PodCgroups, "uids" | "directoriesOf">;
@@ -77,9 +76,9 @@ export class Fencer {
 
   /** Throws if a container of the pod must not start, because the pod may have been replaced. */
   async permit(pod: Pod): Promise<void> {
-    const { client, servers, uptime } = this.options;
+    const { client, uptime } = this.options;
     const { name, namespace, uid = "" } = pod.metadata;
-    if (!(this.guarded?.includes(uid) ?? isCandidate(pod, servers()))) return;
+    if (!(this.guarded?.includes(uid) ?? isCandidate(pod))) return;
     if (uptime() >= this.deadline) {
       throw new TriremeError("ServiceUnavailable", "the pod is fenced until its node reaches the control plane");
     }
@@ -150,11 +149,11 @@ export class Fencer {
 
   /** Returns the sorted UIDs of the pods to announce. */
   private wanted(announced: readonly string[]): readonly string[] {
-    const { cgroups, informers, servers } = this.options;
+    const { cgroups, informers } = this.options;
     const { nodes, pods, volumes } = informers;
     if (this.isStopping) return [];
     if (![nodes, pods, volumes].every((informer) => informer.hasSynced)) return announced;
-    const surroundings = { servers: servers(), nodes: nodes.list().length, volumes: volumes.list() };
+    const surroundings = { nodes: nodes.list().length, volumes: volumes.list() };
     const uids = pods.list().flatMap((pod) => (needsFencing(pod, surroundings) ? [pod.metadata.uid ?? ""] : []));
     // The watchdog can kill only pods that have a cgroup of their own.
     const killable = new Set(uids.length === 0 ? [] : [...announced, ...cgroups.uids()]);

@@ -1,0 +1,35 @@
+import type { CSIDriver, PersistentVolume } from "@trireme/api";
+
+/** CSIDriver annotation: whether a completed detach revokes the node's access, even while the node runs. */
+export const DETACH_FENCES = "trireme.dev/detach-fences";
+
+/** Drivers whose detach removes the disk from the virtual machine. `attachRequired` alone proves nothing. */
+const CLOUD_DISKS = new Set([
+  "block.csi.vultr.com",
+  "cinder.csi.openstack.org",
+  "csi.hetzner.cloud",
+  "csi.scaleway.com",
+  "disk.csi.azure.com",
+  "dobs.csi.digitalocean.com",
+  "ebs.csi.aws.com",
+  "linodebs.csi.linode.com",
+  "pd.csi.storage.gke.io",
+]);
+
+/** Whether a volume is a folder or device of a node. */
+export function isNodeLocal({ spec }: PersistentVolume): boolean {
+  return spec.local !== undefined || spec.hostPath !== undefined;
+}
+
+/** Whether several nodes may reach a volume, but only one may use it at a time. */
+export function isSingleWriter(volume: PersistentVolume): boolean {
+  return !isNodeLocal(volume) && !volume.spec.accessModes?.some((mode) => mode.endsWith("Many"));
+}
+
+/** Whether no write of a node reaches the volume once its VolumeAttachment is gone. */
+export function detachFences({ spec: { csi } }: PersistentVolume, drivers: readonly CSIDriver[]): boolean {
+  const driver = drivers.find(({ metadata }) => metadata.name === csi?.driver);
+  if (csi === undefined || driver?.spec.attachRequired === false) return false;
+  const choice = driver?.metadata.annotations?.[DETACH_FENCES];
+  return choice === undefined ? CLOUD_DISKS.has(csi.driver) : choice === "true";
+}
