@@ -21,7 +21,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "libs/bus/src/permissions.test.ts": ["nats-server"],
   "libs/cri/src/descriptor.test.ts": ["containerd"],
   "libs/machine/src/confinement.test.ts": ["containers", "mount"],
-  "libs/machine/src/log-mounts.test.ts": ["containers", "mount"],
+  "libs/machine/src/mounts/": ["containers", "mount"],
   "libs/pki/src/request.test.ts": ["openssl"],
   "services/cli/src/backup/backup.test.ts": ["age"],
   "services/controllers/src/network/acme/client.test.ts": ["pebble"],

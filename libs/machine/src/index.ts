@@ -62,7 +62,17 @@ export {
   isNode,
 } from "./machine.ts";
 export type { BalancerConfig } from "./processes/balancer-config.ts";
-export { findVarLog, mapLogPath, mountLogs, unmountLogs } from "./log-mounts.ts";
+export { findVarLog, mapLogPath, mountLogs, unmountLogs } from "./mounts/log-mounts.ts";
+export {
+  KUBELET_DIR,
+  findKubeletDir,
+  isKubeletPath,
+  mapKubeletPath,
+  removeKubeletDir,
+  shareKubeletDir,
+  unmountKubeletDir,
+} from "./mounts/kubelet-dir.ts";
+export { mountsBelow, unmountBelow } from "./mounts/unmount.ts";
 export { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 export { restartOutdated, stopProcesses } from "./processes/outdated.ts";
 export { isAlive, processIdOf, readLivePid, writePidFile } from "./processes/process-id.ts";

@@ -8,6 +8,7 @@ import type { Informer } from "@trireme/controller";
 import { type Cri, watchRuntimeEvents } from "@trireme/cri";
 import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
+import { findKubeletDir } from "@trireme/machine";
 import type { AgentConfig } from "./config.ts";
 import type { Drainer } from "./traffic/drain/drainer.ts";
 import { EvictionManager, type EvictionManagerOptions } from "./node/eviction/eviction-manager.ts";
@@ -178,6 +179,7 @@ export class Kubelet {
       node: name,
       localPathRoot: join(dir, "local-path"),
       varLog: options.varLog,
+      kubeletDir: findKubeletDir(dir),
     });
     this.live = new LiveFiles({ watcher: api.watcher, volumes: this.volumes, host: this.host, clock, log });
     this.index = new RuntimeIndex(cri, this.volumes);

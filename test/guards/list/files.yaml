@@ -20,13 +20,24 @@
       code: await unmountBelow(plan.dir);
       without: ""
 
-- file: services/cli/src/local/hosts.ts
+- file: libs/machine/src/mounts/unmount.ts
   destroys: folders that are mounted in a local cluster
   test: test/guards/machine.test.ts
   guards:
     - it: stays mounted
-      code: left !== undefined
-      without: "false"
+      code: throw new TriremeError
+      without: return void new TriremeError
+
+- file: libs/machine/src/mounts/kubelet-dir.ts
+  destroys: the volumes and files of storage drivers
+  test: libs/machine/src/mounts/kubelet-dir.test.ts
+  guards:
+    - it: deletes nothing through it
+      code: await unmountKubeletDir(dir);
+      without: ""
+    - it: keeps the files
+      code: -type s
+      without: -type f
 
 - file: services/cli/src/commands/machines/uninstall.ts
   destroys: all data of a machine

@@ -1,11 +1,18 @@
 import { rmSync } from "node:fs";
-import { killGroup, removeCgroup, removeEmptyCgroup, signalProcess, terminateGroups } from "@trireme/machine";
+import {
+  killGroup,
+  removeCgroup,
+  removeEmptyCgroup,
+  signalProcess,
+  terminateGroups,
+  unmountBelow,
+} from "@trireme/machine";
 import type { Progress } from "../progress.ts";
 import { run, runOk } from "../shell.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { removeCredentials } from "./docker-credentials.ts";
 import { teardownScript } from "./network/fabric-script.ts";
-import { clearVolatileState, unmountBelow } from "./hosts.ts";
+import { clearVolatileState } from "./hosts.ts";
 import { hostPid, localCgroup, stopKeeper } from "./keeper.ts";
 import { removeIfEmpty, removeSharedFolders } from "./shared-folders.ts";
 import { uplinkFile } from "./network/uplink.ts";

@@ -1,6 +1,6 @@
-import { existsSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { TriremeError, sleep } from "@trireme/base";
-import { criSocketOf, killGroup, signalGroup, signalProcess } from "@trireme/machine";
+import { criSocketOf, killGroup, signalGroup, signalProcess, unmountBelow, unmountKubeletDir } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { cancelShutdown } from "../machine/shutdown.ts";
 import { run, runScript } from "../shell.ts";
@@ -54,6 +54,8 @@ export async function killHost(host: HostPlan): Promise<void> {
   if (!isIsolated(host)) return killByPidFiles(host.dir);
   const left = await killGroup(host.cgroup);
   if (left.length > 0) throw new TriremeError("Timeout", `${host.name}: failed to kill processes ${left.join(", ")}`);
+  // The machine's kernel would keep writing to the host's volumes.
+  await unmountKubeletDir(host.dir);
 }
 
 /** Starts a killed host as after a reboot: only its files remain. */
@@ -93,31 +95,6 @@ export async function clearVolatileState(host: HostPlan): Promise<void> {
   await unmountBelow(host.dir);
   rmSync(`${host.dir}/containerd/state`, { recursive: true, force: true });
   for (const suffix of ["", ".ttrpc"]) rmSync(`${criSocketOf(host)}${suffix}`, { force: true });
-}
-
-/** Unmounts everything below a directory, or throws: `rm --one-file-system` enters a bind mount of the same disk. */
-export async function unmountBelow(dir: string): Promise<void> {
-  const mounts = mountsBelow(dir);
-  if (mounts.length === 0) return;
-  // The exit code is no proof: it is also set for a mount that has ended together with another.
-  const { stderr } = await run(["umount", "-l", ...mounts]);
-  const [left] = mountsBelow(dir);
-  if (left !== undefined) throw new TriremeError("Conflict", `failed to unmount ${left}: ${stderr.trim()}`);
-}
-
-/** Returns the mount points below a directory, deepest first. */
-export function mountsBelow(dir: string): string[] {
-  const prefix = `${existsSync(dir) ? realpathSync(dir) : dir}/`;
-  return readFileSync("/proc/self/mounts", "utf8")
-    .split("\n")
-    .map((line) => unescapeMount(line.split(" ")[1] ?? ""))
-    .filter((path) => path.startsWith(prefix))
-    .toReversed();
-}
-
-/** Decodes the octal escapes of a mount table. */
-function unescapeMount(path: string): string {
-  return path.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
 }
 
 /** Stops (SIGSTOP) or continues every process and container of a host. */

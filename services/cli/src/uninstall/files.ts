@@ -1,7 +1,7 @@
 import { existsSync, globSync, readdirSync, realpathSync, rmSync, rmdirSync, statSync } from "node:fs";
 import { dirname } from "node:path";
+import { mountsBelow } from "@trireme/machine";
 import { cliError } from "../errors/problem.ts";
-import { mountsBelow } from "../local/hosts.ts";
 import { repoRoot } from "../machine/programs.ts";
 import { ARCHIVE_PREFIX, PACKAGE_ROOT } from "../machine/release.ts";
 import { runOk } from "../shell.ts";

@@ -7,12 +7,13 @@ import {
   processIdOf,
   removeCgroup,
   removeEmptyCgroup,
+  removeKubeletDir,
   signalProcess,
   stopProcesses,
   terminateGroups,
+  unmountBelow,
   unmountLogs,
 } from "@trireme/machine";
-import { unmountBelow } from "../local/hosts.ts";
 import { commandOf, isSandbox, removeCniResults, removeDeadShimSockets } from "../local/runtime-leftovers.ts";
 import { SYSTEMD_RUNNING, UNITS_DIR } from "../machine/install.ts";
 import { CONFIG_DIR } from "../service-settings.ts";
@@ -72,6 +73,7 @@ export async function stopMachine({ dir, cgroup }: Installation): Promise<void> 
   await removeDeadShimSockets(dir);
   await removeCniResults(dir);
   await unmountLogs(dir);
+  await removeKubeletDir(dir);
   // Other mounts in the data directory are the user's, such as a disk for volumes.
   for (const folder of ["containerd/state", "containerd/root/tmpmounts", "volumes"])
     await unmountBelow(`${dir}/${folder}`);

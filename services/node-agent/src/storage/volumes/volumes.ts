@@ -15,7 +15,7 @@ import type { Container, PersistentVolume, Pod, Volume } from "@trireme/api";
 import { parseQuantity } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
 import { UPLOAD_FOR, isReadOnlyFolder } from "@trireme/extensions";
-import { mapLogPath } from "@trireme/machine";
+import { KUBELET_DIR, isKubeletPath, mapKubeletPath, mapLogPath, shareKubeletDir } from "@trireme/machine";
 import { claimNameOf } from "@trireme/scheduling";
 import type { EnvironmentSources, KeyValues } from "../../model/spec/environment.ts";
 import { subPathOf } from "../../model/spec/cri-config.ts";
@@ -70,6 +70,8 @@ export interface VolumesOptions {
   readonly localPathRoot: string;
   /** The directory that pods get for the hostPath /var/log, if it is another one. */
   readonly varLog?: string | undefined;
+  /** Likewise for /var/lib/kubelet. */
+  readonly kubeletDir?: string;
 }
 
 /** Creates and removes the volumes of pods. A pod's volumes and files are in `<root>/<uid>`. */
@@ -251,7 +253,9 @@ export class Volumes {
         if (!isUnavailable(error)) throw error;
         return [];
       });
-      const source = { ...volume.hostPath, path: mapLogPath(volume.hostPath.path, this.options.varLog ?? "/var/log") };
+      const { root, varLog = "/var/log", kubeletDir = KUBELET_DIR } = this.options;
+      if (isKubeletPath(volume.hostPath.path)) await shareKubeletDir(dirname(root), kubeletDir);
+      const source = { ...volume.hostPath, path: mapKubeletPath(mapLogPath(volume.hostPath.path, varLog), kubeletDir) };
       return { path: await bindHostPath(source, others, folderTarget(dir, volume.name)), readOnly: false };
     }
     if (volume.emptyDir !== undefined) {

@@ -5,7 +5,7 @@
 import { type Stats, existsSync, mkdirSync, readdirSync, readlinkSync, rmdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
-import { runTool } from "./tool.ts";
+import { runTool } from "../tool.ts";
 
 const VAR_LOG = "/var/log";
 
@@ -14,17 +14,18 @@ const FOLDERS = ["pods", "containers"];
 
 const privateVarLog = (dir: string): string => join(dir, "var-log");
 
-/**
- * Returns the /var/log of the node that this process runs in. A node in a network namespace of its own, as in a local
- * cluster, shares the machine with other nodes and gets a private one.
- */
-export function findVarLog(dir: string): string {
+/** False for a node in a network namespace of its own, as in a local cluster: it shares the machine with others. */
+export function ownsMachine(): boolean {
   try {
-    if (readlinkSync("/proc/1/ns/net") === readlinkSync("/proc/self/ns/net")) return VAR_LOG;
+    return readlinkSync("/proc/1/ns/net") === readlinkSync("/proc/self/ns/net");
   } catch {
-    // A process that may not inspect the init process does not own the machine.
+    return false; // This process may not inspect the init process.
   }
-  return privateVarLog(dir);
+}
+
+/** Returns the /var/log of the node that this process runs in. */
+export function findVarLog(dir: string): string {
+  return ownsMachine() ? VAR_LOG : privateVarLog(dir);
 }
 
 /** Returns the machine's path for a pod's hostPath. Other directories in /var/log stay those of the machine. */
