@@ -84,7 +84,7 @@ export function obstacleOf(node: string, remedy: Remedy): string {
       return `it requests ${requested} of ${remedy.resource}, and ${node} has ${free} free`;
     }
     case "releaseClaim":
-      return `${listOf(remedy.pods)} uses claim ${remedy.claim}, which allows only one pod`;
+      return `${listOf(remedy.pods)} uses claim ${remedy.claim}, which allows only one pod or node`;
     case "reduceVolumes":
       return `${node} is at its limit of ${remedy.limit} volumes of ${remedy.driver}`;
     case "provideVolume":

@@ -1,7 +1,7 @@
 import type { CSIDriver, Node, PersistentVolume, Pod } from "@trireme/api";
 import { DETACH_FENCES, FENCED_PODS, FENCING } from "@trireme/extensions";
 import { expect, it } from "vitest";
-import { type Failover, failoverOf } from "./failover.ts";
+import { type Failover, failoverOf } from "./volumes.ts";
 
 const EBS = "ebs.csi.aws.com";
 const nodes = ["n1", "n2"].map((name) => ({

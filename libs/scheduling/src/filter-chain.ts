@@ -6,7 +6,7 @@ import type { NodeState } from "./node-state.ts";
 import { existingAntiAffinity, podAffinity, podAntiAffinity } from "./pod-affinity.ts";
 import type { PodInfo } from "./pod-info.ts";
 import { topologySpread } from "./topology-spread.ts";
-import { nodeVolumeLimits, volumeBinding, volumeRestrictions } from "./volume-filters.ts";
+import { nodeVolumeLimits, singleWriters, volumeBinding, volumeRestrictions } from "./volume-filters.ts";
 import { type VolumeNeeds, volumeNeeds } from "./volumes.ts";
 
 /** The filters for one decision about one pod. It is valid until the cluster changes. */
@@ -26,6 +26,7 @@ export class FilterChain {
     this.cacheable = nodeFilters(pod);
     this.others = [
       volumeRestrictions(cluster, pod, this.volumes),
+      ...singleWriters(cluster, pod, this.volumes),
       nodeVolumeLimits(cluster.view, pod),
       volumeBinding(this.volumes),
       ...topologySpread(cluster, pod),

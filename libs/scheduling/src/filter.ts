@@ -57,7 +57,7 @@ export type Remedy =
       readonly free: number;
       readonly allocatable: number;
     }
-  /** Remove the pods that use the ReadWriteOncePod claim. */
+  /** Remove the pods that use a claim for one pod or one node. */
   | { readonly type: "releaseClaim"; readonly claim: string; readonly pods: readonly string[] }
   /** Use fewer volumes of the CSI driver on the node. `by` is the excess over the limit. */
   | { readonly type: "reduceVolumes"; readonly driver: string; readonly by: number; readonly limit: number }

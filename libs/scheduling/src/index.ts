@@ -11,7 +11,6 @@
 export { ClusterState, clusterOf } from "./cluster-state.ts";
 export type { ClusterObjects, ClusterView } from "./cluster-view.ts";
 export { type FilterFailure, type NodeExplanation, type SchedulingExplanation, explainScheduling } from "./explain.ts";
-export { type Failover, failoverOf } from "./failover.ts";
 export type { FilterName, Remedy } from "./filter.ts";
 export { hostPortKeys, hostPortsOf, isPortFree } from "./host-ports.ts";
 export { matchesNodeSelector } from "./node-affinity.ts";
@@ -23,9 +22,12 @@ export { type Placement, type ScheduleResult, type Unschedulable, schedule } fro
 export { tolerates, untoleratedTaint } from "./taints.ts";
 export {
   BIND_COMPLETED,
+  type Failover,
+  boundVolumesOf,
   canProvisionOn,
   claimNameOf,
   claimNamesOf,
+  failoverOf,
   foreignClaimProblem,
   hostnameOf,
   isBound,

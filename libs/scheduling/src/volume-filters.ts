@@ -1,3 +1,4 @@
+import { isSingleWriter } from "@trireme/extensions";
 import type { ClusterState } from "./cluster-state.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import { type Filter, type Remedy, podKeys, resolvable, unresolvable } from "./filter.ts";
@@ -8,6 +9,10 @@ import { type VolumeNeeds, canHaveVolumeOn, nodeCanAccessVolume } from "./volume
 const CLAIM_IN_USE = resolvable(
   "VolumeRestrictions",
   "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod",
+);
+const CLAIM_ON_OTHER_NODE = unresolvable(
+  "VolumeRestrictions",
+  "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOnce access mode in-use on another node or by a terminating pod",
 );
 const TOO_MANY_VOLUMES = resolvable("NodeVolumeLimits", "node(s) exceed max volume count");
 const VOLUME_MISSING = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)";
@@ -36,6 +41,30 @@ export function volumeRestrictions(
       if (matches(pod)) users += sign;
     },
   };
+}
+
+/**
+ * Keeps the pods of a single-writer volume on one node, which no attachment enforces for NFS. While all of them
+ * terminate, no node passes, so that a replacement does not run beside its predecessor.
+ */
+export function singleWriters(
+  cluster: ClusterState,
+  { namespace }: PodInfo,
+  { bound, exclusive }: VolumeNeeds,
+): Filter[] {
+  return [...bound].flatMap(([claim, volume]): Filter[] => {
+    if (volume === undefined || !isSingleWriter(volume) || exclusive.includes(claim)) return [];
+    const matches = (pod: PodInfo): boolean => pod.namespace === namespace && pod.claims.includes(claim);
+    const nodes = [...cluster.count({ inputs: ["claims", namespace, [claim]], matches }).byNode.keys()];
+    if (nodes.length === 0) return [];
+    const active = nodes.filter(({ pods }) => pods.some((pod) => matches(pod) && !pod.isTerminating));
+    return [
+      {
+        reject: (node) => (active.some(({ name }) => name === node.name) ? undefined : CLAIM_ON_OTHER_NODE),
+        remedies: () => [{ type: "releaseClaim", claim, pods: podKeys(nodes, matches) }],
+      },
+    ];
+  });
 }
 
 /** Enforces the number of volumes per driver that a node's CSINode allows. A shared volume counts once. */

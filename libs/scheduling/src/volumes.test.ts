@@ -166,6 +166,17 @@ describe("a pod with a claim", () => {
     expect(schedule(cluster, user, createPrng(1))).toMatchObject(expected);
   });
 
+  it.each([
+    ["follows its user", "ReadWriteOnce", "n2", {}, /^n2$/],
+    ["waits for a terminating user", "ReadWriteOnce", "n2", { deletionTimestamp: "t" }, /3 node.* ReadWriteOnce /],
+    ["waits for a user on a removed node", "ReadWriteOnce", "gone", {}, /3 node.* ReadWriteOnce /],
+    ["ignores its users", "ReadWriteMany", "gone", {}, /^n\d$/],
+  ])("on NFS %s with %s", (_, mode, nodeName, metadata, expected) => {
+    const nfs = { metadata: { name: "v" }, spec: { accessModes: [mode], nfs: { server: "nas", path: "/" } } };
+    const other = { metadata: { ...user.metadata, name: "other", ...metadata }, spec: { ...user.spec, nodeName } };
+    expect(place(claim({ volumeName: "v" }, "Bound"), [nfs], undefined, other)).toMatch(expected);
+  });
+
   it("with ReadWriteOncePod stays pending while another pod uses the claim", () => {
     const alone = claim({ volumeName: "v", accessModes: ["ReadWriteOncePod"] }, "Bound");
     const volumes = [volume("v", "n1", "local-path", "Bound")];

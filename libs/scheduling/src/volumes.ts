@@ -1,4 +1,5 @@
 import {
+  type CSIDriver,
   HOSTNAME_LABEL,
   NO_PROVISIONER,
   type Node,
@@ -12,8 +13,18 @@ import {
   labelSelectorMatches,
   parseQuantity,
 } from "@trireme/api";
-import { LOCAL_PATH_PROVISIONER, LOCAL_PATH_ROOT, UPLOAD_FOR, volumeBlockedReason } from "@trireme/extensions";
-import { matchesTerm } from "./node-affinity.ts";
+import {
+  FENCING,
+  LOCAL_PATH_PROVISIONER,
+  LOCAL_PATH_ROOT,
+  UPLOAD_FOR,
+  fencedPodsOf,
+  isNodeLocal,
+  isSingleWriter,
+  isUnfenceable,
+  volumeBlockedReason,
+} from "@trireme/extensions";
+import { matchesNodeSelector, matchesTerm } from "./node-affinity.ts";
 import type { ClusterView } from "./cluster-view.ts";
 
 /** Scheduling constraints imposed by a pod's PVCs. */
@@ -39,6 +50,17 @@ interface UnboundClaim {
 /** Returns the names of the claims in a pod's volumes, in order. */
 export function claimNamesOf(pod: Pod): string[] {
   return (pod.spec.volumes ?? []).flatMap((volume) => claimNameOf(pod, volume) ?? []);
+}
+
+/** Returns those of the volumes that are bound to a claim of the pod. */
+export function boundVolumesOf(pod: Pod, volumes: readonly PersistentVolume[]): PersistentVolume[] {
+  const claims = claimNamesOf(pod);
+  return volumes.filter(
+    ({ spec: { claimRef }, status }) =>
+      status?.phase === "Bound" &&
+      claimRef?.namespace === pod.metadata.namespace &&
+      claims.includes(claimRef?.name ?? ""),
+  );
 }
 
 /** Returns the volumes that a container of the pod mounts for writing. */
@@ -170,4 +192,38 @@ export function storageOf(amounts: Readonly<Record<string, string>> | undefined)
 /** Returns the hostname label, by which local volumes select their node. */
 export function hostnameOf({ metadata }: Node): string {
   return metadata.labels?.[HOSTNAME_LABEL] ?? metadata.name;
+}
+
+/** What happens to a pod that is evicted from an unreachable node. */
+export type Failover =
+  /** No other node can run it. */
+  | "pinned"
+  /** Its controller, if it has one, replaces it at once. */
+  | "replaced"
+  /** It is replaced once its volumes are detached, which revokes the node's access. */
+  | "detach"
+  /** It is replaced once its node has killed it. */
+  | "watchdog"
+  /** It is replaced only after an administrator has confirmed that the node is off. */
+  | "manual";
+
+interface FailoverFacts {
+  /** The volumes of the pod's bound claims. */
+  readonly volumes: readonly PersistentVolume[];
+  readonly drivers: readonly CSIDriver[];
+  readonly nodes: readonly Node[];
+}
+
+/** Classifies a pod that is bound to a node. Ignores tolerations, and the health and capacity of the other nodes. */
+export function failoverOf(pod: Pod, { volumes, drivers, nodes }: FailoverFacts): Failover {
+  const own = nodes.find(({ metadata }) => metadata.name === pod.spec.nodeName);
+  const suits = (node: Node): boolean =>
+    node !== own && matchesNodeSelector(pod, node) && volumes.every((volume) => nodeCanAccessVolume(volume, node));
+  if (volumes.some(isNodeLocal) || !nodes.some(suits)) return "pinned";
+  if (volumes.some((volume) => isUnfenceable(volume, drivers))) return "manual";
+  if (own !== undefined && fencedPodsOf(own).includes(pod.metadata.uid ?? "")) return "watchdog";
+  if (!volumes.some(isSingleWriter)) return controllerOf(pod)?.kind === "StatefulSet" ? "manual" : "replaced";
+  // "true" requires the end of the processes, which a detach does not guarantee. A host path would stay behind.
+  const hasChosen = pod.metadata.annotations?.[FENCING] !== undefined;
+  return hasChosen || writableVolumesOf(pod).some(({ hostPath }) => hostPath) ? "manual" : "detach";
 }

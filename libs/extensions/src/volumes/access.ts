@@ -33,3 +33,11 @@ export function detachFences({ spec: { csi } }: PersistentVolume, drivers: reado
   const choice = driver?.metadata.annotations?.[DETACH_FENCES];
   return choice === undefined ? CLOUD_DISKS.has(csi.driver) : choice === "true";
 }
+
+/**
+ * Whether only a power-off makes an unreachable user of the volume harmless. Killing its processes is not enough: the
+ * kernel or a FUSE daemon can write later.
+ */
+export function isUnfenceable(volume: PersistentVolume, drivers: readonly CSIDriver[]): boolean {
+  return isSingleWriter(volume) && !detachFences(volume, drivers);
+}

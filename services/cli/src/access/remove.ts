@@ -1,5 +1,6 @@
 import {
   CONFIGMAPS,
+  CSIDRIVERS,
   type ConfigMap,
   ENDPOINTSLICES,
   type EndpointSlice,
@@ -7,16 +8,20 @@ import {
   type Lease,
   NODES,
   type Node,
+  PERSISTENTVOLUMES,
   PODS,
   type Pod,
   SECRETS,
   type Secret,
   isNodeReady,
+  isPodTerminal,
 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
 import { drainNode, setUnschedulable } from "@trireme/controller";
+import { isUnfenceable } from "@trireme/extensions";
 import { type Members, openMembers } from "@trireme/machine";
 import { type ServerAddress, hostRecordName, tokenSecretName } from "@trireme/pki";
+import { boundVolumesOf } from "@trireme/scheduling";
 import type { Progress } from "../progress.ts";
 import { type Access, ignoreNotFound } from "./access.ts";
 import { listTokens } from "./tokens.ts";
@@ -149,10 +154,19 @@ export async function removeMachine(
   if (node !== undefined && !force) await progress.step(`drain ${name}`, () => drain(access, name));
   await deleteMachineRecord(access, name, role);
   await ignoreNotFound(nodes.delete(name));
-  if (force) {
-    // Force-delete the pods, since the removed node can no longer confirm that they have stopped.
-    for (const pod of await podsOn(access, name))
-      await ignoreNotFound(podsOf(access, pod).delete(nameOf(pod), { gracePeriodSeconds: 0 }));
+  if (force) await deletePodsOn(access, name, progress);
+}
+
+/** Deletes by force, since a removed node cannot confirm that its pods have stopped. It may still write, though. */
+async function deletePodsOn(access: Access, node: string, progress: Progress): Promise<void> {
+  const { items: drivers } = await access.client.resource(CSIDRIVERS).list();
+  const { items: volumes } = await access.client.resource(PERSISTENTVOLUMES).list();
+  for (const pod of await podsOn(access, node)) {
+    const { name, namespace } = pod.metadata;
+    if (!isPodTerminal(pod) && boundVolumesOf(pod, volumes).some((one) => isUnfenceable(one, drivers))) {
+      const command = `kubectl delete pod ${name} -n ${namespace} --force`;
+      progress.note(`warning: pod ${name} may still write its volume; once ${node} is powered off, run \`${command}\``);
+    } else await ignoreNotFound(podsOf(access, pod).delete(name, { gracePeriodSeconds: 0 }));
   }
 }
 
@@ -175,10 +189,6 @@ async function podsOn({ client }: Access, node: string): Promise<readonly Pod[]>
 
 function podsOf({ client }: Access, pod: Pod) {
   return client.resource<Pod>(PODS, pod.metadata.namespace ?? "default");
-}
-
-function nameOf(pod: Pod): string {
-  return pod.metadata.name ?? "";
 }
 
 async function apiserverEndpoints({ client }: Access): Promise<EndpointSlice> {
