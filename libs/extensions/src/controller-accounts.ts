@@ -1,6 +1,7 @@
 /** Controller ServiceAccounts in kube-system. Controllers that also exist in Kubernetes use the upstream name. */
 export const CONTROLLER_ACCOUNTS = [
   "acme-controller",
+  "attachdetach-controller",
   "cluster-dns-controller",
   "clusterrole-aggregation-controller",
   "cronjob-controller",

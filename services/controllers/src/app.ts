@@ -26,6 +26,7 @@ import { DisruptionController } from "./workloads/disruption/controller.ts";
 import { EndpointsController } from "./network/endpoints/controller.ts";
 import { EndpointSliceController } from "./network/endpointslice/controller.ts";
 import { MAX_CACHE_LAG_MS } from "./shared/freshness.ts";
+import { AttachDetachController } from "./storage/attachment/controller.ts";
 import { EphemeralVolumeController } from "./storage/ephemeral/controller.ts";
 import { GarbageCollector } from "./cluster/garbage/controller.ts";
 import { AutoscalerController } from "./workloads/horizontalpodautoscaler/controller.ts";
@@ -216,6 +217,7 @@ function createReconcilers(
     new DisruptionController(contextOf("disruption-controller", "controllermanager")),
     new AutoscalerController(contextOf("horizontal-pod-autoscaler"), { custom, usage }),
     ...createVolumeControllers(contextOf("persistent-volume-binder", "persistentvolume-controller")),
+    new AttachDetachController(contextOf("attachdetach-controller")),
     new EphemeralVolumeController(contextOf("ephemeral-volume-controller", "ephemeral_volume")),
     new ResourceQuotaController(contextOf("resourcequota-controller"), informers.collected, custom),
     new AggregationController(contextOf("clusterrole-aggregation-controller")),

@@ -12,6 +12,7 @@ import type { Attributes } from "../request/policy.ts";
 /** Requests that each account may make, written as `<verb> <resource>[.<group>][/<subresource>] [@<namespace>]`. */
 const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
   "acme-controller": ["create secrets", "get secrets", "update secrets"],
+  "attachdetach-controller": ["create volumeattachments.storage.k8s.io", "update nodes/status"],
   "cluster-dns-controller": ["create services @kube-system", "update endpointslices.discovery.k8s.io @kube-system"],
   "clusterrole-aggregation-controller": [
     "update clusterroles.rbac.authorization.k8s.io",

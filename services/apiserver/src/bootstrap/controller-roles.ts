@@ -29,6 +29,10 @@ type ClusterWide = Exclude<ControllerAccount, "cluster-dns-controller" | "monito
 const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   // To store issued certificates in Secrets.
   "acme-controller": [ruleFor("create get update", CORE, "secrets")],
+  "attachdetach-controller": [
+    ruleFor("create delete", "storage.k8s.io", "volumeattachments"),
+    ruleFor("update", CORE, "nodes/status"),
+  ],
   // Needed to aggregate permissions that the controller does not hold.
   "clusterrole-aggregation-controller": [
     ruleFor("escalate get patch update", "rbac.authorization.k8s.io", "clusterroles"),

@@ -2,6 +2,7 @@ import type { KubeObject, Resource } from "@trireme/api";
 import type { Clock, Prng } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { CachedResource, EventRecorder, Informer } from "@trireme/controller";
+import { claimNamesOf } from "@trireme/scheduling";
 import type { Logger } from "@trireme/telemetry";
 import type { Informers } from "./informers.ts";
 import { controllerOf } from "./ownership.ts";
@@ -56,6 +57,8 @@ const BY_CONTROLLER = "controller";
 export const BY_UID = "uid";
 /** Indexes pods by node name. */
 export const BY_NODE = "node";
+/** Indexes pods by the keys of the claims they use. */
+export const BY_CLAIM = "claim";
 /** Indexes EndpointSlices by Service key. */
 export const BY_SERVICE = "service";
 
@@ -64,6 +67,7 @@ export function addIndexes(caches: Informers): void {
   caches.pods.addIndex(BY_CONTROLLER, controllerIndex);
   caches.pods.addIndex(BY_UID, (pod) => [pod.metadata.uid ?? ""]);
   caches.pods.addIndex(BY_NODE, (pod) => (pod.spec.nodeName === undefined ? [] : [pod.spec.nodeName]));
+  caches.pods.addIndex(BY_CLAIM, (pod) => claimNamesOf(pod).map((name) => `${pod.metadata.namespace ?? ""}/${name}`));
   caches.replicaSets.addIndex(BY_CONTROLLER, controllerIndex);
   caches.endpointSlices.addIndex(BY_SERVICE, (slice) => {
     const service = slice.metadata.labels?.["kubernetes.io/service-name"];

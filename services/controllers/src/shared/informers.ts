@@ -3,6 +3,7 @@ import {
   CONFIGMAPS,
   CONTROLLERREVISIONS,
   CRONJOBS,
+  CSIDRIVERS,
   CUSTOMRESOURCEDEFINITIONS,
   DAEMONSETS,
   DEPLOYMENTS,
@@ -32,6 +33,7 @@ import {
   SERVICES,
   STATEFULSETS,
   STORAGECLASSES,
+  VOLUMEATTACHMENTS,
 } from "@trireme/api";
 import type { Informer, InformerFactory } from "@trireme/controller";
 import { essentialMetadata, trimConfigMap } from "./transforms.ts";
@@ -47,6 +49,7 @@ export function createInformers(factory: InformerFactory) {
   const definitions = factory.informer<KubeObject>(CRDS, { metadataOnly: true, transform: essentialMetadata });
   const configMaps = factory.informer(CONFIGMAPS, { transform: trimConfigMap });
   return {
+    attachments: informer(VOLUMEATTACHMENTS),
     autoscalers: informer(HORIZONTALPODAUTOSCALERS),
     budgets: informer(PODDISRUPTIONBUDGETS),
     claims: informer(PERSISTENTVOLUMECLAIMS),
@@ -57,6 +60,7 @@ export function createInformers(factory: InformerFactory) {
     cronJobs: informer(CRONJOBS),
     daemonSets: informer(DAEMONSETS),
     deployments: informer(DEPLOYMENTS),
+    drivers: informer(CSIDRIVERS),
     endpoints: informer(ENDPOINTS),
     endpointSlices: informer(ENDPOINTSLICES),
     ingressClasses: informer(INGRESSCLASSES),

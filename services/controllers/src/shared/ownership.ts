@@ -100,3 +100,8 @@ export function podFinishTime({ metadata, status }: Pod): number {
   if (times.length === 0) return Date.parse(metadata.creationTimestamp ?? "1970-01-01T00:00:00Z");
   return Math.max(...times.map((time) => Date.parse(time)));
 }
+
+/** Whether only finalizers keep the pod. */
+export function isShutDown({ metadata }: KubeObject): boolean {
+  return metadata.deletionTimestamp !== undefined && metadata.deletionGracePeriodSeconds === 0;
+}

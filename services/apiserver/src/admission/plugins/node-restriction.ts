@@ -3,6 +3,7 @@ import {
   type KubeObject,
   type Node,
   type PersistentVolume,
+  type PersistentVolumeClaim,
   type Pod,
   type Resource,
   WIREGUARD_KEY,
@@ -86,12 +87,28 @@ function refusalOf(
     case "persistentvolumes":
       if (mayUpdateVolume(node, next as PersistentVolume, current as PersistentVolume)) return undefined;
       return `node "${node}" can only remove its finalizer from its own volumes and report backups`;
+    case "persistentvolumeclaims":
+      if (next && current && deepEqual(withoutExpansion(next), withoutExpansion(current))) return undefined;
+      return `node "${node}" can only report the expansion of a claim`;
+    case "csinodes.storage.k8s.io":
+      if ((next ?? current)!.metadata.name === node) return undefined;
+      return "can only access CSINode with the same name as the requesting node";
     case "leases.coordination.k8s.io":
       if ((next ?? current)!.metadata.name === node) return undefined;
       return "can only access node lease with the same name as the requesting node";
     default:
       return undefined;
   }
+}
+
+/** Returns the parts of a claim that a node must not change. */
+function withoutExpansion(claim: KubeObject): object {
+  const { metadata, spec, status } = claim as PersistentVolumeClaim;
+  return {
+    metadata: { ...metadata, managedFields: [], resourceVersion: "" },
+    spec,
+    status: { ...status, capacity: {}, conditions: [], allocatedResources: {}, allocatedResourceStatuses: {} },
+  };
 }
 
 function podRefusal(node: string, next: Pod | undefined, current: Pod | undefined): string | undefined {

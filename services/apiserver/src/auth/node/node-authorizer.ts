@@ -29,7 +29,11 @@ export const NODE_RULES: readonly PolicyRule[] = [
   ruleFor("patch update", "", "nodes/status"),
   ruleFor("create patch update", "", "events"),
   ruleFor("get", "", "persistentvolumeclaims"),
+  ruleFor("get patch update", "", "persistentvolumeclaims/status"),
   ruleFor(`${READ_VERBS} patch`, "", "persistentvolumes"),
+  ruleFor(READ_VERBS, "storage.k8s.io", "csidrivers"),
+  ruleFor("create delete get patch update", "storage.k8s.io", "csinodes"),
+  ruleFor("get", "storage.k8s.io", "volumeattachments"),
   ruleFor(READ_VERBS, "", "configmaps", "secrets"),
   ruleFor("create", "", "serviceaccounts/token"),
   ruleFor(READ_VERBS, "node.k8s.io", "runtimeclasses"),
@@ -85,6 +89,12 @@ function refusalOf(references: NodeReferences, node: string, attributes: Attribu
       if (["get", "list", "watch"].includes(verb) || name === node || (verb === "create" && name === ""))
         return undefined;
       return "can only access node lease with the same name as the requesting node";
+    case "storage.k8s.io/csinodes":
+      if (name === node || (verb === "create" && name === "")) return undefined;
+      return "can only access CSINode with the same name as the requesting node";
+    case "storage.k8s.io/volumeattachments":
+      // NotFound, unlike Forbidden, proves to a node that its volume was detached.
+      return (references.nodeOfAttachment(name) ?? node) === node ? undefined : unrelated(node);
     default:
       return undefined;
   }

@@ -3,11 +3,15 @@ import {
   INGRESSES,
   type Ingress,
   type IngressClass,
+  PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
   PODS,
   type PersistentVolume,
+  type PersistentVolumeClaim,
   type Pod,
   type ReferencedKind,
+  VOLUMEATTACHMENTS,
+  type VolumeAttachment,
   referenceKey,
   referencesOf,
 } from "@trireme/api";
@@ -22,6 +26,7 @@ export interface NodeReferences {
   claimOf(volume: string): { readonly namespace: string; readonly name: string } | undefined;
   /** Whether the node has or receives a bound PersistentVolume, and therefore needs the backup credentials. */
   hasVolume(node: string): boolean;
+  nodeOfAttachment(name: string): string | undefined;
 }
 
 interface PodReferences {
@@ -49,7 +54,9 @@ export class NodeGraph implements NodeReferences {
 
   isReferenced(node: string, kind: ReferencedKind, namespace: string, name: string): boolean {
     const isOfPod = this.byNode.get(node)?.has(referenceKey(kind, namespace, name)) ?? false;
-    return isOfPod || (kind === "secrets" && this.isOfIngress(namespace, name));
+    return (
+      isOfPod || (kind === "secrets" && (this.isOfIngress(namespace, name) || this.isOfVolume(node, namespace, name)))
+    );
   }
 
   claimOf(volume: string): { readonly namespace: string; readonly name: string } | undefined {
@@ -62,6 +69,29 @@ export class NodeGraph implements NodeReferences {
     return [...this.cache.of(PERSISTENTVOLUMES).range("")].some(({ object }) => {
       const volume = object as PersistentVolume;
       return nodesOfVolume(volume).includes(node) && volume.spec.claimRef?.uid !== undefined;
+    });
+  }
+
+  nodeOfAttachment(name: string): string | undefined {
+    return (this.cache.of(VOLUMEATTACHMENTS).get(name)?.object as VolumeAttachment | undefined)?.spec.nodeName;
+  }
+
+  /** Whether the node passes this Secret to a CSI driver for a volume of its pods. Controllers' Secrets are excluded. */
+  private isOfVolume(node: string, namespace: string, name: string): boolean {
+    const prefix = "persistentvolumeclaims/";
+    return [...(this.byNode.get(node)?.keys() ?? [])].some((key) => {
+      if (!key.startsWith(prefix)) return false;
+      const stored = this.cache.of(PERSISTENTVOLUMECLAIMS).get(key.slice(prefix.length));
+      const claim = stored?.object as PersistentVolumeClaim | undefined;
+      if (!claim?.spec.volumeName) return false;
+      const volume = this.cache.of(PERSISTENTVOLUMES).get(claim.spec.volumeName)?.object as
+        | PersistentVolume
+        | undefined;
+      const { claimRef, csi } = volume?.spec ?? {};
+      // A tenant can name any volume in a claim.
+      if (csi === undefined || claimRef?.uid !== claim.metadata.uid) return false;
+      const secrets = [csi.nodeStageSecretRef, csi.nodePublishSecretRef, csi.nodeExpandSecretRef];
+      return secrets.some((one) => one?.namespace === namespace && one.name === name);
     });
   }
 

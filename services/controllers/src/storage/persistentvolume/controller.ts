@@ -23,6 +23,7 @@ import {
 import { claimNamesOf } from "@trireme/scheduling";
 import { canonical } from "../../shared/canonical.ts";
 import {
+  BY_CLAIM,
   type ControllerContext,
   type Outcome,
   type ReconcilerSpec,
@@ -30,7 +31,7 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
-import { controllerOf, withKind } from "../../shared/ownership.ts";
+import { controllerOf, isShutDown, withKind } from "../../shared/ownership.ts";
 import type { ClaimAction } from "./claim-decision.ts";
 import { CLAIM_PROTECTION, decideClaim } from "./decide-claim.ts";
 import { type VolumeAction, decideVolume } from "./decide-volume.ts";
@@ -38,17 +39,11 @@ import { type VolumeAction, decideVolume } from "./decide-volume.ts";
 /** Requeue interval for a claim while a backup, restore or move is in progress. */
 const WAITING_REQUEUE_MS = 1_000;
 
-/** Indexes pods by the claims they use. */
-const BY_CLAIM = "claim";
-
 /** Indexes the volumes that are kept for an undo by the namespace of their deleted claim. */
 const KEPT_IN = "kept";
 
 /** Creates the controllers that bind claims, provision local-path volumes and delete released volumes. */
 export function createVolumeControllers(context: ControllerContext): readonly [ReconcilerSpec, ReconcilerSpec] {
-  context.caches.pods.addIndex(BY_CLAIM, (pod) =>
-    claimNamesOf(pod).map((name) => `${pod.metadata.namespace ?? ""}/${name}`),
-  );
   context.caches.volumes.addIndex(KEPT_IN, (volume) =>
     isKeptForUndo(volume) ? [volume.spec.claimRef?.namespace ?? ""] : [],
   );
@@ -312,11 +307,6 @@ async function removeFinalizers<T extends KubeObject>(
 function isUser(pod: Pod, claim: PersistentVolumeClaim): boolean {
   if (!pod.spec.nodeName || !claimNamesOf(pod).includes(claim.metadata.name)) return false;
   return !isShutDown(pod) || controllerOf(claim)?.uid !== pod.metadata.uid;
-}
-
-/** Whether only finalizers keep the pod. */
-function isShutDown({ metadata }: Pod): boolean {
-  return metadata.deletionTimestamp !== undefined && metadata.deletionGracePeriodSeconds === 0;
 }
 
 /** Whether the volume has this phase, reason and message. */

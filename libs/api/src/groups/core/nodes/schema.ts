@@ -104,7 +104,7 @@ export const NodeRuntimeHandler = core("NodeRuntimeHandler", {
 
 export const AttachedVolume = core("AttachedVolume", {
   name: str(1).required(),
-  devicePath: str(2).required(),
+  devicePath: str(2).required().explicit(),
 });
 
 export const NodeStatus = core("NodeStatus", {

@@ -1,0 +1,169 @@
+import { hash } from "node:crypto";
+import {
+  NODES,
+  type Node,
+  PODS,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  VOLUMEATTACHMENTS,
+  type VolumeAttachment,
+  attachmentName,
+  isPodTerminal,
+  keyOf,
+  requiresAttach,
+  uniqueVolumeName,
+} from "@trireme/api";
+import { ignoring } from "@trireme/base";
+import { claimNamesOf, foreignClaimProblem } from "@trireme/scheduling";
+import {
+  BY_CLAIM,
+  type ControllerContext,
+  type Outcome,
+  type ReconcilerSpec,
+  combineSubscriptions,
+  recordEvent,
+} from "../../shared/context.ts";
+import { Freshness, cacheOf } from "../../shared/freshness.ts";
+import { isShutDown, withKind } from "../../shared/ownership.ts";
+import { type AttachAction, type AttachObserved, type VolumeUser, decideAttachments } from "./decide.ts";
+
+/** Annotation with the unique name of an attachment's volume, since its PersistentVolume can be moved or deleted. */
+const ATTACHED_VOLUME = "trireme.dev/volume";
+/** Indexes by unique volume name. An attachment without the annotation is indexed by its PersistentVolume's name. */
+const BY_VOLUME = "csi volume";
+/** Warnings are repeated, since events expire. */
+const WARNING_INTERVAL_MS = 60_000;
+
+/** Maintains the VolumeAttachments that the attachers of CSI drivers execute. Its keys are unique volume names. */
+export class AttachDetachController implements ReconcilerSpec {
+  readonly name = "attachdetach";
+  readonly workers = 4;
+  private readonly context: ControllerContext;
+  private readonly freshness: Freshness;
+
+  constructor(context: ControllerContext) {
+    this.context = context;
+    this.freshness = new Freshness(context);
+    context.caches.volumes.addIndex(BY_VOLUME, keysOfVolume);
+    context.caches.nodes.addIndex(BY_VOLUME, keysOfNode);
+    context.caches.attachments.addIndex(BY_VOLUME, ({ metadata, spec }) => [
+      metadata.annotations?.[ATTACHED_VOLUME] ?? spec.source.persistentVolumeName ?? "",
+    ]);
+  }
+
+  watch(enqueue: (key: string) => void): () => void {
+    const { attachments, claims, drivers, nodes, pods, volumes } = this.context.caches;
+    const add = (keys: readonly string[]): void => keys.forEach((key) => enqueue(key));
+    const ofName = (name = ""): string[] => keysOfVolume(volumes.get("", name));
+    const ofClaim = (claim: PersistentVolumeClaim | undefined): string[] => ofName(claim?.spec.volumeName);
+    const ofAttachment = ({ metadata, spec }: VolumeAttachment): string[] => {
+      const key = metadata.annotations?.[ATTACHED_VOLUME];
+      return key === undefined ? ofName(spec.source.persistentVolumeName) : [key];
+    };
+    const addAll = (): void => add(volumes.list().flatMap(keysOfVolume));
+    return combineSubscriptions(
+      attachments.onChange(({ object }) => add(ofAttachment(object))),
+      volumes.onChange(({ object, old }) => add([object, old].flatMap(keysOfVolume))),
+      claims.onChange(({ object, old }) => add([object, old].flatMap(ofClaim))),
+      drivers.onChange(addAll),
+      pods.onChange(({ object, old = object }) => {
+        for (const name of [object, old].flatMap(claimNamesOf))
+          add(ofClaim(claims.get(object.metadata.namespace ?? "", name)));
+      }),
+      nodes.onChange(({ type, object, old }) => {
+        if (type === "added") addAll();
+        const own = attachments.list().filter(({ spec }) => spec.nodeName === object.metadata.name);
+        add([...keysOfNode(object), ...keysOfNode(old), ...own.flatMap(ofAttachment)]);
+      }),
+    );
+  }
+
+  reconcile(key: string): Promise<Outcome | void> {
+    const { caches } = this.context;
+    return this.freshness.run(key, async () => {
+      const observed = this.observe(key);
+      const { actions, events } = decideAttachments(observed);
+      // Stale pods cost at most a needless attach or detach. Stale attachments or nodes could allow a second writer.
+      const sources = [
+        { resource: VOLUMEATTACHMENTS, informer: caches.attachments },
+        ...observed.nodes.map((node) => cacheOf(NODES, caches.nodes, node)),
+      ];
+      if (actions.length > 0 && !this.freshness.allows(key, sources)) return undefined;
+      for (const action of actions) await this.act(key, action);
+      for (const event of events) recordEvent(this.context.events, withKind(PODS, event.pod), event);
+      return events.some(({ type }) => type === "Warning") ? { requeueAfterMs: WARNING_INTERVAL_MS } : undefined;
+    });
+  }
+
+  private observe(name: string): AttachObserved {
+    const { caches } = this.context;
+    const volumes = caches.volumes.byIndex(BY_VOLUME, name);
+    const users = volumes.flatMap((volume) => this.usersOf(volume));
+    const attachments = [name, ...volumes.map(({ metadata }) => metadata.name)].flatMap((one) =>
+      caches.attachments.byIndex(BY_VOLUME, one),
+    );
+    const nodeNames = new Set([
+      ...users.map(({ pod }) => pod.spec.nodeName!),
+      ...attachments.map(({ spec }) => spec.nodeName),
+      ...caches.nodes.byIndex(BY_VOLUME, name).map(({ metadata }) => metadata.name),
+    ]);
+    const nodes = [...nodeNames].flatMap((node) => caches.nodes.get("", node) ?? []);
+    return { name, volumes, users, attachments, nodes };
+  }
+
+  private usersOf(volume: PersistentVolume): VolumeUser[] {
+    const { claims, drivers, pods } = this.context.caches;
+    const { claimRef, csi } = volume.spec;
+    const claim = claims.get(claimRef?.namespace ?? "", claimRef?.name ?? "");
+    if (claim?.spec.volumeName !== volume.metadata.name || claim.metadata.uid !== claimRef?.uid) return [];
+    if (!requiresAttach(drivers.get("", csi!.driver))) return [];
+    return pods
+      .byIndex(BY_CLAIM, keyOf(claim))
+      .filter((pod) => pod.spec.nodeName && !isPodTerminal(pod) && !isShutDown(pod) && !foreignClaimProblem(pod, claim))
+      .map((pod) => ({ pod, volume }));
+  }
+
+  private async act(key: string, action: AttachAction): Promise<void> {
+    const { client, log } = this.context;
+    const api = client.resource<VolumeAttachment>(VOLUMEATTACHMENTS);
+    switch (action.type) {
+      case "attach":
+        await api.create(newAttachment(action.volume, action.node.metadata.name));
+        return log.info("attaching volume", { volume: key, node: action.node.metadata.name });
+      case "detach": {
+        const { metadata, spec } = action.attachment;
+        await ignoring("NotFound", api.delete(metadata.name, { preconditions: { uid: metadata.uid ?? "" } }));
+        return log.info("detaching volume", { volume: key, node: spec.nodeName });
+      }
+      case "report": {
+        const { node, isAttached } = action;
+        const others = (node.status?.volumesAttached ?? []).filter(({ name }) => name !== key);
+        const volumesAttached = isAttached ? [...others, { name: key, devicePath: "" }] : others;
+        const status = { ...node.status, volumesAttached };
+        await client.resource<Node>(NODES).updateStatus({ ...withKind(NODES, node), status });
+      }
+    }
+  }
+}
+
+function newAttachment({ metadata, spec }: PersistentVolume, nodeName: string): VolumeAttachment {
+  const csi = spec.csi!;
+  return withKind(VOLUMEATTACHMENTS, {
+    metadata: {
+      name: attachmentName(csi, nodeName, (text) => hash("sha256", text)),
+      annotations: { [ATTACHED_VOLUME]: uniqueVolumeName(csi) },
+    },
+    spec: { attacher: csi.driver, nodeName, source: { persistentVolumeName: metadata.name } },
+  });
+}
+
+function keysOfVolume(volume: PersistentVolume | undefined): string[] {
+  return volume?.spec.csi === undefined ? [] : [uniqueVolumeName(volume.spec.csi)];
+}
+
+/** A node writes its own status, so other names are ignored: they would match attachments by PersistentVolume. */
+function keysOfNode(node: Node | undefined): string[] {
+  const { volumesAttached = [], volumesInUse = [] } = node?.status ?? {};
+  const names = new Set([...volumesAttached.map(({ name }) => name), ...volumesInUse]);
+  return [...names].filter((name) => name.startsWith("kubernetes.io/csi/"));
+}
