@@ -42,8 +42,13 @@ services:
   backend:
     <<: *defaults
     image: trireme.local/blog-backend:${BACKEND_VERSION:-1}
-    environment: *environment
+    user: "10001:10001"
+    environment:
+      <<: *environment
+      UPLOADS: /uploads
     secrets: [password]
+    volumes:
+      - uploads:/uploads
     expose: [8080]
     deploy:
       resources:
@@ -130,6 +135,10 @@ services:
 
 volumes:
   data:
+  uploads:
+    # Optional: a class with ReadWriteMany, if the default class lacks it. The backends then run on several machines.
+    x-trireme:
+      storage_class: ${UPLOADS_CLASS:-}
 
 secrets:
   password:

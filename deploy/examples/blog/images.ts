@@ -5,7 +5,7 @@ import type { BundleLayer, DebianLayer, FilesLayer, ImageRecipe } from "../../im
  * the ICU layer, which is larger than the programs themselves.
  */
 
-/** The `uid:gid` that the apps run as. PostgreSQL's must match compose.yaml. */
+/** The `uid:gid` that the apps run as. They must match compose.yaml. */
 const APP = "10001:10001";
 const POSTGRES = "10002:10002";
 

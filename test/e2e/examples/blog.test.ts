@@ -45,15 +45,21 @@ function figure(what: string, since: number): void {
 }
 
 /** Writes an article in the browser, and waits until it is shown. Returns its URL. */
-async function write(title: string, body: string): Promise<string> {
+async function write(title: string, body: string, picture?: Buffer): Promise<string> {
   await page.goto(url);
   await page.getByRole("link", { name: "Write", exact: true }).click();
   await page.getByLabel("Title").fill(title);
   await page.getByLabel("Your name").fill("Ada");
   await page.getByLabel("Article", { exact: true }).fill(body);
+  if (picture)
+    await page.getByLabel("Picture").setInputFiles({ name: "a.png", mimeType: "image/png", buffer: picture });
   await page.getByRole("button", { name: "Publish" }).click();
   await page.getByRole("heading", { level: 1, name: title }).waitFor();
   return page.url();
+}
+
+async function expectPicture(): Promise<void> {
+  await page.getByRole("img", { name: "Picture" }).evaluate((image: Any) => image.decode());
 }
 
 /** Loads the article list and asserts that it contains `title`. */
@@ -148,7 +154,12 @@ describe("the example blog", () => {
     // A missing article is a 404, the only error so far.
     expect(failures.splice(0)).toEqual([`404 ${url}api/articles/99`]);
 
-    await write("Three banks of oars", "One man to an oar.\n\n<b>Not bold</b>, since it is only text.");
+    await write(
+      "Three banks of oars",
+      "One man to an oar.\n\n<b>Not bold</b>, since it is only text.",
+      await page.screenshot(),
+    );
+    await expectPicture();
     expect(await page.locator(".text").first().textContent()).toContain("<b>Not bold</b>");
     await page.getByLabel("Your name").fill("Lena");
     await page.getByLabel("Comment", { exact: true }).fill("Who beats the time?");
@@ -303,13 +314,15 @@ describe("the example blog", () => {
     const started = performance.now();
     await triOk("down", "-f", FILE);
     const { items } = await getJson("deployments,statefulsets,jobs,services,secrets,pvc", "-n", NS);
-    expect(items.map(({ metadata }: Any) => metadata.name)).toEqual(["data"]);
+    expect(items.map(({ metadata }: Any) => metadata.name)).toEqual(["data", "uploads"]);
     await applyText(await must(join(ROOT, "tri"), ["compose", "convert", "-f", join(ROOT, FILE)]));
     expect(await runningServices()).toEqual(firstServices);
     // The local port may have changed, so open the blog at a node's address.
     const { status } = await getJson("service", "frontend-published", "-n", NS);
     url = `http://${status.loadBalancer.ingress[0].ip}:8090/`;
     await reloadUntilSeen("After the drain");
+    await page.getByRole("link", { name: "Three banks of oars" }).click();
+    await expectPicture();
     figure("removed and applied by kubectl", started);
   });
 });

@@ -1,5 +1,9 @@
-import { describe, expect, it } from "vitest";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { LIMITS, toNewArticle, toNewComment } from "./backend/article.ts";
+import { readUpload, saveUpload } from "./backend/uploads.ts";
 import { mailPage } from "./mail/page.ts";
 import { RequestError } from "./shared/http.ts";
 import { toMessage } from "./worker/message.ts";
@@ -49,4 +53,15 @@ describe("a mail", () => {
     expect(mailPage([received])).toContain("<h2>New article: A &lt;b&gt;title&lt;/b&gt;</h2>");
     expect(mailPage([])).toContain("No mail yet.");
   });
+});
+
+it("stores an upload once, and serves it only by its name and never as a page", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "uploads-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const body = Buffer.from("<script></script>");
+  const [name] = await Promise.all([saveUpload(folder, body), saveUpload(folder, body)]);
+  expect(readdirSync(folder)).toEqual([name]);
+  expect(await readUpload(folder, name)).toEqual({ status: 200, body, type: "application/octet-stream" });
+  for (const other of [`../${basename(folder)}/${name}`, "0".repeat(64)])
+    await expect(readUpload(folder, other)).rejects.toMatchObject({ status: 404 });
 });

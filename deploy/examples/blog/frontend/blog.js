@@ -90,8 +90,14 @@ function card(article) {
     { class: "card" },
     createElement("h2", {}, link),
     byline(article, ...comments),
-    createElement("p", {}, article.excerpt),
+    createElement("p", {}, article.excerpt.replaceAll(/\/api\/uploads\/\w*/g, "")),
   );
+}
+
+/** Replaces the addresses of uploads in a text by their pictures. */
+function withPictures(text) {
+  const parts = text.split(/(\/api\/uploads\/[\da-f]{64})/);
+  return parts.map((part, i) => (i % 2 === 0 ? part : createElement("img", { src: part, alt: "Picture" })));
 }
 
 async function articleView(id) {
@@ -123,13 +129,14 @@ async function articleView(id) {
       {},
       createElement("h1", {}, article.title),
       byline(article),
-      createElement("div", { class: "text" }, article.body),
+      createElement("div", { class: "text" }, ...withPictures(article.body)),
     ),
     createElement("section", { class: "comments", "aria-label": "Comments" }, heading, list, form),
   ];
 }
 
 async function writeView() {
+  const picture = createElement("input", { type: "file", accept: "image/png,image/jpeg,image/gif" });
   const form = formOf(
     "Publish",
     [
@@ -138,10 +145,13 @@ async function writeView() {
       { name: "body", label: "Article", limit: 20000, rows: 12 },
     ],
     async (values) => {
+      for (const body of picture.files)
+        values.body += `\n${(await request("/api/uploads", { method: "POST", body })).url}`;
       const { id } = await post("/api/articles", values);
       await go(`/articles/${id}`);
     },
   );
+  form.lastChild.before(createElement("label", {}, "Picture (optional, up to 1 MB)", picture));
   return [
     "Write",
     createElement("h1", {}, "Write an article"),

@@ -1,16 +1,18 @@
 import type { IncomingMessage } from "node:http";
 import { openDatabase } from "../shared/database.ts";
-import { type Reply, RequestError, closeServer, readJson, serve } from "../shared/http.ts";
+import { type Reply, RequestError, closeServer, readBody, readJson, serve } from "../shared/http.ts";
 import { openQueue } from "../shared/queue.ts";
-import { numberSetting } from "../shared/settings.ts";
+import { numberSetting, setting } from "../shared/settings.ts";
 import { toNewArticle, toNewComment } from "./article.ts";
 import { createArticles } from "./articles.ts";
+import { MAX_UPLOAD_BYTES, readUpload, saveUpload } from "./uploads.ts";
 
 /** Starts the REST API. Returns a function that stops it. */
 export async function startBackend(): Promise<() => Promise<void>> {
   const database = openDatabase();
   const queue = openQueue();
   const articles = createArticles(database);
+  const uploads = setting("UPLOADS");
 
   async function post(request: IncomingMessage): Promise<Reply> {
     const { id, mail } = await articles.post(toNewArticle(await readJson(request)));
@@ -35,6 +37,11 @@ export async function startBackend(): Promise<() => Promise<void>> {
     return { status: 201, body: created };
   }
 
+  async function upload(request: IncomingMessage): Promise<Reply> {
+    const url = `/api/uploads/${await saveUpload(uploads, await readBody(request, MAX_UPLOAD_BYTES))}`;
+    return { status: 201, body: { url }, headers: { location: url } };
+  }
+
   async function readiness(): Promise<Reply> {
     await database.query("select 1");
     return {
@@ -44,6 +51,8 @@ export async function startBackend(): Promise<() => Promise<void>> {
   }
 
   const server = serve(numberSetting("PORT"), (request, path) => {
+    const [, file] = /^\/api\/uploads\/(.+)$/.exec(path) ?? [];
+    if (request.method === "GET" && file !== undefined) return readUpload(uploads, file);
     const [, id, comments] = /^\/api\/articles\/([^/]+)(\/comments)?$/.exec(path) ?? [];
     switch (`${request.method} ${id === undefined ? path : `/api/articles/ID${comments ?? ""}`}`) {
       case "GET /api/articles":
@@ -54,6 +63,8 @@ export async function startBackend(): Promise<() => Promise<void>> {
         return show(id ?? "");
       case "POST /api/articles/ID/comments":
         return comment(request, id ?? "");
+      case "POST /api/uploads":
+        return upload(request);
       case "GET /api/about":
         return { status: 200, body: { pod: process.env["HOSTNAME"], version: process.env["VERSION"] } };
       case "GET /livez":

@@ -45,14 +45,14 @@ async function handle(request: IncomingMessage, handler: Handler): Promise<Reply
     log("request failed", { method: request.method, path, error: messageOf(error) });
     return {
       status: 503,
-      body: { error: "The blog cannot reach its database at the moment." },
+      body: { error: "The blog cannot reach its data at the moment." },
       headers: { "retry-after": "2" },
     };
   }
 }
 
 function send(server: Server, response: ServerResponse, { status, body, type, headers }: Reply): void {
-  const text = body === undefined ? "" : type === undefined ? JSON.stringify(body) : String(body);
+  const text = body === undefined ? "" : type === undefined ? JSON.stringify(body) : (body as string | Buffer);
   response.writeHead(status, {
     "content-type": type ?? "application/json; charset=utf-8",
     "cache-control": "no-store",
@@ -68,18 +68,23 @@ export async function readJson(request: IncomingMessage): Promise<unknown> {
   if (!/^application\/json\b/.test(request.headers["content-type"] ?? "")) {
     throw new RequestError(415, "Send the body as application/json.");
   }
+  const body = await readBody(request, MAX_BODY_BYTES);
+  try {
+    return JSON.parse(body.toString("utf8"));
+  } catch {
+    throw new RequestError(400, "The body is not valid JSON.");
+  }
+}
+
+export async function readBody(request: IncomingMessage, maxBytes: number): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let size = 0;
   for await (const chunk of request as AsyncIterable<Buffer>) {
     size += chunk.length;
-    if (size > MAX_BODY_BYTES) throw new RequestError(413, `The body is longer than ${MAX_BODY_BYTES} bytes.`);
+    if (size > maxBytes) throw new RequestError(413, `The body is longer than ${maxBytes} bytes.`);
     chunks.push(chunk);
   }
-  try {
-    return JSON.parse(Buffer.concat(chunks).toString("utf8"));
-  } catch {
-    throw new RequestError(400, "The body is not valid JSON.");
-  }
+  return Buffer.concat(chunks);
 }
 
 /** Stops accepting connections and waits for running requests. */
