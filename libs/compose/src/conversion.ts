@@ -1,4 +1,11 @@
-import type { KubeObject, NetworkPolicy, PersistentVolumeClaim, ProjectFolder } from "@trireme/api";
+import type {
+  KubeObject,
+  NetworkPolicy,
+  PersistentVolume,
+  PersistentVolumeClaim,
+  ProjectFolder,
+  StorageClass,
+} from "@trireme/api";
 import type { Place } from "./error.ts";
 
 export interface ConvertOptions {
@@ -11,6 +18,8 @@ export interface ConvertOptions {
   readonly images?: ReadonlyMap<string, ImageInfo> | undefined;
   /** Undefined if no cluster was consulted. */
   readonly storage?: Storage | undefined;
+  /** Undefined if no cluster was consulted, or if the caller may not list them. */
+  readonly classes?: readonly StorageClass[] | undefined;
 }
 
 /** The configuration of an image (OCI image specification, `config.md`). */
@@ -54,6 +63,8 @@ export interface Storage {
    * are its folders rather than copies.
    */
   readonly machine?: { readonly node: string | undefined; readonly canShare: boolean } | undefined;
+  /** Whether the caller creates the PersistentVolumes of NFS exports. */
+  readonly canMountNfs?: boolean | undefined;
   /** The named volumes of all projects that can share them. */
   readonly shared?: readonly SharedVolume[] | undefined;
   /** Claims that stay behind their mounts, although the file now names another volume or folder. */
@@ -92,6 +103,8 @@ export interface ProjectVolume {
   readonly isReadOnly?: boolean | undefined;
   /** Set if the claim is a folder of a node, which must not be filled. A new one needs its PersistentVolume. */
   readonly folder?: NodeFolder & { readonly isNew: boolean };
+  /** Set if the claim is an NFS export, which must not be filled either. It is derived from the file alone. */
+  readonly nfs?: PersistentVolume;
   readonly place: Place;
 }
 

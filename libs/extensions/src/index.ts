@@ -101,6 +101,7 @@ export type { StubDomain } from "./settings/stub-domains.ts";
 export { type ClientCommand, UNDO_MANAGER, commandHeaders, commandIn } from "./history.ts";
 export * from "./volumes/access.ts";
 export * from "./volumes/backup-verdict.ts";
+export * from "./volumes/classes.ts";
 export * from "./volumes/deleted-volumes.ts";
 export * from "./volumes/folders.ts";
 export * from "./volumes/local-path.ts";

@@ -42,6 +42,8 @@ export function accessOf(context: Context, read: Iterable<string>): HostAccess[]
       }
     }
   }
+  for (const { nfs } of context.claims.values())
+    if (nfs) found.push({ subject: "the project", action: `mounts the NFS export ${nfs.address}` });
   for (const path of [...project.reads, ...read]) {
     if (!listed.some((one) => isWithin(real(path), one))) addPath("the project", "reads", path);
   }

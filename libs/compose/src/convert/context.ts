@@ -46,6 +46,14 @@ export interface Service {
   readonly note: Note;
 }
 
+export interface NfsExport {
+  /** `SERVER:PATH`, which identifies it. */
+  readonly address: string;
+  readonly server: string;
+  readonly path: string;
+  readonly options: string[];
+}
+
 /** A claim under construction. */
 export interface Claim {
   readonly name: string;
@@ -60,6 +68,7 @@ export interface Claim {
   readonly isReadOnly?: ProjectVolume["isReadOnly"];
   readonly origin?: ProjectVolume["origin"];
   readonly folder?: NodeFolder | undefined;
+  readonly nfs?: NfsExport | undefined;
   /** Of the local files, to detect an edit. */
   readonly checksum?: string | undefined;
   readonly annotations?: Readonly<Record<string, string>>;
@@ -73,6 +82,7 @@ const ORDER = [
   "RoleBinding",
   "Secret",
   "ConfigMap",
+  "PersistentVolume",
   "PersistentVolumeClaim",
   "NetworkPolicy",
   "Service",
@@ -89,6 +99,7 @@ export class Context {
   readonly target: ConvertOptions["target"];
   readonly images: ConvertOptions["images"];
   readonly storage: ConvertOptions["storage"];
+  readonly classes: ConvertOptions["classes"];
   readonly existing: readonly ExistingClaim[];
   /** By name. */
   readonly claims = new Map<string, Claim>();
@@ -98,11 +109,12 @@ export class Context {
   readonly services = new Map<string, Service>();
   private readonly added = new Map<string, { readonly object: KubeObject; readonly source: Value }>();
 
-  constructor(project: Project, { images, storage, target }: ConvertOptions) {
+  constructor(project: Project, { classes, images, storage, target }: ConvertOptions) {
     this.project = project;
     this.target = target;
     this.images = images;
     this.storage = storage;
+    this.classes = classes;
     this.existing = storage ? existingClaims(storage) : [];
   }
 

@@ -26,6 +26,11 @@ export interface ExistingClaim {
   readonly folder: NodeFolder | undefined;
   readonly checksum: string | undefined;
   readonly size: string | undefined;
+  readonly className: string | undefined;
+  readonly provisioner: string | undefined;
+  readonly accessModes: string[] | undefined;
+  /** `SERVER:PATH` of its NFS export. Tenants can write it, so it is only compared. */
+  readonly nfs: string | undefined;
   /** Whether no apply has used it yet. */
   readonly isImported: boolean;
 }
@@ -109,6 +114,10 @@ export function existingClaims(storage: Storage): ExistingClaim[] {
               },
         checksum: annotations[VOLUME_ANNOTATIONS.checksum],
         size: spec.resources?.requests?.["storage"],
+        className: spec.storageClassName,
+        provisioner: annotations["volume.kubernetes.io/storage-provisioner"],
+        accessModes: spec.accessModes,
+        nfs: annotations[VOLUME_ANNOTATIONS.nfs],
         isImported: sources.length === 0 && mounts.length === 0,
       };
     });

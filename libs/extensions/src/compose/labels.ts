@@ -48,6 +48,8 @@ export const VOLUME_ANNOTATIONS = {
   folder: "trireme.dev/volume-folder",
   /** The node with the folder. Absent if all nodes run on one machine. */
   node: "trireme.dev/volume-node",
+  /** `SERVER:PATH` if the claim is an NFS export. */
+  nfs: "trireme.dev/volume-nfs",
   /** A checksum of the local files at the last apply. */
   checksum: "trireme.dev/volume-checksum",
 } as const;

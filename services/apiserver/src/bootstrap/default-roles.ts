@@ -12,7 +12,13 @@ import {
   aggregatedRules,
 } from "@trireme/api";
 import { EMPTY_RESOURCES_PATH } from "@trireme/client";
-import { CLUSTER_PATH, CONTROLLER_ACCOUNTS, IMAGES_RESOURCE, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import {
+  CLUSTER_PATH,
+  CONTROLLER_ACCOUNTS,
+  IMAGES_RESOURCE,
+  SETTINGS_CONFIGMAP,
+  USERS_NAMESPACE,
+} from "@trireme/extensions";
 import { DELEGATED_AUTH_RULES, NODE_RULES } from "../auth/node/node-authorizer.ts";
 import { READ_VERBS, ruleFor } from "../auth/rbac/rules.ts";
 import { CONTROLLER_RULES, OWN_SERVICES_ACCOUNTS, OWN_SERVICES_RULES, controllerRole } from "./controller-roles.ts";
@@ -172,6 +178,8 @@ const USER_ROLES: readonly ClusterRole[] = [
     ruleFor("create", "authorization.k8s.io", "selfsubjectaccessreviews", "selfsubjectrulesreviews"),
     ruleFor("create", "authentication.k8s.io", "selfsubjectreviews"),
   ]),
+  // An apply chooses the access mode of a claim by its class.
+  clusterRole("trireme:storage-class-viewer", [ruleFor(READ_VERBS, "storage.k8s.io", "storageclasses")]),
   clusterRole("system:discovery", [
     paths("/api", "/api/*", "/apis", "/apis/*", ...HEALTH, "/openapi", "/openapi/*", ...VERSION),
   ]),
@@ -302,6 +310,7 @@ const AUTHENTICATED = group("system:authenticated");
 const BINDINGS: readonly ClusterRoleBinding[] = [
   bindingOf("cluster-admin", group("system:masters")),
   bindingOf("system:basic-user", AUTHENTICATED),
+  bindingOf("trireme:storage-class-viewer", group(`system:serviceaccounts:${USERS_NAMESPACE}`)),
   bindingOf("system:discovery", AUTHENTICATED),
   bindingOf("system:public-info-viewer", AUTHENTICATED, group("system:unauthenticated")),
   bindingOf("system:monitoring", group("system:monitoring")),

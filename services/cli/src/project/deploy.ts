@@ -35,7 +35,7 @@ import { waitForServices } from "./progress/wait.ts";
 import { COMPOSE_MANAGER, listMembers } from "./prune.ts";
 import { awaitApplied, awaitRelease, reportingInterrupt, submit } from "./release.ts";
 import { manifestsOf } from "./source.ts";
-import { createFolderVolumes, setFolderModes } from "./storage.ts";
+import { createFolderVolumes, createNfsVolumes, setFolderModes } from "./storage.ts";
 
 /** The desired state: manifests, a version of a compose project, or both. */
 export interface DesiredState {
@@ -247,6 +247,7 @@ export async function provideVolumes(
     );
   await create("Namespace");
   if (conversion !== undefined) await createFolderVolumes(client, conversion);
+  if (conversion !== undefined) await createNfsVolumes(client, conversion);
   await create("PersistentVolumeClaim");
   // A service that is not applied may be the one that writes a folder.
   if (conversion !== undefined) await markSavedFolders(client, { ...conversion, objects: version.objects });

@@ -102,6 +102,7 @@ export async function planFills(
   for (const name of names) {
     const claim = { client, namespace, name };
     const volume = conversion?.volumes.find((one) => one.claim === name);
+    if (volume?.nfs !== undefined) continue;
     if (volume?.folder !== undefined) {
       if (volume.folder.isNew && isWritten(specs, name))
         await checkFolderUnused(volume.folder.path, async () => ofProject(namespace, await docker()));

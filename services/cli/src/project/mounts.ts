@@ -17,7 +17,7 @@ function mountsOf(manifests: readonly ManifestObject[], conversion: Conversion |
 
 /** Returns the mounts that the files have on a new local cluster. */
 export function expectedMounts({ convert, manifests, projectFolder }: Source): Mounts {
-  const storage = { claims: [], workloads: [], machine: { node: undefined, canShare: true } };
+  const storage = { claims: [], workloads: [], machine: { node: undefined, canShare: true }, canMountNfs: true };
   return { ...mountsOf(manifests, convert("local", { storage })), project: projectFolder };
 }
 

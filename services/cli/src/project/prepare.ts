@@ -21,7 +21,7 @@ import { type ImageOptions, resolveImages } from "./images.ts";
 import { warnOfOldNodes } from "./old-nodes.ts";
 import { readStoredSecrets } from "./secrets.ts";
 import type { Source } from "./source.ts";
-import { type StorageOptions, readMountedFolders, readStorage } from "./storage.ts";
+import { type StorageOptions, readClasses, readMountedFolders, readStorage } from "./storage.ts";
 import { listMembers } from "./prune.ts";
 
 export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOptions {
@@ -62,8 +62,16 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   });
   const switchVolumes = [...(options.switchVolumes ?? []), ...skipped];
   const hasNamedVolumes = draft.volumes.some(({ origin }) => origin && "dockerVolume" in origin);
-  const storage = await readStorage(access, draft.name, { ...options, hasNamedVolumes, switchVolumes, kept: skipped });
-  const whole = source.convert(target, { images: new Map([...kept, ...images]), storage })!;
+  const hasExports = draft.volumes.some(({ nfs }) => nfs);
+  const storage = await readStorage(access, draft.name, {
+    ...options,
+    hasExports,
+    hasNamedVolumes,
+    switchVolumes,
+    kept: skipped,
+  });
+  const classes = await readClasses(access.client);
+  const whole = source.convert(target, { images: new Map([...kept, ...images]), storage, classes })!;
   const latest = versions.at(-1);
   printReportIfNew(whole, latest?.report, options);
   const conversion = withoutSkipped(whole, skipped);

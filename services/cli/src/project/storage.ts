@@ -21,7 +21,9 @@ import {
   type Pod,
   SELFSUBJECTACCESSREVIEWS,
   STATEFULSETS,
+  STORAGECLASSES,
   type SelfSubjectAccessReview,
+  type StorageClass,
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import { type ApiClient, type ResourceRef } from "@trireme/client";
@@ -51,6 +53,7 @@ import { readSettings } from "./host-access.ts";
 
 export interface StorageOptions {
   readonly hasNamedVolumes?: boolean;
+  readonly hasExports?: boolean;
   readonly reuseVolume?: readonly string[];
   readonly switchVolumes?: readonly string[];
   readonly kept?: Storage["kept"];
@@ -69,6 +72,7 @@ export async function readStorage(access: Access, namespace: string, options: St
   return {
     machine,
     shared,
+    canMountNfs: options.hasExports && (await mayCreateVolumes(client)),
     claims: claims.items,
     policies: policies.items,
     folders,
@@ -77,6 +81,10 @@ export async function readStorage(access: Access, namespace: string, options: St
     reuse: options.reuseVolume,
     switched: options.switchVolumes?.map(serviceName),
   };
+}
+
+export async function readClasses(client: ApiClient): Promise<readonly StorageClass[] | undefined> {
+  return (await ignoreForbidden(client.resource<StorageClass>(STORAGECLASSES).list()))?.items;
 }
 
 /** Only administrators share volumes between projects. */
@@ -162,6 +170,19 @@ export async function createFolderVolumes(client: ApiClient, conversion: Convers
   await setFolderModes(client, conversion);
 }
 
+/** Creates the PersistentVolumes of NFS exports, or updates their options. Other callers keep the existing ones. */
+export async function createNfsVolumes(client: ApiClient, { volumes }: Conversion): Promise<void> {
+  const wanted = volumes.flatMap(({ nfs }) => nfs ?? []);
+  if (wanted.length === 0 || !(await mayCreateVolumes(client))) return;
+  const api = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+  for (const { metadata, spec } of wanted) {
+    const live = await ignoreNotFound(api.get(metadata.name));
+    // Without the UID of a deleted claim, a released volume binds again.
+    const claimRef = live?.status?.phase === "Bound" ? live.spec.claimRef! : spec.claimRef!;
+    await (live ? api.update({ ...live, spec: { ...live.spec, ...spec, claimRef } }) : api.create({ metadata, spec }));
+  }
+}
+
 /** Gives the folders the modes of the file. Runs before a release, and again once its old writers are gone. */
 export async function setFolderModes(client: ApiClient, { name, volumes }: Conversion): Promise<void> {
   if (!volumes.some(({ folder }) => folder)) return;
@@ -199,17 +220,20 @@ function folderVolume(
 export const folderOf = ({ metadata }: KubeObject): string | undefined =>
   metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
 
-/** Deletes the PersistentVolumes of a project's folders whose claims are gone, if the caller may. The folders stay. */
+const isExport = ({ metadata }: KubeObject): boolean => metadata.annotations?.[VOLUME_ANNOTATIONS.nfs] !== undefined;
+
+/** Deletes the PersistentVolumes of folders and NFS exports whose claims are gone, if the caller may. The files stay. */
 export async function deleteFolderVolumes(
   client: ApiClient,
   project: string,
   claims: readonly KubeObject[],
 ): Promise<void> {
-  for (const claim of claims.filter(folderOf)) {
+  for (const claim of claims.filter((one) => folderOf(one) ?? isExport(one))) {
+    if (isExport(claim)) printNote(`the files of volume ${claim.metadata.name} stay on its NFS server`);
     const volumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
     const name = (claim as PersistentVolumeClaim).spec.volumeName ?? "";
     const volume = name === "" ? undefined : await ignoreForbidden(ignoreNotFound(volumes.get(name)));
-    if (volume?.spec.hostPath === undefined || volume.metadata.labels?.[PART_OF_LABEL] !== project) continue;
+    if (!(volume?.spec.hostPath ?? volume?.spec.nfs) || volume.metadata.labels?.[PART_OF_LABEL] !== project) continue;
     await ignoreForbidden(ignoreNotFound(volumes.delete(name)));
   }
 }
@@ -220,6 +244,7 @@ export async function keepClaim(client: ApiClient, claim: KubeObject, isDryRun: 
   const source = annotations[VOLUME_ANNOTATIONS.source] ?? "";
   if (folderOf(claim) && !source.startsWith("docker:"))
     return `volume ${name} is a folder of the machine, which is never deleted`;
+  if (isExport(claim)) return `volume ${name} is an NFS export, whose files are never deleted`;
   if (!source.startsWith("anonymous:")) return `volume ${name} is kept; --volumes deletes it`;
   const body = { metadata: { annotations: { [VOLUME_ANNOTATIONS.source]: ORPHANED_VOLUME } } };
   if (!isDryRun)

@@ -4,7 +4,9 @@ import {
   NAMESPACES,
   PERSISTENTVOLUMECLAIMS,
   type PersistentVolumeClaim,
+  STORAGECLASSES,
   type StatefulSet,
+  type StorageClass,
 } from "@trireme/api";
 import { dnsLabel, serviceName } from "@trireme/compose";
 import { PART_OF_LABEL } from "@trireme/extensions";
@@ -97,7 +99,8 @@ export async function findVolume(
   const several = options.mayBeSeveral ? claimsNamed(word, existing, objects) : [];
   let name = several[0] ?? claimNamed(word, existing, objects);
   if (options.mayBeNew && !existing.includes(name ?? "") && namespace === currentProject()) {
-    objects.push(...convertProject(readProject([], { secrets: "unknown" }), { target: "trireme" }).objects);
+    const classes = (await ignoreForbidden(client.resource<StorageClass>(STORAGECLASSES).list()))?.items;
+    objects.push(...convertProject(readProject([], { secrets: "unknown" }), { target: "trireme", classes }).objects);
     name = claimNamed(word, existing, objects);
   }
   if (options.mayBeNew && !word.includes(":")) name ??= /^[a-z0-9.-]+$/.test(word) ? word : dnsLabel(word);
@@ -116,6 +119,7 @@ export async function createClaim({ client, namespace, name, objects }: FoundVol
     await namespaces.create({ metadata: { name: namespace, labels: { [PART_OF_LABEL]: namespace } } });
   const defined = objects.find(({ kind, metadata }) => kind === "PersistentVolumeClaim" && metadata.name === name);
   const { spec } = (defined ?? {}) as Partial<PersistentVolumeClaim>;
+  if (spec?.volumeName) throw cliError("usage", `volume ${name} is an NFS export`, { fix: "run `tri apply` first" });
   const storage = size ?? spec?.resources?.requests?.["storage"] ?? DEFAULT_SIZE;
   await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).create({
     metadata: { name },

@@ -47,7 +47,7 @@ function storeOf(name: string): ProjectStore {
   };
 }
 
-export async function list<T>(kind: Kind<T>, namespace: string, labelSelector?: string): Promise<T[]> {
+export async function list<T>(kind: Kind<T>, namespace: string | undefined, labelSelector?: string): Promise<T[]> {
   const { items } = await request<{ items: T[] }>(pathOf(kind, namespace), { query: { labelSelector } });
   return items.map((item) => ({ ...item, apiVersion: kind.apiVersion, kind: kind.kind }));
 }

@@ -1,12 +1,14 @@
 /** The claims of a project. Annotations record what each one holds, so that a later conversion finds it again. */
-import { HOSTNAME_LABEL, type PersistentVolumeClaim } from "@trireme/api";
-import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { HOSTNAME_LABEL, type PersistentVolumeClaim, isMultiNode } from "@trireme/api";
+import { PART_OF_LABEL, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import type { ProjectVolume } from "../../conversion.ts";
 import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import { type Claim, type Context, type Draft, quantityOf } from "../context.ts";
 import { type ExistingClaim, type MountPoint, formatMount, isReplacedBy } from "../existing.ts";
 import { isExternal, objectName } from "../stored-files.ts";
+import { accessModesOf, checkClass } from "./classes.ts";
+import { nfsVolumeSpec } from "./nfs.ts";
 
 const DEFAULT_SIZE = "10Gi";
 const VOLUME_GROUP_LABEL = "trireme.dev/volume-group";
@@ -28,12 +30,12 @@ export function claimFor(context: Context, { existing: own, names, wanted, ...re
   const reused = free.find(
     (one) =>
       storage?.reuse?.includes(one.name) &&
-      one.folder === undefined &&
+      (one.folder ?? one.nfs) === undefined &&
       one.mounts.some((old) => wanted.some((mount) => isReplacedBy(context, old, mount))),
   );
   // `tri volume import` creates a claim before the first apply.
   const imported = free.find(({ isImported, name }) => isImported && name === names[0] && request.holdsData);
-  const existing = reused ?? free.find((one) => one === own) ?? imported;
+  const existing = reused ?? free.find((one) => one === own) ?? (request.nfs ? undefined : imported);
   // The users of the namespace can write the annotation with the folder, so its path must never reach a new claim.
   if (existing === undefined && own?.folder !== undefined) {
     const fix = `delete the claim, which keeps the folder: \`tri delete pvc ${own.name} -n ${context.project.name}\``;
@@ -42,6 +44,7 @@ export function claimFor(context: Context, { existing: own, names, wanted, ...re
   const claim: Claim = {
     ...request,
     ...(existing && !existing.folder && { folder: undefined, checksum: undefined }),
+    ...(existing && !existing.nfs && { nfs: undefined }),
     name: existing?.name ?? freeName(context, names, request.definition),
     existing,
     mounts: [],
@@ -72,13 +75,17 @@ export function describeClaim(claim: Claim): string {
   return `PersistentVolumeClaim ${claim.name} (${claimSpec(claim).resources?.requests?.["storage"]})`;
 }
 
-export function claimSpec({ definition, existing, folder, name }: Claim, project = ""): PersistentVolumeClaim["spec"] {
+export function claimSpec(
+  { definition, existing, folder, name, nfs }: Claim,
+  project = "",
+): PersistentVolumeClaim["spec"] {
   const size = definition.given("x-trireme.size");
-  const storageClassName = folder ? "" : definition.given("x-trireme.storage_class")?.text;
+  const storageClassName = (folder ?? nfs) ? "" : definition.given("x-trireme.storage_class")?.text;
   return {
     accessModes: ["ReadWriteOnce"],
     ...(storageClassName !== undefined && { storageClassName }),
     ...(folder && { volumeName: `${project}.${name}.${checksum([folder.node, folder.path])}` }),
+    ...(nfs && { volumeName: `${project}.${name}.nfs-${checksum(nfs.address)}` }),
     resources: { requests: { storage: size ? quantityOf(size) : (existing?.size ?? DEFAULT_SIZE) } },
   };
 }
@@ -86,7 +93,9 @@ export function claimSpec({ definition, existing, folder, name }: Claim, project
 /** Adds the objects of all claims, once their mounts are known. */
 export function addClaims(context: Context): ProjectVolume[] {
   return [...context.claims.values()].map((claim) => {
-    const { definition, existing, folder, holdsData, name, origin, sources } = claim;
+    const { definition, existing, folder, holdsData, name, nfs, origin, sources } = claim;
+    const project = context.project.name;
+    checkClass(context, claim);
     const mounts = claim.mounts.map(({ service, target }) => ({ service, target }));
     // Keep the recorded spellings, so that an apply from another machine changes nothing.
     const isSame = existing?.sources.some((one) => sources.includes(one)) && existing.folder?.path === folder?.path;
@@ -96,17 +105,25 @@ export function addClaims(context: Context): ProjectVolume[] {
       ...(holdsData && { [VOLUME_ANNOTATIONS.mounts]: [...new Set(mounts.map(formatMount))].toSorted().join("\n") }),
       ...(folder && { [VOLUME_ANNOTATIONS.folder]: folder.path }),
       ...(folder?.node !== undefined && { [VOLUME_ANNOTATIONS.node]: folder.node }),
+      ...(nfs && { [VOLUME_ANNOTATIONS.nfs]: nfs.address }),
       ...(claim.checksum !== undefined && { [VOLUME_ANNOTATIONS.checksum]: claim.checksum }),
     };
+    const spec = { ...claimSpec(claim, project), accessModes: accessModesOf(context, claim) };
+    const volume = nfs && {
+      metadata: { name: spec.volumeName!, labels: { [PART_OF_LABEL]: project } },
+      spec: nfsVolumeSpec(nfs, { metadata: { name, namespace: project }, spec }),
+    };
+    if (volume && context.isPortable)
+      context.add("PersistentVolume", volume.metadata.name, { source: definition }, { spec: volume.spec });
     if (!isExternal(definition) || folder?.isBorrowed) {
-      const spec = claimSpec(claim, context.project.name);
       context.add("PersistentVolumeClaim", name, { source: definition }, { annotations, spec });
     }
     return {
       claim: name,
       mounts,
       isReadOnly: claim.isReadOnly,
-      origin: folder ? undefined : origin,
+      origin: (folder ?? nfs) ? undefined : origin,
+      ...(volume && { nfs: volume }),
       ...(folder && { folder: { ...folder, isNew: existing === undefined } }),
       place: definition.origin.keyPlace,
     };
@@ -115,14 +132,15 @@ export function addClaims(context: Context): ProjectVolume[] {
 
 /**
  * Adds pod affinity between pods that share claims, because a claim attaches to one node. On Trireme, a single shared
- * claim needs none: its volume has a node affinity.
+ * claim needs none: the scheduler keeps its pods together.
  */
 export function colocate(context: Context, isReplicated: (pod: Draft) => boolean): void {
-  const isEverywhere = (folder: Claim["folder"]): boolean => folder !== undefined && folder.node === undefined;
+  const isEverywhere = (claim: Claim): boolean =>
+    claim.folder ? claim.folder.node === undefined : isMultiNode(accessModesOf(context, claim));
   const claimsOf = ({ spec }: Draft): string[] =>
     (spec.volumes ?? [])
       .flatMap((one) => one.persistentVolumeClaim?.claimName ?? [])
-      .filter((name) => !isEverywhere(context.claims.get(name)?.folder));
+      .filter((name) => !isEverywhere(context.claims.get(name)!));
   const left = new Set(context.owners.map(({ pod }) => pod).filter((pod) => claimsOf(pod).length > 0));
   for (const first of left) {
     const group = new Set([first]);

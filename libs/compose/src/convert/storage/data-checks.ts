@@ -77,8 +77,12 @@ function failForSwitch(
     folder && !folder.isBorrowed
       ? `the folder ${folder.path}${isHere(context, folder) ? "" : " of the cluster's machine"}`
       : `the volume ${name}`;
-  const next = claim ? `${describe(claim)}${claim.existing || claim.folder ? "" : ", which is new"}` : "other content";
-  const canReuse = claim && !old.folder && !context.claims.has(old.name) && !isExternal(claim.definition);
+  const next = claim?.nfs
+    ? `the NFS export ${claim.nfs.address}`
+    : claim
+      ? `${describe(claim)}${claim.existing || claim.folder ? "" : ", which is new"}`
+      : "other content";
+  const canReuse = claim && !old.folder && !old.nfs && !context.claims.has(old.name) && !isExternal(claim.definition);
   const keep =
     canReuse && !isPerReplica(service, claim)
       ? `to keep the data, add \`--reuse-volume ${old.name}\``

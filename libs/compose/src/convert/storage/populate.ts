@@ -18,6 +18,8 @@ export interface Seed {
   readonly owner?: string | undefined;
   /** The folder of the volume that receives the files, if it holds several versions. */
   readonly version?: string;
+  /** Whether a new volume may contain `lost+found`, in which case PostgreSQL and MySQL refuse to initialize it. */
+  readonly isFormatted?: boolean;
 }
 
 export const SEED_FOLDER = "files/";
@@ -74,7 +76,9 @@ export function userOf({ container, image, source }: Service): string | undefine
 export function populateVolumes({ container, name, pod }: Service, all: readonly Seed[]): void {
   const { runAsUser, runAsGroup } = container.securityContext ?? {};
   const user = runAsUser ? `${runAsUser}:${runAsGroup ?? 0}` : "";
-  const seeds = all.filter(({ filesVolume, imagePath }) => filesVolume ?? imagePath ?? user);
+  const seeds = all.filter(
+    ({ filesVolume, imagePath, isFormatted }) => filesVolume ?? imagePath ?? isFormatted ?? user,
+  );
   if (seeds.length === 0) return;
   const tools = { name: addVolume(pod, "compose-tools", { emptyDir: {} }), mountPath: TOOLS };
   const initContainers = (pod.spec.initContainers ??= []);

@@ -125,7 +125,7 @@ describe("named volumes", () => {
 
   it.each([
     ["a: {external: true}", "tri volume import a docker:a -n shop"],
-    ["a: {driver_opts: {type: nfs, device: ':/x'}}", "cannot mount a volume of the type nfs"],
+    ["a: {driver_opts: {type: cifs, device: //nas/x}}", "cannot mount a volume of the type cifs"],
     ["a: {driver: rclone}", "cannot mount a volume of the type rclone"],
   ])("refuses {%s}", (volumes, text) => {
     expect(refusal(() => applied({ db: "volumes: [a:/d]" }, { volumes }))).toContain(text);

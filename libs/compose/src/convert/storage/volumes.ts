@@ -14,6 +14,8 @@ import { deviceMounts } from "../host.ts";
 import { type Seed, populateVolumes } from "./populate.ts";
 import { addVolume, fileMounts, isExternal, objectName } from "../stored-files.ts";
 import { borrowedFolder } from "./borrowed.ts";
+import { classOf, hasDriver } from "./classes.ts";
+import { nfsExportOf } from "./nfs.ts";
 
 /** An item of `volumes`, and the service that lists it. */
 interface Listed {
@@ -69,7 +71,8 @@ export function convertVolumes(context: Context, service: Service): void {
     const hasNested = targets.some((other) => other !== mountPath && isWithin(other, mountPath));
     const mounted = volumeOf(context, service, item, hasNested);
     if (mounted === undefined) continue;
-    const { readOnly = item.mount.isTrue("read_only"), seed, subPath } = mounted;
+    const { readOnly = item.mount.isTrue("read_only"), subPath } = mounted;
+    const seed = seedOf(context, mounted, readOnly);
     const volume = attach(service, mounted.volume, mountPath, readOnly);
     mounts.push(assign<VolumeMount>({ name: volume, mountPath }, { subPath, readOnly: readOnly || undefined }));
     if (seed !== undefined) seeds.push({ volume, ...seed });
@@ -77,6 +80,13 @@ export function convertVolumes(context: Context, service: Service): void {
   const byPath = sortedByKey(new Map(mounts.map((mount) => [mount.mountPath, mount])));
   assign(service.container, { volumeMounts: byPath.map(([, mount]) => mount) });
   populateVolumes(service, seeds);
+}
+
+function seedOf(context: Context, { seed, subPath, volume }: Mounted, isReadOnly: boolean): Mounted["seed"] {
+  if (typeof volume === "string") return seed;
+  // Other machines use an export too, so `user` does not become its owner.
+  if (volume.nfs) return isReadOnly || volume.nfs.options.includes("ro") ? undefined : seed && { ...seed, owner: "" };
+  return hasDriver(context, volume) && !subPath && !isReadOnly ? { ...seed, isFormatted: true } : seed;
 }
 
 /** Adds a claim to the pod, and returns the name of its volume. */
@@ -237,16 +247,23 @@ function namedClaim(context: Context, service: Service, reference: Value): Claim
   const { dockerVolume, source: identity } = volumeIdentity(composeName, key, definition);
   if (context.storage && definition.given("name")) owner.note("name", "honoured", "identifies the volume");
   const sources = [identity];
-  const existing =
-    context.existing.find((one) => one.sources[0] === sources[0]) ??
-    context.existing.find((one) => one.name === name && (one.sources.length === 0 || isExternal(definition)));
-  checkDriver(context, owner, existing !== undefined);
   const wanted = [...context.services.values()].flatMap(({ pod, source }) =>
     source
       .list("volumes")
       .filter((mount) => mount.get("source")?.text === key)
       .map((mount) => ({ service: pod.name, target: targetOf(mount) })),
   );
+  const nfs = nfsExportOf(definition);
+  const { kept = [], switched = [] } = context.storage ?? {};
+  const isSwitched = wanted.some((one) => switched.includes(one.service) && !kept.includes(one.service));
+  // Earlier releases gave an export an ordinary claim, which stays in use until `--switch-volumes`.
+  const candidates = context.existing.filter(
+    (one) => one.nfs === nfs?.address || (one.nfs ? isExternal(definition) : !isSwitched),
+  );
+  const existing =
+    candidates.find((one) => one.sources[0] === sources[0]) ??
+    candidates.find((one) => one.name === name && (one.sources.length === 0 || isExternal(definition)));
+  if (nfs === undefined) checkDriver(context, owner, existing !== undefined);
   const annotations = annotationsOf(owner, "labels");
   const origin = { dockerVolume };
   const claim = claimFor(context, {
@@ -255,20 +272,47 @@ function namedClaim(context: Context, service: Service, reference: Value): Claim
     existing,
     holdsData: true,
     origin,
-    folder: borrowedFolder(context, service, reference, dockerVolume, existing),
+    nfs,
+    folder:
+      nfs && (!existing || existing.nfs)
+        ? undefined
+        : borrowedFolder(context, service, reference, dockerVolume, existing),
     annotations,
     wanted,
     names: [name],
   });
+  if (nfs !== undefined) checkExport(context, owner, claim, service);
+  const place = hasDriver(context, claim)
+    ? `of the class ${claim.existing?.className ?? classOf(context, claim)?.metadata.name}`
+    : "on one node";
   const result =
     isExternal(definition) && !claim.folder
       ? `needs the PersistentVolumeClaim ${claim.name}`
-      : `${key}: ${describeClaim(claim)} on one node`;
+      : `${key}: ${claim.nfs ? `the NFS export ${claim.nfs.address}` : `${describeClaim(claim)} ${place}`}`;
   service.note("volumes", "adapted", result, reference);
   return claim;
 }
 
-/** Nodes mount no network file systems, and an empty claim in place of one would hide its data. */
+function checkExport(
+  { storage }: Context,
+  { note, source }: Pick<Service, "note" | "source">,
+  claim: Claim,
+  { pod }: Service,
+): void {
+  if (claim.nfs === undefined)
+    return note(
+      "driver_opts",
+      "ignored",
+      `the data is in the volume ${claim.name}; --switch-volumes ${pod.name} mounts the export instead`,
+    );
+  if (storage !== undefined && !storage.canMountNfs && claim.existing === undefined) {
+    const fix = "run `tri apply` once as an administrator; later applies keep it";
+    source.require("driver_opts").fail(`the NFS export ${claim.nfs.address} needs a PersistentVolume`, fix, "data");
+  }
+  for (const key of ["driver", "driver_opts"]) if (source.get(key)) note(key, "honoured", "the nodes mount the export");
+}
+
+/** Nodes mount no other network file systems, and an empty claim in place of one would hide its data. */
 function checkDriver({ storage }: Context, { note, source }: Pick<Service, "note" | "source">, exists: boolean): void {
   const driver = source.given("driver")?.text ?? "local";
   const type = driver === "local" ? source.given("driver_opts.type")?.text : driver;

@@ -22,7 +22,7 @@ import { type ReleaseRequest, type Revision, WEB_CODEC, fileRequest, keptService
 import { can } from "../../api/access.ts";
 import { request } from "../../api/http.ts";
 import { list, readDeployed } from "../../api/release.ts";
-import { CONFIGMAPS, POLICIES, SECRETS, pathOf } from "../../model/kinds.ts";
+import { CLASSES, CONFIGMAPS, POLICIES, SECRETS, pathOf } from "../../model/kinds.ts";
 import { type Pasted, convertPasted, loadPasted } from "../../model/pasted-project.ts";
 
 /** Longer than the timeout of an apiserver, whose error is the more precise one. */
@@ -52,6 +52,7 @@ export async function preparePasted(pasted: Pasted, options: PlanOptions): Promi
   const conversion = convertPasted(project, location.hostname, {
     images: new Map([...pins].map(([{ key }, pin]) => [key, imageInfoOf(pin)])),
     storage: { claims, workloads, policies, kept, switched: kept },
+    classes: (await can({ verb: "list", kind: CLASSES })) ? await list(CLASSES, undefined) : undefined,
   });
   options.report("Checking the objects");
   const report = (await WEB_CODEC.sha256(canonicalReport(conversion))).slice(0, 16);

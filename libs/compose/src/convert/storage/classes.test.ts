@@ -1,0 +1,125 @@
+import { type PersistentVolumeClaim, type StorageClass, podSpecOf } from "@trireme/api";
+import { describe, expect, it } from "vitest";
+import { projectOf } from "../../../testing/project.ts";
+import { type Conversion, type Storage, convert } from "../../index.ts";
+
+const defaultClass = (name: string, provisioner: string, year: number, annotations = {}): StorageClass => ({
+  metadata: {
+    name,
+    creationTimestamp: `${year}-01-01T00:00:00Z`,
+    annotations: { "storageclass.kubernetes.io/is-default-class": "true", ...annotations },
+  },
+  provisioner,
+});
+const LOCAL = defaultClass("local-path", "trireme.dev/local-path", 2020);
+const FILES = defaultClass("files", "rook-ceph.cephfs.csi.ceph.com", 2021);
+const DISK = defaultClass("disk", "ebs.csi.aws.com", 2022);
+const ONE = "web: {image: app, volumes: [a:/a]}";
+const TWO = "web: {image: app, scale: 2, volumes: [a:/a]}";
+
+const fileOf = (services: string, volume: string) =>
+  projectOf(`services: {${services}}\nvolumes: {a: {${volume}}, b: {}}`);
+const applied = (services: string, classes: StorageClass[], volume = "", storage: Partial<Storage> = {}) =>
+  convert(fileOf(services, volume), { target: "trireme", classes, storage: { claims: [], workloads: [], ...storage } });
+const claimsIn = ({ objects }: Conversion) =>
+  objects.filter(({ kind }) => kind === "PersistentVolumeClaim") as PersistentVolumeClaim[];
+const modesIn = (conversion: Conversion) =>
+  claimsIn(conversion)
+    .flatMap(({ spec }) => spec.accessModes)
+    .join();
+const podIn = ({ objects }: Conversion) => podSpecOf(objects.find(podSpecOf)!)!;
+const after = (conversion: Conversion, storageClassName = "local-path"): Storage => ({
+  claims: claimsIn(conversion).map((claim) => ({ ...claim, spec: { storageClassName, ...claim.spec } })),
+  workloads: conversion.objects.filter(podSpecOf),
+});
+
+describe("storage classes", () => {
+  it.each([
+    [TWO, "ReadWriteMany"],
+    ["web: {image: app, x-trireme: {writers: many}, volumes: [a:/a]}", "ReadWriteMany"],
+    ["web: {image: app, deploy: {mode: global}, volumes: [a:/a]}", "ReadWriteMany"],
+    [ONE, "ReadWriteOnce"],
+    [`${ONE}, cron: {image: app, volumes: [a:/a]}`, "ReadWriteOnce"],
+    [`${ONE}, proxy: {image: app, scale: 2, volumes: ["a:/a:ro"]}`, "ReadWriteOnce"],
+    ["db: {image: redis, volumes: [a:/data]}, web: {image: app, scale: 2, volumes_from: [db]}", "ReadWriteOnce"],
+    ["web: {image: app, scale: 2, volumes: [/a]}", "ReadWriteOnce,ReadWriteOnce"],
+  ])("{%s} is %s on a shared file system", (services, modes) => {
+    expect(modesIn(applied(services, [LOCAL, FILES]))).toBe(modes);
+  });
+
+  it("takes the modes from the named class, or else from the newest default", () => {
+    const onDisk = applied(TWO, [LOCAL, DISK, FILES]);
+    expect([modesIn(onDisk), ...onDisk.warnings]).toEqual(["ReadWriteOnce", expect.stringContaining("on one node")]);
+    expect(claimsIn(applied(TWO, [DISK, FILES], "x-trireme: {storage_class: files, size: 2g}"))[0]!.spec).toEqual({
+      accessModes: ["ReadWriteMany"],
+      storageClassName: "files",
+      resources: { requests: { storage: "2Gi" } },
+    });
+    const annotated = defaultClass("own", "own.example", 2023, {
+      "trireme.dev/access-modes": "ReadWriteOnce, ReadWriteMany",
+    });
+    expect(modesIn(applied(TWO, [annotated]))).toBe("ReadWriteMany");
+  });
+
+  it("lets the replicas of a new project spread, and leaves an existing one as it is", () => {
+    const services = `web: {image: app, scale: 2, volumes: [a:/a, "b:/b:nocopy"]}, cron: {image: app, volumes: [a:/a]}`;
+    const [local, shared] = [applied(services, [LOCAL]), applied(services, [FILES])];
+    expect(podIn(local).affinity).toBeDefined();
+    expect(podIn(shared).affinity).toBeUndefined();
+    expect(applied(services, [LOCAL, FILES], "", after(local))).toEqual(local);
+    expect(applied(services, [FILES, DISK], "", after(shared, "files"))).toEqual(shared);
+    expect(modesIn(applied(TWO, [FILES], "", after(applied(ONE, [FILES]), "files")))).toBe("ReadWriteOnce");
+    expect(() => applied(services, [FILES], "x-trireme: {storage_class: files}", after(local))).toThrow(
+      "moves no data",
+    );
+  });
+
+  it.each(["a:/a:nocopy", "./data:/a"])("removes lost+found from %s, although nothing is copied", (mount) => {
+    const services = `db: {image: app, volumes: ["${mount}"]}`;
+    expect(podIn(applied(services, [LOCAL])).initContainers).toBeUndefined();
+    expect(podIn(applied(services, [DISK])).initContainers![1]!.args).toEqual(["", expect.any(String), "", ""]);
+  });
+});
+
+describe("NFS", () => {
+  const EXPORT = "driver_opts: {type: nfs, o: addr=nas, device: ':/x'}";
+  const ADMIN = { canMountNfs: true };
+  const first = applied(ONE, [], EXPORT, ADMIN);
+
+  it.each([
+    ["type: nfs, o: 'addr=10.0.0.2,nolock,soft', device: ':/x/y/'", "10.0.0.2", "/x/y", ["nolock", "soft"]],
+    ["type: nfs4, device: 'nas:/'", "nas", "/", ["nfsvers=4"]],
+    ["type: nfs4, o: 'vers=4.1,addr=fd00::1', device: '[fd00::1]:/x'", "fd00::1", "/x", ["vers=4.1"]],
+  ])("mounts {%s}, and neither fills nor deletes it", (options, server, path, mountOptions) => {
+    const spec = { nfs: { server, path }, mountOptions, persistentVolumeReclaimPolicy: "Retain" };
+    expect(applied(ONE, [], `driver_opts: {${options}}`, ADMIN).volumes).toMatchObject([
+      { origin: undefined, nfs: { spec } },
+    ]);
+  });
+
+  it.each(["device: ':/x'", "o: addr=-f, device: ':/x'", "o: addr=nas, device: x"])("rejects {%s}", (options) => {
+    expect(() => applied(ONE, [], `driver_opts: {type: nfs, ${options}}`, ADMIN)).toThrow(/device/);
+  });
+
+  it("has one writer unless replicas write it", () => {
+    expect([first, applied(TWO, [], EXPORT, ADMIN)].map(modesIn)).toEqual(["ReadWriteOnce", "ReadWriteMany"]);
+  });
+
+  it("needs an administrator once, and has a PersistentVolume only among portable objects", () => {
+    expect(() => applied(ONE, [], EXPORT)).toThrow("needs a PersistentVolume");
+    expect(applied(ONE, [], EXPORT, after(first))).toEqual(first);
+    const all = [first, convert(fileOf(ONE, EXPORT), { target: "kubernetes" })];
+    expect(all.map(({ objects }) => objects.some(({ kind }) => kind === "PersistentVolume"))).toEqual([false, true]);
+  });
+
+  it.each(["", EXPORT.replace("/x", "/y")])("stops before {%s} hides the export", (volume) => {
+    expect(() => applied(ONE, [], volume, { ...ADMIN, ...after(first) })).toThrow("has its data in the volume a");
+  });
+
+  it("keeps an ordinary claim until the service is switched", () => {
+    const old = applied(ONE, []);
+    expect(applied(ONE, [], EXPORT, { ...ADMIN, ...after(old) }).objects).toEqual(old.objects);
+    const { volumes } = applied(ONE, [], EXPORT, { ...ADMIN, ...after(old), switched: ["web"] });
+    expect(volumes).toMatchObject([{ claim: "a-2", nfs: { spec: { claimRef: { name: "a-2" } } } }]);
+  });
+});
