@@ -1,5 +1,7 @@
 import type {
+  CSIDriver,
   CSINode,
+  CSIStorageCapacity,
   KubeObject,
   Namespace,
   Node,
@@ -18,6 +20,8 @@ export interface ClusterView {
   volumes(): readonly PersistentVolume[];
   storageClass(name: string): StorageClass | undefined;
   csiNode(name: string): CSINode | undefined;
+  driver(name: string): CSIDriver | undefined;
+  capacities(): readonly CSIStorageCapacity[];
   namespace(name: string): Namespace | undefined;
   namespaces(): readonly Namespace[];
   services(namespace: string): readonly Service[];
@@ -32,6 +36,8 @@ export interface ClusterObjects {
   readonly volumes?: readonly PersistentVolume[];
   readonly classes?: readonly StorageClass[];
   readonly csiNodes?: readonly CSINode[];
+  readonly drivers?: readonly CSIDriver[];
+  readonly capacities?: readonly CSIStorageCapacity[];
   readonly namespaces?: readonly Namespace[];
   readonly services?: readonly Service[];
   readonly budgets?: readonly PodDisruptionBudget[];
@@ -46,6 +52,8 @@ export function viewOf(objects: ClusterObjects): ClusterView {
     volumes: () => objects.volumes ?? [],
     storageClass: byName(objects.classes),
     csiNode: byName(objects.csiNodes),
+    driver: byName(objects.drivers),
+    capacities: () => objects.capacities ?? [],
     namespace: byName(objects.namespaces),
     namespaces: () => objects.namespaces ?? [],
     services: byNamespace(objects.services),

@@ -13,7 +13,7 @@ export type ClusterEvent =
   | { readonly type: "podRemoved" }
   | { readonly type: "nodeChanged" }
   | { readonly type: "namespaceChanged" }
-  /** A volume, storage class or CSINode changed. */
+  /** A volume, a storage class or an object of a CSI driver changed. */
   | { readonly type: "storageChanged" };
 
 const COUNT_PODS: readonly FilterName[] = ["PodTopologySpread", "InterPodAffinity"];

@@ -4,7 +4,7 @@ import type { ClusterView } from "./cluster-view.ts";
 import { type Filter, type Remedy, podKeys, resolvable, unresolvable } from "./filter.ts";
 import type { NodeState } from "./node-state.ts";
 import type { PodInfo } from "./pod-info.ts";
-import { type VolumeNeeds, canHaveVolumeOn, nodeCanAccessVolume } from "./volumes.ts";
+import { type VolumeNeeds, canHaveVolumeOn, lacksCapacityOn, nodeCanAccessVolume } from "./volumes.ts";
 
 const CLAIM_IN_USE = resolvable(
   "VolumeRestrictions",
@@ -17,6 +17,7 @@ const CLAIM_ON_OTHER_NODE = unresolvable(
 const TOO_MANY_VOLUMES = resolvable("NodeVolumeLimits", "node(s) exceed max volume count");
 const VOLUME_MISSING = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)";
 const VOLUME_ELSEWHERE = "node(s) didn't match PersistentVolume's node affinity";
+const NO_CAPACITY = "node(s) did not have enough free storage";
 const NO_VOLUME = "node(s) didn't find available persistent volumes to bind";
 
 /** Rejects all nodes while another pod uses one of the pod's ReadWriteOncePod claims. */
@@ -104,8 +105,9 @@ export function volumeBinding({ error, bound, unbound }: VolumeNeeds): Filter | 
       }
     }
     for (const one of unbound) {
-      if (!canHaveVolumeOn(one, node))
-        found.push([NO_VOLUME, { type: "provideVolume", claim: one.claim.metadata.name }]);
+      const remedy: Remedy = { type: "provideVolume", claim: one.claim.metadata.name };
+      if (!canHaveVolumeOn(one, node)) found.push([NO_VOLUME, remedy]);
+      else if (lacksCapacityOn(one, node)) found.push([NO_CAPACITY, remedy]);
     }
     return found;
   };

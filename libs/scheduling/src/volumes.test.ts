@@ -149,6 +149,29 @@ describe("a pod with a claim", () => {
     expect(schedule(cluster, user, createPrng(1))).toMatchObject({ preemption: { node: "n2", victims: [other] } });
   });
 
+  const FULL = { message: expect.stringContaining("2 node(s) did not have enough free storage.") };
+  it.each([
+    [true, { capacity: "1Gi" }, { node: "n2" }],
+    [true, { capacity: "9Gi", maximumVolumeSize: "1Mi" }, FULL],
+    [true, { capacity: "1Gi", storageClassName: "other" }, FULL],
+    [true, {}, FULL],
+    [false, {}, { node: expect.any(String) }],
+  ])("with storageCapacity %s respects the report %j", (storageCapacity, report, expected) => {
+    const nodeTopology = { matchLabels: { "kubernetes.io/hostname": "n2" } };
+    const common = { metadata: { name: "c" }, storageClassName: "local-path" };
+    const cluster = clusterOf({
+      nodes: [node("n1"), node("n2")],
+      drivers: [{ metadata: { name: CLASSES[0]!.provisioner }, spec: { storageCapacity } }],
+      capacities: [
+        { ...common, nodeTopology, ...report },
+        { ...common, capacity: "9Gi" },
+      ],
+      claims: [claim({ storageClassName: "local-path" })],
+      classes: CLASSES,
+    });
+    expect(schedule(cluster, user, createPrng(1))).toMatchObject(expected);
+  });
+
   it.each([
     ["logs", 1, { message: expect.stringContaining("1 node(s) exceed max volume count.") }],
     ["logs", 2, { node: "n1" }],

@@ -1,5 +1,6 @@
 import {
   type CSIDriver,
+  type CSIStorageCapacity,
   HOSTNAME_LABEL,
   NO_PROVISIONER,
   type Node,
@@ -45,6 +46,8 @@ interface UnboundClaim {
   readonly storageClass: StorageClass;
   /** Existing volumes that match the claim. */
   readonly candidates: readonly PersistentVolume[];
+  /** The reported capacities that suffice for the claim. Undefined if its driver reports none. */
+  readonly capacities: readonly CSIStorageCapacity[] | undefined;
 }
 
 /** Returns the names of the claims in a pod's volumes, in order. */
@@ -130,7 +133,11 @@ export function volumeNeeds(pod: Pod, storage: ClusterView): VolumeNeeds {
     if (storageClass?.volumeBindingMode !== "WaitForFirstConsumer" || claim.spec.volumeName) {
       return failed("pod has unbound immediate PersistentVolumeClaims");
     }
-    unbound.push({ claim, storageClass, candidates: storage.volumes().filter((one) => volumeSuits(claim, one)) });
+    const candidates = storage.volumes().filter((one) => volumeSuits(claim, one));
+    const capacities = storage.driver(storageClass.provisioner)?.spec.storageCapacity
+      ? storage.capacities().filter((one) => capacitySuits(claim, one))
+      : undefined;
+    unbound.push({ claim, storageClass, candidates, capacities });
   }
   return { bound, unbound, exclusive };
 }
@@ -155,6 +162,21 @@ export function canHaveVolumeOn({ claim, storageClass, candidates }: UnboundClai
   return candidates.some((one) => nodeCanAccessVolume(one, node)) || canProvisionOn(storageClass, node);
 }
 
+/** Whether the claim needs a new volume on the node, for which its driver reports no room. */
+export function lacksCapacityOn({ claim, candidates, capacities }: UnboundClaim, node: Node): boolean {
+  // Once provisioning has begun, the reported capacity may already exclude this volume.
+  if (capacities === undefined || claim.metadata.annotations?.[SELECTED_NODE] !== undefined) return false;
+  if (candidates.some((one) => nodeCanAccessVolume(one, node))) return false;
+  return !capacities.some(({ nodeTopology }) => labelSelectorMatches(nodeTopology, node.metadata.labels));
+}
+
+function capacitySuits({ spec }: PersistentVolumeClaim, one: CSIStorageCapacity): boolean {
+  const storage = one.maximumVolumeSize ?? one.capacity ?? "0";
+  return (
+    one.storageClassName === spec.storageClassName && storageOf({ storage }) >= storageOf(spec.resources?.requests)
+  );
+}
+
 /** Whether a storage class can provision volumes on the node. */
 export function canProvisionOn({ provisioner, allowedTopologies = [] }: StorageClass, node: Node): boolean {
   if (provisioner === NO_PROVISIONER) return false;
@@ -173,6 +195,7 @@ export function volumeSuits(claim: PersistentVolumeClaim, volume: PersistentVolu
     return false;
   }
   if ((spec.storageClassName ?? "") !== (claim.spec.storageClassName ?? "")) return false;
+  if ((spec.volumeAttributesClassName ?? "") !== (claim.spec.volumeAttributesClassName ?? "")) return false;
   if (claim.spec.selector !== undefined && !labelSelectorMatches(claim.spec.selector, metadata.labels)) return false;
   return volumeSatisfies(claim, volume);
 }

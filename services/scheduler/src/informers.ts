@@ -1,6 +1,10 @@
 import {
+  CSIDRIVERS,
+  type CSIDriver,
   CSINODES,
   type CSINode,
+  CSISTORAGECAPACITIES,
+  type CSIStorageCapacity,
   type KubeObject,
   NAMESPACES,
   NODES,
@@ -31,6 +35,8 @@ export interface SchedulerInformers {
   readonly volumes: Informer<PersistentVolume>;
   readonly classes: Informer<StorageClass>;
   readonly csiNodes: Informer<CSINode>;
+  readonly drivers: Informer<CSIDriver>;
+  readonly capacities: Informer<CSIStorageCapacity>;
   readonly namespaces: Informer<Namespace>;
   readonly services: Informer<Service>;
   readonly budgets: Informer<PodDisruptionBudget>;
@@ -44,6 +50,9 @@ export function createInformers(factory: Pick<InformerFactory, "informer">): Sch
     volumes: factory.informer(PERSISTENTVOLUMES),
     classes: factory.informer(STORAGECLASSES),
     csiNodes: factory.informer(CSINODES),
+    // The bus of a 0.2.0 server denies these streams to the scheduler.
+    drivers: factory.informer(CSIDRIVERS, { subject: null }),
+    capacities: factory.informer(CSISTORAGECAPACITIES, { subject: null }),
     namespaces: factory.informer(NAMESPACES),
     services: factory.informer(SERVICES),
     budgets: factory.informer(PODDISRUPTIONBUDGETS),
@@ -51,13 +60,15 @@ export function createInformers(factory: Pick<InformerFactory, "informer">): Sch
 }
 
 export function viewOf(informers: SchedulerInformers): ClusterView {
-  const { claims, volumes, classes, csiNodes, namespaces, services, budgets } = informers;
+  const { claims, volumes, classes, csiNodes, drivers, capacities, namespaces, services, budgets } = informers;
   return {
     claim: (namespace, name) => claims.get(namespace, name),
     volume: (name) => volumes.get("", name),
     volumes: () => volumes.list(),
     storageClass: (name) => classes.get("", name),
     csiNode: (name) => csiNodes.get("", name),
+    driver: (name) => drivers.get("", name),
+    capacities: () => capacities.list(),
     namespace: (name) => namespaces.get("", name),
     namespaces: () => namespaces.list(),
     services: byNamespace(services),
@@ -67,7 +78,7 @@ export function viewOf(informers: SchedulerInformers): ClusterView {
 
 /** Sends a message for each later change that affects pending pods. Returns a function that unsubscribes. */
 export function subscribe(informers: SchedulerInformers, deliver: (message: Message) => void): () => void {
-  const { pods, nodes, claims, volumes, classes, csiNodes, namespaces } = informers;
+  const { pods, nodes, claims, volumes, classes, csiNodes, drivers, capacities, namespaces } = informers;
   // An informer first replays its cache, which the `started` message already contains.
   let send: typeof deliver | undefined;
   const stops = [
@@ -79,7 +90,9 @@ export function subscribe(informers: SchedulerInformers, deliver: (message: Mess
     ),
     claims.onChange(({ key }) => send?.({ type: "claim", key })),
     namespaces.onChange(() => send?.({ type: "event", key: "namespaceChanged" })),
-    ...[volumes, classes, csiNodes].map((one) => one.onChange(() => send?.({ type: "event", key: "storageChanged" }))),
+    ...[volumes, classes, csiNodes, drivers, capacities].map((one) =>
+      one.onChange(() => send?.({ type: "event", key: "storageChanged" })),
+    ),
   ];
   send = deliver;
   return () => {

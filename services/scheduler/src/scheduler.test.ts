@@ -95,6 +95,8 @@ class Fixture {
       volumes,
       classes,
       csiNodes: none,
+      drivers: none,
+      capacities: none,
       namespaces: none,
       services: none,
       budgets: none,

@@ -9,10 +9,21 @@
       code: "preconditions: { uid, resourceVersion }"
       without: "preconditions: { uid }"
     - it: still terminates
-      code: metadata.deletionGracePeriodSeconds === 0
-      without: "true"
+      code: "!isShutDown(pod)"
+      without: "false"
+    - it: releases a volume to its provisioner
+      code: status.phase === "Released"
+      without: "false"
     - it: whose pod is not cached
       code: items.some((pod) => isUser(pod, claim))
+      without: "false"
+
+- file: services/controllers/src/storage/attachment/controller.ts
+  destroys: the unwritten data of a mounted volume, or its file system through a second writer
+  test: services/controllers/src/storage/attachment/controller.test.ts
+  guards:
+    - it: while the cache lacks
+      code: "!this.freshness.allows(key, sources)"
       without: "false"
 
 - file: services/controllers/src/storage/persistentvolume/decide-volume.ts

@@ -249,7 +249,7 @@ const COMPONENT_ROLES: readonly ClusterRole[] = [
     // To discover the servers.
     ruleFor("get", "discovery.k8s.io", "endpointslices"),
     ruleFor(READ_VERBS, CORE, "namespaces", "nodes", "pods", "services"),
-    ruleFor(READ_VERBS, "storage.k8s.io", "csinodes"),
+    ruleFor(READ_VERBS, "storage.k8s.io", "csidrivers", "csinodes", "csistoragecapacities"),
     ruleFor("create", CORE, "bindings", "pods/binding"),
     ruleFor("patch", CORE, "pods/status"),
     // For preemption.
@@ -261,7 +261,7 @@ const COMPONENT_ROLES: readonly ClusterRole[] = [
     { ...ruleFor(`${READ_VERBS} update`, LEASES, "leases"), resourceNames: ["kube-scheduler"] },
     ruleFor(READ_VERBS, CORE, "replicationcontrollers"),
     ruleFor(READ_VERBS, "apps", "replicasets", "statefulsets"),
-    ruleFor(READ_VERBS, "storage.k8s.io", "csidrivers", "csistoragecapacities", "volumeattachments"),
+    ruleFor(READ_VERBS, "storage.k8s.io", "volumeattachments"),
     ruleFor(READ_VERBS, "resource.k8s.io", "deviceclasses", "resourceclaims", "resourceslices"),
   ]),
   clusterRole("system:volume-scheduler", [

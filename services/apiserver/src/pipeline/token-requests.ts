@@ -1,7 +1,11 @@
 import {
   type KubeObject,
   type Node,
+  CSIDRIVERS,
   NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODS,
   type Pod,
   type Resource,
   type TokenRequest,
@@ -51,6 +55,7 @@ export async function createToken(
   const account = await read(target);
   if (account === undefined) throw notFound(target.resource, target.name);
   const bound = await boundObjects(read, user, target, spec.boundObjectRef);
+  if (nodeOf(user) !== undefined) await checkAudiences(read, target, bound.pod!.name, audiences);
   const subject: TokenSubject = {
     namespace: target.namespace!,
     serviceaccount: { name: target.name, uid: account.metadata.uid! },
@@ -60,6 +65,25 @@ export async function createToken(
   const status = { token, expirationTimestamp: formatTime(expiresAtMs) };
   const answer = { ...request, spec: { ...spec, audiences, expirationSeconds }, status };
   return { object: answer as KubeObject, created: true, warnings: decoded.warnings };
+}
+
+/** Restricts a node to the audiences of the pod's projected volumes and of the drivers of its CSI volumes. */
+async function checkAudiences(read: Read, target: NamedTarget, podName: string, audiences: string[]): Promise<void> {
+  const missing = new Set(audiences.filter((one) => !API_AUDIENCES.includes(one)));
+  if (missing.size === 0) return;
+  const get = async <T extends KubeObject>(resource: Resource<T>, name: string | undefined): Promise<T | undefined> => {
+    const namespace = resource.namespaced ? target.namespace : undefined;
+    return name ? ((await read({ resource: resource as Resource, namespace, name })) as T | undefined) : undefined;
+  };
+  for (const volume of (await get(PODS, podName))?.spec.volumes ?? []) {
+    for (const source of volume.projected?.sources ?? []) missing.delete(source.serviceAccountToken?.audience ?? "");
+    const claimName = volume.ephemeral ? `${podName}-${volume.name}` : volume.persistentVolumeClaim?.claimName;
+    const claim = await get(PERSISTENTVOLUMECLAIMS, claimName);
+    const csi = volume.csi ?? (await get(PERSISTENTVOLUMES, claim?.spec.volumeName))?.spec.csi;
+    for (const { audience } of (await get(CSIDRIVERS, csi?.driver))?.spec.tokenRequests ?? []) missing.delete(audience);
+    if (missing.size === 0) return;
+  }
+  throw nodeForbidden(target, `audience "${[...missing][0]}" not found in pod spec volume`);
 }
 
 function checkExpiration({ resource, namespace, name }: NamedTarget, seconds: number): void {

@@ -67,7 +67,7 @@ function validateStorageClassUpdate(storageClass: StorageClass, old: StorageClas
 
 const LIFECYCLE_MODES = ["Ephemeral", "Persistent"];
 
-const NODE_ID_LENGTH = 192;
+const NODE_ID_LENGTH = 256;
 /** Minimum token lifetime, the same as for ServiceAccount tokens. */
 const MIN_TOKEN_SECONDS = 600;
 
@@ -100,18 +100,19 @@ function validateCsiNode({ spec }: CSINode, problems: Problems): void {
     validateDriverName(name, `${at}.name`, problems);
     if (names.has(name)) problems.duplicate(`${at}.name`, name);
     names.add(name);
-    if (nodeID?.length > NODE_ID_LENGTH) problems.invalid(`${at}.nodeID`, nodeID, "must be 192 characters or less");
+    if (nodeID?.length > NODE_ID_LENGTH) problems.invalid(`${at}.nodeID`, nodeID, "must be 256 characters or less");
     for (const key of topologyKeys) problems.each(`${at}.topologyKeys`, key, qualifiedNameProblems(key));
     const { count = 0 } = allocatable ?? {};
     if (count < 0) problems.invalid(`${at}.allocatable.count`, count, "must be greater than or equal to 0");
   }
 }
 
-/** Rejects changes to an existing driver entry. Entries can only be added or removed. */
+/** Rejects changes to an existing driver entry, except to its volume limit. */
 function validateCsiNodeUpdate({ spec }: CSINode, { spec: old }: CSINode, problems: Problems): void {
   const before = new Map((old.drivers ?? []).map((driver) => [driver.name, driver]));
   for (const [index, driver] of (spec.drivers ?? []).entries()) {
-    immutable(`spec.drivers[${index}]`, driver, before.get(driver.name) ?? driver, problems);
+    const [next, was] = [driver, before.get(driver.name) ?? driver].map(({ allocatable: _, ...fixed }) => fixed);
+    immutable(`spec.drivers[${index}]`, next, was, problems);
   }
 }
 

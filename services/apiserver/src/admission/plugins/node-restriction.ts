@@ -140,6 +140,11 @@ function nodeRefusal(node: string, next: Node | undefined, current: Node | undef
   if (!deepEqual(next.metadata.ownerReferences ?? [], current?.metadata.ownerReferences ?? [])) {
     return `node "${node}" is not allowed to modify ownerReferences`;
   }
+  // An entry keeps a single-writer volume from all other nodes. The controller restores a removed one.
+  const attached = new Set(current?.status?.volumesAttached?.map((one) => one.name));
+  if (next.status?.volumesAttached?.some((one) => !attached.has(one.name))) {
+    return `node "${node}" is not allowed to add to status.volumesAttached`;
+  }
   const local = (next.status?.addresses ?? []).find((one) => one.type !== "Hostname" && isUnreachable(one.address));
   if (local !== undefined) return `node "${node}" cannot use the address ${local.address}: other nodes cannot reach it`;
   return undefined;

@@ -22,12 +22,12 @@ const STORED = "stored, not enforced by this release";
 
 describe("writes", () => {
   it("of an unenforced kind return a warning each time", async () => {
-    const driver = (labels: object): object => {
-      return { apiVersion: "storage.k8s.io/v1", kind: "CSIDriver", metadata: { name: "p", labels }, spec: {} };
+    const devices = (labels: object): object => {
+      return { apiVersion: "resource.k8s.io/v1", kind: "DeviceClass", metadata: { name: "p", labels }, spec: {} };
     };
-    const warning = `csidrivers.storage.k8s.io: ${STORED}`;
-    expect(await write(driver({}))).toEqual([warning]);
-    expect(await write(driver({ a: "b" }))).toEqual([warning]);
+    const warning = `deviceclasses.resource.k8s.io: ${STORED}`;
+    expect(await write(devices({}))).toEqual([warning]);
+    expect(await write(devices({ a: "b" }))).toEqual([warning]);
   });
 
   it("of an unenforced field return a warning each time", async () => {
@@ -49,14 +49,14 @@ describe("writes", () => {
     };
     const spec = {
       containers: [{ name: "d", image: "x:1" }, container],
-      volumes: [{ name: "v", nfs: { server: "s", path: "/" } }],
+      volumes: [{ name: "v", fc: { wwids: ["w"] } }],
     };
     const template = { metadata: { labels: { a: "b" } }, spec };
     const metadata = { name: "d" };
     const selector = { matchLabels: { a: "b" } };
     expect(await write({ apiVersion: "apps/v1", kind: "Deployment", metadata, spec: { selector, template } })).toEqual([
       `spec.template.spec.containers.securityContext.windowsOptions: ${STORED}`,
-      `spec.template.spec.volumes.nfs: ${STORED} (nodes do not support it, and the pod will not start)`,
+      `spec.template.spec.volumes.fc: ${STORED} (nodes do not support it, and the pod will not start)`,
     ]);
   });
 
@@ -76,6 +76,19 @@ describe("writes", () => {
       "spec.template.spec.initContainers[0].restartPolicy",
       "spec.template.spec.resources",
     ]);
+  });
+
+  it("of mount options return a warning only for local folders", async () => {
+    const of = (name: string, provisioner: string): Promise<readonly string[]> =>
+      write({
+        apiVersion: "storage.k8s.io/v1",
+        kind: "StorageClass",
+        metadata: { name },
+        provisioner,
+        mountOptions: ["ro"],
+      });
+    expect(await of("a", "trireme.dev/local-path")).toEqual([`mountOptions: ${STORED}`]);
+    expect(await of("b", "disk.example.com")).toEqual([]);
   });
 
   it("set the default IngressClass", async () => {

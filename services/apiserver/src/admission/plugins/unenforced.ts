@@ -7,6 +7,7 @@ import {
   parseJsonPath,
   valueAt,
 } from "@trireme/api";
+import { LOCAL_PATH_PROVISIONER } from "@trireme/extensions";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";
 import { templatePath } from "../pod-templates.ts";
 
@@ -19,7 +20,7 @@ interface UnenforcedField {
   /** Extra warning text, if setting the field has consequences beyond being ignored. */
   readonly effect: string | undefined;
   /** Whether a value triggers the warning. By default, any non-empty value does. */
-  readonly applies: (value: unknown) => boolean;
+  readonly applies: (value: unknown, object: KubeObject) => boolean;
 }
 
 function field(path: string, effect?: string, applies = isSet): UnenforcedField {
@@ -44,29 +45,26 @@ const isNot =
 const ofContainers = (path: string, applies = isSet): UnenforcedField[] =>
   ["containers", "initContainers"].map((list) => field(`${list}.${path}`, undefined, applies));
 
-const claimFields = (spec: string): UnenforcedField[] => [
-  field(`${spec}.volumeAttributesClassName`),
-  field(`${spec}.volumeMode`, undefined, is("Block")),
-  // Also covers `dataSource`, from which this field is defaulted.
-  field(`${spec}.dataSourceRef`, "the built-in provisioner creates no volume"),
-];
+/** Restricts a warning to the PersistentVolumes and StorageClasses of local folders. */
+function ofFolders(one: UnenforcedField): UnenforcedField {
+  const isFolder = (object: KubeObject): boolean =>
+    valueAt(object, ["provisioner"]) === LOCAL_PATH_PROVISIONER ||
+    ["hostPath", "local"].some((source) => valueAt(object, ["spec", source]) !== undefined);
+  return { ...one, applies: (value, object) => isFolder(object) && one.applies(value, object) };
+}
 
 /** Volume types that nodes can mount. */
 const POD_VOLUMES = new Set([
   ...["emptyDir", "hostPath", "configMap", "secret", "downwardAPI", "projected", "persistentVolumeClaim"],
-  "ephemeral",
+  ...["ephemeral", "csi", "nfs"],
 ]);
-const PERSISTENT_VOLUMES = new Set(["hostPath", "local"]);
+const PERSISTENT_VOLUMES = new Set(["hostPath", "local", "csi", "nfs"]);
 
 /** Kinds that no component acts on. */
 const KINDS: ReadonlySet<string> = new Set([
   // Only user-created objects are ignored: the `kubernetes` ServiceCIDR and Service IPAddresses are maintained.
   "servicecidrs.networking.k8s.io",
   "ipaddresses.networking.k8s.io",
-  "csidrivers.storage.k8s.io",
-  "csistoragecapacities.storage.k8s.io",
-  "volumeattachments.storage.k8s.io",
-  "volumeattributesclasses.storage.k8s.io",
   "flowschemas.flowcontrol.apiserver.k8s.io",
   "prioritylevelconfigurations.flowcontrol.apiserver.k8s.io",
   "deviceclasses.resource.k8s.io",
@@ -86,27 +84,22 @@ const POD_FIELDS: readonly UnenforcedField[] = [
   field("resources", "only the requests and limits of containers apply"),
   field("containers.restartPolicy", undefined, is("Always")),
   field("volumes.emptyDir.medium", undefined, isNot("Memory")),
-  ...ofContainers("volumeDevices"),
   ...Object.keys(VolumeSource.fields)
     .filter((source) => !POD_VOLUMES.has(source))
     .map((source) => field(`volumes.${source}`, NO_START, (value) => value !== undefined)),
-  ...claimFields("volumes.ephemeral.volumeClaimTemplate.spec"),
 ];
 
 const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
   services: [field("spec.loadBalancerIP", "except for addresses in the setting services.load-balancer")],
   persistentvolumes: [
-    field("spec.mountOptions"),
-    field("spec.volumeAttributesClassName"),
+    ofFolders(field("spec.mountOptions")),
     field("spec.local.fsType"),
-    field("spec.volumeMode", undefined, is("Block")),
+    ofFolders(field("spec.volumeMode", undefined, is("Block"))),
     field("spec.persistentVolumeReclaimPolicy", undefined, is("Recycle")),
     ...Object.keys(PersistentVolumeSource.fields)
       .filter((source) => !PERSISTENT_VOLUMES.has(source))
       .map((source) => field(`spec.${source}`, "nodes cannot mount it, and pods that use it will not start")),
   ],
-  persistentvolumeclaims: claimFields("spec"),
-  "statefulsets.apps": claimFields("spec.volumeClaimTemplates.spec"),
   "endpointslices.discovery.k8s.io": [field("addressType", "only IPv4 endpoints receive traffic", isNot("IPv4"))],
   "ingresses.networking.k8s.io": [
     field("spec.defaultBackend.resource"),
@@ -119,7 +112,8 @@ const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
       (path) => parseJsonPath(path as string) === undefined,
     ),
   ],
-  "storageclasses.storage.k8s.io": [field("mountOptions"), field("parameters")],
+  "storageclasses.storage.k8s.io": [ofFolders(field("mountOptions")), ofFolders(field("parameters"))],
+  "csidrivers.storage.k8s.io": [field("spec.seLinuxMount")],
 };
 
 /** A trie of field paths, so that a check visits only the fields that are present in an object. */
@@ -177,7 +171,7 @@ function podSpecPath(resource: Resource): readonly string[] | undefined {
 
 function warningsOf(tree: FieldTree, prefix: readonly string[], object: KubeObject): string[] {
   return [...valuesIn(tree, valueAt(object, prefix))]
-    .filter(([{ applies }, values]) => values.some(applies))
+    .filter(([{ applies }, values]) => values.some((value) => applies(value, object)))
     .map(([{ path, effect }]) => `${[...prefix, path].join(".")}: ${STORED}${effect ? ` (${effect})` : ""}`);
 }
 

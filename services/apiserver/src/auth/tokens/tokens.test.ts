@@ -106,6 +106,20 @@ describe("a token", () => {
     await expect(request({ boundObjectRef: { kind: "Deployment", name: "d" } })).rejects.toThrow("cannot bind token");
   });
 
+  it("is created by a node only for the audiences of the pod's volumes", async () => {
+    const node = callerNamed("system:node:n1", "system:nodes");
+    const driver = { metadata: { name: "disk" }, spec: { tokenRequests: [{ audience: "cloud" }] } };
+    await fixture.create({ apiVersion: "storage.k8s.io/v1", kind: "CSIDriver", ...driver });
+    const volumes = [
+      { name: "a", projected: { sources: [{ serviceAccountToken: { path: "t", audience: "vault" } }] } },
+      { name: "b", csi: { driver: "disk" } },
+    ];
+    const spec = { containers: [{ name: "c", image: "x" }], nodeName: "n1", serviceAccountName: "robot", volumes };
+    const bound = boundTo(await fixture.create({ ...podNamed("p"), spec } as KubeObject));
+    await request({ ...bound, audiences: ["vault", "cloud"] }, node);
+    await expect(request({ ...bound, audiences: ["vault", "bank"] }, node)).rejects.toThrow('"bank" not found');
+  });
+
   it("is created by a node only for its own pods", async () => {
     const node = callerNamed("system:node:n1", "system:nodes");
     const [own, others] = [await podOf("own"), await podOf("others", "n2")];

@@ -245,6 +245,9 @@ class VolumeController implements ReconcilerSpec {
     if (event !== undefined) recordEvent(this.context.events, withKind(PERSISTENTVOLUMES, volume), event);
     let present = volume;
     if (status !== undefined && !hasStatus(volume, status)) {
+      // An external provisioner deletes the data of a Released volume without a check of its own.
+      if (status.phase === "Released" && (await this.isClaimed(volume)))
+        return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
       const lastPhaseTransitionTime = formatTime(this.context.clock.now());
       const next = { ...status, lastPhaseTransitionTime };
       present = await api.updateStatus({ ...withKind(PERSISTENTVOLUMES, volume), status: next });

@@ -4,6 +4,7 @@ import {
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  type PersistentVolumeClaimStatus,
   SELECTED_NODE,
   type StorageClass,
   defaultClassOf,
@@ -39,6 +40,7 @@ import {
   type ClaimObserved,
   PROVISIONED_BY,
   affinityTo,
+  withAnnotations,
 } from "./claim-decision.ts";
 import { decideRequests } from "./decide-requests.ts";
 import { followWriter } from "./folder-node.ts";
@@ -48,6 +50,8 @@ export const CLAIM_PROTECTION = "kubernetes.io/pvc-protection";
 /** Standard PV binder annotations, which external tools read. */
 export const BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller";
 const STORAGE_PROVISIONER = "volume.kubernetes.io/storage-provisioner";
+/** Provisioners built before Kubernetes 1.23 read only this one. */
+const BETA_STORAGE_PROVISIONER = "volume.beta.kubernetes.io/storage-provisioner";
 
 const NOTHING: ClaimDecision = { actions: [] };
 
@@ -215,10 +219,11 @@ function bindOrProvision({ claim, volumes, classes, node }: ClaimObserved): Clai
       `Waiting for a volume to be created either by the external provisioner '${provisioner}' or manually by the system administrator. If volume creation is delayed, please verify that the provisioner is running and correctly registered.`,
     );
     if (claim.metadata.annotations?.[STORAGE_PROVISIONER] === provisioner) return decision;
-    return {
-      ...decision,
-      actions: [{ type: "writeClaim", claim: annotated(claim, STORAGE_PROVISIONER, provisioner) }],
-    };
+    const marked = withAnnotations(claim, {
+      [STORAGE_PROVISIONER]: provisioner,
+      [BETA_STORAGE_PROVISIONER]: provisioner,
+    });
+    return { ...decision, actions: [{ type: "writeClaim", claim: marked }] };
   }
   const problem = localPathProblem(claim, storageClass);
   if (problem !== undefined) {
@@ -303,8 +308,14 @@ function bindTo(claim: PersistentVolumeClaim, volume: PersistentVolume): ClaimDe
       claim: chosenByUs ? annotated(completed, BOUND_BY_CONTROLLER, "yes") : completed,
     });
   }
-  const { accessModes = [], capacity = {} } = volume.spec;
-  return { actions, status: { phase: "Bound", accessModes, capacity } };
+  return { actions, status: boundStatus(claim, volume) };
+}
+
+/** Once a CSI volume is bound, its resizer and node own the status: the file system grows later than the volume. */
+function boundStatus({ status }: PersistentVolumeClaim, { spec }: PersistentVolume): PersistentVolumeClaimStatus {
+  const { accessModes = [], capacity = {}, csi, volumeAttributesClassName: name } = spec;
+  if (csi !== undefined && status?.phase === "Bound") return { ...status, accessModes };
+  return { phase: "Bound", accessModes, capacity, ...(name && { currentVolumeAttributesClassName: name }) };
 }
 
 function clearSelectedNode(claim: PersistentVolumeClaim, node: string): ClaimDecision {

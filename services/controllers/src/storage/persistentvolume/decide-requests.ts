@@ -52,13 +52,15 @@ export function decideRequests(observed: ClaimObserved, volume: PersistentVolume
     copyUsage(claim, volume) ??
     backUp(claim, volume);
   const snapshots = volume.metadata.annotations?.[SNAPSHOTS];
+  const { conditions: present = [], ...status } = bound.status ?? {};
   const conditions = [
+    ...present.filter(({ type }) => type !== BACKED_UP_CONDITION && type !== REPLACED_CONDITION),
     ...(snapshots ? [{ type: BACKED_UP_CONDITION, status: "True", message: snapshots }] : []),
     ...(progress
       ? [conditionOf(progress)]
       : (claim.status?.conditions?.filter(({ type }) => type === REPLACED_CONDITION) ?? [])),
   ];
-  return { ...bound, ...step, status: { ...bound.status, ...(conditions.length > 0 && { conditions }) } };
+  return { ...bound, ...step, status: { ...status, ...(conditions.length > 0 && { conditions }) } };
 }
 
 function conditionOf({ id, phase, message }: NonNullable<Step["progress"]>) {

@@ -68,7 +68,11 @@ export function decideVolume(observed: VolumeObserved): VolumeDecision {
   const { claimRef } = volume.spec;
   const isOwn = claim !== undefined && claimRef?.uid === claim.metadata.uid;
   const isBound = isOwn && claim.spec.volumeName === volume.metadata.name;
-  if (volume.metadata.deletionTimestamp !== undefined) return releaseFinalizers(volume, isBound, hasNode);
+  if (volume.metadata.deletionTimestamp !== undefined) {
+    // The finalizer of an external provisioner waits for this phase.
+    const isReleased = volume.spec.csi !== undefined && Boolean(claimRef?.uid) && !isOwn;
+    return { ...(isReleased && { status: { phase: "Released" } }), ...releaseFinalizers(volume, isBound, hasNode) };
+  }
   if (claimRef === undefined || !claimRef.uid) return { status: { phase: "Available" } };
   if (isBound) return { status: { phase: "Bound" }, ...markBound(volume, claim, namespace) };
   if (!isOwn) return keepForUndo(observed) ?? reclaim(volume);
@@ -131,7 +135,7 @@ function releaseFinalizers(volume: PersistentVolume, isBound: boolean, hasNode: 
 
 /** Handles a volume whose claim was bound to a different volume. */
 function releaseReservation(volume: PersistentVolume): VolumeDecision {
-  if (volume.metadata.annotations?.[PROVISIONED_BY] === LOCAL_PATH_PROVISIONER) return reclaim(volume);
+  if (volume.metadata.annotations?.[PROVISIONED_BY] !== undefined) return reclaim(volume);
   const { claimRef, ...spec } = volume.spec;
   const { [BOUND_BY_CONTROLLER]: chosenByUs, ...annotations } = volume.metadata.annotations ?? {};
   // Keep an administrator's reservation for the next claim of this name.
@@ -151,7 +155,7 @@ function reclaim(volume: PersistentVolume): VolumeDecision {
       const provisioner = volume.metadata.annotations?.[PROVISIONED_BY];
       if (provisioner === LOCAL_PATH_PROVISIONER) return { action: { type: "delete" }, status: { phase: "Released" } };
       // The external provisioner deletes the volume once it is Released.
-      if (provisioner !== undefined) return { status: { phase: "Released" } };
+      if (provisioner !== undefined || volume.spec.csi !== undefined) return { status: { phase: "Released" } };
       return failed(
         "VolumeFailedDelete",
         `error getting deleter volume plugin for volume "${name}": no deletable volume plugin matched`,

@@ -236,3 +236,30 @@ describe("a volume", () => {
     expect(decide(ending, undefined, false).action).toEqual({ type: "release", finalizers });
   });
 });
+
+describe("a CSI volume", () => {
+  const spec = {
+    csi: { driver: "disk", volumeHandle: "h" },
+    claimRef: ref("c1"),
+    persistentVolumeReclaimPolicy: "Delete",
+  };
+
+  it("that has grown leaves the claim's status to the resizer and the node", () => {
+    const status = {
+      phase: "Bound",
+      accessModes: ["ReadWriteOnce"],
+      capacity: { storage: "512Mi" },
+      conditions: [{ type: "FileSystemResizePending", status: "True" }],
+      allocatedResourceStatuses: { storage: "NodeResizePending" },
+    };
+    const bound = claim({ volumeName: "v" }, { annotations: { "pv.kubernetes.io/bind-completed": "yes" } });
+    const observed = { volumes: [volume("v", spec)], classes: [], node: () => undefined, pods: [] };
+    expect(decideClaim({ ...observed, claim: { ...bound, status } }).status).toEqual(status);
+  });
+
+  it("that was deleted before its claim is released only after the claim", () => {
+    const observed = { volume: volume("v", spec, { deletionTimestamp: "t" }), hasNode: true };
+    expect(decideVolume({ ...observed, claim: claim({ volumeName: "v" }) }).status).toBeUndefined();
+    expect(decideVolume({ ...observed, claim: undefined }).status).toEqual({ phase: "Released" });
+  });
+});

@@ -44,6 +44,19 @@ describe.each([
   });
 });
 
+it("releases a volume to its provisioner only once the live claim is gone", async () => {
+  const { cluster, volumes, put } = world();
+  const metadata = { name: "pv", annotations: { [PROVISIONED_BY]: "disk" } };
+  put(PERSISTENTVOLUMES, { metadata, spec: { claimRef: CLAIM, persistentVolumeReclaimPolicy: "Delete" } });
+  cluster.deliver();
+  put(PERSISTENTVOLUMECLAIMS, { metadata: CLAIM, spec: {} });
+  await volumes.reconcile("/pv");
+  expect(cluster.requests).toEqual([]);
+  cluster.remove(PERSISTENTVOLUMECLAIMS, "shop", "data");
+  await volumes.reconcile("/pv");
+  expect(cluster.list("persistentvolumes")).toMatchObject([{ status: { phase: "Released" } }]);
+});
+
 it("keeps a volume whose policy has just become Retain", async () => {
   const { cluster, volumes, putVolume } = world();
   putVolume({});

@@ -124,7 +124,11 @@ export function validatePersistentVolumeClaimUpdate(
       problems.forbidden("spec.resources.requests.storage", "field can not be less than status.capacity");
     }
   }
-  if (jsonEqual(next, old ?? {})) return;
+  const mutable = status?.phase === "Bound" ? { volumeAttributesClassName: "" } : {};
+  if (status?.currentVolumeAttributesClassName && old?.volumeAttributesClassName && !spec?.volumeAttributesClassName) {
+    problems.forbidden("spec.volumeAttributesClassName", "cannot be removed once a class has been applied");
+  }
+  if (jsonEqual({ ...next, ...mutable }, { ...old, ...mutable })) return;
   problems.forbidden(
     "spec",
     "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims",
