@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { CLUSTER_PROGRAMS, type ProgramName, containerObstacle, missingPrograms } from "@trireme/cli";
+import { CEPH_PROGRAMS, CLUSTER_PROGRAMS, type ProgramName, containerObstacle, missingPrograms } from "@trireme/cli";
 
 /** A program, the user root, or the privileges to create namespaces, cgroups and mounts. */
 export type Need = ProgramName | "root" | "containers";
@@ -63,6 +63,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/observability/scrape.test.ts": [...E2E, "prometheus"],
   "test/e2e/operations/": [...E2E, "git", "mkfs.ext4", "restic", "rsync"],
   "test/e2e/operations/as-typed.test.ts": [...E2E, "mount", "slirp4netns"],
+  "test/e2e/operations/failover.test.ts": [...E2E, ...CEPH_PROGRAMS],
   "test/e2e/operations/readme-tour.test.ts": [...E2E, "mount", "slirp4netns", "prometheus"],
   "test/e2e/pods/images.test.ts": [...E2E, "docker-registry"],
   "test/e2e/storage/": [...E2E, "rclone", "restic", "rsync"],

@@ -9,6 +9,7 @@ import { runStep } from "./step.ts";
 
 /** The services of packages. They would take the cluster's ports, and nats-server has no authentication. */
 const UNITS: Readonly<Record<string, string>> = {
+  "ceph-base": "ceph-crash",
   containerd: "containerd",
   "docker-registry": "docker-registry",
   "etcd-server": "etcd",

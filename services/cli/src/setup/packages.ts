@@ -4,9 +4,15 @@
  */
 export const PACKAGES = {
   "/usr/bin/python3": "python3",
+  "/usr/share/doc/qemu-block-extra": "qemu-block-extra",
   "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf": "fonts-dejavu-core",
   age: "age",
   busybox: "busybox-static",
+  "ceph-crash": "ceph-base",
+  "ceph-fuse": "ceph-fuse",
+  "ceph-mds": "ceph-mds",
+  "ceph-mon": "ceph-mon",
+  "ceph-osd": "ceph-osd",
   chromium: "chromium",
   conntrack: "conntrack",
   containerd: "containerd",
@@ -37,6 +43,8 @@ export const PACKAGES = {
   prometheus: "prometheus",
   ps: "procps",
   "qemu-aarch64": "qemu-user",
+  "qemu-img": "qemu-utils",
+  "qemu-storage-daemon": "qemu-system-common",
   "qemu-system-x86_64": "qemu-system-x86",
   rclone: "rclone",
   "redis-cli": "redis-tools",
@@ -77,6 +85,12 @@ export const CLUSTER_PROGRAMS: readonly ProgramName[] = [
   "busybox",
   "nsenter",
   ...SERVER_PROGRAMS,
+];
+
+/** The programs of the tests with Ceph. From Debian 13 on, qemu-storage-daemon is in the package of qemu-img. */
+export const CEPH_PROGRAMS: readonly ProgramName[] = [
+  ...(["ceph-crash", "ceph-fuse", "ceph-mds", "ceph-mon", "ceph-osd", "mkfs.ext4", "mount"] as const),
+  ...(["qemu-img", "qemu-storage-daemon", "/usr/share/doc/qemu-block-extra"] as const),
 ];
 
 /** Returns the Debian packages of programs, each once. */

@@ -9,7 +9,7 @@ import { manCommand, releaseCommand } from "./release.ts";
 import { createProgress } from "../../progress.ts";
 import { ensureBuilt } from "../../setup/checkout.ts";
 import { installPrograms } from "../../setup/install.ts";
-import { CLUSTER_PROGRAMS, type ProgramName } from "../../setup/packages.ts";
+import { CEPH_PROGRAMS, CLUSTER_PROGRAMS, type ProgramName } from "../../setup/packages.ts";
 
 const RUNNER = "test/runner/main.ts";
 
@@ -41,6 +41,7 @@ function testCommand(): Command {
 const BENCH_PROGRAMS: Readonly<Record<string, readonly ProgramName[]>> = {
   backup: ["mkfs.ext4", "mkfs.xfs", "pg_ctlcluster", "restic", "rsync"],
   compose: ["dockerd"],
+  failover: CEPH_PROGRAMS,
   store: ["etcd", "etcdctl"],
   ui: ["chromium"],
 };

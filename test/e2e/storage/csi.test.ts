@@ -1,0 +1,56 @@
+/** Goal: a driver's volume follows its pod to another node, and leaves nothing behind. Method: the driver of test/csi. */
+import { globSync, readFileSync } from "node:fs";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { type Installation, STORAGE_DIR, installDrivers, mountsOn } from "../../csi/install.ts";
+import { applyText, ensureCluster, freshNamespace, getJson, kubectl } from "../cluster.ts";
+import { eventually } from "../process.ts";
+
+const NS = "csi";
+let drivers: Installation;
+let volume = "";
+
+const manifests = (node: string): string => `
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: { name: data, namespace: ${NS} }
+spec: { storageClassName: folder, accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
+---
+apiVersion: v1
+kind: Pod
+metadata: { name: writer, namespace: ${NS} }
+spec:
+  nodeSelector: { kubernetes.io/hostname: ${node} }
+  terminationGracePeriodSeconds: 1
+  securityContext: { runAsUser: 1000, fsGroup: 1000 }
+  volumes: [{ name: data, persistentVolumeClaim: { claimName: data } }]
+  containers:
+    - { name: c, image: "trireme.local/hello:1", command: [sleep, "600"], volumeMounts: [{ name: data, mountPath: /data }] }
+`;
+
+beforeAll(async () => {
+  await ensureCluster();
+  await freshNamespace(NS);
+  drivers = await installDrivers(["folder"]);
+});
+
+afterAll(async () => {
+  await kubectl("delete", "namespace", NS, "--timeout=60s").finally(() => drivers.remove());
+});
+
+it("mounts the volume on one node after the other", async () => {
+  for (const node of ["node1", "node2"]) {
+    await applyText(manifests(node));
+    await kubectl("wait", "pod/writer", "-n", NS, "--for=condition=Ready", "--timeout=90s");
+    expect(["node1", "node2"].filter((one) => mountsOn(one).length > 0)).toEqual([node]);
+    await kubectl("exec", "writer", "-n", NS, "--", "sh", "-c", `echo ${node} >>/data/log`);
+    await kubectl("delete", "pod/writer", "-n", NS);
+  }
+  volume = (await getJson("pvc", "data", "-n", NS)).spec.volumeName;
+  expect(readFileSync(`${STORAGE_DIR}/volumes/${volume}/log`, "utf8")).toBe("node1\nnode2\n");
+});
+
+it("unmounts, detaches and deletes the volume with its claim", async () => {
+  await kubectl("delete", "pvc/data", "-n", NS);
+  await eventually("the volume is gone", async () => expect(await kubectl("get", "pv")).not.toContain(volume));
+  expect([...mountsOn("node2"), ...globSync(`${STORAGE_DIR}/*/${volume}/*`)]).toEqual([]);
+});
