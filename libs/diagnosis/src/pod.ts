@@ -1,18 +1,10 @@
 import { type Pod, controllerOf, findCondition, isNodeReady, isPodReady } from "@trireme/api";
-import {
-  DEPENDS_ON,
-  NAME_LABEL,
-  SERVES_GATE,
-  fencedPodsOf,
-  fencingPeriodOf,
-  isPodCompleted,
-  outageOf,
-  parseDependencies,
-} from "@trireme/extensions";
+import { DEPENDS_ON, NAME_LABEL, SERVES_GATE, isPodCompleted, parseDependencies } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { type Subject, diagnoseContainer, diagnoseExit } from "./container.ts";
 import { type Diagnosis, healthy, problem } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
+import { diagnoseFailover } from "./failover.ts";
 import { changePod, fixIn, sh } from "./fixes.ts";
 import { lostVolumesOf } from "./lost-volume.ts";
 import { diagnoseNode } from "./node.ts";
@@ -47,14 +39,12 @@ export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): D
   if (!spec.nodeName) return diagnoseUnbound(facts, pod, visited);
   const node = named(facts.nodes, spec.nodeName);
   const lost = lostVolumesOf(facts, pod);
+  const failover = lost.length > 0 ? undefined : diagnoseFailover(facts, pod);
+  if (failover !== undefined) return failover;
   if (facts.nodes !== undefined && node === undefined) {
     if (lost.length > 0) return problem(pod, "is on a node that has been removed", { causes: lost });
     const fixes = [changePod(facts, pod, { description: "Let the scheduler choose", patch: { nodeName: null } })];
     return problem(pod, `is assigned to node ${spec.nodeName}, which does not exist`, { fixes });
-  }
-  if (node !== undefined && outageOf(node) !== undefined && fencedPodsOf(node).includes(metadata.uid ?? "")) {
-    const message = `is on an unreachable node that fences it: the node kills it within ${fencingPeriodOf(node) / 1000} s, and it is then replaced`;
-    return problem(pod, message, { causes: [diagnoseNode(node)] });
   }
   if (node !== undefined && !isNodeReady(node)) {
     return problem(pod, "is on a node that is not ready", { causes: lost.length > 0 ? lost : [diagnoseNode(node)] });

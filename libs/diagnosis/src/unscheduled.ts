@@ -9,6 +9,7 @@ import {
 import { diagnoseClaim } from "./claim.ts";
 import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
+import { lostWritersOf } from "./failover.ts";
 import { fixIn, sh, workloadOf } from "./fixes.ts";
 import { diagnoseNode } from "./node.ts";
 import { ADD_FIRST_NODE, fixOf, isSetByNode, obstacleOf } from "./remedies.ts";
@@ -18,7 +19,7 @@ const MAX_NODES = 20;
 
 /** Explains why a pod without scheduling gates has no node. */
 export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
-  const causes = claimProblems(facts, pod);
+  const causes = [...claimProblems(facts, pod), ...lostWritersOf(facts, pod)];
   if (causes.length > 0) return problem(pod, "is waiting for a volume", { causes });
   const { nodes, cluster } = facts;
   if (cluster === undefined) {

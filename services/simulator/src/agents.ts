@@ -67,6 +67,10 @@ export class Agents {
     return this.steps.size === 0;
   }
 
+  isLost(node: string): boolean {
+    return this.lost.has(node);
+  }
+
   /** Disconnects or reconnects a node. */
   setLost(node: string, isLost: boolean): void {
     if (isLost) this.lost.add(node);

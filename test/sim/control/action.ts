@@ -10,6 +10,8 @@ export interface User {
   readonly state: () => State;
   readonly sleep: (ms: number) => Promise<void>;
   readonly count: (what: Counted) => void;
+  /** Ends the run with an error of background work. */
+  readonly fail: (thrown: unknown) => void;
 }
 
 /** An action whose end state does not depend on timing. */

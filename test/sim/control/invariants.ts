@@ -85,11 +85,11 @@ export const INVARIANTS: Readonly<Record<string, (commit: Commit) => boolean>> =
     if (!isOrderly || !isServing(pod) || !state.budgets.some(named)) return true;
     return serving(state, pod) >= (state.deployments.find(named)?.spec.replicas ?? 0) - 1;
   }),
-  "only pods of tainted nodes are evicted": onDeletion("node-controller", (pod, { recent }) =>
+  "only pods of tainted or removed nodes are evicted": onDeletion("node-controller", (pod, { recent }) =>
     recent.some(({ nodes }) =>
-      nodes.some(
+      nodes.every(
         ({ metadata, spec }) =>
-          metadata.name === pod.spec.nodeName && spec?.taints?.some(({ effect }) => effect === "NoExecute"),
+          metadata.name !== pod.spec.nodeName || spec?.taints?.some(({ effect }) => effect === "NoExecute"),
       ),
     ),
   ),

@@ -34,6 +34,7 @@ export const COUNTED = [
   ...(["writes", "writes fenced", "requests lost", "responses lost", "crashes", "pauses", "caches stalled"] as const),
   ...(["events lost", "events duplicated", "events reordered", "watches broken", "watches expired"] as const),
   ...(["evictions refused", "pods preempted", "pods of lost nodes deleted", "fenced pods replaced"] as const),
+  ...(["volumes failed over", "late writes refused"] as const),
 ];
 
 export type Counted = (typeof COUNTED)[number];

@@ -106,7 +106,8 @@ export class Run {
   private async playRound(cluster: SimulatedCluster, round: Round, problems: () => string[]): Promise<void> {
     const { time, faults } = this;
     const sleep = (ms: number): Promise<void> => sleepOn(time, ms);
-    const user = { cluster, client: cluster.client, state: () => this.state, sleep, count: this.options.count };
+    const { count } = this.options;
+    const user = { cluster, client: cluster.client, state: () => this.state, sleep, count, fail: time.fail };
     const title = round.map(({ name }) => name).join(" and ");
     const start = time.monotonic();
     this.note(`round: ${title}`);

@@ -4,6 +4,8 @@ import { type Prng, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import * as extensions from "@trireme/extensions";
 import type { Action, User } from "./action.ts";
+import { DISK } from "./disk.ts";
+import { Failover, TWISTS } from "./failover.ts";
 import { cutOff } from "./fencing.ts";
 import { NAMESPACE, type State, appOf, isActive } from "./state.ts";
 
@@ -47,7 +49,7 @@ export async function createFixtures(client: ApiClient): Promise<void> {
 export function generateScenario(prng: Prng, size: number): Round[] {
   const kinds = new Set(
     Array.from({ length: pick(prng, [1, 1, 1, 1, size]) }, () =>
-      pick(prng, [web, web, database, daemon, batch, large]),
+      pick(prng, [web, web, database, daemon, batch, large, disk]),
     ),
   );
   const workloads = [...kinds].map((kind) => kind(prng));
@@ -106,6 +108,25 @@ function database(prng: Prng): Workload {
     () => cutOff(name, spec.volumeClaimTemplates.length === 0 && prng.int(0, 2) > 0),
   ];
   return { resource, name, create: creation(resource, name, spec), changes };
+}
+
+/** Returns a workload with one pod on a single-writer volume that all nodes reach. */
+function disk(prng: Prng): Workload {
+  const resource = pick<Resource>(prng, [api.STATEFULSETS, api.DEPLOYMENTS]);
+  const options = {
+    detach: pick(prng, ["revokes", "revokes", "nothing", "nfs"] as const),
+    detachMs: pick(prng, [0, 4000]),
+    unstageMs: pick(prng, [0, 8000, 8000]),
+  };
+  const failover = new Failover(options);
+  const spec = podsOf(DISK, { volumes: [{ name: "data", persistentVolumeClaim: { claimName: DISK } }] });
+  const run = (user: User) => failover.createVolume(user).then(() => create(user.client, resource, DISK, { spec }));
+  const changes = [
+    ...TWISTS.map((twist) => () => failover.cutOff(twist)),
+    () => failover.outage(),
+    () => deletePod(DISK),
+  ];
+  return { resource, name: DISK, create: { name: `create ${resource.kind} ${JSON.stringify(options)}`, run }, changes };
 }
 
 function daemon(prng: Prng): Workload {

@@ -18,6 +18,7 @@ export const OBSERVED = {
   budgets: api.PODDISRUPTIONBUDGETS,
   claims: api.PERSISTENTVOLUMECLAIMS,
   volumes: api.PERSISTENTVOLUMES,
+  attachments: api.VOLUMEATTACHMENTS,
   services: api.SERVICES,
   slices: api.ENDPOINTSLICES,
 };

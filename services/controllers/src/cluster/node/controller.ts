@@ -1,9 +1,13 @@
 import {
+  CSIDRIVERS,
   NODES,
   type Node,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
   PODS,
   type Pod,
   type Taint,
+  VOLUMEATTACHMENTS,
   findCondition,
   formatTime,
   isNodeReady,
@@ -12,12 +16,15 @@ import {
 } from "@trireme/api";
 import { RunningClock, errorFrom, hasCode, ignoring } from "@trireme/base";
 import { ALL, type Bus, heartbeatCodec, nodeOfSubject } from "@trireme/bus";
+import type { CachedResource } from "@trireme/controller";
 import { isAgentRestarting } from "@trireme/extensions";
+import { claimNamesOf } from "@trireme/scheduling";
 import { BY_NODE, type ControllerContext, type Outcome, type ReconcilerSpec } from "../../shared/context.ts";
+import { volumeFenceIn } from "../../shared/failover.ts";
 import { Freshness, cacheOf } from "../../shared/freshness.ts";
 import { withKind } from "../../shared/ownership.ts";
 import { inParallel } from "../../shared/parallel.ts";
-import { type NodeAction, decideNode, isShutdownLeftover } from "./decide.ts";
+import { type NodeAction, decideNode, decideStranded, isShutdownLeftover } from "./decide.ts";
 import { EvictionLimiter } from "./eviction.ts";
 import { FenceTimers } from "./fencing.ts";
 import { HEARTBEAT_GRACE_MS, MASS_LOSS_SHARE, NodeHealth } from "./health.ts";
@@ -105,13 +112,16 @@ export class NodeController implements ReconcilerSpec {
     this.onRecovered = enqueue;
     const stops = [
       this.context.caches.nodes.onChange(({ key }) => enqueue(key)),
+      this.context.caches.attachments.onChange(({ type, object }) => {
+        if (type === "deleted") enqueue(`/${object.spec.nodeName}`);
+      }),
       this.context.caches.pods.onChange(({ object, old }) => {
         // Reconcile the node when a pod is bound to it, in case the node is tainted or does not exist.
         const node = object.spec.nodeName ?? "";
         if (node === "") return;
         // If the node is not ready, enqueue it on any pod change: it may be out of service.
         const known = this.context.caches.nodes.get("", node);
-        const isNotReady = known !== undefined && !isNodeReady(known);
+        const isNotReady = known === undefined || !isNodeReady(known);
         if (old?.spec.nodeName !== node || isNotReady || isShutdownLeftover(object)) enqueue(`/${node}`);
       }),
     ];
@@ -134,7 +144,7 @@ export class NodeController implements ReconcilerSpec {
     const msUntilFenced = this.fences.observe(name, node, monotonic);
     const hasFailed = node !== undefined && (msUntilLost <= 0 || !isNodeReady(node));
     if (!hasFailed) this.limiter.remove(name);
-    if (node === undefined) return await this.deleteStrandedPods(name, pods);
+    if (node === undefined) return await this.deleteStrandedPods(key, name, pods);
     this.strandedSince.delete(name);
     this.recordTaints(node);
     const decision = decideNode(
@@ -143,6 +153,7 @@ export class NodeController implements ReconcilerSpec {
         pods,
         msUntilLost,
         msUntilFenced,
+        volumeFence: (pod) => volumeFenceIn(this.context.caches, pod),
         // Skip this check for healthy nodes, because it iterates over all nodes.
         massLoss: (hasFailed || this.hadMassLoss) && this.isMassLoss(),
         evictionDelayMs: this.limiter.delayOf(name, monotonic),
@@ -153,7 +164,8 @@ export class NodeController implements ReconcilerSpec {
       this.context.clock.now(),
     );
     const deletes = decision.actions.some(({ type }) => type === "evict" || type === "forceDelete");
-    if (deletes && !this.freshness.allows(key, [cacheOf(NODES, this.context.caches.nodes, node)])) return;
+    const sources = [cacheOf(NODES, this.context.caches.nodes, node), ...this.storageBehind(decision.actions)];
+    if (deletes && !this.freshness.allows(key, sources)) return;
     if (hasFailed && decision.actions.some(({ type }) => type === "evict")) this.limiter.admit(name, monotonic);
     if (decision.becameLost) {
       this.context.log.info("node is unreachable", { node: name });
@@ -168,13 +180,25 @@ export class NodeController implements ReconcilerSpec {
     const [failure = statusError] = await inParallel(decision.actions, async (action) => {
       if (action.type === "evict") await this.evict(action.pod);
       if (action.type !== "forceDelete") return;
-      await this.forceDelete(action.pod, `PodGC: node ${action.isFenced ? "has fenced the pod" : "is out of service"}`);
+      await this.forceDelete(action.pod, `PodGC: ${action.isFenced ? "pod is fenced" : "node is out of service"}`);
     });
     // Throw only now, so that a failed status update does not prevent evictions.
     if (failure !== undefined) throw failure;
     if (decision.requeueAfterMs === undefined) return;
     // Cap the delay: a node's first heartbeat shortens its grace period but does not enqueue the node.
     return { requeueAfterMs: Math.min(Math.ceil(decision.requeueAfterMs), HEARTBEAT_GRACE_MS) };
+  }
+
+  /** Returns the caches that justify the forced deletion of pods with volumes. */
+  private storageBehind(actions: readonly NodeAction[]): CachedResource[] {
+    if (!actions.some((one) => one.type === "forceDelete" && claimNamesOf(one.pod).length > 0)) return [];
+    const { attachments, claims, drivers, volumes } = this.context.caches;
+    return [
+      { resource: VOLUMEATTACHMENTS, informer: attachments },
+      { resource: PERSISTENTVOLUMECLAIMS, informer: claims },
+      { resource: PERSISTENTVOLUMES, informer: volumes },
+      { resource: CSIDRIVERS, informer: drivers },
+    ];
   }
 
   private async markUnready({ pod, condition }: Extract<NodeAction, { type: "unready" }>): Promise<void> {
@@ -237,7 +261,7 @@ export class NodeController implements ReconcilerSpec {
   }
 
   /** Deletes the pods of a node that no longer exists: no agent would confirm their termination. */
-  private async deleteStrandedPods(name: string, pods: readonly Pod[]): Promise<Outcome | void> {
+  private async deleteStrandedPods(key: string, name: string, pods: readonly Pod[]): Promise<Outcome | void> {
     if (pods.length === 0) {
       this.strandedSince.delete(name);
       return;
@@ -246,6 +270,8 @@ export class NodeController implements ReconcilerSpec {
     this.strandedSince.set(name, since);
     const wait = since + DELETE_STRANDED_AFTER_MS - this.context.clock.monotonic();
     if (wait > 0) return { requeueAfterMs: wait };
+    const actions = decideStranded(pods, (pod) => volumeFenceIn(this.context.caches, pod));
+    if (actions.length === 0 || !this.freshness.allows(key, this.storageBehind(actions))) return;
     try {
       await this.context.client.resource<Node>(NODES).get(name);
       // The node exists but is not in the cache yet.
@@ -253,8 +279,11 @@ export class NodeController implements ReconcilerSpec {
     } catch (thrown) {
       if (!hasCode(thrown, "NotFound")) throw thrown;
     }
-    this.context.log.info("deleting pods of removed node", { node: name, pods: pods.length });
-    const [failure] = await inParallel(pods, (pod) => this.forceDelete(pod, "PodGC: node no longer exists"));
+    this.context.log.info("deleting pods of removed node", { node: name, pods: actions.length });
+    const [failure] = await inParallel(actions, async (action) => {
+      if (action.type === "evict") await this.evict(action.pod);
+      if (action.type === "forceDelete") await this.forceDelete(action.pod, "PodGC: node no longer exists");
+    });
     if (failure !== undefined) throw failure;
   }
 

@@ -57,6 +57,7 @@ function model(world: World, tolerationSeconds: number): Model {
     const observed = {
       node,
       pods: podsOn(name),
+      volumeFence: () => undefined,
       msUntilFenced: Infinity,
       msUntilLost: lostAt.has(name) ? 0 : Infinity,
       massLoss: isMassLoss(),

@@ -2,7 +2,7 @@ import type { Node, Pod, Taint, Toleration } from "@trireme/api";
 import { FENCED_PODS } from "@trireme/extensions";
 import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
-import { type NodeAction, type NodeObserved, decideNode } from "./decide.ts";
+import { type NodeAction, type NodeObserved, decideNode, decideStranded } from "./decide.ts";
 import { HEARTBEAT_GRACE_MS, LEASE_GRACE_MS, NodeHealth } from "./health.ts";
 
 const NOW = Date.parse("2026-11-22T10:00:00Z");
@@ -32,6 +32,7 @@ function decide(one: Node, change: Partial<NodeObserved> = {}) {
     pods: [],
     msUntilLost: 3000,
     msUntilFenced: Infinity,
+    volumeFence: () => undefined,
     massLoss: false,
     evictionDelayMs: 0,
     taintedSince: () => NOW,
@@ -65,6 +66,27 @@ describe("decideNode", () => {
     expect([evicted(waiting.actions), waiting.requeueAfterMs]).toEqual([["other"], 700]);
     expect(evicted(decide(cut, { ...observed, msUntilFenced: 0 }).actions)).toEqual(["fenced", "other"]);
   });
+
+  it.each([
+    ["complete", "other", true, "forceDelete"],
+    ["pending", "other", false, "evict"],
+    ["impossible", "p", false, "evict"],
+    [undefined, "p", true, "forceDelete"],
+    [undefined, "other", false, "forceDelete"],
+  ] as const)(
+    "with the volume fence %s and a killed pod %s, deletes p by force: %s",
+    (fence, uid, forces, stranded) => {
+      const metadata = { name: "n1", annotations: { [FENCED_PODS]: `v1 12 ${uid}` } };
+      const cut = {
+        metadata,
+        status: { ...node("Unknown").status, nodeInfo: { kubeletVersion: "v1" } },
+      } as unknown as Node;
+      const pods = [{ ...pod("p"), metadata: { name: "p", uid: "p", deletionGracePeriodSeconds: 30 } }];
+      const { actions } = decide(cut, { pods, msUntilLost: 0, msUntilFenced: 0, volumeFence: () => fence });
+      expect(actions.some(({ type }) => type === "forceDelete")).toBe(forces);
+      expect(decideStranded([pod("p")], () => fence)).toMatchObject([{ type: stranded }]);
+    },
+  );
 
   it("deletes terminating pods by force only if the node is both out of service and not ready", () => {
     const taint = { key: "node.kubernetes.io/out-of-service", effect: "NoExecute" };

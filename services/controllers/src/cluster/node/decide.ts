@@ -10,12 +10,11 @@ import {
   isConditionTrue,
   isPodTerminal,
 } from "@trireme/api";
-import { DISK_IS_LOW, fencedPodsOf, isShuttingDown } from "@trireme/extensions";
+import { DISK_IS_LOW, fencedPodsOf, isOutOfService, isShuttingDown } from "@trireme/extensions";
+import type { VolumeFence } from "../../shared/failover.ts";
 import { NOT_READY, UNREACHABLE, tolerationSeconds } from "./eviction.ts";
 
 const UNSCHEDULABLE = "node.kubernetes.io/unschedulable";
-/** An administrator sets this taint to confirm that a node is shut down. */
-const OUT_OF_SERVICE = "node.kubernetes.io/out-of-service";
 /** Interval at which a node with suspended evictions is checked, since the recovery of others does not requeue it. */
 const MASS_LOSS_RECHECK_MS = 5_000;
 
@@ -37,6 +36,7 @@ export interface NodeObserved {
   readonly msUntilLost: number;
   /** Milliseconds until the node has killed the pods that it fences. Infinity while it is reachable. */
   readonly msUntilFenced: number;
+  readonly volumeFence: (pod: Pod) => VolumeFence | undefined;
   /** Whether most nodes are unreachable or not ready. If so, the unreachable and not-ready taints evict no pods. */
   readonly massLoss: boolean;
   /** Milliseconds until the rate limit allows the unreachable and not-ready taints to evict pods from this node. */
@@ -72,7 +72,7 @@ const REPORTED = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"];
  * time.
  */
 export function decideNode(observed: NodeObserved, now: number): NodeDecision {
-  const { node, pods, msUntilFenced, msUntilLost } = observed;
+  const { node, pods, msUntilFenced, msUntilLost, volumeFence } = observed;
   const lost = msUntilLost <= 0;
   const actions: NodeAction[] = [];
   const ready = findCondition(node.status, "Ready");
@@ -91,10 +91,12 @@ export function decideNode(observed: NodeObserved, now: number): NodeDecision {
   const terminating = pods.filter(({ metadata }) => (metadata.deletionGracePeriodSeconds ?? 0) > 0);
   const announced = lost ? fencedPodsOf(node) : [];
   const fenced = terminating.filter(({ metadata }) => announced.includes(metadata.uid ?? ""));
-  if (ready?.status !== "True" && node.spec?.taints?.some(({ key }) => key === OUT_OF_SERVICE)) {
+  if (isOutOfService(node)) {
     actions.push(...terminating.map((pod) => ({ type: "forceDelete" as const, pod })));
-  } else if (msUntilFenced <= 0) {
-    actions.push(...fenced.map((pod) => ({ type: "forceDelete", pod, isFenced: true }) as const));
+  } else if (lost) {
+    const killed = msUntilFenced <= 0 ? fenced.filter((pod) => volumeFence(pod) !== "impossible") : [];
+    const detached = terminating.filter((pod) => volumeFence(pod) === "complete");
+    actions.push(...[...killed, ...detached].map((pod) => ({ type: "forceDelete", pod, isFenced: true }) as const));
   }
 
   if (!lost && ready?.status === "True") {
@@ -110,6 +112,14 @@ export function decideNode(observed: NodeObserved, now: number): NodeDecision {
     else requeueAfterMs = Math.min(requeueAfterMs ?? delay, delay);
   }
   return { actions, becameLost, ...(requeueAfterMs === undefined ? {} : { requeueAfterMs }) };
+}
+
+/** Returns the deletions for the pods of a removed node. Its machine may still run, and write their volumes. */
+export function decideStranded(pods: readonly Pod[], volumeFence: NodeObserved["volumeFence"]): NodeAction[] {
+  return pods.flatMap((pod): NodeAction[] => {
+    if (isPodTerminal(pod) || (volumeFence(pod) ?? "complete") === "complete") return [{ type: "forceDelete", pod }];
+    return pod.metadata.deletionTimestamp === undefined ? [{ type: "evict", pod }] : [];
+  });
 }
 
 /**
