@@ -4,6 +4,8 @@ import type { ProfileName } from "./profiles.ts";
 const PODS = "controllers/src/workloads/pod-controller.ts";
 const NODE = "controllers/src/cluster/node/decide.ts";
 const FENCING = "controllers/src/cluster/node/fencing.ts";
+const ATTACH = "controllers/src/storage/attachment/decide.ts";
+const FAILOVER = "controllers/src/shared/failover.ts";
 const GARBAGE = "controllers/src/cluster/garbage/controller.ts";
 
 function bug(name: string, profile: ProfileName, file: string, from: string, to: string): Bug<ProfileName> {
@@ -26,6 +28,19 @@ export const BUGS: readonly Bug<ProfileName>[] = [
   bug("replace a pod before it is fenced", "stalls", NODE, "msUntilFenced <= 0", "true"),
   bug("ignore the announced fencing period", "stalls", FENCING, "fencingPeriodOf(node)", "12_000"),
   bug("replace a pod that its agent does not fence", "stalls", NODE, 'announced.includes(metadata.uid ?? "")', "true"),
+  bug("trust every detach", "stalls", "extensions/src/volumes/access.ts", "CLOUD_DISKS.has(csi.driver)", "true"),
+  bug("trust the kill of a writer", "stalls", NODE, 'volumeFence(pod) !== "impossible"', "true"),
+  bug("take the removal of a node for a power-off", "stalls", NODE, 'volumeFence(pod) ?? "complete"', '"complete"'),
+  bug("remove a pod before its detach", "stalls", FAILOVER, "return isAttached ?", "return false ?"),
+  bug(
+    "detach from a pod that is not evicted",
+    "stalls",
+    ATTACH,
+    "Detach || pod.metadata.deletionTimestamp === undefined",
+    "Detach",
+  ),
+  bug("attach to a node with a stale mount", "stalls", ATTACH, "if (isMounted)", "if (false)"),
+  bug("schedule a second writer", "stalls", "scheduling/src/volume-filters.ts", "!isSingleWriter(volume)", "true"),
   bug("finish orphaning on a stale cache", "stalls", GARBAGE, "if (endsOrphaning &&", "if (false &&"),
   bug("collect without a version precondition", "stalls", GARBAGE, ", resourceVersion: resourceVersion! }", " }"),
   bug(

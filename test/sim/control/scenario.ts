@@ -119,7 +119,8 @@ function disk(prng: Prng): Workload {
     unstageMs: pick(prng, [0, 8000, 8000]),
   };
   const failover = new Failover(options);
-  const spec = podsOf(DISK, { volumes: [{ name: "data", persistentVolumeClaim: { claimName: DISK } }] });
+  const pods = podsOf(DISK, { volumes: [{ name: "data", persistentVolumeClaim: { claimName: DISK } }] });
+  const spec = resource === api.DEPLOYMENTS ? { ...pods, strategy: { type: "Recreate" } } : pods;
   const run = (user: User) => failover.createVolume(user).then(() => create(user.client, resource, DISK, { spec }));
   const changes = [
     ...TWISTS.map((twist) => () => failover.cutOff(twist)),

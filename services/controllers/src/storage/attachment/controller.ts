@@ -1,5 +1,7 @@
 import { hash } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
 import {
+  CSIDRIVERS,
   NODES,
   type Node,
   PODS,
@@ -14,6 +16,7 @@ import {
   uniqueVolumeName,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
+import type { CachedResource } from "@trireme/controller";
 import { claimNamesOf, foreignClaimProblem } from "@trireme/scheduling";
 import {
   BY_CLAIM,
@@ -23,7 +26,8 @@ import {
   combineSubscriptions,
   recordEvent,
 } from "../../shared/context.ts";
-import { Freshness, cacheOf } from "../../shared/freshness.ts";
+import { isLost, volumeFenceIn } from "../../shared/failover.ts";
+import { Freshness } from "../../shared/freshness.ts";
 import { isShutDown, withKind } from "../../shared/ownership.ts";
 import { type AttachAction, type AttachObserved, type VolumeUser, decideAttachments } from "./decide.ts";
 
@@ -71,7 +75,8 @@ export class AttachDetachController implements ReconcilerSpec {
           add(ofClaim(claims.get(object.metadata.namespace ?? "", name)));
       }),
       nodes.onChange(({ type, object, old }) => {
-        if (type === "added") addAll();
+        // A lost node keeps its volumes until another node can take them.
+        if (type === "added" || !isDeepStrictEqual(object.metadata.labels, old?.metadata.labels)) addAll();
         const own = attachments.list().filter(({ spec }) => spec.nodeName === object.metadata.name);
         add([...keysOfNode(object), ...keysOfNode(old), ...own.flatMap(ofAttachment)]);
       }),
@@ -79,20 +84,33 @@ export class AttachDetachController implements ReconcilerSpec {
   }
 
   reconcile(key: string): Promise<Outcome | void> {
-    const { caches } = this.context;
     return this.freshness.run(key, async () => {
       const observed = this.observe(key);
       const { actions, events } = decideAttachments(observed);
-      // Stale pods cost at most a needless attach or detach. Stale attachments or nodes could allow a second writer.
-      const sources = [
-        { resource: VOLUMEATTACHMENTS, informer: caches.attachments },
-        ...observed.nodes.map((node) => cacheOf(NODES, caches.nodes, node)),
-      ];
-      if (actions.length > 0 && !this.freshness.allows(key, sources)) return undefined;
+      if (actions.length > 0 && !this.freshness.allows(key, this.sourcesOf(observed))) return undefined;
       for (const action of actions) await this.act(key, action);
       for (const event of events) recordEvent(this.context.events, withKind(PODS, event.pod), event);
       return events.some(({ type }) => type === "Warning") ? { requeueAfterMs: WARNING_INTERVAL_MS } : undefined;
     });
+  }
+
+  /** Stale attachments or nodes could allow a second writer. Stale pods matter only where a detach may be forced. */
+  private sourcesOf({ attachments, nodes, volumes }: AttachObserved): CachedResource[] {
+    const { caches } = this.context;
+    const names = [
+      ...new Set([...nodes.map(({ metadata }) => metadata.name), ...attachments.map(({ spec }) => spec.nodeName)]),
+    ];
+    const sources = [
+      { resource: VOLUMEATTACHMENTS, informer: caches.attachments },
+      ...names.map((name) => ({ resource: NODES, informer: caches.nodes, name })),
+    ];
+    if (!names.some((name) => isLost(caches.nodes.get("", name)))) return sources;
+    const pods = volumes.map(({ spec }) => ({
+      resource: PODS,
+      informer: caches.pods,
+      namespace: spec.claimRef?.namespace,
+    }));
+    return [...sources, ...pods, { resource: CSIDRIVERS, informer: caches.drivers }];
   }
 
   private observe(name: string): AttachObserved {
@@ -108,7 +126,7 @@ export class AttachDetachController implements ReconcilerSpec {
       ...caches.nodes.byIndex(BY_VOLUME, name).map(({ metadata }) => metadata.name),
     ]);
     const nodes = [...nodeNames].flatMap((node) => caches.nodes.get("", node) ?? []);
-    return { name, volumes, users, attachments, nodes };
+    return { name, volumes, drivers: caches.drivers.list(), users, attachments, nodes };
   }
 
   private usersOf(volume: PersistentVolume): VolumeUser[] {
@@ -120,7 +138,7 @@ export class AttachDetachController implements ReconcilerSpec {
     return pods
       .byIndex(BY_CLAIM, keyOf(claim))
       .filter((pod) => pod.spec.nodeName && !isPodTerminal(pod) && !isShutDown(pod) && !foreignClaimProblem(pod, claim))
-      .map((pod) => ({ pod, volume }));
+      .map((pod) => ({ pod, volume, isFencedByDetach: volumeFenceIn(this.context.caches, pod) === "pending" }));
   }
 
   private async act(key: string, action: AttachAction): Promise<void> {

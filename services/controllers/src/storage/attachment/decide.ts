@@ -1,10 +1,20 @@
-import { type Node, type PersistentVolume, type Pod, type VolumeAttachment, isMultiNode } from "@trireme/api";
+import {
+  type CSIDriver,
+  type Node,
+  type PersistentVolume,
+  type Pod,
+  type VolumeAttachment,
+  isMultiNode,
+} from "@trireme/api";
+import { detachFences, isOutOfService, outageOf } from "@trireme/extensions";
 import type { EventSpec } from "../../shared/context.ts";
 
 /** A pod on a node that has not ended, and the volume that it needs attached. */
 export interface VolumeUser {
   readonly pod: Pod;
   readonly volume: PersistentVolume;
+  /** Whether the pod's node is lost, and a detach is the way to fence the pod. */
+  readonly isFencedByDetach?: boolean;
 }
 
 /** Observed state of one volume of a storage system. */
@@ -13,6 +23,7 @@ export interface AttachObserved {
   readonly name: string;
   /** Several PersistentVolumes may have the same handle. */
   readonly volumes: readonly PersistentVolume[];
+  readonly drivers: readonly CSIDriver[];
   readonly users: readonly VolumeUser[];
   readonly attachments: readonly VolumeAttachment[];
   /** The existing nodes that have a user or an attachment, or that list the volume in their status. */
@@ -39,14 +50,17 @@ export function decideAttachments(observed: AttachObserved): AttachDecision {
   const isExclusive = !volumes.every(({ spec }) => isMultiNode(spec.accessModes));
   const active = new Set(nodes.filter((node) => isReported(node, name)).map(({ metadata }) => metadata.name));
   const holders = new Set([...active, ...attachments.map(({ spec }) => spec.nodeName)]);
-  const actions: AttachAction[] = [];
+  const revokes = volumes.length > 0 && volumes.every((volume) => detachFences(volume, observed.drivers));
+  const actions = detachFromRemovedNodes(observed);
   const events: AttachDecision["events"][number][] = [];
   for (const node of nodes) {
     const nodeName = node.metadata.name;
     const attachment = attachments.find(({ spec }) => spec.nodeName === nodeName);
     const own = users.filter(({ pod }) => pod.spec.nodeName === nodeName);
     const starting = own.filter(({ pod }) => pod.metadata.deletionTimestamp === undefined);
-    const isNeeded = own.length > 0 || (node.status?.volumesInUse ?? []).includes(name);
+    const isMounted = (node.status?.volumesInUse ?? []).includes(name);
+    const mayForce = isOutOfService(node) || (revokes && outageOf(node) !== undefined);
+    const isNeeded = own.some(keepsVolume) || (isMounted && !mayForce);
     const isDetaching = attachment?.metadata.deletionTimestamp !== undefined;
     const isUsable = isNeeded && !isDetaching && attachment?.status?.attached === true;
     // A create request that timed out can commit late, so an attachment alone does not make a node the only one.
@@ -67,12 +81,30 @@ export function decideAttachments(observed: AttachObserved): AttachDecision {
     } else if (attachment !== undefined) {
       const error = attachment.status?.[isDetaching ? "detachError" : "attachError"]?.message;
       if (error !== undefined) record((user) => attachError(user, error));
+    } else if (isMounted) {
+      // The mount has outlived a forced detach. With new access, its cache would overwrite newer data.
+      record((user) => attachError(user, `node ${nodeName} has not yet unmounted its previous attachment`));
     } else if (starting[0] !== undefined) {
       holders.add(nodeName);
       actions.push({ type: "attach", node, volume: starting[0].volume });
     }
   }
   return { actions, events };
+}
+
+function keepsVolume({ pod, isFencedByDetach }: VolumeUser): boolean {
+  return !isFencedByDetach || pod.metadata.deletionTimestamp === undefined;
+}
+
+/** A removed node reports no mounts, so its pods stand for them. The node controller keeps those that may write. */
+function detachFromRemovedNodes({ attachments, nodes, users }: AttachObserved): AttachAction[] {
+  const kept = [
+    ...nodes.map(({ metadata }) => metadata.name),
+    ...users.filter(keepsVolume).map(({ pod }) => pod.spec.nodeName),
+  ];
+  return attachments
+    .filter(({ metadata, spec }) => metadata.deletionTimestamp === undefined && !kept.includes(spec.nodeName))
+    .map((attachment) => ({ type: "detach", attachment }));
 }
 
 function isReported({ status }: Node, name: string): boolean {
