@@ -56,6 +56,6 @@ spec:
   podManagementPolicy: Parallel
   selector: { matchLabels: { app: ${STATEFUL_SET} } }
   template:
-    metadata: { labels: { app: ${STATEFUL_SET} } }
+    metadata: { labels: { app: ${STATEFUL_SET} }, annotations: { trireme.dev/fencing: "true" } }
     spec:${container("single")}
 `;

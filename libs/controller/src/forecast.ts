@@ -5,7 +5,7 @@ import type { DrainOptions } from "./drain.ts";
 const KINDS = new Set([
   ...["Namespace", "Node", "CSINode", "Pod", "Service", "ServiceAccount", "PodDisruptionBudget"],
   ...["Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "ControllerRevision", "Job"],
-  ...["PersistentVolume", "PersistentVolumeClaim", "StorageClass"],
+  ...["PersistentVolume", "PersistentVolumeClaim", "StorageClass", "CSIDriver", "CSIStorageCapacity"],
   ...["PriorityClass", "RuntimeClass", "LimitRange", "ResourceQuota"],
 ]);
 

@@ -24,6 +24,8 @@ const GLOBAL = {
   allClaims: api.PERSISTENTVOLUMECLAIMS,
   volumes: api.PERSISTENTVOLUMES,
   csiNodes: api.CSINODES,
+  drivers: api.CSIDRIVERS,
+  capacities: api.CSISTORAGECAPACITIES,
   namespaces: api.NAMESPACES,
 };
 
@@ -69,7 +71,8 @@ export async function gatherFacts(
   if (!isUnscheduled) {
     // A volume names its node and its backups.
     const hasVolumes = facts.claims?.some(({ spec }) => spec.volumeName) === true;
-    return hasVolumes ? { ...facts, ...(await listEach(list, { volumes: GLOBAL.volumes }, undefined)) } : facts;
+    const { volumes, drivers } = GLOBAL;
+    return hasVolumes ? { ...facts, ...(await listEach(list, { volumes, drivers }, undefined)) } : facts;
   }
   const all: Facts = { ...facts, ...(await listEach(list, GLOBAL, undefined)) };
   // Derive `pods` from `allPods` so that they agree: a pod may have been bound between the two requests.

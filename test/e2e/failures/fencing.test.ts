@@ -1,9 +1,11 @@
 /**
- * Goal: a StatefulSet's pod on a node that is cut off moves by itself and never runs twice, and a pod with local data is
- * left alone. Method: `tri host cut` with a frozen agent; processes are observed from outside the cluster.
+ * Goal: a pod that requests fencing leaves a node that is cut off by itself and never runs twice. Other pods outlive the
+ * control plane, and leave a dead node when `why` is followed. Method: `tri host cut` with a frozen agent, and
+ * `tri host kill`; processes are observed from outside the cluster.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
   type Any,
@@ -24,6 +26,8 @@ import { expectThat, within } from "../process.ts";
 
 const NS = "fencing";
 const SLOW_MS = 180_000;
+/** With the fencing period, longer than the 40 s after which a node without a Lease is unreachable. */
+const OUTAGE_MS = 35_000;
 const PAGE = readFileSync(join(ROOT, "docs/recovery.md"), "utf8");
 const WHY = /## A node is cut off[^]*?```sh\ntri (.*)\n/.exec(PAGE)![1]!.split(" ");
 
@@ -70,9 +74,9 @@ describe("a node that is cut off", () => {
   const agent = async (): Promise<number> => (await status()).nodes.find(({ name }) => name === node)!.pids.agent;
 
   beforeAll(async () => {
-    const { nodes, servers } = await ensureCluster();
+    const { nodes } = await ensureCluster();
     node = nodes.at(-1)!.name;
-    const optIn = servers.length < 3 ? 'trireme.dev/fencing: "true"' : "";
+    const optIn = 'trireme.dev/fencing: "true"';
     await freshNamespace(NS);
     await applyText(`${manifest("db", node, EMPTY_DIR, optIn)}\n---${manifest("pinned", node, CLAIM, optIn)}`);
   });
@@ -133,21 +137,52 @@ describe("a node that is cut off", () => {
     },
   );
 
-  it("restarts the pod in place, with its data, after an outage of the control plane", async () => {
-    const db = await ready("db-0");
-    node = db.spec.nodeName;
-    const { pid } = await containerTask(db);
-    await within(SLOW_MS, "the agent fences db-0", async () => expect(await announced()).toContain(db.metadata.uid));
-    const staying = await containerTask(await ready("pinned-0"));
-    const servers = (await status()).servers.map(({ name }) => name);
-    await triOk("host", "cut", ...servers);
-    try {
-      await within(SLOW_MS, "db-0 is killed", () => expectThat(!runs(pid), "it runs"));
-    } finally {
-      await triOk("host", "heal", ...servers);
-    }
-    await within(SLOW_MS, "db-0 restarts", async () => expect(await startsOf("db-0")).toBe("started\nstarted\n"));
-    expect((await ready("db-0")).metadata.uid).toBe(db.metadata.uid);
-    expect(runs(staying.pid)).toBe(true);
-  });
+  it(
+    "restarts only that pod, in place and with its data, when most servers are off",
+    { timeout: 600_000 },
+    async () => {
+      const db = await ready("db-0");
+      node = db.spec.nodeName;
+      await applyText(manifest("cache", node, EMPTY_DIR, ""));
+      const cache = await containerTask(await ready("cache-0"));
+      const { pid } = await containerTask(db);
+      await within(SLOW_MS, "the agent fences db-0", async () => expect(await announced()).toContain(db.metadata.uid));
+      const staying = await containerTask(await ready("pinned-0"));
+      const servers = (await status()).servers.map(({ name }) => name).slice(-2);
+      await triOk("host", "kill", ...servers);
+      try {
+        await within(SLOW_MS, "db-0 is killed", () => expectThat(!runs(pid), "it runs"));
+        await sleep(OUTAGE_MS);
+      } finally {
+        await triOk("host", "start", ...servers);
+      }
+      await within(SLOW_MS, "db-0 restarts", async () => expect(await startsOf("db-0")).toBe("started\nstarted\n"));
+      expect((await ready("db-0")).metadata.uid).toBe(db.metadata.uid);
+      expect([runs(staying.pid), runs(cache.pid)]).toEqual([true, true]);
+    },
+  );
+
+  it(
+    "replaces a StatefulSet's pod without fencing after the command that why names",
+    { timeout: 600_000 },
+    async () => {
+      const dead = (await ready("cache-0")).spec.nodeName;
+      await triOk("host", "kill", dead);
+      try {
+        const command = await within(SLOW_MS, "why names the taint", async () => {
+          const { stdout } = await tri(["why", "statefulset/cache", "-n", NS]);
+          const found = /kubectl (taint .*)/.exec(stdout)?.[1];
+          expectThat(found !== undefined, stdout);
+          return found;
+        });
+        await kubectl(...command.split(" "));
+        await within(SLOW_MS, "cache-0 moves", async () =>
+          expect((await ready("cache-0")).spec.nodeName).not.toBe(dead),
+        );
+      } finally {
+        await kubectl("patch", "node", dead, "-p", '{"spec":{"taints":null}}');
+        await triOk("host", "start", dead);
+      }
+    },
+  );
 });

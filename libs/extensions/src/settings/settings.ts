@@ -112,7 +112,7 @@ export const CLUSTER_SETTINGS = {
   "nodes.fencing-seconds": seconds(
     FENCING_SECONDS.max,
     FENCING_SECONDS.default,
-    "How long a node without the control plane keeps running the pods that must run at most once.",
+    "How long a node without the control plane keeps running the pods that request fencing.",
     FENCING_SECONDS.min,
   ),
   "volumes.keep-deleted-seconds": seconds(

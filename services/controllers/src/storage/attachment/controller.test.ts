@@ -10,6 +10,7 @@ import {
   VOLUMEATTACHMENTS,
   type VolumeAttachment,
 } from "@trireme/api";
+import { DETACH_FENCES, OUT_OF_SERVICE } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { AttachDetachController } from "./controller.ts";
@@ -37,7 +38,7 @@ function setUp(mode = "ReadWriteOnce") {
     },
     pod(name: string, nodeName: string, namespace = "ns") {
       const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];
-      put(PODS, { metadata: { name, namespace }, spec: { nodeName, volumes } });
+      put(PODS, { metadata: { name, namespace }, spec: { nodeName, volumes, containers: [] } });
     },
     use(...volumesInUse: string[]) {
       const [node] = nodes();
@@ -153,4 +154,43 @@ it("attaches nothing for a later claim of the same name", async () => {
   cluster.remove(PERSISTENTVOLUMECLAIMS, "ns", "data");
   put(PERSISTENTVOLUMECLAIMS, { metadata: { namespace: "ns", name: "data" }, spec: { volumeName: "pv" } });
   expect(await settle()).toEqual([]);
+});
+
+it.each([
+  ["revokes", "unreachable", "terminating", "n2"],
+  ["revokes", "unreachable", "running", "n1"],
+  ["revokes", "ready", "gone", "n1"],
+  ["revokes", "removed", "terminating", "n2"],
+  ["revokes", "removed", "running", "n1"],
+  ["does nothing", "unreachable", "gone", "n1"],
+  ["does nothing", "out of service", "gone", "n2"],
+  ["does nothing", "out of service", "running", "n1"],
+  ["does nothing", "removed", "terminating", "n1"],
+  ["does nothing", "removed", "gone", "n2"],
+])("if a detach %s, n1 is %s and its pod %s, a mounted volume ends on %s", async (detach, node, user, expected) => {
+  const { cluster, pod, put, use, settle, attachments } = setUp();
+  const annotations = { [DETACH_FENCES]: String(detach === "revokes") };
+  put(CSIDRIVERS, { metadata: { name: "disk", annotations }, spec: {} });
+  await settle();
+  use(KEY);
+  const [n1, a] = [cluster.list("nodes")[0] as Node, cluster.list("pods")[0]!];
+  const conditions = [{ type: "Ready", status: node === "ready" ? "True" : "Unknown" }];
+  const taints = node === "out of service" ? [{ key: OUT_OF_SERVICE }] : [];
+  put(NODES, { ...n1, spec: { taints }, status: { ...n1.status, conditions } });
+  if (node === "removed") cluster.remove(NODES, "", "n1");
+  if (user === "terminating")
+    put(PODS, { ...a, metadata: { ...a.metadata, deletionTimestamp: "2026-11-22T10:00:00Z" } });
+  if (user === "gone") cluster.remove(PODS, "ns", "a");
+  pod("b", "n2");
+  await settle();
+  expect(attachments().map(({ spec }) => spec.nodeName)).toEqual([expected]);
+});
+
+it("attaches to a node only after it has unmounted a revoked attachment", async () => {
+  const { use, settle, attachments } = setUp();
+  use(KEY);
+  await settle();
+  expect(attachments()).toEqual([]);
+  use();
+  expect(await settle()).toEqual(["n1"]);
 });
