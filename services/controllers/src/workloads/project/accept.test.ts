@@ -42,6 +42,8 @@ it("deletes only the Secrets of expired revisions and abandoned requests", () =>
   const history = Array.from({ length: 11 }, (_, i) => entry(i + 1, i === 0 ? "good" : "failed"));
   const { project } = releasing([], {}, { source: source(21) });
   expect(deleted(accept({ project, history, secrets, now }))).toEqual(["Secret/abandoned", "Secret/v2", "Secret/v2.1"]);
+  // A refused deletion does not block the release.
+  expect(deleted(accept({ project, history, secrets, now, stepMs: 70_000 }))).toEqual([]);
 });
 
 it("adds no revision for a repetition of the latest", () => {

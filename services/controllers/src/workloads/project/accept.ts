@@ -28,6 +28,7 @@ import {
   type Baseline,
   type Decision,
   type Moment,
+  REFUSED_MS,
   type Release,
   advance,
   finish,
@@ -140,8 +141,9 @@ export function decideAccept(request: Request): Decision {
   const isOld = (secret: Secret): boolean =>
     history.some((one) => isPartOf(secret, one)) ||
     now - Date.parse(secret.metadata.creationTimestamp ?? "") > UNUSED_SECRET_MS;
+  const unused = request.secrets.filter((secret) => isOld(secret) && !used.some((one) => isPartOf(secret, one)));
   return {
-    deletions: request.secrets.filter((secret) => isOld(secret) && !used.some((one) => isPartOf(secret, one))),
+    deletions: request.stepMs > REFUSED_MS ? [] : unused,
     status: advance(request, release, { revisions, problems: [], services: [] }),
   };
 }

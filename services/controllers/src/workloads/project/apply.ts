@@ -15,11 +15,12 @@ import {
 } from "@trireme/release";
 import { hasHealthcheck, servedBy } from "./endpoints.ts";
 import { fail } from "./failure.ts";
-import { removedMembers } from "./prune.ts";
+import { notDeleted, removedMembers } from "./prune.ts";
 import {
   type Decision,
   type InRelease,
   RECHECK_MS,
+  REFUSED_MS,
   advance,
   finish,
   timeBudget,
@@ -127,10 +128,12 @@ export function decideApply(applied: Attempted & { readonly pods: readonly Pod[]
   const stamps = Object.fromEntries(workloads.map(({ after }) => [idOf(after!), stamp(after!)]));
   // A changed workload replaces its pods by itself.
   const unchanged = workloads.flatMap(({ object, result }) => (result === "unchanged" ? object.metadata.name : []));
+  const ended = pods.filter(
+    (pod) => hasEnded(pod) && controllerOf(pod)?.kind !== "Job" && unchanged.includes(ownerOf(pod) ?? ""),
+  );
+  if (ended.length > 0 && applied.stepMs > UNAVAILABLE_MS + REFUSED_MS) return fail(applied, ended.map(notDeleted));
   return {
-    deletions: pods.filter(
-      (pod) => hasEnded(pod) && controllerOf(pod)?.kind !== "Job" && unchanged.includes(ownerOf(pod) ?? ""),
-    ),
+    deletions: ended,
     status: advance(applied, { ...release, step: "Verify", stamps }),
   };
 }

@@ -3,6 +3,7 @@ import {
   type Deployment,
   type KubeObject,
   type Pod,
+  type ProjectProblem,
   type ReferencedKind,
   claimsOf,
   podSpecOf,
@@ -12,11 +13,8 @@ import {
 import { isConverted, isVersion } from "@trireme/compose";
 import { COPY_LABEL, urlsOf } from "@trireme/extensions";
 import { idOf, leavingMembers, serviceNames } from "@trireme/release";
-import { type Decision, type InRelease, RECHECK_MS, finish, timeBudget, withProblems } from "./release.ts";
+import { type Decision, type InRelease, RECHECK_MS, REFUSED_MS, finish, timeBudget, withProblems } from "./release.ts";
 import type { Live } from "./verify.ts";
-
-/** How long after the timeout a deletion is repeated. A webhook or a policy may refuse it for ever. */
-const REFUSED_MS = 60_000;
 
 const isClaim = ({ kind }: KubeObject): boolean => kind === "PersistentVolumeClaim";
 
@@ -51,6 +49,12 @@ function usedByPods(objects: readonly KubeObject[]): (member: KubeObject) => boo
     keys.has(referenceKey(`${kind.toLowerCase()}s` as ReferencedKind, "", metadata.name));
 }
 
+export const notDeleted = (object: KubeObject): ProjectProblem => ({
+  id: "conflict",
+  message: `${idOf(object)} was not deleted`,
+  fix: "`tri delete` of the object shows the reason; then apply again",
+});
+
 export interface Pruning extends InRelease {
   readonly live: Live;
   readonly controllerRevisions: readonly KubeObject[];
@@ -70,9 +74,7 @@ export function decidePrune(pruning: Pruning): Decision {
     metadata.labels?.[COPY_LABEL] !== undefined && claimsOf(spec).some((name) => claims.includes(name));
   const deletions = pending([...removed, ...unusedFiles(pruning), ...live.pods.filter(blocksClaim)]);
   if (deletions.length > 0 && pruning.stepMs > timeoutMs + REFUSED_MS) {
-    const fix = "`tri delete` of the object shows the reason; then apply again";
-    const found = deletions.map((one) => ({ id: "conflict", message: `${idOf(one)} was not deleted`, fix }));
-    const problems = withProblems(project, found);
+    const problems = withProblems(project, deletions.map(notDeleted));
     return { status: finish(pruning, "Failed", "the latest revision is running", { problems }) };
   }
   const record = inventory(live.members.filter((one) => !removed.includes(one)));

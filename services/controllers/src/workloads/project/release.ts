@@ -80,6 +80,8 @@ export interface InRelease extends Moment {
 }
 
 export const RECHECK_MS = 1000;
+/** How long a deletion is repeated. A webhook or a policy may refuse it for ever. */
+export const REFUSED_MS = 60_000;
 /** A short timeout for a release does not apply to the return from it. */
 const MIN_ROLLBACK_MS = 120_000;
 /** An outage of the control plane uses up a timeout, so a leader watches at least this long before it applies one. */
