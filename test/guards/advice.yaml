@@ -4,6 +4,10 @@ libs/compose/src/convert/storage/binds.ts:
   --switch-volumes: test/guards/commands.test.ts
 libs/compose/src/convert/storage/claims.ts:
   tri delete pvc: test/guards/commands.test.ts
+libs/compose/src/convert/storage/classes.ts:
+  tri volume move: null
+libs/compose/src/convert/storage/volumes.ts:
+  --switch-volumes: null
 libs/compose/src/convert/storage/data-checks.ts:
   --reuse-volume: test/guards/commands.test.ts
   --switch-volumes: test/guards/commands.test.ts

@@ -1,4 +1,4 @@
-import type { Deployment, KubeObject } from "@trireme/api";
+import type { Deployment, KubeObject, PersistentVolumeClaim } from "@trireme/api";
 import { type ProjectVersion, imageInfoOf, isPin } from "@trireme/compose";
 import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 
@@ -11,7 +11,7 @@ const isWorkload = (object: KubeObject): object is Deployment =>
  */
 export function withCurrentVolumes(target: ProjectVersion, current: ProjectVersion): ProjectVersion {
   const claims = current.objects.filter(({ kind }) => kind === "PersistentVolumeClaim");
-  const objects = structuredClone(target.objects);
+  const objects = structuredClone(target.objects).map((one) => withCurrentClass(one, claims));
   const added = new Set<KubeObject>();
   for (const old of objects.filter(isWorkload)) {
     const now = current.objects.filter(isWorkload).find(({ metadata }) => metadata.name === old.metadata.name);
@@ -41,4 +41,13 @@ export function withCurrentVolumes(target: ProjectVersion, current: ProjectVersi
     }
   }
   return { ...target, objects: [...added, ...objects] };
+}
+
+/** The class and the modes of a claim are immutable, and its volume may have moved since the revision. */
+function withCurrentClass(object: KubeObject, claims: readonly KubeObject[]): KubeObject {
+  const now = claims.find(({ kind, metadata }) => kind === object.kind && metadata.name === object.metadata.name);
+  if (now?.metadata.annotations?.[VOLUME_ANNOTATIONS.source] === undefined) return object;
+  const [old, { spec }] = [object as PersistentVolumeClaim, now as PersistentVolumeClaim];
+  if (old.spec?.volumeName ?? spec?.volumeName) return object;
+  return { ...old, spec: { ...spec, resources: old.spec?.resources } } as KubeObject;
 }

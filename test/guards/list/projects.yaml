@@ -177,6 +177,9 @@
   destroys: the files of a volume, by a copy of a local folder
   test: services/cli/src/project/fill.test.ts
   guards:
+    - it: never fills an NFS export
+      code: names.delete(claim)
+      without: void claim
     - it: treats
       code: " && !hasPods"
       without: ""

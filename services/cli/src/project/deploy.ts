@@ -24,7 +24,7 @@ import { publishedUrls } from "../manifests/urls.ts";
 import { printLine } from "../objects/output.ts";
 import { type Progress, progressMode } from "../progress.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
-import { type Fill, type FillOptions, fillVolumes, planFills } from "./fill.ts";
+import { type Fill, type FillOptions, fillVolumes, planFills, withPendingMark } from "./fill.ts";
 import { markSavedFolders } from "./folder-backups.ts";
 import { checkPodSecurity } from "./host-access.ts";
 import { checkSharedMounts } from "./mounts.ts";
@@ -242,7 +242,9 @@ export async function provideVolumes(
   const create = (kind: string): Promise<Change[]> =>
     applyChanges(
       client,
-      changes.filter(({ manifest, result }) => manifest.resource.kind === kind && result === "created"),
+      changes
+        .filter(({ manifest, result }) => manifest.resource.kind === kind && result === "created")
+        .map((one) => withPendingMark(one, fills)),
       () => {},
     );
   await create("Namespace");

@@ -3,7 +3,7 @@ import type { ProjectVolume } from "@trireme/compose";
 import { IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { type DockerContainer, runningUsers } from "../volumes/docker.ts";
-import { dockerVolumeOf, treatmentOf } from "./fill.ts";
+import { dockerVolumeOf, planFills, treatmentOf, withPendingMark } from "./fill.ts";
 
 const claim = (annotations: object, volumeName = "pv"): PersistentVolumeClaim =>
   ({ metadata: { name: "data", annotations }, spec: { volumeName } }) as PersistentVolumeClaim;
@@ -53,4 +53,20 @@ it("finds the named Docker volume, or else the anonymous one of the service's fi
 it("finds the containers that write to a folder", () => {
   const containers = ["/a/data", "/a/data/pg", "/a/database", "/"].map((source) => container(source, {}, "bind"));
   expect(runningUsers({ volumes: [], containers }, { folder: "/a/data" })).toEqual(["/a/data", "/a/data/pg"]);
+});
+
+it("fills a claim that was bound before an interrupted apply began to copy", () => {
+  const change = { manifest: { object: { ...claim({}), kind: "PersistentVolumeClaim" } } };
+  const treatments = ["data", "other"].map((name) => {
+    const { object } = withPendingMark(change as never, [{ claim: { name }, source: {} }] as never).manifest;
+    return treatmentOf(object as PersistentVolumeClaim, { hasPods: false, hasWriters: true });
+  });
+  expect(treatments).toEqual(["fill", "keep"]);
+});
+
+it("never fills an NFS export", async () => {
+  const spec = { containers: [], volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }] };
+  const changes = [{ manifest: { object: { kind: "Deployment", spec: { template: { spec } } } } }];
+  const plan = { changes, conversion: { volumes: [{ claim: "data", nfs: {} }] } };
+  expect(await planFills(undefined as never, "shop", plan as never, {} as never)).toEqual([]);
 });

@@ -93,6 +93,8 @@ export async function planFills(
 ): Promise<Fill[]> {
   const specs = desiredObjects(changes).map(podSpecOf);
   const names = new Set(specs.flatMap(claimsOf));
+  // An NFS export has its data already.
+  for (const { claim, nfs } of conversion?.volumes ?? []) if (nfs) names.delete(claim);
   if (names.size === 0) return [];
   const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
   let state: Promise<DockerState | undefined> | undefined;
@@ -102,7 +104,6 @@ export async function planFills(
   for (const name of names) {
     const claim = { client, namespace, name };
     const volume = conversion?.volumes.find((one) => one.claim === name);
-    if (volume?.nfs !== undefined) continue;
     if (volume?.folder !== undefined) {
       if (volume.folder.isNew && isWritten(specs, name))
         await checkFolderUnused(volume.folder.path, async () => ofProject(namespace, await docker()));
@@ -183,6 +184,15 @@ function changedData(target: Target): Found | undefined {
 
 export function describeFills(fills: readonly Fill[]): string[] {
   return fills.flatMap(({ claim, source }) => (source ? `volume ${claim.name}: copy from ${source.name}` : []));
+}
+
+/** Marks a new claim that awaits a copy. Its class may bind it at once, and it would look used after an interruption. */
+export function withPendingMark(change: Change, fills: readonly Fill[]): Change {
+  const { object } = change.manifest;
+  const isFilled = fills.some(({ claim, source }) => source && claim.name === object.metadata.name);
+  if (object.kind !== "PersistentVolumeClaim" || !isFilled) return change;
+  const metadata = { ...object.metadata, annotations: { ...object.metadata.annotations, [IMPORT_STATE]: "pending" } };
+  return { ...change, manifest: { ...change.manifest, object: { ...object, metadata } } };
 }
 
 /** Makes the planned copies. Their claims must exist. */
