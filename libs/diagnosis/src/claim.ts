@@ -1,9 +1,10 @@
-import type { PersistentVolumeClaim } from "@trireme/api";
-import { RESTORED_FROM, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { NO_PROVISIONER, type PersistentVolumeClaim, SELECTED_NODE } from "@trireme/api";
+import { LOCAL_PATH_PROVISIONER, RESTORED_FROM, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, named } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";
 import { diagnoseLostVolume } from "./lost-volume.ts";
+import { findDriver } from "./mount.ts";
 
 /** The class that every cluster is created with. */
 const LOCAL_CLASS = "local-path";
@@ -13,7 +14,12 @@ export function diagnoseClaim(facts: Facts, claim: PersistentVolumeClaim): Diagn
   const { storageClassName: className, volumeName, accessModes = [] } = claim.spec;
   if (claim.status?.phase === "Bound")
     return diagnoseLostVolume(facts, claim) ?? healthy(claim, `is bound to volume ${volumeName}`);
-  const { [VOLUME_ANNOTATIONS.folder]: folder, [RESTORED_FROM]: deleted } = claim.metadata.annotations ?? {};
+  const { annotations = {} } = claim.metadata;
+  const { [VOLUME_ANNOTATIONS.folder]: folder, [VOLUME_ANNOTATIONS.nfs]: nfs, [RESTORED_FROM]: deleted } = annotations;
+  if (nfs !== undefined) {
+    const fixes = [{ description: "Apply the project again, as an administrator", command: "tri apply" }];
+    return problem(claim, `has no volume for the NFS export ${nfs}`, { fixes });
+  }
   if (folder !== undefined) {
     const description = "Apply the project again, in its folder on that machine";
     return problem(claim, `has no volume for the path ${folder} of its machine`, {
@@ -40,10 +46,15 @@ export function diagnoseClaim(facts: Facts, claim: PersistentVolumeClaim): Diagn
     const names = facts.classes.map(({ metadata }) => metadata.name).join(", ");
     return pending(`StorageClass "${className}" does not exist`, useLocal, [`existing classes: ${names}`]);
   }
-  if (storageClass?.provisioner !== named(facts.classes, LOCAL_CLASS)?.provisioner) {
-    return pending(`provisioner ${storageClass?.provisioner} has not provided a volume`, useLocal);
+  const provisioner = storageClass?.provisioner ?? annotations["volume.kubernetes.io/storage-provisioner"];
+  if (provisioner !== undefined && provisioner !== LOCAL_PATH_PROVISIONER) {
+    const diagnosis = pending(`provisioner ${provisioner} has not provided a volume`, useLocal);
+    if (provisioner === NO_PROVISIONER) return diagnosis;
+    if (storageClass?.volumeBindingMode === "WaitForFirstConsumer" && !annotations[SELECTED_NODE] && !warning)
+      return undefined;
+    return { ...diagnosis, fixes: [findDriver(`provisioner ${provisioner}`), useLocal] };
   }
-  if (accessModes.some((mode) => mode.endsWith("Many"))) {
+  if ((storageClass || className === LOCAL_CLASS) && accessModes.some((mode) => mode.endsWith("Many"))) {
     const fix = recreate(claim, "ReadWriteOnce, which pods on one node can share", { accessModes: ["ReadWriteOnce"] });
     return pending(`volumes of class ${className} are on one node and cannot be ${accessModes.join(", ")}`, fix);
   }

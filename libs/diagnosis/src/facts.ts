@@ -24,15 +24,21 @@ const GLOBAL = {
   allClaims: api.PERSISTENTVOLUMECLAIMS,
   volumes: api.PERSISTENTVOLUMES,
   csiNodes: api.CSINODES,
-  drivers: api.CSIDRIVERS,
-  capacities: api.CSISTORAGECAPACITIES,
   namespaces: api.NAMESPACES,
 };
 
-type Lists<R> = { readonly [K in keyof R]?: R[K] extends Resource<infer T> ? readonly T[] : never };
+/** Resources that are only needed if the cluster has a CSI driver. */
+const CSI = {
+  csiNodes: api.CSINODES,
+  drivers: api.CSIDRIVERS,
+  attachments: api.VOLUMEATTACHMENTS,
+  capacities: api.CSISTORAGECAPACITIES,
+};
+
+export type Lists<R> = { readonly [K in keyof R]?: R[K] extends Resource<infer T> ? readonly T[] : never };
 
 /** The objects needed for diagnoses in one namespace. A list is undefined if the caller may not read it. */
-export interface Facts extends Lists<typeof LOCAL & typeof GLOBAL> {
+export interface Facts extends Lists<typeof LOCAL & typeof GLOBAL & typeof CSI> {
   /** Milliseconds since the epoch. */
   readonly now: number;
   /** The metadata of the Secrets with ACME certificates. */
@@ -71,13 +77,22 @@ export async function gatherFacts(
   if (!isUnscheduled) {
     // A volume names its node and its backups.
     const hasVolumes = facts.claims?.some(({ spec }) => spec.volumeName) === true;
-    const { volumes, drivers } = GLOBAL;
-    return hasVolumes ? { ...facts, ...(await listEach(list, { volumes, drivers }, undefined)) } : facts;
+    return withDrivers(list, {
+      ...facts,
+      ...(hasVolumes && (await listEach(list, { volumes: GLOBAL.volumes }, undefined))),
+    });
   }
-  const all: Facts = { ...facts, ...(await listEach(list, GLOBAL, undefined)) };
+  const all = await withDrivers(list, { ...facts, ...(await listEach(list, GLOBAL, undefined)) });
   // Derive `pods` from `allPods` so that they agree: a pod may have been bound between the two requests.
   const pods = all.allPods?.filter(({ metadata }) => metadata.namespace === namespace);
   return pods === undefined ? all : { ...all, pods, cluster: await buildCluster(all, pause) };
+}
+
+async function withDrivers(list: List, facts: Facts): Promise<Facts> {
+  const { classes = [], pods = [], volumes = [] } = facts;
+  const sources = [...volumes.map(({ spec }) => spec), ...pods.flatMap(({ spec }) => spec.volumes ?? [])];
+  const isUsed = sources.some(({ csi }) => csi) || classes.some((one) => extensions.isCsiProvisioner(one.provisioner));
+  return isUsed ? { ...facts, ...(await listEach(list, CSI, undefined)) } : facts;
 }
 
 async function acmeFacts(
@@ -118,7 +133,7 @@ async function buildCluster(facts: Facts, pause: Pause | undefined): Promise<Clu
   return cluster;
 }
 
-async function listEach<R extends Record<string, Resource>>(
+export async function listEach<R extends Record<string, Resource>>(
   list: List,
   resources: R,
   namespace: string | undefined,

@@ -3,5 +3,6 @@ export { isPullFailure, withoutRuntimePrefix } from "./container-status.ts";
 export { diagnose } from "./diagnose.ts";
 export type { Diagnosis, Fix } from "./diagnosis.ts";
 export { gatherFacts } from "./facts.ts";
+export { type Loss, type LossFacts, describeLosses, gatherLossFacts, lossesOf } from "./loss.ts";
 export { nodesToCheck, withNetwork } from "./network.ts";
 export { sh } from "./fixes.ts";

@@ -3,10 +3,11 @@ import { DEPENDS_ON, NAME_LABEL, SERVES_GATE, isPodCompleted, parseDependencies 
 import { claimNamesOf } from "@trireme/scheduling";
 import { type Subject, diagnoseContainer, diagnoseExit } from "./container.ts";
 import { type Diagnosis, healthy, problem } from "./diagnosis.ts";
-import { type Facts, named } from "./facts.ts";
+import { type Facts, lastWarning, named } from "./facts.ts";
 import { diagnoseFailover } from "./failover.ts";
 import { changePod, fixIn, sh } from "./fixes.ts";
 import { lostVolumesOf } from "./lost-volume.ts";
+import { diagnoseMounts } from "./mount.ts";
 import { diagnoseNode } from "./node.ts";
 import { diagnoseUnscheduled } from "./unscheduled.ts";
 
@@ -16,7 +17,10 @@ const MAX_VISITED = 10;
 
 /** Diagnoses the pods that do not work, reporting replicas in the same state once. `visited` breaks dependency cycles. */
 export function diagnosePods(facts: Facts, pods: readonly Pod[], visited = new Set<Pod>()): Diagnosis[] {
-  const failing = pods.filter((pod) => pod.status?.phase !== "Succeeded" && (!isPodReady(pod) || crashOf(facts, pod)));
+  const failing = pods.filter(
+    (pod) =>
+      pod.status?.phase !== "Succeeded" && (!isPodReady(pod) || (crashOf(facts, pod) ?? diagnoseMounts(facts, pod))),
+  );
   const current = failing.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   const groups = Map.groupBy(current.length > 0 ? current : failing, (pod) =>
     [controllerOf(pod)?.uid ?? pod.metadata.uid, pod.status?.phase, !pod.spec.nodeName].join(),
@@ -55,8 +59,11 @@ export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): D
     return problem(pod, `does not terminate: ${spec.nodeName} may be down, with the volumes ${claims}`, { fixes });
   }
   if (metadata.deletionTimestamp !== undefined) {
-    return problem(pod, `is terminating; its grace period ends at ${metadata.deletionTimestamp}`);
+    const details = [lastWarning(facts, pod, /^(?:VolumeConditionAbnormal|FailedUnmount)/i) ?? []].flat();
+    return problem(pod, `is terminating; its grace period ends at ${metadata.deletionTimestamp}`, { details });
   }
+  const unmounted = diagnoseMounts(facts, pod);
+  if (unmounted !== undefined) return unmounted;
   const isDone = (one: Subject): boolean =>
     one.status?.state?.terminated?.exitCode === 0 && (one.isInit || spec.restartPolicy !== "Always");
   const unready = subjectsOf(facts, pod).find((one) => one.status?.ready !== true && !isDone(one));

@@ -187,6 +187,12 @@ describe("the example blog", () => {
     expect(failures.splice(0)).toEqual([`400 ${url}api/articles`]);
   });
 
+  it("names the volumes that the loss of a node would cost", async () => {
+    expect(await triOk("status")).toMatch(/^ +blog +all data: volume data on \w+, volume uploads on \w+$/m);
+    const [{ spec }] = await livePods(DATABASE, NS);
+    expect(await triOk("simulate", "lose", spec.nodeName)).toContain(`all data: volume data on ${spec.nodeName}`);
+  });
+
   it("works in the browser during a rolling update of the backend", async () => {
     const started = performance.now();
     const served = new Set<string>();

@@ -4,6 +4,7 @@ import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
 import { describeApiStatus, readApiStatus } from "../../access/api-status.ts";
 import { plainLine } from "../../colour.ts";
+import { formatLosses, readLosses } from "../../forecast/losses.ts";
 import { observeActors } from "../../local/actors.ts";
 import { adminAccess, tryGetText } from "../../local/api.ts";
 import type { ClusterPlan, HostPlan } from "../../local/cluster-plan.ts";
@@ -67,7 +68,8 @@ async function healthOf(access: Access, machines: Omit<HealthFacts, "workloads">
     .map(({ metadata, status }) =>
       plainLine(`warning: the last release of ${metadata.name} has failed: ${status?.message}`),
     );
-  return [health, ...failed, ...(await backupWarnings(access.client))].join("\n");
+  const losses = machines.servers && (await readLosses(access.client, machines.servers));
+  return [health, ...failed, ...(await backupWarnings(access.client))].join("\n") + formatLosses(losses);
 }
 
 /** How long the API of a local cluster may take to respond. */

@@ -2,7 +2,9 @@ import type { ApiClient } from "@trireme/client";
 import type { DrainOptions, WhatIf } from "@trireme/controller";
 import { Command, Option } from "commander";
 import { MANIFEST_MANAGER } from "@trireme/extensions";
+import { readApiStatus } from "../../access/api-status.ts";
 import { formatForecast } from "../../forecast/format.ts";
+import { formatLosses, readLosses } from "../../forecast/losses.ts";
 import { runForecast } from "../../forecast/run.ts";
 import type { Change } from "../../manifests/apply.ts";
 import { withClient } from "../options/access-options.ts";
@@ -58,5 +60,8 @@ function whatIfApplied(changes: readonly Change[]): WhatIf {
 
 async function show(client: ApiClient, whatIf: WhatIf, { output }: Output): Promise<void> {
   const forecast = await runForecast(client, whatIf);
-  process.stdout.write(output === "json" ? `${JSON.stringify(forecast, undefined, 2)}\n` : formatForecast(forecast));
+  const lost = whatIf.type === "lose" ? whatIf.nodes : undefined;
+  const losses = lost && (await readLosses(client, (await readApiStatus(client)).servers, lost));
+  const text = formatForecast(forecast).trimEnd() + formatLosses(losses, lost);
+  process.stdout.write(`${output === "json" ? JSON.stringify({ ...forecast, losses }, undefined, 2) : text}\n`);
 }

@@ -1,0 +1,93 @@
+import { HOSTNAME_LABEL } from "@trireme/api";
+import { SNAPSHOTS, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { expect, it } from "vitest";
+import { type LossFacts, describeLosses, lossesOf } from "./loss.ts";
+
+const conditions = [{ type: "Ready", status: "True" }];
+const nodes = ["n1", "n2", "n3"].map((name, i) => ({
+  metadata: { name, labels: { [HOSTNAME_LABEL]: name, zone: `z${i}` } },
+  status: { conditions, allocatable: { cpu: "2", pods: "9" } },
+}));
+const pod = (name: string, nodeName: string, spec = {}, kind = "ReplicaSet") => ({
+  metadata: {
+    name: name + nodeName,
+    uid: name + nodeName,
+    namespace: "shop",
+    ownerReferences: [{ kind, name, controller: true }],
+  },
+  spec: { nodeName, containers: [{ volumeMounts: [{ name: "v" }] }], ...spec },
+  status: { conditions },
+});
+const only = (key: string, value: string) => ({
+  nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [{ key, operator: "In", values: [value] }] }] } },
+});
+const database = (spec: object, annotations = {}) => ({
+  pods: [pod("db", "n1", { volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }] }, "StatefulSet")],
+  claims: [
+    {
+      metadata: { name: "data", namespace: "shop", annotations },
+      spec: { volumeName: "pv" },
+      status: { phase: "Bound" },
+    },
+  ],
+  volumes: [
+    {
+      metadata: { name: "pv", annotations },
+      spec: { ...spec, claimRef: { name: "data", namespace: "shop" } },
+      status: { phase: "Bound" },
+    },
+  ],
+});
+const LOCAL = { local: {}, ...only(HOSTNAME_LABEL, "n1") };
+const DISK = { csi: { driver: "ebs.csi.aws.com" } };
+const LARGE = { containers: [{ resources: { requests: { cpu: "2" } } }] };
+const WEB = { pods: [pod("web", "n1"), pod("web", "n2")] };
+
+function costOf(given: object, lost?: string[]): string | undefined {
+  const facts = {
+    now: 5 * 3600_000,
+    nodes,
+    claims: [],
+    volumes: [],
+    drivers: [],
+    servers: [{ name: "s", ready: true }],
+    ...given,
+  };
+  return describeLosses(lossesOf(facts as unknown as LossFacts, lost))[1]?.replace("  shop  ", "");
+}
+
+it.each([
+  ["nothing", WEB],
+  [
+    "a pause: web on n1",
+    { pods: [pod("web", "n1"), { ...pod("web", "n2"), status: {} }, pod("task", "n3", {}, "Job")] },
+  ],
+  ["a pause: db on n1", database(DISK)],
+  ["an outage: db on n1 (too few servers remain)", { ...database(DISK), servers: [{ name: "n1", ready: true }] }],
+  ["an outage: db on n1 (fits on no other node)", database({ ...DISK, ...only("zone", "z0") })],
+  [
+    "an outage: db on n1 (fits on no other node)",
+    database(LOCAL, { [VOLUME_ANNOTATIONS.source]: "configuration:./a" }),
+  ],
+  ["an outage: db on n1 (until the node is tainted out-of-service)", database({ nfs: {} })],
+  ["an outage: web on n1 (is not replaced)", { pods: [pod("web", "n1", { tolerations: [{ operator: "Exists" }] })] }],
+  [
+    "data since the last backup: volume data on n1 (5h ago)",
+    database(LOCAL, { [SNAPSHOTS]: "0a@1970-01-01T00:00:00Z" }),
+  ],
+  ["all data: volume data on n1", { ...database(LOCAL), pods: [] }],
+  ["all data: volume data on n1", database({ hostPath: {} })],
+  ["all data: volume data on n1", database({ csi: { driver: "lvm" }, ...only("lvm/node", "n1") })],
+  ["all data: /srv on n1", { pods: [pod("web", "n1", { volumes: [{ name: "v", hostPath: { path: "/srv" } }] })] }],
+])("the loss of one node costs %s", (cost, facts) => expect(costOf(facts)).toBe(cost));
+
+it("considers only the named nodes, and all of them at once", () => {
+  expect(costOf(database(LOCAL), ["n2"])).toBe("nothing");
+  expect(costOf(WEB, ["n1", "n2"])).toBe("a pause: web on n1");
+});
+
+it("gives the free capacity to one replacement in each case", () => {
+  const pods = [pod("a", "n1", LARGE), pod("b", "n2", LARGE)];
+  expect(costOf({ pods })).toBe("a pause: a on n1, b on n2");
+  expect(costOf({ pods }, ["n1", "n2"])).toBe("an outage: b on n2 (fits on no other node)");
+});

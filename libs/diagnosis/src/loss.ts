@@ -1,0 +1,198 @@
+/** The cost of the permanent loss of nodes, for each namespace. Storage systems and backups are assumed to survive. */
+import * as api from "@trireme/api";
+import type { Node, PersistentVolume, Pod } from "@trireme/api";
+import { createPrng, ignoring } from "@trireme/base";
+import * as extensions from "@trireme/extensions";
+import * as scheduling from "@trireme/scheduling";
+import { type List, type Lists, listEach } from "./facts.ts";
+
+const RESOURCES = {
+  nodes: api.NODES,
+  pods: api.PODS,
+  claims: api.PERSISTENTVOLUMECLAIMS,
+  volumes: api.PERSISTENTVOLUMES,
+  drivers: api.CSIDRIVERS,
+  csiNodes: api.CSINODES,
+  namespaces: api.NAMESPACES,
+};
+
+export interface LossFacts extends Required<Lists<typeof RESOURCES>> {
+  /** Milliseconds since the epoch. */
+  readonly now: number;
+  /** A server with the name of a node is on its machine. */
+  readonly servers: readonly { readonly name: string; readonly ready: boolean }[];
+}
+
+/** From the worst to the mildest. Unlike a pause, an outage does not end without an administrator. */
+const COSTS = ["all data", "data since the last backup", "an outage", "a pause", "nothing"] as const;
+
+export interface Loss {
+  readonly namespace: string;
+  readonly cost: (typeof COSTS)[number];
+  /** The volumes or workloads with that cost, each with its node. */
+  readonly causes: readonly string[];
+}
+
+/** Host paths that hold no data of an application. */
+const SYSTEM_PATH = /^\/(?:$|(?:dev|etc|lib|proc|run|sys|tmp|var\/(?:run|log|lib\/kubelet))(?:\/|$))/;
+const MAX_CAUSES = 3;
+
+/** Returns undefined unless the caller may read all that is needed. */
+export async function gatherLossFacts(
+  list: List,
+  servers: LossFacts["servers"],
+  now: number,
+): Promise<LossFacts | undefined> {
+  // A server of an older release does not serve every resource.
+  const lists = await ignoring("NotFound", listEach(list, RESOURCES, undefined));
+  return lists && Object.keys(RESOURCES).every((key) => key in lists)
+    ? ({ ...lists, servers, now } as LossFacts)
+    : undefined;
+}
+
+/** Returns the worst cost for each namespace if the nodes `lost` fail together, or by default if any one node fails. */
+export function lossesOf(facts: LossFacts, lost?: readonly string[]): Loss[] {
+  const cluster = scheduling.clusterOf(facts);
+  const pods = facts.pods.filter(isService);
+  const workloads = [...Map.groupBy(pods, (pod) => `${pod.metadata.namespace}/${workloadName(pod)}`).values()];
+  const volumes = dataVolumes(facts);
+  const cases = lost
+    ? [facts.nodes.filter(({ metadata }) => lost.includes(metadata.name))]
+    : facts.nodes.map((node) => [node]);
+  const found = [
+    ...cases.flat().flatMap((node) => dataLosses({ ...facts, pods, volumes }, node)),
+    ...cases.flatMap((nodes) => interruptions(facts, cluster, workloads, nodes)),
+    ...pods.map(({ metadata }): Loss => ({ namespace: metadata.namespace!, cost: "nothing", causes: [] })),
+  ];
+  return [...Map.groupBy(found, ({ namespace }) => namespace)]
+    .filter(([namespace]) => namespace !== "kube-system")
+    .map(([namespace, all]) => {
+      const cost = COSTS.find((one) => all.some((loss) => loss.cost === one))!;
+      const causes = new Set(all.flatMap((loss) => (loss.cost === cost ? loss.causes : [])));
+      return { namespace, cost, causes: [...causes].toSorted() };
+    })
+    .toSorted((a, b) => COSTS.indexOf(a.cost) - COSTS.indexOf(b.cost) || (a.namespace < b.namespace ? -1 : 1));
+}
+
+/** Returns a heading and a line for each namespace. The lines contain text from objects. */
+export function describeLosses(losses: readonly Loss[], lost: readonly string[] = ["one node"]): string[] {
+  const width = Math.max(0, ...losses.map(({ namespace }) => namespace.length));
+  const lines = losses.map(({ causes, cost, namespace }) => {
+    const more = causes.length > MAX_CAUSES ? ` and ${causes.length - MAX_CAUSES} more` : "";
+    const shown = causes.slice(0, MAX_CAUSES).join(", ");
+    return `  ${namespace.padEnd(width)}  ${cost}${shown && `: ${shown}`}${more}`;
+  });
+  return lines.length === 0 ? [] : [`The loss of ${lost.join(" and ")} costs:`, ...lines];
+}
+
+function isService(pod: Pod): boolean {
+  const { metadata, spec } = pod;
+  const isTask =
+    api.controllerOf(pod)?.kind === "Job" ||
+    (spec.restartPolicy ?? "Always") !== "Always" ||
+    extensions.isPodCompleted(pod);
+  return Boolean(spec.nodeName) && !isTask && !api.isPodTerminal(pod) && metadata.deletionTimestamp === undefined;
+}
+
+function workloadName(pod: Pod): string {
+  const { name } = api.controllerOf(pod) ?? pod.metadata;
+  return name.replace(`-${pod.metadata.labels?.["pod-template-hash"]}`, "");
+}
+
+/** All nodes of a local cluster see the folders of a project. */
+const isOnAllNodes = ({ metadata, spec }: PersistentVolume): boolean =>
+  spec.hostPath !== undefined && !spec.nodeAffinity && metadata.labels?.[extensions.PART_OF_LABEL] !== undefined;
+
+/** Leaves out configuration, which the project's folder can provide again. */
+function dataVolumes({ claims, volumes }: LossFacts): PersistentVolume[] {
+  const { mounts, source } = extensions.VOLUME_ANNOTATIONS;
+  const withData = claims.filter(
+    ({ metadata: { annotations = {} } }) =>
+      mounts in annotations || !/^(?:configuration|file|folder):/.test(annotations[source] ?? ""),
+  );
+  const names = new Set(withData.map(({ spec }) => spec.volumeName));
+  return volumes.filter((one) => one.status?.phase === "Bound" && names.has(one.metadata.name) && !isOnAllNodes(one));
+}
+
+function isStoredOn(volume: PersistentVolume, node: Node, pods: readonly Pod[]): boolean {
+  const terms = volume.spec.nodeAffinity?.required?.nodeSelectorTerms;
+  if (extensions.isNodeLocal(volume))
+    return terms
+      ? scheduling.nodeCanAccessVolume(volume, node)
+      : pods.some((pod) => scheduling.boundVolumesOf(pod, [volume]).length > 0);
+  // The topology of a driver for local disks names the node. A cloud disk outlives even the only node of its zone.
+  const names = [node.metadata.name, scheduling.hostnameOf(node)];
+  return (
+    terms?.every(({ matchExpressions }) =>
+      matchExpressions?.some(({ values = [] }) => names.includes(values.join())),
+    ) ?? false
+  );
+}
+
+function dataLosses({ now, pods, volumes }: LossFacts, node: Node): Loss[] {
+  const { name } = node.metadata;
+  const own = pods.filter(({ spec }) => spec.nodeName === name);
+  const ofVolumes = volumes
+    .filter((volume) => isStoredOn(volume, node, own))
+    .map((volume): Loss => {
+      const { name: claim, namespace = "" } = volume.spec.claimRef ?? {};
+      const [last] = extensions.pastSnapshots(extensions.snapshotsOf(volume), now);
+      const age = last ? ` (${api.humanDuration(Math.max(0, now - last.at))} ago)` : "";
+      return {
+        namespace,
+        cost: last ? "data since the last backup" : "all data",
+        causes: [`volume ${claim} on ${name}${age}`],
+      };
+    });
+  const ofPaths = own
+    .filter((pod) => api.controllerOf(pod)?.kind !== "DaemonSet")
+    .flatMap((pod): Loss[] => {
+      const causes = scheduling
+        .writableVolumesOf(pod)
+        .flatMap(({ hostPath }) => (hostPath && !SYSTEM_PATH.test(hostPath.path) ? `${hostPath.path} on ${name}` : []));
+      return causes.length === 0 ? [] : [{ namespace: pod.metadata.namespace!, cost: "all data", causes }];
+    });
+  return [...ofVolumes, ...ofPaths];
+}
+
+/** Schedules a replacement for each workload that has no ready pod left. Leaves `cluster` as it was. */
+function interruptions(
+  facts: LossFacts,
+  cluster: scheduling.ClusterState,
+  workloads: readonly Pod[][],
+  nodes: readonly Node[],
+): Loss[] {
+  const lost = nodes.map(({ metadata }) => metadata.name);
+  const isLost = ({ spec }: Pod): boolean => lost.includes(spec.nodeName ?? "");
+  const servers = facts.servers.filter(({ name, ready }) => ready && !lost.includes(name));
+  const hasQuorum = 2 * servers.length > facts.servers.length;
+  const gone = facts.pods.filter(isLost);
+  for (const pod of gone) cluster.removePod(api.keyOf(pod));
+  for (const name of lost) cluster.removeNode(name);
+  const losses = workloads.flatMap((pods): Loss[] => {
+    const pod = pods.find(isLost);
+    if (pod === undefined || pods.some((one) => !isLost(one) && api.isPodReady(one))) return [];
+    const obstacle = hasQuorum ? replace(facts, cluster, pod) : "too few servers remain";
+    const cause = `${workloadName(pod)} on ${pod.spec.nodeName}${obstacle ? ` (${obstacle})` : ""}`;
+    return [{ namespace: pod.metadata.namespace!, cost: obstacle ? "an outage" : "a pause", causes: [cause] }];
+  });
+  for (const node of nodes) cluster.setNode(node);
+  for (const pod of gone) cluster.setPod(pod);
+  return losses;
+}
+
+/** Places the replacement of a pod, or returns the obstacle. */
+function replace(facts: LossFacts, cluster: scheduling.ClusterState, pod: Pod): string | undefined {
+  const unreachable = { key: "node.kubernetes.io/unreachable", effect: "NoExecute" };
+  const stays = pod.spec.tolerations?.some(
+    (one) => scheduling.tolerates(one, unreachable) && one.tolerationSeconds === undefined,
+  );
+  if (stays || api.controllerOf(pod) === undefined) return "is not replaced";
+  const pending = { metadata: pod.metadata, spec: { ...pod.spec, nodeName: "" } };
+  const result = scheduling.schedule(cluster, pending, createPrng(0));
+  if (result.kind === "unschedulable") return "fits on no other node";
+  cluster.assume(pending, result.node);
+  const volumes = scheduling.boundVolumesOf(pod, facts.volumes).filter((one) => !isOnAllNodes(one));
+  const failover = scheduling.failoverOf(pod, { ...facts, volumes });
+  return failover === "manual" || failover === "pinned" ? "until the node is tainted out-of-service" : undefined;
+}
