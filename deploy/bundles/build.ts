@@ -109,6 +109,7 @@ const loaders = await build({
     { in: "services/supervisor/src/main.ts", out: "supervisor" },
     // The copier of backups runs confined, with this one file.
     { in: "services/node-agent/src/storage/backups/copier/main.ts", out: "copier" },
+    { in: "services/node-agent/src/storage/mounted/helper/main.ts", out: "volume-helper" },
   ],
   outExtension: { ".js": ".mjs" },
   sourcemap: false,

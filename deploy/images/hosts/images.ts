@@ -140,6 +140,7 @@ const nodeFiles: FilesLayer = {
     ...hostFiles,
     ...bundlesOf(["node-agent", "dns"]),
     "opt/trireme/.build/copier.mjs": "../../../.build/copier.mjs",
+    "opt/trireme/.build/volume-helper.mjs": "../../../.build/volume-helper.mjs",
     "opt/trireme/.build/images": "../../../.build/images",
   },
   executable: EXECUTABLE,

@@ -50,6 +50,7 @@ import { ApiClaimSource } from "./storage/volumes/claims.ts";
 import { ApiConfigSource } from "./cluster/config-source.ts";
 import { ApiConfigWatcher } from "./cluster/config-watch.ts";
 import { Replacer } from "./storage/replacement/replacer.ts";
+import { VolumeManager } from "./storage/volume-manager.ts";
 import { Reclaimer } from "./storage/volumes/reclaimer.ts";
 import { SizeLimits } from "./storage/volumes/size-limits.ts";
 import { ApiTokenSource } from "./storage/volumes/tokens.ts";
@@ -71,6 +72,7 @@ export class Agent {
   private readonly images: ImageSharing;
   private readonly drainer: Drainer;
   private readonly kubelet: Kubelet;
+  private readonly volumeManager: VolumeManager;
   private readonly fencer: Fencer;
   private readonly network: Network;
   private readonly networkChecker: NetworkChecker;
@@ -124,16 +126,14 @@ export class Agent {
       this.kubelet.pauses.untilRunning(pod.metadata.uid ?? "").then(() => this.fencer.permit(pod));
     this.staging = new Staging(join(dir, "staging"), () => diskThresholds(dir, this.kubelet.settings.current));
     this.varLog = findVarLog(dir);
+    const isOrphan = (uid: string): boolean => this.kubelet.pods.isGone(uid);
+    this.volumeManager = new VolumeManager({ node, dir, cluster: this.cluster, isOrphan, clock, log });
     this.kubelet = new Kubelet({
       ...shared,
       varLog: this.varLog,
       permit,
-      discardVolumes: async (isEnough) => {
-        await this.staging.discard(isEnough);
-        if (!(await isEnough())) await this.repositories.store.discardCaches();
-        await this.reclaimer?.discardKept(isEnough);
-        await this.replacer?.discardKept(isEnough);
-      },
+      discardVolumes: (isEnough) => this.discardVolumes(isEnough),
+      plugins: this.volumeManager.plugins,
       config,
       api,
       cri,
@@ -197,6 +197,7 @@ export class Agent {
     this.run(this.images);
     this.run(this.drainer);
     this.run(this.fencer);
+    this.run(this.volumeManager);
     const local = { client, informer: informers.volumes, volumes, node: name, localPathRoot, clock, log };
     this.reclaimer = new Reclaimer(local);
     this.run(this.reclaimer);
@@ -270,6 +271,13 @@ export class Agent {
   private run<T>(component: Component<T>): T {
     this.running.push(component);
     return component.start();
+  }
+
+  private async discardVolumes(isEnough: () => Promise<boolean>): Promise<void> {
+    await this.staging.discard(isEnough);
+    if (!(await isEnough())) await this.repositories.store.discardCaches();
+    await this.reclaimer?.discardKept(isEnough);
+    await this.replacer?.discardKept(isEnough);
   }
 
   private createReplacer(backups: VolumeBackups): Replacer {

@@ -57,6 +57,7 @@ import type { ConfigSource } from "./cluster/config-source.ts";
 import type { ConfigWatcher } from "./cluster/config-watch.ts";
 import { LiveFiles } from "./storage/volumes/live-files.ts";
 import { parseResolvConf } from "./runtime/pod-files.ts";
+import type { VolumePlugin } from "./storage/volumes/plugin.ts";
 import type { TokenSource } from "./storage/volumes/tokens.ts";
 import { Volumes } from "./storage/volumes/volumes.ts";
 
@@ -92,6 +93,7 @@ export interface KubeletOptions {
   /** The directory that pods get for the hostPath /var/log, if it is another one. */
   readonly varLog?: string;
   readonly api: KubeletApi;
+  readonly plugins?: readonly VolumePlugin[];
   readonly cri: Cri;
   readonly drainer: Pick<Drainer, "drain">;
   readonly images: Pick<PushedImages, "includes" | "names" | "provide">;
@@ -121,13 +123,13 @@ export class Kubelet {
   readonly evictions: EvictionManager;
   readonly cgroups: PodCgroups;
   readonly archive: PodArchive;
+  readonly pods: PodSet;
   private readonly options: KubeletOptions;
   private readonly pullRecords: PullRecords;
   private readonly collector: ImageCollector;
   private readonly live: LiveFiles;
   private readonly logFiles: LogFiles;
   private readonly rotation: LogRotation;
-  private readonly pods: PodSet;
   private readonly shutdown: NodeShutdown;
   private readonly logRoot: string;
   private unwatch: (() => void) | undefined;
@@ -178,6 +180,7 @@ export class Kubelet {
       root: join(dir, "volumes"),
       node: name,
       localPathRoot: join(dir, "local-path"),
+      plugins: options.plugins,
       varLog: options.varLog,
       kubeletDir: findKubeletDir(dir),
     });

@@ -125,6 +125,8 @@ export interface PodFacts {
   readonly runtime: RuntimePod;
   /** Whether the pod's directories and volumes have been set up. */
   readonly prepared: boolean;
+  /** Whether the step `unmount` has succeeded. */
+  readonly unmounted?: boolean;
   /** Pull state by image name. */
   readonly images: Readonly<Record<string, ImageFact>>;
   /** Failed steps by container name. Pod-level failures use the empty key. */

@@ -37,6 +37,8 @@ export type Step =
   | { readonly type: "removeContainer"; readonly id: string }
   | { readonly type: "stopSandbox"; readonly id: string }
   | { readonly type: "removeSandbox"; readonly id: string }
+  /** Unmount the NFS and CSI volumes of a pod that has ended, so that other nodes can use them. */
+  | { readonly type: "unmount" }
   /** Free the disk space of an evicted pod. */
   | { readonly type: "discard" }
   | { readonly type: "end"; readonly end: EndFact }

@@ -77,6 +77,11 @@ export class PodSet {
     return this.entries.has(uid);
   }
 
+  /** Whether a pod needs nothing on this node any longer. False until the API and the runtime have been listed. */
+  isGone(uid: string): boolean {
+    return this.hasListedApi && !this.stopped && !this.has(uid) && this.options.index.get(uid) === undefined;
+  }
+
   /** Adopts running pods, then watches the API. Resolves after the initial list. */
   async start(): Promise<void> {
     const { clock, log, manifests, source } = this.options;

@@ -75,7 +75,7 @@ function teardown(facts: PodFacts, grace: number, now: number): Step {
   if (waiting !== undefined) return waiting;
   const live = runtime.sandboxes.find((sandbox) => sandbox.ready);
   if (live !== undefined) return { type: "stopSandbox", id: live.id };
-  if (!facts.finalized) return { type: "finalize" };
+  if (!facts.finalized) return unmount(facts) ?? { type: "finalize" };
   const dead = runtime.sandboxes[0];
   if (dead !== undefined) return { type: "removeSandbox", id: dead.id };
   return { type: "cleanUp" };
@@ -97,7 +97,14 @@ function release(pod: Pod, facts: PodFacts, now: number): Step {
   const dead = facts.ended?.reason === "Evicted" ? facts.runtime.sandboxes[0] : undefined;
   if (dead !== undefined) return { type: "removeSandbox", id: dead.id };
   const isLeft = facts.ended?.reason === "Evicted" && facts.prepared;
-  return isLeft ? { type: "discard" } : { type: "wait", until: NEVER };
+  return isLeft ? { type: "discard" } : (unmount(facts) ?? { type: "wait", until: NEVER });
+}
+
+function unmount({ pod, unmounted }: PodFacts): Step | undefined {
+  const mayHaveMounts = pod?.spec.volumes?.some(
+    (one) => one.persistentVolumeClaim ?? one.ephemeral ?? one.csi ?? one.nfs,
+  );
+  return mayHaveMounts && !unmounted ? { type: "unmount" } : undefined;
 }
 
 /** Returns a terminal phase if the pod's deadline expired, an init container failed or all containers completed. */

@@ -233,6 +233,7 @@ function finished(state: PodState, step: Step, result: StepResult, at: number): 
       images: imagesAfter(step, facts),
       prepared: step.type === "prepare" || (facts.prepared && step.type !== "discard"),
       finalized: facts.finalized || step.type === "finalize",
+      ...(step.type === "unmount" && { unmounted: true }),
       ...(step.type === "allocate" && withAllocation(facts, step.desired, result.refusal, at)),
       ...(step.type === "resize" && withApplied(facts, step.containers)),
       ...(result.ended === undefined ? {} : { ended: result.ended, endedAt: at }),

@@ -3,7 +3,7 @@ import { TriremeError } from "@trireme/base";
 import type { ContainerConfig, Mount, DeepPartial, PodSandboxConfig } from "@trireme/cri";
 import { MountPropagation, NamespaceMode, SecurityProfile_ProfileType as ProfileType } from "@trireme/cri";
 import type { ClusterSettings } from "@trireme/extensions";
-import { mountsAndDevices } from "./devices.ts";
+import { type BlockDevice, mountsAndDevices } from "./devices.ts";
 import { ProgramSize, expand } from "./expand.ts";
 import { CONTAINER_NAME, CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, RESTART_COUNT } from "../labels.ts";
 import { TERMINATION_POLICY } from "../labels.ts";
@@ -150,6 +150,7 @@ export interface InstanceSettings {
   readonly targetId?: string;
   readonly env: ReadonlyMap<string, string>;
   readonly mounts: readonly DeepPartial<Mount>[];
+  readonly devices?: readonly BlockDevice[];
   /** Path of the log, relative to the sandbox's log directory. */
   readonly logPath: string;
   /** Memory capacity of the node. */
@@ -182,7 +183,7 @@ export function containerConfig(
     args: (container.args ?? []).map(expanded),
     workingDir: container.workingDir ?? "",
     envs: [...settings.env].map(([key, value]) => ({ key, value })),
-    ...mountsAndDevices(pod, container, settings.mounts),
+    ...mountsAndDevices(pod, container, settings.mounts, settings.devices),
     labels: { ...podLabels(pod), [CONTAINER_NAME]: container.name },
     annotations: {
       [RESTART_COUNT]: String(settings.attempt),

@@ -11,7 +11,7 @@ import { type MeasuredContainer, UsageReader, podInterfaces } from "./measured.t
 import { renderProbes } from "./probe-page.ts";
 import { renderResource } from "./resource.ts";
 import { type MachineUsage, renderSummary } from "./summary.ts";
-import { renderVolumeStats } from "./volume-stats.ts";
+import { measureVolumes, renderVolumeStats } from "./volume-stats.ts";
 
 /** Data sources for {@link agentPages}. */
 export interface PageSources {
@@ -45,7 +45,11 @@ export function agentPages(sources: PageSources): ReadonlyMap<string, Page> {
     ["/metrics/probes", async () => renderProbes(prober.tallies())],
     ["/metrics/proxy", () => proxy.render()],
     [ACTORS_PATH, actorsPage()],
-    ["/stats/summary", async () => renderSummary(node, usage.read(), readMachineUsage(), now())],
+    [
+      "/stats/summary",
+      async () =>
+        renderSummary(node, usage.read(), readMachineUsage(), now(), await measureVolumes(volumes, pods.list())),
+    ],
     ["/pods", async () => JSON.stringify({ kind: "PodList", apiVersion: "v1", metadata: {}, items: pods.list() })],
   ]);
 }

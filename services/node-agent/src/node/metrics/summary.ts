@@ -1,4 +1,5 @@
 import type { MeasuredContainer } from "./measured.ts";
+import type { MeasuredVolume } from "./volume-stats.ts";
 
 /** Machine-wide CPU and memory usage. */
 export interface MachineUsage {
@@ -6,12 +7,13 @@ export interface MachineUsage {
   readonly workingSetBytes: number;
 }
 
-/** Renders `/stats/summary`: CPU and memory usage of the node, pods and containers, as JSON. */
+/** Renders `/stats/summary`: the usage of the node, pods, containers and volumes, as JSON. */
 export function renderSummary(
   nodeName: string,
   containers: readonly MeasuredContainer[],
   machine: MachineUsage,
   now: number,
+  volumes?: ReadonlyMap<string, readonly MeasuredVolume[]>,
 ): string {
   const time = new Date(now).toISOString();
   const usage = ({ cpuSeconds, workingSetBytes }: MachineUsage): object => ({
@@ -27,6 +29,7 @@ export function renderSummary(
     return {
       podRef: { name, namespace, uid },
       ...usage(sum),
+      volume: volumes?.get(uid)?.map((volume) => ({ time, ...volume })),
       containers: members.map(({ container, stats }) => ({
         name: container.name,
         startTime: new Date(container.startedAt).toISOString(),

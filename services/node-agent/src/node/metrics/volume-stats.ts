@@ -1,62 +1,54 @@
-import { statfs } from "node:fs/promises";
 import type { Pod } from "@trireme/api";
 import { claimNameOf } from "@trireme/scheduling";
 import { type Family, Exposition } from "@trireme/telemetry";
+import type { VolumeStats } from "../../storage/volumes/plugin.ts";
 import type { Volumes } from "../../storage/volumes/volumes.ts";
 
 const FAMILIES = [
-  ["capacity_bytes", "Size of the volume's file system."],
-  ["available_bytes", "Free space for users other than root."],
-  ["used_bytes", "Used space."],
-  ["inodes", "Inodes of the volume's file system."],
-  ["inodes_free", "Free inodes."],
-  ["inodes_used", "Used inodes."],
+  ["capacity_bytes", "capacityBytes", "Size of the volume's file system."],
+  ["available_bytes", "availableBytes", "Free space for users other than root."],
+  ["used_bytes", "usedBytes", "Used space."],
+  ["inodes", "inodes", "Inodes of the volume's file system."],
+  ["inodes_free", "inodesFree", "Free inodes."],
+  ["inodes_used", "inodesUsed", "Used inodes."],
 ] as const;
 
-/**
- * Renders file system usage for the pods' PVCs. Local-path volumes are plain directories, so they report the usage of
- * the node's whole disk, as in Kubernetes.
- */
-export async function renderVolumeStats(volumes: Pick<Volumes, "claimPath">, pods: readonly Pod[]): Promise<string> {
-  const claims = await claimsInUse(volumes, pods);
-  const stats = await Promise.all([...claims.values()].map(({ path }) => readStats(path)));
-  const out = new Exposition();
-  for (const [field, [name, help]] of FAMILIES.entries()) {
-    const family: Family = out.family(`kubelet_volume_stats_${name}`, "gauge", help);
-    for (const [at, { labels }] of [...claims.values()].entries()) {
-      const value = stats[at]?.[field];
-      if (value !== undefined) family.add(labels, value);
-    }
-  }
-  return out.text();
+/** An entry of a pod's `volume` list in `/stats/summary`. */
+export interface MeasuredVolume extends VolumeStats {
+  readonly name: string;
+  readonly pvcRef?: { readonly name: string; readonly namespace: string };
 }
 
-interface ClaimInUse {
-  readonly labels: { readonly namespace: string; readonly persistentvolumeclaim: string };
-  readonly path: string;
-}
-
-async function claimsInUse(
-  volumes: Pick<Volumes, "claimPath">,
+/** Returns the usage of the pods' volumes by pod uid. */
+export async function measureVolumes(
+  volumes: Pick<Volumes, "stats">,
   pods: readonly Pod[],
-): Promise<ReadonlyMap<string, ClaimInUse>> {
-  const out = new Map<string, ClaimInUse>();
+): Promise<Map<string, MeasuredVolume[]>> {
+  const out = new Map<string, MeasuredVolume[]>();
   for (const pod of pods) {
     const { namespace = "default", uid = "" } = pod.metadata;
     for (const volume of pod.spec.volumes ?? []) {
-      const claimName = claimNameOf(pod, volume);
-      if (claimName === undefined) continue;
-      const path = await volumes.claimPath(uid, volume.name);
-      const labels = { namespace, persistentvolumeclaim: claimName };
-      if (path !== undefined) out.set(`${namespace}/${claimName}`, { labels, path });
+      const claim = claimNameOf(pod, volume);
+      const stats = (claim ?? volume.csi ?? volume.nfs) && (await volumes.stats(uid, volume.name));
+      if (!stats) continue;
+      const entry = { ...stats, name: volume.name, ...(claim !== undefined && { pvcRef: { name: claim, namespace } }) };
+      out.set(uid, [...(out.get(uid) ?? []), entry]);
     }
   }
   return out;
 }
 
-async function readStats(path: string): Promise<readonly number[] | undefined> {
-  const stats = await statfs(path).catch(() => undefined);
-  if (stats === undefined) return undefined;
-  const { blocks, bsize, bavail, bfree, files, ffree } = stats;
-  return [blocks * bsize, bavail * bsize, (blocks - bfree) * bsize, files, ffree, files - ffree];
+/** Renders the usage of the pods' claims, once per claim. */
+export async function renderVolumeStats(volumes: Pick<Volumes, "stats">, pods: readonly Pod[]): Promise<string> {
+  const all = [...(await measureVolumes(volumes, pods)).values()].flat();
+  const claims = new Map(all.map((one) => [JSON.stringify(one.pvcRef), one]));
+  const out = new Exposition();
+  for (const [name, field, help] of FAMILIES) {
+    const family: Family = out.family(`kubelet_volume_stats_${name}`, "gauge", help);
+    for (const { pvcRef, [field]: value } of claims.values()) {
+      if (pvcRef && value !== undefined)
+        family.add({ namespace: pvcRef.namespace, persistentvolumeclaim: pvcRef.name }, value);
+    }
+  }
+  return out.text();
 }

@@ -133,6 +133,7 @@ export class ContainerRunner {
       imageRef,
       env,
       mounts: await volumes.mount(pod, container, { attempt, podIP, env }),
+      devices: volumes.devices(pod, container),
       logPath: join(container.name, `${attempt}.log`),
       memoryBytes: sources.allocatable.memoryBytes,
       seccompDefault: settings.current["pods.seccomp-default"],

@@ -112,6 +112,9 @@ export class PodRunner {
       case "finalize":
         await this.options.statuses.remove(pod);
         return {};
+      case "unmount":
+        await this.options.volumes.unmount(facts.runtime);
+        return {};
       case "discard":
         await this.options.volumes.remove(facts.runtime);
         return {};
@@ -155,7 +158,7 @@ export class PodRunner {
     const reason = waitingReason(step, hasCode(error, "NotFound") || hasCode(error, "Invalid"));
     const { namespace, name } = facts.runtime;
     log.warn("pod step failed", { pod: `${namespace}/${name}`, step: step.type, reason, err: error });
-    if (facts.pod !== undefined && facts.endingSince === 0) {
+    if (facts.pod !== undefined && (facts.endingSince === 0 || step.type === "unmount")) {
       const message = step.type === "startContainer" ? `Error: ${error.message}` : error.message;
       events.warning(facts.pod, eventReason(step), message);
     }
@@ -166,6 +169,7 @@ export class PodRunner {
 /** Kubelet's event reason for a failed step. */
 function eventReason(step: Step): string {
   if (step.type === "createSandbox") return "FailedCreatePodSandBox";
+  if (step.type === "unmount") return "FailedUnmount";
   if (step.type === "resize") return "ResizeError";
   return step.type === "prepare" ? "FailedMount" : "Failed";
 }

@@ -1,16 +1,19 @@
 import { mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { type Container, type Pod, containersOf, parseQuantity } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
 import type { DeepPartial, Mount } from "@trireme/cri";
 import { EMPTY_TMPFS } from "@trireme/extensions";
 import { mountTmpfs, unmountAll } from "../../storage/volumes/mounts.ts";
 import { mountsOf } from "../../model/spec/cri-config.ts";
+import type { BlockDevice } from "../../model/spec/devices.ts";
 import type { RuntimePod } from "../../model/facts.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
 import { TERMINATION_PATH, terminationFile } from "../../model/termination-file.ts";
 import type { PodArchive } from "../records/pod-archive.ts";
 import type { LiveFiles } from "../../storage/volumes/live-files.ts";
-import type { PreparedVolume, Volumes } from "../../storage/volumes/volumes.ts";
+import type { PreparedVolume } from "../../storage/volumes/plugin.ts";
+import type { Volumes } from "../../storage/volumes/volumes.ts";
 
 export interface PodVolumesOptions {
   readonly host: PodHost;
@@ -60,11 +63,29 @@ export class PodVolumes {
       ),
     };
     const prepared = this.prepared.get(uid) ?? new Map<string, PreparedVolume>();
+    for (const { name } of [...(container.volumeMounts ?? []), ...(container.volumeDevices ?? [])]) {
+      await prepared.get(name)?.remote?.check();
+    }
     if (attempt > 0 && pod.metadata.annotations?.[EMPTY_TMPFS + container.name] === "true")
       await this.emptyTmpfs(pod, container, prepared);
     const subPaths = await volumes.bindSubPaths(uid, container, prepared, env);
     await this.makeLogDirectory(pod, container);
     return mountsOf(container, prepared, subPaths, files);
+  }
+
+  unmount({ uid }: RuntimePod): Promise<void> {
+    return this.options.volumes.unmount(uid);
+  }
+
+  /** Returns the block volumes of a container. */
+  devices(pod: Pod, container: Container): BlockDevice[] {
+    return (container.volumeDevices ?? []).map(({ name, devicePath }) => {
+      const volume = this.prepared.get(pod.metadata.uid ?? "")?.get(name);
+      // In a file system, a container could create the file of any device. Ephemeral containers are added after `prepare`.
+      if (!volume?.isBlock)
+        throw new TriremeError("Invalid", `volume ${name} is in volumeDevices, but is no block volume`);
+      return { containerPath: devicePath, hostPath: volume.path, permissions: volume.readOnly ? "r" : "rwm" };
+    });
   }
 
   /** Removes a pod's volumes and files, and moves its logs to the archive. Its containers must already be gone. */

@@ -8,6 +8,7 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
+  containersOf,
 } from "@trireme/api";
 import { TriremeError, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
@@ -20,7 +21,7 @@ import {
   replacementOf,
   volumeBlockedReason,
 } from "@trireme/extensions";
-import { foreignClaimProblem, isBound, nodeCanAccessVolume } from "@trireme/scheduling";
+import { claimNameOf, foreignClaimProblem, isBound, nodeCanAccessVolume } from "@trireme/scheduling";
 import { isInside } from "./folders.ts";
 
 /** Resolves PersistentVolumeClaims to their bound PersistentVolumes. */
@@ -81,6 +82,19 @@ export class ApiClaimSource implements ClaimSource {
   async volumes(): Promise<readonly PersistentVolume[]> {
     if (this.cache.hasSynced && this.cache.revision >= this.mounted) return this.cache.list();
     return (await this.client.resource<PersistentVolume>(PERSISTENTVOLUMES).list()).items;
+  }
+}
+
+/** Throws if a container uses a block volume as a file system, or the reverse. */
+export function checkVolumeMode(
+  pod: Pod,
+  claim: string,
+  { spec: { volumeMode = "Filesystem" } }: PersistentVolume,
+): void {
+  const wrong = volumeMode === "Block" ? "volumeMounts" : "volumeDevices";
+  for (const { name } of pod.spec.volumes!.filter((volume) => claimNameOf(pod, volume) === claim)) {
+    if (!containersOf(pod).some((container) => container[wrong]?.some((use) => use.name === name))) continue;
+    throw new TriremeError("Invalid", `volume ${name} has volumeMode ${volumeMode}, but is specified in ${wrong}`);
   }
 }
 

@@ -59,13 +59,15 @@ export async function removeTree(dir: string): Promise<void> {
 
 /** Returns the mount points below a directory, deepest first. */
 export async function mountsBelow(dir: string): Promise<string[]> {
-  const mounts = await readFile("/proc/self/mounts", "utf8");
   const below = `${await canonical(dir)}/`;
-  return mounts
+  return (await mountPoints()).filter((path) => path.startsWith(below)).toSorted((a, b) => b.length - a.length);
+}
+
+/** Returns all mount points, oldest first, without accessing them. */
+export async function mountPoints(): Promise<string[]> {
+  return (await readFile("/proc/self/mounts", "utf8"))
     .split("\n")
     .map((line) =>
       (line.split(" ")[1] ?? "").replaceAll(/\\(\d{3})/g, (_, o: string) => String.fromCharCode(parseInt(o, 8))),
-    )
-    .filter((path) => path.startsWith(below))
-    .toSorted((a, b) => b.length - a.length);
+    );
 }

@@ -1,6 +1,7 @@
 import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { chmod, chown, lchown, open, readdir } from "node:fs/promises";
+import type { Pod } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { MAX_LEVELS, childOf } from "./safe-path.ts";
 
@@ -28,6 +29,12 @@ export async function giveToGroup(root: string, gid: number, options: GroupOptio
   } finally {
     await top.close();
   }
+}
+
+export async function setGroup(pod: Pod, path: string): Promise<void> {
+  const { fsGroup, fsGroupChangePolicy } = pod.spec.securityContext ?? {};
+  if (fsGroup === undefined) return;
+  await giveToGroup(path, fsGroup, { onRootMismatch: fsGroupChangePolicy === "OnRootMismatch" });
 }
 
 async function giveTree(directory: FileHandle, gid: number, readOnly: boolean, level = 0): Promise<void> {

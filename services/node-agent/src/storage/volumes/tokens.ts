@@ -57,10 +57,15 @@ export class ApiTokenSource implements TokenSource {
   }
 
   async get(pod: Pod, projection: ServiceAccountTokenProjection): Promise<string> {
+    return (await this.issue(pod, projection)).token;
+  }
+
+  /** Like {@link get}, with the token's lifetime. */
+  async issue(pod: Pod, projection: ServiceAccountTokenProjection): Promise<CachedToken> {
     const { namespace, name, uid } = pod.metadata;
     const key = [uid, projection.audience ?? "", projection.expirationSeconds ?? ""].join("/");
     const cached = this.cache.get(key);
-    if (cached !== undefined && !isDue(cached, this.clock.now())) return cached.token;
+    if (cached !== undefined && !isDue(cached, this.clock.now())) return cached;
     try {
       const issued = await this.request(pod, projection);
       this.cache.delete(key);
@@ -69,11 +74,11 @@ export class ApiTokenSource implements TokenSource {
         if (this.cache.size <= MAX_CACHED) break;
         this.cache.delete(oldest);
       }
-      return issued.token;
+      return issued;
     } catch (error) {
       if (cached === undefined || this.clock.now() >= cached.expiresMs) throw error;
       this.log.info("failed to renew token, using the cached one", { pod: `${namespace}/${name}`, err: error });
-      return cached.token;
+      return cached;
     }
   }
 

@@ -203,7 +203,9 @@ describe("a pod's volumes", () => {
     volume = { ...volume, spec: { local: { path: join(dir, "elsewhere") } } };
     await expect(prepare({ persistentVolumeClaim: { claimName: "data" } })).rejects.toThrow("does not exist");
     await expect(prepare({ configMap: { name: "none" } })).rejects.toThrow('configmap "none" not found');
-    await expect(prepare({ nfs: { server: "s", path: "/" } })).rejects.toThrow("volumes of kind nfs are not supported");
+    await expect(prepare({ gitRepo: { repository: "r" } })).rejects.toThrow(
+      "volumes of kind gitRepo are not supported",
+    );
   });
 });
 

@@ -1,45 +1,27 @@
-import {
-  type FileHandle,
-  chmod,
-  lstat,
-  mkdir,
-  open,
-  readdir,
-  rm,
-  stat,
-  unlink,
-  writeFile as write,
-} from "node:fs/promises";
+import { chmod, lstat, mkdir, open, readdir, writeFile as write } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Container, PersistentVolume, Pod, Volume } from "@trireme/api";
 import { parseQuantity } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
-import { UPLOAD_FOR, isReadOnlyFolder } from "@trireme/extensions";
+import { UPLOAD_FOR } from "@trireme/extensions";
 import { KUBELET_DIR, isKubeletPath, mapKubeletPath, mapLogPath, shareKubeletDir } from "@trireme/machine";
 import { claimNameOf } from "@trireme/scheduling";
 import type { EnvironmentSources, KeyValues } from "../../model/spec/environment.ts";
 import { subPathOf } from "../../model/spec/cri-config.ts";
 import { isWritten, writeAtomically } from "./atomic-files.ts";
-import { CLAIMS, FOLDERS, ifAbsent, linksOf, readClaimLink, writeLink } from "./claim-links.ts";
-import type { ClaimSource } from "./claims.ts";
-import {
-  checkNotBlocked,
-  checkNotMissing,
-  existingLocalPath,
-  localPathOf,
-  makeLocalPath,
-  uploadPath,
-} from "./claims.ts";
+import { bindHostPath, bindSubPath, folderTarget } from "./bind.ts";
+import { CLAIMS, FOLDERS, ifAbsent, linksOf, readClaimLink } from "./claim-links.ts";
+import { checkVolumeMode, existingLocalPath, uploadPath } from "./claims.ts";
 import type { ConfigSource } from "../../cluster/config-source.ts";
-import { createFile, isInside, openFolder, resolveFolder } from "./folders.ts";
-import { hostPath } from "./host-path.ts";
+import { isInside, resolveFolder } from "./folders.ts";
+import { type LocalOptions, LocalPlugin } from "./local-plugin.ts";
 import { MemoryBudget } from "./memory-budget.ts";
-import { bindDescriptor, mountTmpfs, removeTree, unmountAll } from "./mounts.ts";
-import { giveToGroup } from "./ownership.ts";
+import { mountTmpfs, removeTree } from "./mounts.ts";
+import { giveToGroup, setGroup } from "./ownership.ts";
 import type { ConfigLookup } from "./payload.ts";
 import { configRefs, isProjected, payloadOf, tokenProjections } from "./payload.ts";
 import { limitSize } from "./quotas.ts";
-import { openInside } from "./safe-path.ts";
+import type { PreparedVolume, VolumePlugin, VolumeRequest, VolumeStats } from "./plugin.ts";
 import type { TokenSource } from "./tokens.ts";
 
 /** Default read limit, equal to Kubernetes' maximum termination message size. */
@@ -50,24 +32,11 @@ const MAX_READ_BYTES = 4096;
  */
 const SECRET_TMPFS_BYTES = 72 * 1024 * 1024;
 
-/** A volume that is ready to be mounted. */
-export interface PreparedVolume {
-  /** Path on the node. */
-  readonly path: string;
-  /** Forces read-only mounts, regardless of the volumeMount's setting. */
-  readonly readOnly: boolean;
-}
-
-export interface VolumesOptions {
-  /** Root directory that contains the per-pod directories. */
-  readonly root: string;
+export interface VolumesOptions extends LocalOptions {
+  /** The plugins other than that for local folders. */
+  readonly plugins?: readonly VolumePlugin[] | undefined;
   readonly config: ConfigSource;
-  readonly claims: ClaimSource;
   readonly tokens: TokenSource;
-  /** Name of this node. */
-  readonly node: string;
-  /** Parent directory of local-path volumes. */
-  readonly localPathRoot: string;
   /** The directory that pods get for the hostPath /var/log, if it is another one. */
   readonly varLog?: string | undefined;
   /** Likewise for /var/lib/kubelet. */
@@ -80,9 +49,11 @@ export class Volumes {
   /** Tail of each pod's task queue. Tasks run serially, since concurrent writers would delete each other's files. */
   private readonly tasks = new Map<string, Promise<unknown>>();
   private readonly listeners: (() => void)[] = [];
+  private readonly plugins: readonly VolumePlugin[];
 
   constructor(options: VolumesOptions) {
     this.options = options;
+    this.plugins = [new LocalPlugin(options), ...(options.plugins ?? [])];
   }
 
   /** Creates all volumes of a pod and returns them by name. Idempotent. */
@@ -115,8 +86,8 @@ export class Volumes {
       const sub = subPathOf(mount, env);
       if (volume === undefined || sub === "") continue;
       const target = join(this.dirOf(uid), "subpaths", mount.name, container.name, String(index));
-      await bindSubPath(volume, sub, target);
-      out.set(index, target);
+      if (volume.remote === undefined) await bindSubPath(volume, sub, target);
+      out.set(index, (await volume.remote?.bindSubPath(sub, container.name, index)) ?? target);
     }
     return out;
   }
@@ -177,9 +148,14 @@ export class Volumes {
     return users;
   }
 
-  /** Returns the host path of a pod's PVC-backed volume, or undefined if it has not been prepared. */
-  claimPath(uid: string, volume: string): Promise<string | undefined> {
-    return readClaimLink(this.dirOf(uid), volume);
+  /** Unmounts a pod's NFS and CSI volumes. Their plugins do so by themselves for a pod that is gone. */
+  async unmount(uid: string): Promise<void> {
+    await Promise.all(this.plugins.map(async (plugin) => plugin.tearDown?.(uid)));
+  }
+
+  /** Returns the usage of a pod's persistent, NFS or CSI volume, if it is known. */
+  async stats(uid: string, volume: string): Promise<VolumeStats | undefined> {
+    return (await Promise.all(this.plugins.map((plugin) => plugin.stats(uid, volume)))).find(Boolean);
   }
 
   private dirOf(uid: string): string {
@@ -263,75 +239,55 @@ export class Volumes {
       await setGroup(pod, path);
       return { path, readOnly: false };
     }
-    const claimName = claimNameOf(pod, volume);
-    if (claimName !== undefined) {
-      const readOnly = volume.persistentVolumeClaim?.readOnly ?? false;
-      return this.prepareClaim(volume.name, claimName, readOnly, pod, dir);
-    }
     if (isProjected(volume)) {
       await writeFiles(volume, path);
       return { path, readOnly: true };
     }
+    const claim = claimNameOf(pod, volume);
+    // A claim is set up once, even if several volumes of the pod name it.
+    const same = claim === undefined ? [volume] : pod.spec.volumes!.filter((one) => claimNameOf(pod, one) === claim);
+    const request = { pod, volume: same[0]!, persistent: undefined, readOnly: same.every(isReadOnlyClaim) };
+    const prepared =
+      (await this.find(request)) ??
+      (await (claim === undefined ? this.setUp(request) : this.prepareClaim(request, claim, dir)));
+    return { ...prepared, readOnly: prepared.readOnly || isReadOnlyClaim(volume) };
+  }
+
+  private async find({ pod, volume }: VolumeRequest): Promise<PreparedVolume | undefined> {
+    const found = this.plugins.map(async (plugin) => plugin.find?.(pod.metadata.uid ?? "", volume.name));
+    return (await Promise.all(found)).find(Boolean);
+  }
+
+  private setUp(request: VolumeRequest): Promise<PreparedVolume> {
+    const { persistent, volume } = request;
+    const plugin = this.plugins.find((one) => one.supports(request));
+    if (plugin !== undefined) return plugin.setUp(request);
+    if (persistent !== undefined) {
+      throw new TriremeError("Invalid", `PV "${persistent.metadata.name}" has a type that this node does not support`);
+    }
     const kind = Object.keys(volume).find((key) => key !== "name") ?? "nothing";
     throw new TriremeError(
       "Invalid",
-      `volumes of kind ${kind} are not supported: use emptyDir, hostPath, configMap, secret, downwardAPI, projected, ephemeral or persistentVolumeClaim`,
+      `volumes of kind ${kind} are not supported: use emptyDir, hostPath, configMap, secret, downwardAPI, projected, nfs, csi, ephemeral or persistentVolumeClaim`,
     );
   }
 
-  private async prepareClaim(
-    name: string,
-    claim: string,
-    readOnly: boolean,
-    pod: Pod,
-    dir: string,
-  ): Promise<PreparedVolume> {
+  private async prepareClaim(request: VolumeRequest, claim: string, dir: string): Promise<PreparedVolume> {
+    const { pod, readOnly } = request;
     let volume: PersistentVolume;
     try {
       volume = await this.options.claims.volumeOf(pod, claim);
     } catch (error) {
       // With no apiserver available, reuse the recorded path. A volume that is in use cannot have been deleted.
-      const known = isUnavailable(error) ? await readClaimLink(dir, name) : undefined;
+      const known = isUnavailable(error) ? await readClaimLink(dir, request.volume.name) : undefined;
       if (known === undefined) throw error;
       // The runtime would create a missing folder.
       return { path: await existingLocalPath(known), readOnly };
     }
     if (pod.metadata.annotations?.[UPLOAD_FOR] === claim)
       return { path: await uploadPath(this.options.localPathRoot, volume, pod), readOnly };
-    await this.register(volume, dir, name);
-    const path = await this.persistentPath(volume, dir, name);
-    if (volume.spec.hostPath === undefined && !readOnly) await setGroup(pod, path);
-    return { path, readOnly: readOnly || isReadOnlyFolder(volume) };
-  }
-
-  /** Makes the pod one of the {@link usersOf} a volume. A switch either finds the link, or the last check fails. */
-  private async register(volume: PersistentVolume, dir: string, name: string): Promise<void> {
-    const { claims, node } = this.options;
-    const path = (volume.spec.hostPath ?? volume.spec.local)?.path;
-    if (path === undefined) return;
-    const all = await claims.volumes();
-    checkNotBlocked(path, all, node);
-    await checkNotMissing(volume, path);
-    await writeLink(dir, FOLDERS, name, (await resolveFolder(path, all)).path);
-    checkNotBlocked(path, await claims.volumes(), node);
-  }
-
-  /** Returns a persistent volume's host path. Links it first, so that {@link pathsInUse} sees the volume. */
-  private async persistentPath(volume: PersistentVolume, dir: string, name: string): Promise<string> {
-    const { hostPath: plain, local } = volume.spec;
-    const { claims } = this.options;
-    const target = folderTarget(dir, name);
-    if (plain !== undefined) return bindHostPath(plain, await claims.volumes(), target);
-    if (local === undefined) {
-      throw new TriremeError("Invalid", `PV "${volume.metadata.name}" has a type that this node does not support`);
-    }
-    const own = localPathOf(volume, this.options.localPathRoot, this.options.node);
-    const path = own ?? (await bindIfNested(local.path, "Directory", await claims.volumes(), target));
-    await writeLink(dir, CLAIMS, name, path);
-    if (own === undefined) return existingLocalPath(path);
-    await makeLocalPath(own);
-    await limitSize(own, parseQuantity(volume.spec.capacity?.["storage"] ?? "0").value);
-    return own;
+    checkVolumeMode(pod, claim, volume);
+    return this.setUp({ ...request, persistent: volume });
   }
 
   private async writeProjected(
@@ -359,68 +315,11 @@ export class Volumes {
   }
 }
 
+const isReadOnlyClaim = (volume: Volume): boolean => volume.persistentVolumeClaim?.readOnly ?? false;
+
 /** Whether the error means that no apiserver was reachable, as opposed to the object not existing. */
 function isUnavailable(error: unknown): boolean {
   return hasCode(error, "ServiceUnavailable") || hasCode(error, "Timeout");
-}
-
-async function setGroup(pod: Pod, path: string): Promise<void> {
-  const { fsGroup, fsGroupChangePolicy } = pod.spec.securityContext ?? {};
-  if (fsGroup === undefined) return;
-  await giveToGroup(path, fsGroup, { onRootMismatch: fsGroupChangePolicy === "OnRootMismatch" });
-}
-
-/**
- * Bind-mounts a subPath into the pod's directory by file descriptor. This prevents symlinks from escaping the volume,
- * and other pods from swapping the path before the container starts.
- */
-async function bindSubPath(volume: PreparedVolume, sub: string, target: string): Promise<void> {
-  // Missing directories get the mode of the volume, as in kubelet.
-  const make = volume.readOnly ? undefined : { mode: (await stat(volume.path)).mode & 0o7777 };
-  await bindAndClose(await openInside(volume.path, sub, make), target);
-}
-
-/** Returns the mount point for a pod's volume that is inside of another one. No container has this name. */
-const folderTarget = (dir: string, volume: string): string => join(dir, "subpaths", volume, "_folder");
-
-async function bindHostPath(
-  { path, type = "" }: NonNullable<Volume["hostPath"]>,
-  volumes: readonly PersistentVolume[],
-  target: string,
-): Promise<string> {
-  return hostPath(await bindIfNested(path, type, volumes, target), type);
-}
-
-/** Returns a path that no pod can redirect: `target` if `path`, of this hostPath type, is inside of one of `volumes`. */
-async function bindIfNested(
-  path: string,
-  type: string,
-  volumes: readonly PersistentVolume[],
-  target: string,
-): Promise<string> {
-  const folder = await resolveFolder(path, volumes);
-  if (folder.outer === undefined) return folder.path;
-  if (type === "FileOrCreate") await createFile(folder);
-  const make = type === "" || type === "DirectoryOrCreate" ? { mode: 0o755 } : undefined;
-  await bindAndClose(await openFolder(folder, make), target);
-  return target;
-}
-
-async function bindAndClose(handle: FileHandle, target: string): Promise<void> {
-  try {
-    const isDirectory = (await handle.stat()).isDirectory();
-    // Unmount the previous container instance's subPath, which may point to an outdated ConfigMap file.
-    await unmountAll(target);
-    const present = await lstat(target).catch(() => undefined);
-    if (present !== undefined && present.isDirectory() !== isDirectory) {
-      await (present.isDirectory() ? rm(target, { recursive: true }) : unlink(target));
-    }
-    await mkdir(isDirectory ? target : dirname(target), { recursive: true });
-    if (!isDirectory) await write(target, "", { flag: "a" });
-    await bindDescriptor(handle.fd, target);
-  } finally {
-    await handle.close();
-  }
 }
 
 async function emptyDir(dir: string, inMemory: boolean, sizeLimit: string | undefined): Promise<void> {
