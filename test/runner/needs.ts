@@ -32,6 +32,8 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/node-agent/src/storage/backups/instant.test.ts": ["containers", "mount", "rsync"],
   "services/node-agent/src/storage/backups/volume-backups.test.ts": ["containers", "mount", "restic", "rsync"],
   "services/node-agent/src/storage/volumes/files.test.ts": ["root"],
+  "services/node-agent/src/storage/csi/csi-plugin.test.ts": ["containers", "mount"],
+  "services/node-agent/src/storage/mounted/nfs-plugin.test.ts": ["containers", "mount"],
   "services/node-agent/src/storage/repositories/held-repositories.test.ts": ["rclone"],
   "services/node-agent/src/storage/volumes/volumes.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/ingress/haproxy.test.ts": ["haproxy", "root"],

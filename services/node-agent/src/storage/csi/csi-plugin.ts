@@ -122,9 +122,10 @@ export class CsiPlugin extends MountedPlugin<CsiMount, CsiOptions> {
     const gid = groupOf(request, object, call.can);
     if (gid === undefined) return;
     const onRootMismatch = request.pod.spec.securityContext?.fsGroupChangePolicy === "OnRootMismatch";
-    await runHelper({ type: "group", path: this.hostPath(mount.target), gid, onRootMismatch }).catch(
-      rethrow("fsGroup"),
-    );
+    await runHelper(
+      { type: "group", path: this.hostPath(mount.target), gid, onRootMismatch },
+      this.signalOf(key),
+    ).catch(rethrow("fsGroup"));
   }
 
   protected async unmount(key: string, mount: CsiMount): Promise<void> {

@@ -17,24 +17,29 @@ export const OPERATION_MS = 120_000;
 const GROUP_MS = 3600_000;
 
 /** Runs a program, and kills it after the timeout. Settles only once it has exited, so that blocked ones never add up. */
-export function runChild(command: readonly string[], timeout = OPERATION_MS): Promise<string> {
+export function runChild(command: readonly string[], signal?: AbortSignal, timeout = OPERATION_MS): Promise<string> {
   return new Promise((resolve, reject) => {
-    execFile(...dependent(command), { timeout, killSignal: "SIGKILL" }, (error, output, errors) => {
+    signal?.throwIfAborted();
+    const kill = (): void => void child.kill("SIGKILL");
+    signal?.addEventListener("abort", kill);
+    const child = execFile(...dependent(command), { timeout, killSignal: "SIGKILL" }, (error, output, errors) => {
+      signal?.removeEventListener("abort", kill);
       if (error === null) resolve(output);
+      else if (signal?.aborted) reject(new TriremeError("Cancelled", "the pod has ended"));
       else if (error.killed) reject(new TriremeError("Timeout", `no response within ${timeout / 1000} s`));
       else reject(new TriremeError("InternalError", errors.trim() || error.message));
     });
   });
 }
 
-export async function runHelper(request: HelperRequest): Promise<void> {
+export async function runHelper(request: HelperRequest, signal: AbortSignal): Promise<void> {
   const file = import.meta.url.endsWith(".ts") ? "./helper/main.ts" : "./volume-helper.mjs";
   const command = [process.execPath, fileURLToPath(new URL(file, import.meta.url)), JSON.stringify(request)];
-  await runChild(command, request.type === "group" ? GROUP_MS : OPERATION_MS);
+  await runChild(command, signal, request.type === "group" ? GROUP_MS : OPERATION_MS);
 }
 
-export async function readStats(path: string): Promise<VolumeStats> {
-  const output = await runChild(["stat", "--file-system", "--format=%S %b %f %a %c %d", path]);
+export async function readStats(path: string, signal: AbortSignal): Promise<VolumeStats> {
+  const output = await runChild(["stat", "--file-system", "--format=%S %b %f %a %c %d", path], signal);
   const [bsize = 0, blocks = 0, bfree = 0, bavail = 0, files = 0, ffree = 0] = output.split(" ").map(Number);
   return statsOf({ bsize, blocks, bfree, bavail, files, ffree });
 }

@@ -12,6 +12,7 @@ import { KeyedMutex, Operations, Tasks } from "./tasks.ts";
 
 /** Time that a pod's step waits for an operation. It then reports the delay, and can react to a deletion. */
 export const WAIT_MS = 10_000;
+const EXIT_MS = 1000;
 const STATS_MS = 30_000;
 
 /** The record of one volume of one pod. It exists from before the first call until nothing is mounted. */
@@ -52,6 +53,7 @@ export abstract class MountedPlugin<M extends PodMount, O extends MountedOptions
   private readonly probes: Operations<VolumeStats | undefined>;
   /** The volumes that this process has set up or found. Some drivers only write files, and mount nothing. */
   private readonly active = new Map<string, { readonly isMount: boolean; stats?: VolumeStats | undefined }>();
+  private readonly children = new Map<string, AbortController>();
 
   constructor(options: O) {
     this.options = options;
@@ -134,6 +136,12 @@ export abstract class MountedPlugin<M extends PodMount, O extends MountedOptions
     return this.mutex.run(key, async () => (this.active.has(key) ? job() : undefined));
   }
 
+  /** Returns the signal that kills a volume's child processes at its teardown. They would keep its mount busy. */
+  protected signalOf(key: string): AbortSignal {
+    if (!this.children.has(key)) this.children.set(key, new AbortController());
+    return this.children.get(key)!.signal;
+  }
+
   /** Returns the machine's canonical path for a path of a driver. */
   protected hostPath(path: string): string {
     const { kubeletDir } = this.options;
@@ -157,12 +165,16 @@ export abstract class MountedPlugin<M extends PodMount, O extends MountedOptions
     const { mounts } = this.options;
     const start = async (): Promise<void> => {
       this.active.delete(key);
+      this.children.delete(key);
+      // Joins the killed probe. If it cannot exit, the driver may still unmount by force.
+      await Promise.allSettled([this.probes.run(key, source, EXIT_MS, async () => undefined)]);
       const mount = mounts.get(key);
       if (mount === undefined) return;
       await removeSubPaths(this.subPathsOf(key));
       await this.unmount(key, mount);
     };
     const source = mounts.get(key)?.source ?? "its setup";
+    this.children.get(key)?.abort();
     await this.operations
       .run(key, source, WAIT_MS, () => this.mutex.run(key, start))
       .catch(rethrow(`UnmountVolume.TearDown failed for volume "${volumeOf(key)}" `));
@@ -176,7 +188,7 @@ export abstract class MountedPlugin<M extends PodMount, O extends MountedOptions
       const target = join(this.subPathsOf(key), container, String(index));
       const bind = async (): Promise<void> => {
         await unmount(target);
-        await runHelper({ type: "subPath", ...volume, subPath, target });
+        await runHelper({ type: "subPath", ...volume, subPath, target }, this.signalOf(key));
       };
       await this.operations
         .run(target, mount.source, WAIT_MS, () => this.whileSetUp(key, bind))
@@ -196,8 +208,10 @@ export abstract class MountedPlugin<M extends PodMount, O extends MountedOptions
     if (this.active.get(key)?.isMount === false) return undefined;
     if (!(await this.isMounted(target)))
       throw new TriremeError("Conflict", `the mount of ${source} is gone: delete the pod`);
-    if (isBlock) return undefined;
-    return this.probes.run(key, source, WAIT_MS, () => readStats(this.hostPath(target)).catch(rethrow(source)));
+    if (isBlock || !this.active.has(key)) return undefined;
+    return this.probes.run(key, source, WAIT_MS, () =>
+      readStats(this.hostPath(target), this.signalOf(key)).catch(rethrow(source)),
+    );
   }
 
   private async monitor(key: string, mount: M, pod: Pod): Promise<void> {

@@ -43,7 +43,7 @@ export class NfsPlugin extends MountedPlugin<PodMount, NfsOptions> {
     await this.options.mounts.set(key, { ...mount, state: "uncertain" });
     if (await this.isMounted(mount.target)) return;
     await makeMountPoint(path);
-    await runChild([program, ...args]).catch(rethrow(mount.source));
+    await runChild([program, ...args], this.signalOf(key)).catch(rethrow(mount.source));
     // With the option `nofail`, the exit code may be 0 after a failure.
     if (!(await this.isMounted(mount.target)))
       throw new TriremeError("NotFound", `${mount.source}: nothing was mounted`);
