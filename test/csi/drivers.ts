@@ -48,7 +48,7 @@ export const DRIVERS: Readonly<Record<DriverName, Driver>> = {
       clients=$(rbd status $ID | grep -o "$ADDRESS:0/[0-9]*")
       echo "$clients" >>attached/$ID/$NODE/clients
       ls attached/$ID/$NODE
-      if [ -e $ID.new ]; then mkfs.ext4 -qF -N 20000 -J size=16 -E nodiscard /tmp/$ID; rm $ID.new; fi
+      if [ -e $ID.new ]; then mkfs.ext4 -qF -N 20000 -O ^resize_inode,sparse_super2 -E nodiscard /tmp/$ID; rm $ID.new; fi
       device=$(losetup --find --show --direct-io=on /tmp/$ID)
       trap "losetup --detach $device" EXIT
       mount -t ext4 -o errors=remount-ro $device $TARGET`,

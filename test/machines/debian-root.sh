@@ -16,7 +16,7 @@ INSTALLED=(
 # What Trireme and the tests install, with dependencies.
 AVAILABLE=(
   containerd runc containernetworking-plugins nftables iptables conntrack nats-server haproxy busybox-static slirp4netns rclone restic rsync
-  docker.io docker-cli docker-buildx docker-compose buildah ufw firewalld pebble openssl man-db
+  docker.io docker-cli docker-buildx docker-compose buildah ufw firewalld pebble openssl man-db nfs-kernel-server
 )
 
 mkdir -p "$HERE/../../.tools/machines"
