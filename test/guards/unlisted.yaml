@@ -41,7 +41,7 @@ Pods with their temporary volumes, and other objects without data:
   - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
   - services/controllers/src/network/**/*.ts
   - services/controllers/src/workloads/{cronjob/controller,deployment/controller,pod-controller,revisions}.ts
-  - services/node-agent/src/{pods/runner/pod-volumes,pods/status/status-writer,storage/volumes/volumes}.ts
+  - services/node-agent/src/{pods/runner/pod-volumes,pods/status/status-writer,storage/volumes/bind,storage/volumes/volumes}.ts
 
 Carries out the decision of a listed file, or of a client:
   - libs/client/src/client.ts

@@ -93,6 +93,7 @@ function format(step: Step): string {
   }
 }
 
+const claimed = { volumes: [{ name: "v", persistentVolumeClaim: { claimName: "c" } }] };
 const deleted = { deletionTimestamp: "t", deletionGracePeriodSeconds: 5 };
 const withInit = pod({ initContainers: [{ name: "i", image: "img:1" }] });
 const sidecar: Container = { name: "i", image: "img:1", restartPolicy: "Always" };
@@ -461,6 +462,9 @@ describe("nextStep", () => {
       facts({ pod: pod({}, deleted), sandboxes: [sandbox({ ready: false })], finalized: true }),
       "removeSandbox s0",
     ],
+    ["deleted, with a claim", facts({ pod: pod(claimed, deleted), sandboxes: [] }), "unmount"],
+    ["deleted, unmounted", facts({ pod: pod(claimed, deleted), sandboxes: [], unmounted: true }), "finalize"],
+    ["completed, with a claim", facts({ pod: pod(claimed), sandboxes: [], ended: { phase: "Succeeded" } }), "unmount"],
     ["deleted, without sandbox", facts({ pod: pod({}, deleted), sandboxes: [], finalized: true }), "cleanUp"],
     ["deleted before its start", facts({ pod: pod({}, deleted), sandboxes: [], prepared: false }), "finalize"],
     [

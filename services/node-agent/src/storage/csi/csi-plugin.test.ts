@@ -164,6 +164,18 @@ describe("calls", () => {
     expect(calls()).toBe("Publish Unpublish");
   });
 
+  it("publishes a block volume as a file, and removes that", async () => {
+    node.patch("PersistentVolume/pv", { spec: { volumeMode: "Block" } });
+    node.overrides = {
+      nodePublishVolume: ({ targetPath }) => writeFileSync(mapKubeletPath(targetPath, node.kubeletDir), ""),
+    };
+    const devices = join(node.kubeletDir, "plugins/kubernetes.io/csi/volumeDevices");
+    expect(await setUp("a")).toMatchObject({ isBlock: true, path: join(devices, "publish/pv/a") });
+    expect(lastRequest("nodeStageVolume")).toMatchObject({ volumeCapability: { accessType: { $case: "block" } } });
+    await expectCleanup();
+    expect(globSync("*/*", { cwd: devices })).toEqual([]);
+  });
+
   it("gives a ReadWriteOncePod volume to one pod", async () => {
     node.patch("PersistentVolume/pv", { spec: { accessModes: ["ReadWriteOncePod"] } });
     await setUp("a");
@@ -267,6 +279,19 @@ describe("faults", () => {
     expect(await agent.csi.find("a", "data")).toBeUndefined();
     await setUp("a");
     expect(calls()).toBe("Stage Publish Stage Publish");
+  });
+
+  it("stages again if the staged mount is lost", async () => {
+    await setUp("a");
+    await unmountBelow(node.kubeletDir);
+    expect(readFileSync(join((await setUp("b")).path, "file"), "utf8")).toBe("precious");
+  });
+
+  it("does not stage a volume whose detach began before it was reported in use", async () => {
+    const patch = node.patch.bind(node);
+    node.patch = (key, body) => patch(key, body) && patch(key, { status: { volumesAttached: [] } });
+    await expect(setUp("a")).rejects.toThrow("to attach");
+    expect(calls()).toBe("");
   });
 
   it("never reuses a mount after a forced detach", async () => {

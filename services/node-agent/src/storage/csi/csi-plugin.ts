@@ -79,8 +79,8 @@ const idOf = (volume: CsiVolumeId): string => hash("sha256", uniqueVolumeName(vo
 export class CsiPlugin extends MountedPlugin<CsiMount, CsiOptions> {
   /** CSI allows one call per volume at a time. */
   private readonly calls = new KeyedMutex();
-  /** The volumes that this process has staged. Others are staged again, which also covers a reboot. */
-  private readonly staged = new Set<string>();
+  /** The volumes that this process has staged, and whether that made a mount. Others are staged again. */
+  private readonly staged = new Map<string, boolean>();
   /** The capacity up to which each volume needs no expansion. */
   private readonly sizes = new Map<string, string>();
 
@@ -212,7 +212,8 @@ export class CsiPlugin extends MountedPlugin<CsiMount, CsiOptions> {
   private async stage({ can, driver, mount, request }: Call, publishContext: Record<string, string>): Promise<void> {
     const { volumes } = this.options;
     const id = idOf(mount);
-    if (this.staged.has(id)) return;
+    // After the loss of the mount, the driver would publish an empty folder.
+    if (this.staged.has(id) && this.staged.get(id) === (await this.isMounted(stagingPathOf(mount)))) return;
     const csi = request.persistent!.spec.csi!;
     const secrets = await this.readSecret(csi.nodeStageSecretRef);
     const before = volumes.get(id)!;
@@ -229,7 +230,7 @@ export class CsiPlugin extends MountedPlugin<CsiMount, CsiOptions> {
       }
       throw error;
     }
-    this.staged.add(id);
+    this.staged.set(id, await this.isMounted(stagingPath));
   }
 
   private async publish(key: string, { driver, mount }: Call, request: NodePublishVolumeRequest): Promise<void> {
