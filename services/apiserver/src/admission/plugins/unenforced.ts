@@ -113,7 +113,7 @@ const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
     ),
   ],
   "storageclasses.storage.k8s.io": [ofFolders(field("mountOptions")), ofFolders(field("parameters"))],
-  "csidrivers.storage.k8s.io": [field("spec.seLinuxMount")],
+  "csidrivers.storage.k8s.io": [field("spec.seLinuxMount"), field("spec.nodeAllocatableUpdatePeriodSeconds")],
 };
 
 /** A trie of field paths, so that a check visits only the fields that are present in an object. */

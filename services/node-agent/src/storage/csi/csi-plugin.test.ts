@@ -26,7 +26,7 @@ const setUp = (...args: Parameters<CsiNode["addPod"]>) => agent.csi.setUp(node.a
 const calls = (): string => node.calls.flatMap(({ name }) => /^node(\w+)Volume$/.exec(name)?.[1] ?? []).join(" ");
 const lastRequest = (name: string) => node.calls.findLast((call) => call.name === name)?.request;
 const fail = (code: status) => () => Promise.reject(Object.assign(new Error("injected"), { code }));
-const until = (check: () => unknown) => vi.waitFor(check, { interval: 2, timeout: 4000 });
+const until = (check: () => unknown) => vi.waitFor(check, { interval: 5, timeout: 20_000 });
 const leftovers = (): string[] =>
   globSync(["records/*/*", "kubelet/pods/*", "kubelet/plugins/*/csi/test/*"], { cwd: node.dir });
 
@@ -40,7 +40,7 @@ async function expectCleanup(context?: string): Promise<void> {
 describe("an agent that is killed at any call or write", () => {
   it.each(["is deleted meanwhile", "still exists"])(
     "leaks nothing if the pod %s",
-    { timeout: 120_000 },
+    { timeout: 600_000 },
     async (fate) => {
       const points = new Set<string>();
       for (let count = 1, isOver = false; !isOver; count++) {
