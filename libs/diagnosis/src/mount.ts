@@ -6,8 +6,8 @@ import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, named, timeOf } from "./facts.ts";
 import { sh } from "./fixes.ts";
 
-/** Nodes repeat the event while a mounted volume fails, and send none when it recovers. */
-const ABNORMAL_MS = 3 * 60_000;
+/** Nodes repeat the event every 30 s while a mounted volume fails, and send none when it recovers. */
+const ABNORMAL_MS = 90_000;
 
 export const findDriver = (part: string): Fix => ({
   description: `Check that the ${part} is installed and runs, and read its log`,
