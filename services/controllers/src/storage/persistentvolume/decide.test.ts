@@ -124,6 +124,7 @@ describe("a claim", () => {
     expect(none(claim({ storageClassName: "local-path", accessModes: ["ReadWriteMany"] }, selected))).toContain(
       "access mode ReadWriteMany is not supported",
     );
+    expect(none(claim({ storageClassName: "local-path", volumeMode: "Block" }, selected))).toContain("Block is not");
     const dataSource = { kind: "PersistentVolumeClaim", name: "other" };
     expect(none(claim({ storageClassName: "local-path", dataSource }, selected))).toContain(
       "claim.spec.dataSource is not supported",
