@@ -27,6 +27,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/controllers/src/network/acme/client.test.ts": ["pebble"],
   "libs/machine/src/unchanged-files.test.ts": ["restic"],
   "services/node-agent/src/storage/replacement/phases.test.ts": ["containers", "mount"],
+  "services/node-agent/src/storage/replacement/driver-volumes.test.ts": ["containers", "mount", "rsync"],
   "services/node-agent/src/runtime/pod-pauses.test.ts": ["containers"],
   "services/node-agent/src/storage/backups/copier.test.ts": ["containers", "/usr/bin/python3", "mount", "rsync"],
   "services/node-agent/src/storage/backups/instant.test.ts": ["containers", "mount", "rsync"],

@@ -59,7 +59,23 @@ export function confined(
     isWritable ? "rw" : "ro",
     descriptor === undefined ? "" : `/proc/${process.pid}/fd/${descriptor}`,
   ]);
-  return ["unshare", ["--mount", "sh", "-ec", SCRIPT, "sh", cwd, ...words, "--", `/bin/${basename(program)}`, ...args]];
+  // A private copy of the mounts would keep the disks of storage drivers busy after they are unmounted.
+  return [
+    "unshare",
+    [
+      "--mount",
+      "--propagation=slave",
+      "sh",
+      "-ec",
+      SCRIPT,
+      "sh",
+      cwd,
+      ...words,
+      "--",
+      `/bin/${basename(program)}`,
+      ...args,
+    ],
+  ];
 }
 
 function installed(name: string): string {

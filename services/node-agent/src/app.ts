@@ -7,7 +7,7 @@ import { errorFrom, systemClock as clock } from "@trireme/base";
 import { delegatedAuthorizer } from "@trireme/client";
 import { type Cri, createCri } from "@trireme/cri";
 import { hasBackups } from "@trireme/extensions";
-import { findVarLog, mountLogs } from "@trireme/machine";
+import { findKubeletDir, findVarLog, mountLogs } from "@trireme/machine";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";
 import { ClusterConnection } from "./cluster/cluster-connection.ts";
 import type { AgentConfig } from "./config.ts";
@@ -54,6 +54,7 @@ import { VolumeManager } from "./storage/volume-manager.ts";
 import { Reclaimer } from "./storage/volumes/reclaimer.ts";
 import { SizeLimits } from "./storage/volumes/size-limits.ts";
 import { ApiTokenSource } from "./storage/volumes/tokens.ts";
+import { DriverMounts } from "./storage/volumes/driver-mounts.ts";
 
 /** A component with background work. */
 interface Component<T = unknown> {
@@ -205,8 +206,10 @@ export class Agent {
     const evict = (pod: Pod, message: string): void => kubelet.evictions.end(pod, "emptydirfs.limit", message);
     this.run(new SizeLimits({ ...local, pods, events, evict, podsRoot: join(dir, "volumes") }));
     const { store } = this.repositories;
+    const drivers = new DriverMounts(findKubeletDir(dir), () => pods.list());
     const backups = new VolumeBackups({
       ...local,
+      drivers,
       pods,
       pauses: kubelet.pauses,
       staging: this.staging,
@@ -216,7 +219,7 @@ export class Agent {
       events,
     });
     this.run(backups);
-    this.replacer = this.createReplacer(backups);
+    this.replacer = this.createReplacer(backups, drivers);
     this.run(this.replacer);
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
@@ -280,13 +283,14 @@ export class Agent {
     await this.replacer?.discardKept(isEnough);
   }
 
-  private createReplacer(backups: VolumeBackups): Replacer {
+  private createReplacer(backups: VolumeBackups, drivers: DriverMounts): Replacer {
     const { cluster, config, kubelet, log } = this;
     const fits = async (path: string, bytes: number): Promise<boolean> => {
       const { bavail, bsize } = await statfs(path);
       return bavail * bsize - bytes >= (await diskThresholds(path, kubelet.settings.current)).bytes;
     };
     return new Replacer({
+      drivers,
       client: cluster.client,
       informer: cluster.informers.volumes,
       pods: cluster.informers.pods,

@@ -3,7 +3,8 @@ import { type ClusterSettings, clusterSettings } from "../settings/settings.ts";
 import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
 import { hasBackups } from "./repositories.ts";
 import { pastSnapshots, snapshotsOf } from "./snapshots.ts";
-import { BACKUP_PROBLEM, CLUSTER_SAVED, savedFolderOf } from "./volume-task.ts";
+import { BACKUP_PROBLEM, CLUSTER_SAVED, isSavedDriverVolume, savedFolderOf } from "./volume-task.ts";
+import { backupNodeOf } from "./driver-volumes.ts";
 
 /** A scheduled backup may take one period of its schedule, within these limits, before it is late. */
 const MIN_GRACE_MS = 5 * 60_000;
@@ -16,8 +17,9 @@ export interface BackupNotice {
   readonly command: string;
 }
 
-/** Whether backups cover a volume. They omit read-only and excluded folders, and the volumes of other provisioners. */
+/** Whether backups cover a volume. They omit excluded ones, block devices, and folders or shares that no pod writes. */
 export function isBackedUpKind(volume: PersistentVolume): boolean {
+  if (isSavedDriverVolume(volume)) return backupNodeOf(volume) !== undefined;
   const isLocalPath = volume.metadata.annotations?.["pv.kubernetes.io/provisioned-by"] === LOCAL_PATH_PROVISIONER;
   return isLocalPath || savedFolderOf(volume) !== undefined;
 }

@@ -1,4 +1,4 @@
-/** Keeps the local-path volume of a deleted claim for a while, so that an undo can bind it again. */
+/** Keeps the volume of a deleted claim for a while, so that an undo can bind it again. */
 import type { KubeObject, PersistentVolume } from "@trireme/api";
 
 /**
@@ -10,6 +10,8 @@ export const RESTORED_FROM = "trireme.dev/restored-from";
 export const VOLUME_NAMESPACE = "trireme.dev/namespace-uid";
 /** PV annotation: when the controller found the claim deleted. Removed by the write that binds the volume again. */
 export const VOLUME_RELEASED_AT = "trireme.dev/released-at";
+/** Annotation of a CSI volume: the size that its claim has requested, which a driver may round up. */
+export const VOLUME_REQUESTED = "trireme.dev/requested-storage";
 /** PV annotation that the agent sets before it removes the data of a released volume to free its disk. */
 export const VOLUME_DISCARDED = "trireme.dev/discarded";
 
@@ -19,12 +21,16 @@ export function namespaceIdentity({ metadata }: KubeObject): string {
 }
 
 /** Whether the data of a volume is removed or about to be. */
-export function isDiscarded({ metadata }: PersistentVolume): boolean {
+export function isDiscarded({ metadata, spec, status }: PersistentVolume): boolean {
+  if (spec.csi && spec.persistentVolumeReclaimPolicy === "Delete" && status?.phase === "Released") return true;
   return metadata.deletionTimestamp !== undefined || metadata.annotations?.[VOLUME_DISCARDED] !== undefined;
 }
 
+/** Returns the phase of a volume that is kept for an undo. A CSI provisioner would delete a Released one. */
+export const keptPhaseOf = ({ csi }: PersistentVolume["spec"]): string => (csi ? "Pending" : "Released");
+
 /** Whether a volume exists only for the undo of its claim's deletion. */
 export function isKeptForUndo({ metadata, spec, status }: PersistentVolume): boolean {
-  const isReleased = status?.phase === "Released" && metadata.annotations?.[VOLUME_RELEASED_AT] !== undefined;
+  const isReleased = status?.phase === keptPhaseOf(spec) && metadata.annotations?.[VOLUME_RELEASED_AT] !== undefined;
   return isReleased && spec.persistentVolumeReclaimPolicy === "Delete";
 }

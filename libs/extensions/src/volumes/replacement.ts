@@ -9,6 +9,7 @@ import {
   type PersistentVolumeClaim,
   VOLUME_REPLACEMENT,
 } from "@trireme/api";
+import { backupNodeOf } from "./driver-volumes.ts";
 
 /** Claim annotation: a {@link ReplaceRequest}. The controller removes it at the end. Removing it earlier cancels it. */
 export const REPLACE_REQUEST = "trireme.dev/replace";
@@ -20,19 +21,19 @@ export const REPLACEMENT_REPORT = "trireme.dev/replacement-report";
 export const VOLUME_HAS_DATA = "trireme.dev/has-data";
 /** Pod annotation: the name of a claim. The pod mounts the folder for an upload in place of that claim's volume. */
 export const UPLOAD_FOR = "trireme.dev/upload-for";
-/** Label of the pods that copy a volume. The value is `import` or `export`. */
+/** Label of the pods that copy a volume. The value is `import`, `export` or `mount`. */
 export const COPY_LABEL = "trireme.dev/volume-copy";
 /** The folder in a volume that holds a copy of `tri apply` until it is complete. */
 export const IMPORT_STAGING = ".tri-import";
 
-const SOURCES = ["snapshot", "upload", "kept", "move"] as const;
+const SOURCES = ["snapshot", "upload", "kept", "move", "class"] as const;
 const MAX_CLAIMS = 64;
 
 export interface ReplaceRequest {
   /** Unique for the claim. For an upload, the uid of the pod that receives it. */
   readonly id: string;
   readonly source: (typeof SOURCES)[number];
-  /** A snapshot of one of the claims, or the request whose kept folders return. Default: the newest common snapshot. */
+  /** A snapshot (default: the newest common one), the request whose kept folders return, or the new StorageClass. */
   readonly ref?: string | undefined;
   /** The node that has the volumes afterwards. Default: their present one. */
   readonly node?: string | undefined;
@@ -152,17 +153,20 @@ export function phaseRule(phase: string): PhaseRule {
 /** Returns the node whose agent does the work of the current phase. */
 export function actingNode(volume: PersistentVolume): string | undefined {
   const replacement = replacementOf(volume);
+  // The controller switches the claim.
+  if (replacement?.source === "class" && replacement.phase === "Switching") return undefined;
   const actor = replacement && phaseRule(replacement.phase).actor;
   return actor && replacement?.[actor];
 }
 
 /** Returns the node of a volume, and the target of a move or restore that is in progress. */
 export function nodesOfVolume(volume: PersistentVolume): string[] {
-  const nodes = [volume.metadata.labels?.[HOSTNAME_LABEL], activeReplacementOf(volume)?.node];
+  const nodes = [backupNodeOf(volume), activeReplacementOf(volume)?.node];
   return [...new Set(nodes.filter((node) => node !== undefined))];
 }
 
-/** Whether the volume is tied to another node. The folders of a local cluster are tied to none. */
+/** Whether the volume is a folder of another node. The folders of a local cluster belong to none. */
 export function isPinnedElsewhere({ metadata, spec }: PersistentVolume, node: string): boolean {
+  if (spec.csi ?? spec.nfs) return false;
   return spec.nodeAffinity !== undefined && (metadata.labels?.[HOSTNAME_LABEL] ?? node) !== node;
 }

@@ -3,6 +3,7 @@ import { VOLUME_DISCARDED } from "./deleted-volumes.ts";
 import { VOLUME_HAS_DATA, activeReplacementOf, phaseRule, replacementOf } from "./replacement.ts";
 import { SNAPSHOTS, snapshotsOf } from "./snapshots.ts";
 import { USED_BYTES } from "./used-bytes.ts";
+import { isDriverVolume } from "./driver-volumes.ts";
 
 /** PVC annotation. Setting it to a new value triggers a backup. */
 export const BACKUP_REQUEST = "backup.trireme.dev/request";
@@ -25,7 +26,7 @@ export const BACKUP_HOOKS = {
   post: "backup.trireme.dev/post-command",
   container: "backup.trireme.dev/container",
 } as const;
-/** Annotation of a hostPath volume. If it is "true", the node that the volume's label names backs up the path. */
+/** PV annotation. With "true", the node in the label of a hostPath volume backs it up. "false" excludes a driver volume. */
 export const BACKUP_FOLDER = "backup.trireme.dev/folder";
 /** Annotation of the settings: the time at which the cluster's state was last saved in the repository. */
 export const CLUSTER_SAVED = "backup.trireme.dev/cluster-saved";
@@ -50,6 +51,11 @@ export type VolumeTask =
 /** Returns the path of a hostPath volume that is backed up, or undefined for all other volumes. */
 export function savedFolderOf({ metadata, spec }: PersistentVolume): string | undefined {
   return metadata.annotations?.[BACKUP_FOLDER] === "true" ? spec.hostPath?.path : undefined;
+}
+
+/** Whether the volume is a driver volume that is not excluded from backups. */
+export function isSavedDriverVolume(volume: PersistentVolume): boolean {
+  return isDriverVolume(volume) && volume.metadata.annotations?.[BACKUP_FOLDER] !== "false";
 }
 
 /** Returns the task in the volume's annotation, even if it has already been completed. */

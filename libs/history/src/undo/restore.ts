@@ -269,7 +269,9 @@ function restoreData(
   const isProvisioned = hasProvisionedVolume(before);
   if (volume === "forbidden") {
     return isProvisioned
-      ? loss("starts empty if its volume has been removed. By default that happens after a day, or if the disk is full")
+      ? loss(
+          "starts empty if its volume has been removed. By default that happens after a day, if the disk is full, or at once to a CSI volume outside of a project",
+        )
       : loss(`stays pending until an administrator makes the volume ${volumeName} available`);
   }
   const holder = volume?.spec.claimRef?.uid;

@@ -16,7 +16,8 @@ export function decideVolumeUndo({ change, before, after }: ChangeObjects, live?
   if (done === undefined) return undefined;
   const name = describeObject(change.object);
   if (replaceRequestOf(live) !== undefined) return refusal(`${name} is busy with a restore, import or move.`);
-  if (done.source === "move") return refusal(`A move changes no data. To move ${name} back, use tri volume move.`);
+  if (done.source === "move" || done.source === "class")
+    return refusal(`A move changes no data. To move ${name} back, use tri volume move.`);
   const { uid = "", resourceVersion } = live.metadata;
   const request: ReplaceRequest = { id: `undo-${resourceVersion}`, source: "kept", ref: done.id, others: done.others };
   const current = desiredState(live);

@@ -84,8 +84,11 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
   "persistent-volume-binder": [
     "create persistentvolumes",
     "patch persistentvolumes",
+    "create persistentvolumeclaims",
+    "delete persistentvolumeclaims",
     "patch persistentvolumeclaims",
     "update persistentvolumeclaims/status",
+    "create pods",
     "list pods",
     "delete pods",
   ],

@@ -83,9 +83,9 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   ],
   "persistent-volume-binder": [
     ruleFor("create delete get patch update", CORE, "persistentvolumes"),
-    ruleFor("get patch update", CORE, "persistentvolumeclaims"),
+    ruleFor("create delete get patch update", CORE, "persistentvolumeclaims"),
     ruleFor("update", CORE, "persistentvolumes/status", "persistentvolumeclaims/status"),
-    ruleFor("delete get list", CORE, "pods"),
+    ruleFor("create delete get list", CORE, "pods"),
   ],
   // The members of a project are written as its own user (auth/project-user.ts).
   "project-controller": [

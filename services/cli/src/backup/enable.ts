@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { CONFIGMAPS, type ConfigMap, NODES, type Node } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { AGENT_LEVEL, LOCAL_PATH_PROVISIONER, SETTINGS_CONFIGMAP, savedFolderOf } from "@trireme/extensions";
+import { AGENT_LEVEL, SETTINGS_CONFIGMAP, isBackedUpKind, isDriverVolume } from "@trireme/extensions";
 import { withPlace } from "../errors/classify.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
@@ -95,10 +95,10 @@ export async function backUpVolumes(client: ApiClient, progress: Progress): Prom
   for (const { claim, volume } of await listVolumes(client)) {
     const { namespace = "", name } = claim.metadata;
     if (volume === undefined) continue;
-    const isLocalPath = volume.metadata.annotations?.["pv.kubernetes.io/provisioned-by"] === LOCAL_PATH_PROVISIONER;
-    if (!isLocalPath && savedFolderOf(volume) === undefined) {
+    if (!isBackedUpKind(volume)) {
       const { hostPath } = volume.spec;
-      const reason = hostPath ? `the read-only or excluded path ${hostPath.path}` : "not of the class local-path";
+      const kind = isDriverVolume(volume) ? "excluded or not written by any pod" : "no local, CSI or NFS file system";
+      const reason = hostPath ? `the read-only or excluded path ${hostPath.path}` : kind;
       progress.note(`warning: volume ${namespace}/${name} is ${reason}, and is not backed up`);
       continue;
     }

@@ -33,11 +33,12 @@ export function describeVolumes(volumes: readonly ListedVolume[], now: number): 
   const rows = volumes.map(({ claim, volume }) => {
     const [last] = volume === undefined ? snapshotsOfClaim(claim) : snapshotsOf(volume);
     const used = usedBytesOf(volume ?? claim);
+    const storage = volume?.spec.csi?.driver ?? volume?.spec.nfs?.server;
     return [
       claim.metadata.namespace ?? "",
       claim.metadata.name,
       claim.status?.phase ?? "Pending",
-      volume?.metadata.labels?.[HOSTNAME_LABEL] ?? "",
+      volume?.metadata.labels?.[HOSTNAME_LABEL] ?? (storage ? `(${storage})` : ""),
       used === undefined ? "-" : formatBytes(used),
       volume?.spec.hostPath ? "-" : (volume?.spec.capacity?.["storage"] ?? claim.status?.capacity?.["storage"] ?? ""),
       last === undefined

@@ -60,6 +60,10 @@ export function moveClaims(
   return replace({ client, namespace, name }, { id: randomUUID(), source: "move", node, others }, print);
 }
 
+export function moveToClass(claim: Claim, ref: string, print: Print): Promise<void> {
+  return replace(claim, { id: randomUUID(), source: "class", ref }, print);
+}
+
 async function replace(claim: Claim, request: ReplaceRequest, print: Print): Promise<void> {
   const { name, namespace } = claim;
   const live = await apiOf(claim).get(name);
@@ -80,7 +84,7 @@ async function replace(claim: Claim, request: ReplaceRequest, print: Print): Pro
 export async function submitRequest(claim: Claim, request: ReplaceRequest): Promise<void> {
   const text = JSON.stringify(request);
   if (replaceRequestOf({ metadata: { name: claim.name, annotations: { [REPLACE_REQUEST]: text } } }) === undefined)
-    throw cliError("usage", "the snapshot or the node is not a valid name", { fix: "see `tri volume snapshots`" });
+    throw cliError("usage", "the snapshot, node or class is not a valid name", { fix: "see `tri volume snapshots`" });
   await writeRequest(claim, async (other) => {
     if (other === undefined || other.id === request.id || (await isAbandoned(claim, other))) return text;
     throw cliError("conflict", `volume ${claim.name} is busy with another restore, import or move`, {
@@ -149,7 +153,7 @@ export async function awaitRequest(
     await writeRequest(claim, async (present) => (present?.id === id ? null : undefined));
     throw cliError("not-ready", "the cluster has not accepted the request, so it was withdrawn", {
       place: placeOf(claim),
-      fix: "see `tri status`; a cluster of an older release needs `tri upgrade`",
+      fix: "see `tri status` and `tri events`; a cluster of an older release needs `tri upgrade`",
     });
   } finally {
     clearTimeout(timer);
@@ -176,6 +180,7 @@ async function awaitRestart(claim: Claim, request: ReplaceRequest, count: number
 function failure(claim: Claim, { source }: ReplaceRequest, reason: string): Error {
   const volume = `${claim.name} -n ${claim.namespace}`;
   const fixes: [RegExp, string][] = [
+    [/has no StorageClass/, "see `tri get storageclasses`"],
     [/has no node/, "see `tri get nodes`"],
     [/needs no move|--snapshot/, `see \`tri volume ls\` and \`tri volume snapshots ${volume}\``],
     [
@@ -189,7 +194,13 @@ function failure(claim: Claim, { source }: ReplaceRequest, reason: string): Erro
   ];
   const fix = fixes.find(([pattern]) => pattern.test(reason))?.[1] ?? "remove the cause, and run this command again";
   const code = (
-    { snapshot: "backup-failed", move: "copy-failed", upload: "copy-failed", kept: "undo-refused" } as const
+    {
+      snapshot: "backup-failed",
+      move: "copy-failed",
+      class: "copy-failed",
+      upload: "copy-failed",
+      kept: "undo-refused",
+    } as const
   )[source];
   return cliError(code, printable(reason), { place: placeOf(claim), fix });
 }

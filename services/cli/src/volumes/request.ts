@@ -10,7 +10,7 @@ import {
   type PersistentVolumeClaim,
   isNodeReady,
 } from "@trireme/api";
-import { TriremeError, hasCode, sleep } from "@trireme/base";
+import { TriremeError, hasCode, ignoring, sleep } from "@trireme/base";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 import { BACKUP_REQUEST, VOLUME_ANNOTATIONS, savedFolderOf, snapshotsOfClaim } from "@trireme/extensions";
 import { backupsDisabled, readBackupSettings } from "./backup-settings.ts";
@@ -115,7 +115,11 @@ async function checkFolderRequest(client: ApiClient, { metadata, spec }: Persist
 
 async function checkNodes(client: ApiClient, claim: PersistentVolumeClaim): Promise<void> {
   const { name, namespace = "" } = claim.metadata;
-  const node = (await nodeOf(client, claim)) ?? "";
+  const volumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+  const volume = await ignoring("NotFound", volumes.get(claim.spec.volumeName ?? ""));
+  // The controller selects its node, or refuses the request.
+  if (volume?.spec.csi ?? volume?.spec.nfs) return;
+  const node = volume?.metadata.labels?.[HOSTNAME_LABEL] ?? "";
   const ready = (await client.resource<Node>(NODES).list()).items
     .filter(isNodeReady)
     .map(({ metadata }) => metadata.name);
@@ -125,17 +129,6 @@ async function checkNodes(client: ApiClient, claim: PersistentVolumeClaim): Prom
       `node "${node}" is not available; to restore the last backup on another one: ` +
         `tri volume restore ${name} -n ${namespace} --node NAME (${ready.join(", ")})`,
     );
-  }
-}
-
-/** Returns the node of a claim's volume, or undefined if it has none. */
-async function nodeOf(client: ApiClient, { spec }: PersistentVolumeClaim): Promise<string | undefined> {
-  try {
-    const volume = await client.resource<PersistentVolume>(PERSISTENTVOLUMES).get(spec.volumeName ?? "");
-    return volume.metadata.labels?.[HOSTNAME_LABEL];
-  } catch (error) {
-    if (hasCode(error, "NotFound")) return undefined;
-    throw error;
   }
 }
 

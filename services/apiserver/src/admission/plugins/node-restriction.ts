@@ -1,5 +1,4 @@
 import {
-  HOSTNAME_LABEL,
   type KubeObject,
   type Node,
   type PersistentVolume,
@@ -9,7 +8,13 @@ import {
   WIREGUARD_KEY,
   groupResource,
 } from "@trireme/api";
-import { AGENT_VOLUME_ANNOTATIONS, LOCAL_PATH_FINALIZER, REPLACEMENT_REPORT, actingNode } from "@trireme/extensions";
+import {
+  AGENT_VOLUME_ANNOTATIONS,
+  LOCAL_PATH_FINALIZER,
+  REPLACEMENT_REPORT,
+  actingNode,
+  backupNodeOf,
+} from "@trireme/extensions";
 import { deepEqual } from "../../registry/equality.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { type User, nodeOf } from "../../request/user.ts";
@@ -182,7 +187,7 @@ function mayUpdateVolume(
   current: PersistentVolume | undefined,
 ): boolean {
   if (next === undefined || current === undefined) return false;
-  const isOwn = current.metadata.labels?.[HOSTNAME_LABEL] === node;
+  const isOwn = backupNodeOf(current) === node;
   const writable = [
     ...(isOwn ? AGENT_VOLUME_ANNOTATIONS : []),
     ...(actingNode(current) === node ? [REPLACEMENT_REPORT] : []),

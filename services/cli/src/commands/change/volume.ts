@@ -1,12 +1,13 @@
 import { PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim } from "@trireme/api";
 import { snapshotsOfClaim } from "@trireme/extensions";
 import { Command } from "commander";
+import { cliError } from "../../errors/problem.ts";
 import { printLine, printNote } from "../../objects/output.ts";
 import { ignoreForbidden } from "../../objects/scope.ts";
 import { createProgress, formatBytes } from "../../progress.ts";
 import { openDestination, openSource } from "../../volumes/endpoints.ts";
 import { describeVolumes, listVolumes } from "../../volumes/list.ts";
-import { moveClaims, restoreClaims } from "../../volumes/replace.ts";
+import { moveClaims, moveToClass, restoreClaims } from "../../volumes/replace.ts";
 import { requestBackup } from "../../volumes/request.ts";
 import { createClaim, defaultNamespace, findVolume } from "../../volumes/resolve.ts";
 import { describeSnapshots, movedClaims, planRestore, savedClaims } from "../../volumes/restore.ts";
@@ -17,7 +18,7 @@ import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 
 const HELP = `
 VOLUME is a claim, a service, or SERVICE:/PATH. It is looked up in the project of the current
-folder. Backups and moves need \`tri backup enable\`. A restore, import or move fills a new folder
+folder. Backups and --to need \`tri backup enable\`. A restore, import or move fills a new folder
 first, and then restarts the pods. \`tri undo\` reverts a restore or an import for a day.`;
 
 const IMPORT_HELP = `
@@ -110,14 +111,18 @@ function restoreCommand(): Command {
 
 function moveCommand(): Command {
   const command = new Command("move")
-    .description("move a volume, or all volumes of a service, to another node")
+    .description("move a service's volumes to another node, or a volume to another class")
     .argument(...VOLUME)
-    .requiredOption("--to <node>", "the destination node");
-  return withScope(command).action((word: string, options: ScopeOptions & { readonly to: string }) =>
-    withClient(options, async (access) => {
-      const volume = await findVolume(access, word, { ...options, mayBeSeveral: true });
-      await moveClaims(access.client, volume.namespace, movedClaims(volume), options.to, printLine);
-    }),
+    .option("--to <node>", "the destination node")
+    .option("--class <name>", "the destination StorageClass");
+  return withScope(command).action(
+    (word: string, options: ScopeOptions & { readonly to?: string; readonly class?: string }) =>
+      withClient(options, async (access) => {
+        if (!options.to === !options.class) throw cliError("usage", "a move needs either --to or --class");
+        const volume = await findVolume(access, word, { ...options, mayBeSeveral: !options.class });
+        if (options.class) return moveToClass(volume, options.class, printLine);
+        await moveClaims(access.client, volume.namespace, movedClaims(volume), options.to!, printLine);
+      }),
   );
 }
 

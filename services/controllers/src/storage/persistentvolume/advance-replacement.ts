@@ -10,6 +10,7 @@ import {
   type ReplacementPhase,
   VOLUME_HAS_DATA,
   activeReplacementOf,
+  isKeptForUndo,
   isPinnedElsewhere,
   phaseReportOf,
   phaseRule,
@@ -17,6 +18,7 @@ import {
 } from "@trireme/extensions";
 import { type ClaimAction, type ClaimObserved, affinityTo, withAnnotations } from "./claim-decision.ts";
 import { isAvailable, nodeOf, nodeProblem, podProblem, usersOf } from "./start-replacement.ts";
+import { rebind } from "./class-move.ts";
 
 /** Limit for a phase, as for one run of restic. */
 const PHASE_TIMEOUT_MS = 12 * 3600_000;
@@ -43,8 +45,15 @@ export function advanceReplacement(
   if (current.volumes[0] !== volume.metadata.name) {
     const first = members.find(({ metadata }) => metadata.name === current.volumes[0]);
     const isOrphan =
-      isActive && (!first || first.status?.phase === "Released" || !isSame(replacementOf(first), current));
+      isActive &&
+      (!first || first.status?.phase === "Released" || isKeptForUndo(first) || !isSame(replacementOf(first), current));
     return isOrphan ? [record(observed, volume, failed(current, "the request's claim was deleted"))] : undefined;
+  }
+  if (current.source === "class" && current.phase === "Switching") {
+    const isLate = (observed.now ?? 0) - current.since > STOP_TIMEOUT_MS;
+    const problem = request?.id === current.id ? isLate && "timed out while switching" : "the request was withdrawn";
+    const step = problem || rebind(observed, volume, current);
+    return typeof step === "string" ? [record(observed, volume, failed(current, step))] : step;
   }
   const joined = members.filter((one) => isSame(replacementOf(one), current));
   const free = current.phase === "Checking" ? members.filter((one) => !activeReplacementOf(one)) : [];
@@ -125,7 +134,7 @@ function podsToStop(observed: ClaimObserved, members: readonly PersistentVolume[
 export function record(observed: ClaimObserved, volume: PersistentVolume, next: Replacement): ClaimAction {
   const last = replacementOf(volume);
   const leaves = isPinnedElsewhere(volume, next.node);
-  const hasSwitched = last?.phase === "Switching" && (next.phase === "Done" || !leaves);
+  const hasSwitched = last?.phase === "Switching" && last.source !== "class" && (next.phase === "Done" || !leaves);
   const kept = hasSwitched ? { id: next.id, node: next.from ?? next.node } : last?.kept;
   const isTorn = hasSwitched ? next.phase === "Failed" || undefined : last?.isTorn;
   const movedAt = hasSwitched && leaves ? next.since : last?.movedAt;

@@ -22,8 +22,11 @@ export interface ClaimObserved {
   readonly volumes: readonly PersistentVolume[];
   readonly classes: readonly StorageClass[];
   readonly node: (name: string) => Node | undefined;
+  readonly nodes?: () => readonly Node[];
   /** The pods that are bound to a node and use the claim. */
   readonly pods: readonly Pod[];
+  /** The mount pod of the claim, even before it has a node. */
+  readonly mountPod?: Pod | undefined;
   /** Returns another claim of the namespace. */
   readonly sibling?: (name: string) => Pick<ClaimObserved, "claim" | "pods"> | undefined;
   readonly now?: number;
@@ -34,6 +37,9 @@ export type ClaimAction =
   | { readonly type: "writeVolume"; readonly volume: PersistentVolume }
   | { readonly type: "writeClaim"; readonly claim: PersistentVolumeClaim }
   | { readonly type: "provision"; readonly volume: PersistentVolume }
+  /** Creates a mount pod, or the claim that provisions the target of a move. */
+  | { readonly type: "create"; readonly object: Pod | PersistentVolumeClaim }
+  | { readonly type: "deleteClaim" }
   /** Deletes a pod, which its controller replaces. */
   | { readonly type: "stopPod"; readonly pod: Pod; readonly isForced?: boolean }
   /** Removes the pvc-protection finalizer once a live list confirms that no pod uses the claim. */
@@ -56,6 +62,12 @@ export function withAnnotations<T extends KubeObject>(
   const merged = Object.entries({ ...object.metadata.annotations, ...changes });
   const annotations = Object.fromEntries(merged.filter((entry): entry is [string, string] => entry[1] !== undefined));
   return { ...object, metadata: { ...object.metadata, annotations } };
+}
+
+/** Returns the metadata of an object that exists for a request of the claim. */
+export function ownedBy({ metadata }: PersistentVolumeClaim, name: string): KubeObject["metadata"] {
+  const owner = { apiVersion: "v1", kind: "PersistentVolumeClaim", name: metadata.name, uid: metadata.uid ?? "" };
+  return { name, namespace: metadata.namespace ?? "", ownerReferences: [{ ...owner, controller: true }] };
 }
 
 export function affinityTo(node: Node): NonNullable<PersistentVolume["spec"]["nodeAffinity"]> {

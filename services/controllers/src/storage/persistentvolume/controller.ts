@@ -18,6 +18,7 @@ import {
   clusterSettings,
   isKeptForUndo,
   isSettingsConfigMap,
+  mountPodName,
   replacementOf,
 } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
@@ -32,9 +33,11 @@ import {
 } from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import { controllerOf, isShutDown, withKind } from "../../shared/ownership.ts";
-import type { ClaimAction } from "./claim-decision.ts";
+import type { ClaimAction, ClaimObserved } from "./claim-decision.ts";
 import { CLAIM_PROTECTION, decideClaim } from "./decide-claim.ts";
 import { type VolumeAction, decideVolume } from "./decide-volume.ts";
+import { targetClaimOf } from "./class-move.ts";
+import { decideMountPod } from "./mount-pod.ts";
 
 /** Requeue interval for a claim while a backup, restore or move is in progress. */
 const WAITING_REQUEUE_MS = 1_000;
@@ -65,7 +68,11 @@ class ClaimController implements ReconcilerSpec {
       for (const claim of this.context.caches.claims.list()) if (claim.status?.phase !== "Bound") enqueue(keyOf(claim));
     };
     return combineSubscriptions(
-      this.context.caches.claims.onChange(({ key }) => enqueue(key)),
+      this.context.caches.claims.onChange(({ key, old }) => {
+        enqueue(key);
+        const target = old && targetClaimOf(old);
+        if (target) enqueue(`${old.metadata.namespace ?? ""}/${target}`);
+      }),
       this.context.caches.volumes.onChange(({ type, object }) => {
         const { claimRef } = object.spec;
         for (const name of replacementOf(object)?.volumes ?? []) {
@@ -90,21 +97,25 @@ class ClaimController implements ReconcilerSpec {
     const claim = this.context.caches.claims.get(namespace, name);
     if (claim === undefined) return this.expectations.forget(key);
     if (!this.expectations.met(key)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
-    const decision = decideClaim({
+    const observed: ClaimObserved = {
       claim,
       namespace: this.context.caches.namespaces.get("", namespace),
       volumes: this.context.caches.volumes.list(),
       classes: this.context.caches.classes.list(),
       node: (one) => this.context.caches.nodes.get("", one),
+      nodes: () => this.context.caches.nodes.list(),
       pods: this.usersOf(claim),
+      mountPod: this.context.caches.pods.get(namespace, mountPodName(claim.metadata.uid)),
       sibling: (one) => {
         const other = this.context.caches.claims.get(namespace, one);
         return other && { claim: other, pods: this.usersOf(other) };
       },
       now: this.context.clock.now(),
-    });
+    };
+    const decision = decideClaim(observed);
     let written = claim;
-    for (const action of decision.actions) written = (await this.act(key, claim, action)) ?? written;
+    for (const action of [...decision.actions, ...decideMountPod(observed)])
+      written = (await this.act(key, claim, action)) ?? written;
     const { status, event, isWaiting = false } = decision;
     const outcome = isWaiting ? { requeueAfterMs: WAITING_REQUEUE_MS } : undefined;
     if (event !== undefined) recordEvent(this.context.events, withKind(PERSISTENTVOLUMECLAIMS, claim), event);
@@ -154,6 +165,23 @@ class ClaimController implements ReconcilerSpec {
         this.context.events.normal(withKind(PERSISTENTVOLUMECLAIMS, claim), "ProvisioningSucceeded", message);
         return undefined;
       }
+      case "create": {
+        const resource: Resource = action.object.kind === "Pod" ? PODS : PERSISTENTVOLUMECLAIMS;
+        const created = this.context.client
+          .resource<KubeObject>(resource, claim.metadata.namespace ?? "")
+          .create(action.object);
+        await ignoring("AlreadyExists", created).catch((error: Error) => {
+          this.context.events.warning(withKind(PERSISTENTVOLUMECLAIMS, claim), "VolumeRequestFailed", error.message);
+          throw error;
+        });
+        return undefined;
+      }
+      case "deleteClaim":
+        await ignoring(
+          "NotFound",
+          api.delete(claim.metadata.name, { preconditions: { uid: claim.metadata.uid ?? "" } }),
+        );
+        return undefined;
       case "stopPod": {
         const { name, uid = "" } = action.pod.metadata;
         const pods = this.context.client.resource<Pod>(PODS, claim.metadata.namespace ?? "");

@@ -19,6 +19,7 @@ import {
   VOLUME_HAS_DATA,
   VOLUME_NAMESPACE,
   VOLUME_RELEASED_AT,
+  VOLUME_REQUESTED,
   VOLUME_TASK,
   isDiscarded,
   namespaceIdentity,
@@ -44,6 +45,8 @@ import {
 } from "./claim-decision.ts";
 import { decideRequests } from "./decide-requests.ts";
 import { followWriter } from "./folder-node.ts";
+import { isSpentTarget } from "./class-move.ts";
+import { mountNodeOf } from "./start-replacement.ts";
 
 /** Finalizer that blocks deletion of a claim while a pod uses it. */
 export const CLAIM_PROTECTION = "kubernetes.io/pvc-protection";
@@ -65,6 +68,7 @@ export function decideClaim(observed: ClaimObserved): ClaimDecision {
     const isProtected = (claim.metadata.finalizers ?? []).includes(CLAIM_PROTECTION);
     return isProtected && pods.length === 0 ? { actions: [{ type: "unprotect" }] } : NOTHING;
   }
+  if (isSpentTarget(observed)) return { actions: [{ type: "deleteClaim" }] };
   if (claim.spec.volumeName)
     return claim.metadata.annotations?.[BIND_COMPLETED] ? checkBinding(observed) : bindByName(observed);
   if (claim.spec.storageClassName === undefined) {
@@ -90,9 +94,10 @@ function bindDeleted({ claim, namespace, volumes }: ClaimObserved): ClaimDecisio
   const { [VOLUME_RELEASED_AT]: _, ...annotations } = volume.metadata.annotations ?? {};
   const isSameNamespace = namespace !== undefined && annotations[VOLUME_NAMESPACE] === namespaceIdentity(namespace);
   // Quotas charge the claim's class and request.
+  const storage = annotations[VOLUME_REQUESTED];
   const isCharged =
     claim.spec.storageClassName === volume.spec.storageClassName &&
-    storageOf(claim.spec.resources?.requests) >= storageOf(volume.spec.capacity);
+    storageOf(claim.spec.resources?.requests) >= storageOf(storage ? { storage } : volume.spec.capacity);
   if (isSameNamespace && isCharged) return bindTo(claim, { ...volume, metadata: { ...volume.metadata, annotations } });
   const reason = isSameNamespace ? "has another class or is larger" : "is not reserved for this namespace";
   const message = `the volume of the deleted claim ${reason}: remove the annotation ${RESTORED_FROM} to get an empty one`;
@@ -114,7 +119,11 @@ function checkBinding(observed: ClaimObserved): ClaimDecision {
   }
   const binding = bindTo(claim, volume);
   if (binding.actions.length > 0) return binding;
-  return expansion(claim, volume) ?? followWriter(observed, volume) ?? decideRequests(observed, volume, binding);
+  return (
+    expansion(claim, volume) ??
+    followWriter(observed, volume, () => mountNodeOf(observed, [volume])) ??
+    decideRequests(observed, volume, binding)
+  );
 }
 
 /** Raises the capacity of a local-path volume to its claim's request. Admission has checked the StorageClass. */

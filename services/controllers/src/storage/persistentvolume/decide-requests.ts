@@ -1,11 +1,10 @@
-import type { PersistentVolume, PersistentVolumeClaim } from "@trireme/api";
+import { type PersistentVolume, type PersistentVolumeClaim, rebindingText } from "@trireme/api";
 import {
   BACKED_UP_CONDITION,
   BACKUP_REQUEST,
   IMPORT_FINGERPRINT,
   IMPORT_READ_ONLY,
   IMPORT_STATE,
-  LOCAL_PATH_PROVISIONER,
   MOVED_FROM,
   MOVE_REQUEST,
   REPLACED_CONDITION,
@@ -18,23 +17,26 @@ import {
   VOLUME_HAS_DATA,
   VOLUME_TASK,
   VOLUME_TASK_DONE,
+  backupNodeOf,
+  isBackedUpKind,
+  isSavedDriverVolume,
   isVolumeTaskDone,
   phaseRule,
   progressOf,
   replaceRequestOf,
   replacementOf,
-  savedFolderOf,
   volumeTaskOf,
 } from "@trireme/extensions";
 import { advanceReplacement, record } from "./advance-replacement.ts";
-import { type ClaimDecision, type ClaimObserved, PROVISIONED_BY, withAnnotations } from "./claim-decision.ts";
+import { type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
 import { hasOldAgent, isAvailable, nodeOf, startReplacement } from "./start-replacement.ts";
+import { startClassMove } from "./class-move.ts";
 
 type Changes = Readonly<Record<string, string | undefined>>;
 
 interface Step extends Partial<ClaimDecision> {
   /** The new content of the claim's condition. */
-  readonly progress?: Pick<Replacement, "id" | "phase" | "message"> | undefined;
+  readonly progress?: (Pick<Replacement, "id" | "phase"> & Partial<Replacement>) | undefined;
 }
 
 const NO_OLD_REQUEST = { [RESTORE_REQUEST]: undefined, [MOVE_REQUEST]: undefined, [MOVED_FROM]: undefined };
@@ -50,7 +52,7 @@ export function decideRequests(observed: ClaimObserved, volume: PersistentVolume
     convertOldRequest(observed, volume) ??
     replace(observed, volume) ??
     copyUsage(claim, volume) ??
-    backUp(claim, volume);
+    backUp(observed, volume);
   const snapshots = volume.metadata.annotations?.[SNAPSHOTS];
   const { conditions: present = [], ...status } = bound.status ?? {};
   const conditions = [
@@ -63,8 +65,9 @@ export function decideRequests(observed: ClaimObserved, volume: PersistentVolume
   return { ...bound, ...step, status: { ...status, ...(conditions.length > 0 && { conditions }) } };
 }
 
-function conditionOf({ id, phase, message }: NonNullable<Step["progress"]>) {
-  const text = phase === "Done" || phase === "Failed" ? message : phaseRule(phase).text;
+function conditionOf({ id, phase, message, source, ref, volumes }: NonNullable<Step["progress"]>) {
+  const step = source === "class" && phase === "Switching" ? rebindingText(volumes?.[1], ref) : phaseRule(phase).text;
+  const text = phase === "Done" || phase === "Failed" ? message : step;
   const status = phase === "Done" ? "True" : "False";
   return { type: REPLACED_CONDITION, status, reason: phase, message: `${id}: ${text}` };
 }
@@ -87,8 +90,11 @@ function replace(observed: ClaimObserved, volume: PersistentVolume): Step | unde
     return end(observed, request, shown.phase === "Done", shown.text);
   if (current?.id === id) return { progress: current };
   if (source === "upload" && !pods.some(({ metadata }) => metadata.uid === id))
-    return { ...backUp(claim, volume), isWaiting: true };
-  const started = startReplacement(observed, volume, request);
+    return { ...backUp(observed, volume), isWaiting: true };
+  const started = (source === "class" ? startClassMove : startReplacement)(observed, volume, request);
+  // A request shows no progress while its claim is refused, so that its client withdraws it.
+  if (Array.isArray(started))
+    return { actions: started, isWaiting: true, progress: started.length > 0 ? undefined : { id, phase: "Checking" } };
   if (typeof started === "string") return { progress: { id, phase: "Failed", message: started } };
   return started.phase === "Done" ? { progress: started } : { actions: [record(observed, volume, started)] };
 }
@@ -144,12 +150,14 @@ function copyUsage(claim: PersistentVolumeClaim, { metadata }: PersistentVolume)
 }
 
 /** Passes a request for a backup to the volume's agent. */
-function backUp(claim: PersistentVolumeClaim, volume: PersistentVolume): Step {
+function backUp(observed: ClaimObserved, volume: PersistentVolume): Step {
+  const { claim } = observed;
   const request = claim.metadata.annotations?.[BACKUP_REQUEST];
-  const { [PROVISIONED_BY]: provisioner, [VOLUME_TASK]: task } = volume.metadata.annotations ?? {};
+  const task = volume.metadata.annotations?.[VOLUME_TASK];
   if (request === undefined) return task === undefined ? {} : annotateVolume(volume, NO_TASK);
-  if (savedFolderOf(volume) === undefined && provisioner !== LOCAL_PATH_PROVISIONER)
-    return warning("only local-path volumes can be backed up");
+  if (isSavedDriverVolume(volume) && !isAvailable(observed, backupNodeOf(volume) ?? ""))
+    return warning("the volume is not mounted on a ready node");
+  if (!isBackedUpKind(volume)) return warning("the volume is excluded from backups, or of a kind that they omit");
   if (task !== `backup ${request}`) return annotateVolume(volume, { ...NO_TASK, [VOLUME_TASK]: `backup ${request}` });
   return isVolumeTaskDone(volume) ? annotateClaim(claim, { [BACKUP_REQUEST]: undefined }) : {};
 }

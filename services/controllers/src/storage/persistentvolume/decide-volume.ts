@@ -3,18 +3,13 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type PersistentVolumeStatus,
+  VOLUME_REPLACEMENT,
   controllerOf,
   formatTime,
+  mayRebind,
   parseTime,
 } from "@trireme/api";
-import {
-  LOCAL_PATH_FINALIZER,
-  LOCAL_PATH_PROVISIONER,
-  VOLUME_NAMESPACE,
-  VOLUME_RELEASED_AT,
-  isDiscarded,
-  namespaceIdentity,
-} from "@trireme/extensions";
+import { BACKUP_NODE, LOCAL_PATH_FINALIZER, LOCAL_PATH_PROVISIONER, PART_OF_LABEL, VOLUME_NAMESPACE, VOLUME_RELEASED_AT, VOLUME_REQUESTED, isDiscarded, keptPhaseOf, namespaceIdentity, replacementOf } from "@trireme/extensions";
 import type { EventSpec } from "../../shared/context.ts";
 import { PROVISIONED_BY } from "./claim-decision.ts";
 import { BOUND_BY_CONTROLLER } from "./decide-claim.ts";
@@ -78,10 +73,22 @@ export function decideVolume(observed: VolumeObserved): VolumeDecision {
   if (!isOwn) return keepForUndo(observed) ?? reclaim(volume);
   // The claim is about to be bound to the volume.
   if (!claim.spec.volumeName) return {};
-  return releaseReservation(volume);
+  if (replacementOf(volume)?.source !== "class") return releaseReservation(volume);
+  return mayRebind(claim.status, volume.metadata.name, volume.spec.storageClassName) ? {} : releaseMoved(observed);
 }
 
-/** Records the namespace that may restore a local-path volume. This cannot wait, since the namespace may be deleted. */
+/** Treats the volume that a move to another class has left behind as that of a deleted claim. */
+function releaseMoved({ volume, namespace }: VolumeObserved): VolumeDecision {
+  const { [VOLUME_REPLACEMENT]: _, [BACKUP_NODE]: __, ...annotations } = volume.metadata.annotations ?? {};
+  const marked = { ...annotations, ...(namespace && { [VOLUME_NAMESPACE]: namespaceIdentity(namespace) }) };
+  const spec = { ...volume.spec, claimRef: { ...volume.spec.claimRef, uid: `moved-${volume.metadata.uid}` } };
+  return {
+    status: { phase: keptPhaseOf(spec) },
+    action: { type: "write", volume: withAnnotations({ ...volume, spec }, marked) },
+  };
+}
+
+/** Records the namespace that may restore a volume. This cannot wait, since the namespace may be deleted. */
 function markBound(volume: PersistentVolume, claim: PersistentVolumeClaim, namespace?: Namespace): VolumeDecision {
   const { [VOLUME_RELEASED_AT]: releasedAt, ...annotations } = volume.metadata.annotations ?? {};
   // An administrator has bound the volume, possibly in another namespace.
@@ -89,21 +96,32 @@ function markBound(volume: PersistentVolume, claim: PersistentVolumeClaim, names
     const { [VOLUME_NAMESPACE]: _, ...rest } = annotations;
     return { action: { type: "write", volume: withAnnotations(volume, rest) } };
   }
-  if (annotations[PROVISIONED_BY] !== LOCAL_PATH_PROVISIONER || controllerOf(claim)?.kind === "Pod") return {};
-  if (namespace === undefined || annotations[VOLUME_NAMESPACE] !== undefined) return {};
+  // Outside of projects, a CSI volume is deleted with its claim, as in Kubernetes.
+  const isOfProject = [claim, namespace].some(
+    (one) => one?.metadata.labels?.[PART_OF_LABEL] === claim.metadata.namespace,
+  );
+  const requested = volume.spec.csi && isOfProject ? claim.spec.resources?.requests?.["storage"] : undefined;
+  if (annotations[PROVISIONED_BY] !== LOCAL_PATH_PROVISIONER && requested === undefined) return {};
+  if (namespace === undefined || ["Pod", "PersistentVolumeClaim"].includes(controllerOf(claim)?.kind ?? "")) return {};
+  if (annotations[VOLUME_NAMESPACE] !== undefined && annotations[VOLUME_REQUESTED] === requested) return {};
   // The cached claim may be of an earlier namespace of this name.
   if ((namespace.metadata.creationTimestamp ?? "") > (claim.metadata.creationTimestamp ?? "")) return {};
-  const marked = { ...annotations, [VOLUME_NAMESPACE]: namespaceIdentity(namespace) };
+  const marked = {
+    ...annotations,
+    [VOLUME_NAMESPACE]: namespaceIdentity(namespace),
+    ...(requested && { [VOLUME_REQUESTED]: requested }),
+  };
   return { action: { type: "write", volume: withAnnotations(volume, marked) } };
 }
 
 /** Delays the deletion of a released volume. Returns undefined if it is due. */
 function keepForUndo({ volume, hasNode, retention }: VolumeObserved): VolumeDecision | undefined {
-  const { annotations = {} } = volume.metadata;
+  // The node loses its access to the backups under the claim's name, which another project may take.
+  const { [BACKUP_NODE]: _, ...annotations } = volume.metadata.annotations ?? {};
   if (!retention?.keepMs || !hasNode || isDiscarded(volume) || annotations[VOLUME_NAMESPACE] === undefined)
     return undefined;
   if (volume.spec.persistentVolumeReclaimPolicy !== "Delete") return undefined;
-  const status = { phase: "Released" };
+  const status = { phase: keptPhaseOf(volume.spec) };
   const releasedAt = parseTime(annotations[VOLUME_RELEASED_AT] ?? "");
   if (releasedAt === undefined) {
     const marked = { ...annotations, [VOLUME_RELEASED_AT]: formatTime(retention.now) };

@@ -1,18 +1,28 @@
 import { HOSTNAME_LABEL, type PersistentVolume } from "@trireme/api";
-import { REPLACE_REQUEST, mayBackUp, savedFolderOf } from "@trireme/extensions";
+import {
+  BACKUP_NODE,
+  BACKUP_REQUEST,
+  REPLACE_REQUEST,
+  backupNodeOf,
+  isSavedDriverVolume,
+  mayBackUp,
+  savedFolderOf,
+} from "@trireme/extensions";
 import { claimNameOf, claimNamesOf, writableVolumesOf } from "@trireme/scheduling";
-import type { ClaimDecision, ClaimObserved } from "./claim-decision.ts";
+import { type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
 
 /**
- * Assigns the backups of a folder that all nodes see, as on a local cluster, to the node of a pod that writes it. Only
- * that node can pause the pod.
+ * Assigns the backups of a driver volume, or of a folder that all nodes see, to the node of a pod that writes it. Only
+ * that node can pause the pod. Without one, `idleNode` selects the node for a requested backup of a driver volume.
  */
 export function followWriter(
   { claim, pods }: Pick<ClaimObserved, "claim" | "pods">,
   volume: PersistentVolume,
+  idleNode?: () => string | undefined,
 ): ClaimDecision | undefined {
   const { annotations = {}, name } = claim.metadata;
-  if (savedFolderOf(volume) === undefined || volume.spec.nodeAffinity !== undefined) return undefined;
+  const isDriver = isSavedDriverVolume(volume);
+  if (!isDriver && (savedFolderOf(volume) === undefined || volume.spec.nodeAffinity !== undefined)) return undefined;
   if (REPLACE_REQUEST in annotations || !mayBackUp(volume)) return undefined;
   const writers = pods
     .filter(({ metadata, status }) => metadata.deletionTimestamp === undefined && status?.phase === "Running")
@@ -20,8 +30,9 @@ export function followWriter(
   // The folder shares its instant with the other volumes of that pod.
   const most = Math.max(...writers.map((pod) => claimNamesOf(pod).length));
   const nodes = writers.filter((pod) => claimNamesOf(pod).length === most).flatMap(({ spec }) => spec.nodeName ?? []);
-  const [node] = nodes.toSorted();
-  if (node === undefined || nodes.includes(volume.metadata.labels?.[HOSTNAME_LABEL] ?? "")) return undefined;
+  const node = nodes.toSorted()[0] ?? (isDriver && BACKUP_REQUEST in annotations ? idleNode?.() : undefined);
+  if (node === undefined || [node, ...nodes].includes(backupNodeOf(volume) ?? "")) return undefined;
   const metadata = { ...volume.metadata, labels: { ...volume.metadata.labels, [HOSTNAME_LABEL]: node } };
-  return { actions: [{ type: "writeVolume", volume: { ...volume, metadata } }], isWaiting: true };
+  const assigned = isDriver ? withAnnotations(volume, { [BACKUP_NODE]: node }) : { ...volume, metadata };
+  return { actions: [{ type: "writeVolume", volume: assigned }], isWaiting: true };
 }

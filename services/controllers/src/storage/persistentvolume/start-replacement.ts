@@ -1,4 +1,15 @@
-import { HOSTNAME_LABEL, type PersistentVolume, controllerOf, isNodeReady, isPodTerminal } from "@trireme/api";
+import { posix } from "node:path";
+import {
+  CSI_NODE_ID_ANNOTATION,
+  HOSTNAME_LABEL,
+  type Node,
+  type PersistentVolume,
+  type Pod,
+  controllerOf,
+  isNodeReady,
+  isPodTerminal,
+  uniqueVolumeName,
+} from "@trireme/api";
 import {
   AGENT_LEVEL,
   COPY_LABEL,
@@ -6,18 +17,23 @@ import {
   type ReplaceRequest,
   type Replacement,
   activeReplacementOf,
+  backupNodeOf,
+  isDriverVolume,
+  isMountPod,
   isPinnedElsewhere,
   isReadOnlyFolder,
+  isSavedDriverVolume,
   replacementOf,
   savedFolderOf,
 } from "@trireme/extensions";
-import { matchesNodeSelector, untoleratedTaint } from "@trireme/scheduling";
+import { matchesNodeSelector, nodeCanAccessVolume, untoleratedTaint } from "@trireme/scheduling";
 import { type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
 
 /** The first {@link AGENT_LEVEL} that runs replacements. Older agents would mount a volume during its switch. */
 const REQUIRED_LEVEL = 3;
 
-export const nodeOf = ({ metadata }: PersistentVolume): string => metadata.labels?.[HOSTNAME_LABEL] ?? "";
+export const nodeOf = (volume: PersistentVolume): string =>
+  isDriverVolume(volume) ? "" : (volume.metadata.labels?.[HOSTNAME_LABEL] ?? "");
 export const claimOf = ({ spec }: PersistentVolume): string => spec.claimRef?.name ?? "";
 
 export function isAvailable({ node }: ClaimObserved, name: string): boolean {
@@ -47,6 +63,10 @@ export function startReplacement(
   if (source === "upload" && members.length > 1) return "an import has one volume";
   const node = targetOf(observed, members, request);
   if (node === request.node && observed.node(node) === undefined) return `the cluster has no node "${node}"`;
+  if (node === "" && isDriverVolume(first)) return `no ready node can mount volume ${claimOf(first)}`;
+  const drivers = members.filter(isDriverVolume);
+  const far = observed.node(node) && drivers.find((one) => !canMount(one, observed.node(node)!));
+  if (far) return `node ${node} cannot mount volume ${claimOf(far)}`;
   const left = new Set(members.filter((one) => isPinnedElsewhere(one, node)).map(nodeOf));
   const [from, second] = [...left].filter((name) => source === "move" || isAvailable(observed, name));
   if (second !== undefined) return `the volumes are on different nodes, ${from} and ${second}: name one at a time`;
@@ -68,13 +88,35 @@ export function startReplacement(
   if (members[0] === first) return replacement;
   if (members.length === 0 && nodeOf(first) === node)
     return { ...replacement, phase: "Done", message: `already on node ${node}` };
+  if (isDriverVolume(first)) return `volume ${claimOf(first)} follows its pods, and needs no move to a node`;
   if (first.spec.nodeAffinity === undefined)
     return `volume ${claimOf(first)} is a folder that all nodes share, and needs no move`;
   return `node ${node} already has volume ${claimOf(first)}: name a volume that is on another node`;
 }
 
-function targetOf({ pods }: ClaimObserved, members: readonly PersistentVolume[], request: ReplaceRequest): string {
-  const present = nodeOf(members.find(({ spec }) => spec.nodeAffinity !== undefined) ?? members[0]!);
+function canMount(volume: PersistentVolume, node: Node): boolean {
+  const { csi } = volume.spec;
+  const hasDriver = !csi || node.metadata.annotations?.[CSI_NODE_ID_ANNOTATION]?.includes(`"${csi.driver}":`) === true;
+  return hasDriver && nodeCanAccessVolume(volume, node);
+}
+
+/** Returns a ready node that can mount all of the driver volumes. Prefers one that has them mounted, or has had. */
+export function mountNodeOf(observed: ClaimObserved, members: readonly PersistentVolume[]): string | undefined {
+  const used = usersOf(observed, members).flatMap(({ spec }) => spec.nodeName ?? []);
+  const others = (observed.nodes?.() ?? []).flatMap(({ metadata, spec }) => (spec?.unschedulable ? [] : metadata.name));
+  return [...used.toSorted(), ...members.flatMap((one) => backupNodeOf(one) ?? []), ...others.toSorted()].find(
+    (name) =>
+      isAvailable(observed, name) &&
+      !hasOldAgent(observed, name) &&
+      members.every((one) => canMount(one, observed.node(name)!)),
+  );
+}
+
+function targetOf(observed: ClaimObserved, members: readonly PersistentVolume[], request: ReplaceRequest): string {
+  const { pods } = observed;
+  const folders = members.filter((one) => !isDriverVolume(one));
+  const folder = folders.find(({ spec }) => spec.nodeAffinity !== undefined) ?? folders[0];
+  const present = folder ? nodeOf(folder) : (mountNodeOf(observed, members) ?? "");
   if (request.source === "upload") return pods.find(({ metadata }) => metadata.uid === request.id)?.spec.nodeName ?? "";
   if (request.source !== "kept") return request.node ?? present;
   const kept = replacementOf(members[0]!)?.kept;
@@ -95,33 +137,61 @@ function volumeProblem(observed: ClaimObserved, volume: PersistentVolume, next: 
   const subject = `volume ${claimOf(volume)}`;
   if (observed.volumes.some((one) => activeReplacementOf(one)?.volumes.includes(metadata.name)))
     return `${subject} is busy with another restore, import or move`;
-  if (next.source === "move" && replacementOf(volume)?.isTorn) return `${subject} is incomplete: restore it`;
+  const isMove = next.source === "move" || next.source === "class";
+  if (isMove && replacementOf(volume)?.isTorn) return `${subject} is incomplete: restore it`;
+  if (isDriverVolume(volume)) return driverProblem(observed, volume, next);
   const leaves = isPinnedElsewhere(volume, next.node);
   if (leaves && next.source === "upload") return `${subject} is not on the node of the pod that receives the data`;
   const borrower = observed.volumes.find(
     (one) => spec.local && one.spec.hostPath?.path === spec.local.path && one.status?.phase !== "Released",
   );
-  if (borrower && leaves && next.from !== undefined)
+  if (borrower && (isMove || (leaves && next.from !== undefined)))
     return `${subject} stays on its node while project ${borrower.spec.claimRef?.namespace} has the claim ${claimOf(borrower)} for it`;
   if (metadata.annotations?.[PROVISIONED_BY] === LOCAL_PATH_PROVISIONER) return undefined;
   if ((spec.hostPath ?? spec.local) === undefined) return `${subject} is not a folder of a node`;
-  if (next.source === "move" || (leaves && next.from !== undefined))
+  if (isMove || (leaves && next.from !== undefined))
     return `${subject} is a folder of a machine, and stays there unless the machine is lost`;
   if (isReadOnlyFolder(volume)) return `${subject} is read-only: change the folder on its machine`;
   const isSaved = next.source !== "snapshot" || savedFolderOf(volume) !== undefined;
   return isSaved ? undefined : `${subject} is read-only or excluded from backups`;
 }
 
-/** Returns the pods that may have one of the volumes mounted. */
-export function usersOf({ claim, pods, sibling }: ClaimObserved, members: readonly PersistentVolume[]) {
+function driverProblem({ volumes }: ClaimObserved, volume: PersistentVolume, next: Replacement): string | undefined {
+  const subject = `volume ${claimOf(volume)}`;
+  const { accessModes, csi, nfs } = volume.spec;
+  const isReadOnly = (csi ?? nfs)?.readOnly || accessModes?.join() === "ReadOnlyMany";
+  if (isReadOnly && next.source !== "class") return `${subject} is read-only`;
+  if (next.source === "snapshot" && !isSavedDriverVolume(volume)) return `${subject} is excluded from backups`;
+  // The pods of the other claim would keep running, and its files would be replaced too.
+  const other = volumes.find((one) => one !== volume && one.status?.phase === "Bound" && sharesFiles(one, volume));
+  return other && `${subject} shares its files with the PersistentVolume ${other.metadata.name}`;
+}
+
+function sharesFiles({ spec: a }: PersistentVolume, { spec: b }: PersistentVolume): boolean {
+  if (a.csi && b.csi) return uniqueVolumeName(a.csi) === uniqueVolumeName(b.csi);
+  if (!a.nfs || a.nfs.server !== b.nfs?.server) return false;
+  const [outer, inner] = [a.nfs, b.nfs].map(({ path }) => posix.join(path, "/")).toSorted();
+  return inner!.startsWith(outer!);
+}
+
+/** Returns the pods that may have one of the volumes mounted, except for mount pods. */
+export function usersOf(observed: ClaimObserved, members: readonly PersistentVolume[]): Pod[] {
+  return podsOf(observed, members).filter((pod) => !members.some((one) => isMountPod(pod, one)));
+}
+
+function podsOf({ claim, pods, sibling }: ClaimObserved, members: readonly PersistentVolume[]) {
   const all = members
     .map(claimOf)
     .flatMap((name) => (name === claim.metadata.name ? pods : (sibling?.(name)?.pods ?? [])));
   return [...new Set(all)].filter((pod) => !isPodTerminal(pod));
 }
 
-/** Returns an error if stopping the pods would end one for good. */
+/** Returns an error if stopping the pods would end one for good, or if one cannot be stopped. */
 export function podProblem(observed: ClaimObserved, members: readonly PersistentVolume[]): string | undefined {
+  const lost = podsOf(observed, members.filter(isDriverVolume)).find(
+    ({ spec }) => !isAvailable(observed, spec.nodeName ?? ""),
+  );
+  if (lost) return `pod ${lost.metadata.name} may still write on node ${lost.spec.nodeName}, which is not ready`;
   const alone = usersOf(observed, members).filter(
     (pod) => !controllerOf(pod) && !pod.metadata.deletionTimestamp && !pod.metadata.labels?.[COPY_LABEL],
   );
@@ -137,7 +207,7 @@ function placementProblem(
   name: string,
 ): string | undefined {
   const node = observed.node(name)!;
-  const pinned = members.filter(({ spec }) => spec.nodeAffinity !== undefined);
+  const pinned = members.filter((one) => one.spec.nodeAffinity !== undefined && !isDriverVolume(one));
   for (const pod of usersOf(observed, pinned).filter(({ spec }) => isAvailable(observed, spec.nodeName ?? ""))) {
     if (pod.metadata.labels?.[COPY_LABEL]) continue;
     const subject = `pod ${pod.metadata.name} could not start on node ${name}`;

@@ -6,17 +6,16 @@ import { fileURLToPath } from "node:url";
 import { TriremeError } from "@trireme/base";
 import { confined, findProgram } from "@trireme/machine";
 import type { CopierConfig, CopierRequest, PassResult } from "./copier/main.ts";
+import { LIFETIME, unlessStuck } from "../volumes/driver-mounts.ts";
 
 const MAX_ERROR_CHARACTERS = 1024;
 /** Holds the index of about five million files. */
 const MAX_HEAP_MB = 2048;
-/** The copier and its children end with the agent, so that two copiers never write one copy. */
-const LIFETIME = ["--pdeathsig", "KILL", "unshare", "--pid", "--kill-child"];
 
-/** An open file or folder. */
+/** An open file or folder, or the mount point of a driver volume, which the agent must not open. */
 export interface Source {
   readonly path: string;
-  readonly descriptor: number;
+  readonly descriptor?: number;
 }
 
 export type Reserve = CopierConfig["reserve"];
@@ -50,6 +49,7 @@ export class Copier {
     const args = [`--max-old-space-size=${MAX_HEAP_MB}`, target, JSON.stringify(config)];
     const command = confined(process.execPath, args, { mounts, programs: ["rsync", "sync"] });
     this.path = path;
+    // The copier ends with the agent, so that two copiers never write one copy.
     this.child = spawn("setpriv", [...LIFETIME, ...command.flat()], { env: { PATH: process.env["PATH"] } });
     const record = (text: unknown): void =>
       void (this.errors = (this.errors + String(text)).slice(0, MAX_ERROR_CHARACTERS));
@@ -67,10 +67,10 @@ export class Copier {
   /** An abort ends the process. */
   async request(request: CopierRequest, signal: AbortSignal): Promise<PassResult> {
     signal.throwIfAborted();
-    const abort = (): void => void this.close();
+    const abort = (): void => void this.child.kill("SIGKILL");
     signal.addEventListener("abort", abort);
     this.child.stdin.write(`${JSON.stringify(request)}\n`);
-    const line = await this.lines.next();
+    const line = await unlessStuck(this.lines.next(), signal);
     signal.removeEventListener("abort", abort);
     signal.throwIfAborted();
     if (!line.done) return JSON.parse(line.value) as PassResult;
@@ -83,6 +83,7 @@ export class Copier {
 
   async close(): Promise<void> {
     this.child.kill("SIGKILL");
-    await this.closed;
+    // A process that is stuck in the volume's mount runs no further instruction.
+    await Promise.allSettled([unlessStuck(this.closed, AbortSignal.abort())]);
   }
 }

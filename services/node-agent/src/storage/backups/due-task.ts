@@ -1,6 +1,7 @@
-import { type CronSchedule, HOSTNAME_LABEL, type PersistentVolume, nextStart, parseTime } from "@trireme/api";
+import { type CronSchedule, type PersistentVolume, nextStart, parseTime } from "@trireme/api";
 import {
   type VolumeTask,
+  backupNodeOf,
   isKeptForUndo,
   isVolumeTaskDone,
   mayBackUp,
@@ -12,8 +13,7 @@ import {
 } from "@trireme/extensions";
 
 export function isSavedBy(volume: PersistentVolume, node: string): boolean {
-  const { deletionTimestamp, labels } = volume.metadata;
-  if (labels?.[HOSTNAME_LABEL] !== node || deletionTimestamp !== undefined) return false;
+  if (backupNodeOf(volume) !== node || volume.metadata.deletionTimestamp !== undefined) return false;
   // Snapshots are stored by the name of the claim, which a new claim may have by now.
   return volume.spec.claimRef?.uid !== undefined && !isKeptForUndo(volume) && volume.status?.phase !== "Released";
 }

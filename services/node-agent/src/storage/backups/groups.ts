@@ -45,7 +45,9 @@ export function writersOf(
   const overlapping = all.filter((one) =>
     paths.some((path) => isInside(path, pathOf(one)) || isInside(pathOf(one), path)),
   );
-  const claims = new Set(overlapping.map(({ spec: { claimRef } }) => `${claimRef?.namespace}/${claimRef?.name}`));
+  const claims = new Set(
+    [...group, ...overlapping].map(({ spec: { claimRef } }) => `${claimRef?.namespace}/${claimRef?.name}`),
+  );
   const isWriter = (pod: Pod): boolean =>
     writableVolumesOf(pod).some((volume) => {
       if (volume.hostPath !== undefined) return paths.some((path) => isInside(volume.hostPath?.path, path));

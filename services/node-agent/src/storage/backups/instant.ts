@@ -8,6 +8,7 @@ import type { PassResult } from "./copier/main.ts";
 import { Copier, type Source } from "./copier.ts";
 import { mappedFiles } from "./mappings.ts";
 import type { Staging } from "./staging.ts";
+import { unlessStuck } from "../volumes/driver-mounts.ts";
 
 /** Covers timestamps of whole seconds, and the completion of asynchronous writes. */
 const SLACK_MS = 2000;
@@ -66,10 +67,10 @@ export class Instant {
   }
 
   /** Captures the state of all volumes at one instant, or throws. */
-  async capture(): Promise<void> {
-    const { signal, staging } = this.options;
+  async capture(signal = this.options.signal): Promise<void> {
+    const { staging } = this.options;
     try {
-      if (!(await this.prepare())) await this.finish();
+      if (!(await this.prepare(signal))) await this.finish(signal);
       for (const { copier, dir } of this.members) if (dir) await copier.request({ type: "saveIndex" }, signal);
     } catch (error) {
       const full = this.members.find(({ copier, dir }) => dir !== undefined && copier.isOutOfSpace);
@@ -79,7 +80,7 @@ export class Instant {
       await staging.discard((other) => other !== name);
       full.dir = undefined;
       full.copier = new Copier(full, undefined, await staging.reserve());
-      return this.capture();
+      return this.capture(signal);
     }
     for (const { copier } of this.members) await copier.close();
   }
@@ -111,13 +112,12 @@ export class Instant {
   }
 
   /** Copies while the pods run. Returns true if nothing was written meanwhile, so that the copies are complete. */
-  private async prepare(): Promise<boolean> {
-    const { signal } = this.options;
+  private async prepare(signal: AbortSignal): Promise<boolean> {
     for (let round = 0, lastMs = Infinity; round < MAX_ROUNDS; round++) {
       const began = Date.now();
       this.since = began - SLACK_MS;
       // A write() sets the ctime when it begins. Those that are under way have returned once their process is frozen.
-      await this.pause(async () => {});
+      await this.pause(signal, async () => {});
       for (const { copier } of this.members) await copier.request({ type: "flush" }, signal);
       this.at = wholeSeconds(Date.now());
       for (const member of this.members) {
@@ -136,9 +136,9 @@ export class Instant {
     return this.changed === undefined && this.unstaged.length === 0;
   }
 
-  private async finish(): Promise<void> {
+  private async finish(signal: AbortSignal): Promise<void> {
     for (let pauses = 1; ; pauses++) {
-      await this.pause((signal, writers) => this.whileFrozen(signal, writers));
+      await this.pause(signal, (thawed, writers) => this.whileFrozen(thawed, writers));
       if (this.changed === undefined) return;
       if (pauses < MAX_PAUSES) continue;
       const file = JSON.stringify(join(dirname(this.changed.path), this.changed.result.changed!));
@@ -155,9 +155,14 @@ export class Instant {
     const { pauses } = this.options;
     // restic skips a file with the ctime that it had in the draft, which proves nothing for an unsettled one.
     for (const { copier } of this.unstaged) await copier.request({ type: "touch", since }, signal);
+    let isCoarse = false;
+    // A network file system sets the ctime when cached writes reach its server.
+    for (const { copier, descriptor } of members) {
+      if (descriptor !== undefined) isCoarse ||= fstatSync(descriptor).ctimeMs % 1000 === 0;
+      else if ((await copier.request({ type: "flush" }, signal)).isCoarse) isCoarse = true;
+    }
     // Earlier writes have a ctime before `at`, and those after the wait have none.
     const at = Date.now() + 1;
-    const isCoarse = members.some(({ descriptor }) => fstatSync(descriptor).ctimeMs % 1000 === 0);
     await sleep(TICK_MS + (isCoarse ? 1000 : 0));
     const isShared = members.some(({ volume }) => volume.spec.hostPath !== undefined);
     const hasJoined = this.options.writers().some((uid) => !writers.includes(uid));
@@ -171,17 +176,24 @@ export class Instant {
   }
 
   /** Uploads the live volume. restic may skip files by their ctime only in the destinations `trusted`. */
-  private async saveDraft(member: Member, trusted: readonly string[], more: Partial<SaveOptions>): Promise<void> {
+  private async saveDraft(
+    member: Member,
+    trusted: readonly string[],
+    more: Partial<SaveOptions> & { signal: AbortSignal },
+  ): Promise<void> {
     const { isScheduled, store } = this.options;
     const rereadsAll = trusted.length === 0;
     const options = { ...more, at: this.at, bytes: member.result.bytes, isDraft: true, isScheduled, rereadsAll };
-    member.draft = await store.save(member.volume, sourceOf(member), options);
+    member.draft = await unlessStuck(store.save(member.volume, sourceOf(member), options), more.signal);
     if (!rereadsAll && member.draft.places.some((place) => !trusted.includes(place)))
       await this.saveDraft(member, [], more);
   }
 
-  private async pause(work: (signal: AbortSignal, writers: readonly string[]) => Promise<void>): Promise<void> {
-    const { maxPauseMs, pauses, signal } = this.options;
+  private async pause(
+    signal: AbortSignal,
+    work: (signal: AbortSignal, writers: readonly string[]) => Promise<void>,
+  ): Promise<void> {
+    const { maxPauseMs, pauses } = this.options;
     const writers = this.options.writers();
     signal.throwIfAborted();
     try {
@@ -193,7 +205,9 @@ export class Instant {
       const fix =
         this.unstaged.length > 0
           ? `free ${mib} MiB on the node's disk for a copy`
-          : "keep the node's data on a file system with reflinks, such as XFS";
+          : this.members.some(({ descriptor }) => descriptor === undefined)
+            ? "exclude the CSI or NFS volume and use the snapshots of its storage"
+            : "keep the node's data on a file system with reflinks, such as XFS";
       const reason = `a consistent backup needs a pause of more than ${maxPauseMs / 1000} s`;
       throw new TriremeError("Timeout", `${reason}; ${fix}, or raise the setting backup.max-pause-seconds`, { cause });
     }

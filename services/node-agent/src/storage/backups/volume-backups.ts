@@ -6,6 +6,7 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
+  isMultiNode,
   parseCronSchedule,
 } from "@trireme/api";
 import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode } from "@trireme/base";
@@ -21,6 +22,8 @@ import {
   formatSnapshots,
   hasBackups,
   hasHadData,
+  isDriverVolume,
+  isSavedDriverVolume,
   mayBackUp,
   savedFolderOf,
   snapshotsOf,
@@ -36,6 +39,7 @@ import type { PodPauses } from "../../runtime/pod-pauses.ts";
 import { groupOf, mounts, writersOf } from "./groups.ts";
 import { Instant } from "./instant.ts";
 import type { Staging } from "./staging.ts";
+import type { DriverMounts } from "../volumes/driver-mounts.ts";
 
 /** Schedules are checked at each multiple of this on the wall clock, and so at the start of each minute. */
 const CHECK_MS = 30_000;
@@ -59,6 +63,7 @@ export interface VolumeBackupsOptions {
   readonly informer: Pick<Informer<PersistentVolume>, "hasSynced" | "list" | "onChange">;
   /** The pods that are bound to this node. */
   readonly pods: Pick<Informer<Pod>, "hasSynced" | "list" | "onChange">;
+  readonly drivers: DriverMounts;
   readonly pauses: PodPauses;
   readonly staging: Staging;
   readonly hooks: BackupHooks;
@@ -78,7 +83,7 @@ interface Retry {
   readonly notBefore: number;
 }
 
-/** Backs up a node's local-path volumes and folders, in groups that share an instant. */
+/** Backs up a node's local-path volumes, folders and driver volumes, in groups that share an instant. */
 export class VolumeBackups {
   private readonly options: VolumeBackupsOptions;
   private readonly retries = new Map<string, Retry>();
@@ -135,11 +140,17 @@ export class VolumeBackups {
     // Groups and writers are derived from the complete lists.
     if (!informer.hasSynced || !pods.hasSynced) return this.wake(START_CHECK_MS);
     const now = clock.monotonic();
-    const saved = informer
+    const own = informer
       .list()
       .map((cached) => this.newest(cached))
-      .filter((one) => isSavedBy(one, node) && (savedFolderOf(one) ?? localPathOf(one, localPathRoot, node)));
-    this.sweep(hasBackups(settings()) ? saved : []);
+      .filter(
+        (one) =>
+          isSavedBy(one, node) &&
+          (savedFolderOf(one) ?? localPathOf(one, localPathRoot, node) ?? isSavedDriverVolume(one)),
+      );
+    this.sweep(hasBackups(settings()) ? own : []);
+    // For a request, the controller mounts a driver volume that no pod uses.
+    const saved = own.filter((one) => !isDriverVolume(one) || isRequested(one) || this.usersOf([one]).length > 0);
     for (const volume of this.due(saved)) {
       if (this.running.size >= MAX_RUNNING.node) break;
       if ((this.retries.get(volume.metadata.name)?.notBefore ?? 0) > now) continue;
@@ -197,15 +208,16 @@ export class VolumeBackups {
     const timeout = new AbortController();
     const late = new TriremeError("InternalError", "the backup has not ended within a day");
     const cancel = clock.after(TIMEOUT_MS, () => timeout.abort(late));
+    const signal = AbortSignal.any([this.stopping.signal, timeout.signal]);
     const instant = new Instant({
       ...this.options,
       writers: () => writersOf(group, informer.list(), pods.list()).map(({ metadata }) => metadata.uid ?? ""),
       maxPauseMs: settings()["backup.max-pause-seconds"] * 1000,
       isScheduled: !group.some(isRequested),
-      signal: AbortSignal.any([this.stopping.signal, timeout.signal]),
+      signal,
     });
     try {
-      await this.save(group, instant);
+      await this.save(group, instant, signal);
     } catch (error) {
       if (!this.stopping.signal.aborted)
         for (const volume of group) this.fail(volume, errorFrom(error), instant.pausedMs);
@@ -214,23 +226,32 @@ export class VolumeBackups {
     }
   }
 
-  private async save(group: readonly PersistentVolume[], instant: Instant): Promise<void> {
-    const { events, hooks, pods, settings } = this.options;
-    if (!hasBackups(settings())) throw new TriremeError("Invalid", "the cluster setting backup.repository is not set");
-    const users = pods.list().filter((pod) => {
+  private usersOf(group: readonly PersistentVolume[]): Pod[] {
+    return this.options.pods.list().filter((pod) => {
       const isRunning = pod.status?.phase === "Running" && pod.metadata.deletionTimestamp === undefined;
       return isRunning && group.some((volume) => mounts(pod, volume));
     });
+  }
+
+  private async save(group: readonly PersistentVolume[], instant: Instant, outer: AbortSignal): Promise<void> {
+    const { drivers, events, hooks, settings } = this.options;
+    if (!hasBackups(settings())) throw new TriremeError("Invalid", "the cluster setting backup.repository is not set");
     const warn = ({ message }: Error): void => events.warning(claimOf(group[0]!), "BackupHookFailed", message);
     const handles: FileHandle[] = [];
     const snapshots = new Map<PersistentVolume, SavedSnapshot>();
+    const capture = async ([volume, ...rest]: readonly PersistentVolume[], signal: AbortSignal): Promise<void> => {
+      if (volume === undefined) return hooks.around(this.usersOf(group), () => instant.capture(signal), warn);
+      if (isDriverVolume(volume))
+        return drivers.use(volume, signal, (path, mounted) =>
+          instant.add(volume, { path }).then(() => capture(rest, mounted)),
+        );
+      const { path, handle } = await this.open(volume);
+      handles.push(handle);
+      await instant.add(volume, { path, descriptor: handle.fd });
+      return capture(rest, signal);
+    };
     try {
-      for (const volume of group) {
-        const { path, handle } = await this.open(volume);
-        handles.push(handle);
-        await instant.add(volume, { path, descriptor: handle.fd });
-      }
-      await hooks.around(users, () => instant.capture(), warn);
+      await capture(group, outer);
       for (const volume of group) snapshots.set(volume, await instant.upload(volume));
     } finally {
       await instant.close();
@@ -264,7 +285,7 @@ export class VolumeBackups {
 
   private async succeed(volume: PersistentVolume, saved: SavedSnapshot, pausedMs: number): Promise<void> {
     const { id, at, places, problem } = saved;
-    const { events, log, store } = this.options;
+    const { events, log, node, store } = this.options;
     const { name } = volume.metadata;
     const isNews = isRequested(volume) || Math.floor(at / EVENT_MS) > (snapshotsOf(volume)[0]?.at ?? 0) / EVENT_MS;
     // The snapshot is recorded even if the listing fails or lacks it. Otherwise the backup would be repeated.
@@ -274,7 +295,8 @@ export class VolumeBackups {
     });
     await this.report(volume, [saved, ...listed.filter((other) => other.id !== id)], problem);
     log.info("volume backed up", { volume: name, snapshot: id, pausedMs: Math.ceil(pausedMs) });
-    const message = `saved the volume to ${places.join(" and ")}, with a pause of ${Math.ceil(pausedMs)} ms: snapshot ${id}`;
+    const scope = isDriverVolume(volume) && isMultiNode(volume.spec.accessModes) ? ` on ${node} only` : "";
+    const message = `saved the volume to ${places.join(" and ")}, with a pause of ${Math.ceil(pausedMs)} ms${scope}: snapshot ${id}`;
     const hadFailed = this.retries.delete(name);
     if (problem !== undefined)
       events.warning(claimOf(volume), "VolumeCopyFailed", `${message}. The second copy failed: ${problem}`);

@@ -14,6 +14,7 @@ import { Phase, type PhaseOptions } from "./phases.ts";
 import { Replacer, type ReplacerOptions } from "./replacer.ts";
 import { stepSwitch } from "./switch.ts";
 import { workspaceOf } from "./workspace.ts";
+import { DriverMounts } from "../volumes/driver-mounts.ts";
 
 const DAY_MS = 24 * 3600_000;
 const BEFORE_SWITCH = ["Checking", "Preparing", "Confirming"] as const;
@@ -70,6 +71,7 @@ beforeEach(() => {
     node: "n1",
     localPathRoot: join(dir, "root"),
     volumes: { usersOf: async () => users.map(({ metadata }) => metadata.uid!) },
+    drivers: new DriverMounts(join(dir, "kubelet"), () => users),
     pods: { list: () => users },
     informer: { list: () => volumes },
     store: {

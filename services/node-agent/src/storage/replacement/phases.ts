@@ -4,22 +4,32 @@ import { basename, dirname, join } from "node:path";
 import { type PersistentVolume, type Pod, formatTime, isPodTerminal, parseQuantity } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
-import { IMPORT_STAGING, type PhaseResult, type Replacement, hasHadData, isPinnedElsewhere } from "@trireme/extensions";
+import {
+  IMPORT_STAGING,
+  type PhaseResult,
+  type Replacement,
+  hasHadData,
+  isDriverVolume,
+  isPinnedElsewhere,
+} from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { type RestoreOptions, type SnapshotStore } from "../repositories/snapshot-store.ts";
 import { UPLOAD, makeLocalPath } from "../volumes/claims.ts";
-import { isInside, resolveFolder } from "../volumes/folders.ts";
+import { type Folder, isInside, resolveFolder } from "../volumes/folders.ts";
 import { mountsBelow, removeTree } from "../volumes/mounts.ts";
 import { limitSize } from "../volumes/quotas.ts";
 import { type NodeFolders, setAside } from "./kept-folders.ts";
 import { selectSnapshots } from "./select-snapshots.ts";
 import { type Switch, checkSwitch, createWorkspace, prepareSwitch, stepSwitch } from "./switch.ts";
 import { NEW, OLD, accept, find, flush, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
+import { VolumeFiles } from "./volume-files.ts";
+import type { DriverMounts } from "../volumes/driver-mounts.ts";
 
 export interface PhaseOptions extends NodeFolders {
   readonly informer: Pick<Informer<PersistentVolume>, "list">;
   /** The pods that are bound to this node. */
   readonly pods: Pick<Informer<Pod>, "list">;
+  readonly drivers: DriverMounts;
   readonly store: Pick<SnapshotStore, "list" | "restore" | "save">;
   /** Whether the file system of a path can take that many bytes without causing evictions. */
   readonly hasRoom: (path: string, bytes: number) => Promise<boolean>;
@@ -60,6 +70,7 @@ export class Phase {
   async run(): Promise<PhaseResult> {
     const { id, phase } = this.replacement;
     const members = await this.members();
+    if (this.replacement.source === "class") return this.copy(members[0]!, members[1]!);
     // A cluster that is restored from a backup can have an earlier phase of a finished request.
     for (const { workspace } of phase === "Switching" ? [] : members)
       if (await find(join(workspace, OLD))) throw invalid(`request ${id} has already been carried out`);
@@ -83,13 +94,42 @@ export class Phase {
     const all: Member[] = [];
     for (const [index, volume] of this.volumes.entries()) {
       const { metadata, spec } = volume;
-      const path = isPinnedElsewhere(volume, node) ? join(root, metadata.name) : (spec.hostPath ?? spec.local)!.path;
+      const path = isPinnedElsewhere(volume, node) ? join(root, metadata.name) : (spec.hostPath ?? spec.local)?.path;
       const workspace = await workspaceOf(root, metadata.name, id);
       const fresh = source === "kept" ? join(await workspaceOf(root, metadata.name, ref), OLD) : join(workspace, NEW);
-      all.push({ volume, index, workspace, fresh, live: await resolveFolder(path, informer.list()) });
+      const live = isDriverVolume(volume) ? this.filesOf(volume) : await resolveFolder(path!, informer.list());
+      all.push({ volume, index, workspace, fresh, live });
     }
-    const sorted = all.toSorted((a, b) => a.live.path.length - b.live.path.length);
-    return all.filter((one) => sorted.find(({ live }) => isInside(one.live.path, live.path)) === one);
+    const sorted = all.filter(isFolder).toSorted((a, b) => a.live.path.length - b.live.path.length);
+    return all.filter((one) => !isFolder(one) || sorted.find(({ live }) => isInside(one.live.path, live.path)) === one);
+  }
+
+  private filesOf(volume: PersistentVolume): VolumeFiles {
+    return new VolumeFiles(volume, this.options.drivers, this.signal);
+  }
+
+  /** A driver volume may be on another node until its pods have stopped. `Confirming` repeats each check. */
+  private async canCheck({ volume }: Member): Promise<boolean> {
+    if (!isDriverVolume(volume) || this.replacement.phase === "Confirming") return true;
+    return (await this.options.drivers.pathsOf(volume)).length > 0;
+  }
+
+  /** Fills the volume of another class: while the pods run, and again once they have stopped. Only reads `from`. */
+  private async copy(from: Member, to: Member): Promise<PhaseResult> {
+    const { phase, ref } = this.replacement;
+    const [source, target] = [this.filesOf(from.volume), this.filesOf(to.volume)];
+    for (const member of [from, to]) {
+      if (phase === "Confirming") await this.checkUnused(member);
+      if (isFolder(member)) await checkPresent(member);
+      await this.checkFolder(member);
+    }
+    if (phase !== "Checking") return target.copyFrom(source, phase === "Confirming").then(() => ({}));
+    if (!(await target.isEmpty())) throw invalid(`the volume ${to.volume.metadata.name} of the class ${ref} has data`);
+    await target.checkWritable();
+    const { used } = await source.measure();
+    const fits = isFolder(to) ? await this.options.hasRoom(to.live.path, used) : used <= (await target.measure()).free;
+    if (!fits) throw invalid(`the new volume has no room for the data of ${nameOf(from.volume)}`);
+    return { message: `moved to the class ${ref}` };
   }
 
   private async check(members: readonly Member[]): Promise<PhaseResult> {
@@ -117,7 +157,13 @@ export class Phase {
   }
 
   /** Throws if a switch would replace more than the request covers. */
-  private async checkFolder({ live: { path }, volume }: Member): Promise<void> {
+  private async checkFolder(member: Member): Promise<void> {
+    const { live, volume } = member;
+    if (live instanceof VolumeFiles) {
+      if (!this.replacement.ifEmpty || !(await this.canCheck(member)) || (await live.isEmpty())) return;
+      throw invalid(`volume ${nameOf(volume)} is not empty`);
+    }
+    const { path } = live;
     if (isInside(await realpath(this.options.localPathRoot), path))
       throw invalid(`${path} contains the node's own data`);
     const found = await find(path);
@@ -147,8 +193,11 @@ export class Phase {
       .list()
       .filter(isPodTerminal)
       .map(({ metadata }) => metadata.uid);
-    if ((await this.options.volumes.usersOf(live.path)).every((uid) => ended.includes(uid))) return;
-    throw new TriremeError("Conflict", `a pod still uses volume ${nameOf(volume)}`);
+    const isUsed =
+      live instanceof VolumeFiles
+        ? await this.options.drivers.isUsed(volume)
+        : !(await this.options.volumes.usersOf(live.path)).every((uid) => ended.includes(uid));
+    if (isUsed) throw new TriremeError("Conflict", `a pod still uses volume ${nameOf(volume)}`);
   }
 
   /** Uploads the volumes of a move: a draft while the pods run, and a snapshot once they have stopped. */
@@ -157,9 +206,8 @@ export class Phase {
     const at = Math.floor(clock.now() / 1000) * 1000;
     if (isFinal) for (const member of members) await this.checkUnused(member);
     const snapshots = [];
-    for (const { index, live, volume } of members) {
-      if (!hasHadData(volume)) await makeLocalPath(live.path);
-      if (!(await find(live.path))) throw invalid(`the folder of volume ${nameOf(volume)} is missing`);
+    for (const { index, live, volume } of members.filter(isFolder)) {
+      await checkPresent({ live, volume });
       const bytes = this.replacement.snapshots?.[index]?.bytes ?? (await sizeOf(live.path));
       // A write through a mapping need not change the times of its file.
       const mode = isFinal ? { rereadsAll: true } : { isDraft: true, mayBeIncomplete: true };
@@ -185,6 +233,7 @@ export class Phase {
       if (!(await find(join(upload, "complete")))) throw invalid("the upload is incomplete");
       await accept(workspace, join(upload, "data"));
     }
+    if (!(await this.canCheck(member))) return;
     const bytes = await checkSwitch(member, volume.spec.hostPath !== undefined);
     if (bytes > 0) await this.checkRoom(member, bytes);
   }
@@ -193,7 +242,8 @@ export class Phase {
     await this.checkUnused(member);
     if (this.replacement.source === "move") await this.fill(member);
     await this.checkFolder(member);
-    await checkSwitch(member, member.volume.spec.hostPath !== undefined);
+    const bytes = await checkSwitch(member, member.volume.spec.hostPath !== undefined);
+    if (!isFolder(member)) await this.checkRoom(member, bytes);
     await prepareSwitch(member);
   }
 
@@ -235,5 +285,11 @@ export class Phase {
   }
 }
 
+async function checkPresent({ live, volume }: { live: Folder; volume: PersistentVolume }): Promise<void> {
+  if (!hasHadData(volume)) await makeLocalPath(live.path);
+  if (!(await find(live.path))) throw invalid(`the folder of volume ${nameOf(volume)} is missing`);
+}
+
+const isFolder = (member: Member): member is Member & { live: Folder } => !(member.live instanceof VolumeFiles);
 const nameOf = ({ spec }: PersistentVolume): string => spec.claimRef?.name ?? "";
 const invalid = (message: string): TriremeError => new TriremeError("Invalid", message);

@@ -7,9 +7,10 @@ import { workspacePath } from "../volumes/claims.ts";
 import { type Folder, openFolder } from "../volumes/folders.ts";
 import { childOf } from "../volumes/safe-path.ts";
 import { OLD, entriesOf, find, flush, run, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
+import { VolumeFiles } from "./volume-files.ts";
 
 export interface Switch {
-  readonly live: Folder;
+  readonly live: Folder | VolumeFiles;
   readonly workspace: string;
   /** The new data. The switch is complete when this path is gone. */
   readonly fresh: string;
@@ -43,10 +44,11 @@ async function canRename(live: Folder, other: string): Promise<boolean> {
 }
 
 /** Creates the workspace of a request in `root`, or beside the folder if only that permits a rename. */
-export async function createWorkspace(root: string, volume: string, id: string, live: Folder): Promise<string> {
+export async function createWorkspace(root: string, volume: string, id: string, live: Switch["live"]): Promise<string> {
   const path = workspacePath(root, volume, id);
   await mkdir(root, { recursive: true });
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+  if (live instanceof VolumeFiles) return mkdir(path, { recursive: true, mode: 0o700 }).then(() => path);
   const parent = dirname(live.path);
   const isBeside = live.outer === undefined && !(await canRename(live, root)) && (await canRename(live, parent));
   if (isBeside && (await find(path)) === undefined) {
@@ -61,6 +63,7 @@ export async function createWorkspace(root: string, volume: string, id: string, 
 
 /** Whether the folder has to stay: it is a mount point, part of another volume, or the working directory of its user. */
 async function staysInPlace({ live, workspace }: Switch): Promise<boolean> {
+  if (live instanceof VolumeFiles) return true;
   const found = await find(live.path);
   const isProject = found?.isDirectory() && (await entriesOf(live.path)).some((name) => PROJECT_FILE.test(name));
   return isProject || (found !== undefined && live.outer !== undefined) || !(await canRename(live, workspace));
@@ -68,8 +71,16 @@ async function staysInPlace({ live, workspace }: Switch): Promise<boolean> {
 
 /** Throws if the switch could not finish. Returns the bytes that it will add to the workspace. */
 export async function checkSwitch(one: Switch, mayBeFile: boolean): Promise<number> {
-  const [present, next] = [await find(one.live.path), await find(one.fresh)];
+  const next = await find(one.fresh);
   if (next === undefined) throw new TriremeError("NotFound", "the new data is no longer on the node");
+  if (one.live instanceof VolumeFiles) {
+    if (!next.isDirectory()) throw new TriremeError("Invalid", "the new data is not a folder");
+    const { free, used } = await one.live.measure();
+    if ((await sizeOf(one.fresh)) > used + free)
+      throw new TriremeError("Invalid", "the volume has no room for the new data");
+    return used;
+  }
+  const present = await find(one.live.path);
   const fits = next.isFile()
     ? mayBeFile && (present?.isFile() ?? true)
     : next.isDirectory() && (present?.isDirectory() ?? true);
@@ -86,6 +97,7 @@ export async function checkSwitch(one: Switch, mayBeFile: boolean): Promise<numb
 export async function prepareSwitch(one: Switch): Promise<void> {
   const { live, workspace } = one;
   if ((await find(join(workspace, COPY))) !== undefined || !(await staysInPlace(one))) return;
+  if (live instanceof VolumeFiles) await live.checkWritable();
   const scratch = await scratchIn(workspace);
   await inFolder(live, scratch, workspace, "cp -aT /live /other/data");
   await writeFile(join(workspace, IN_PLACE), "");
@@ -95,7 +107,8 @@ export async function prepareSwitch(one: Switch): Promise<void> {
 }
 
 /** Runs a script that sees only two paths. The lock excludes a script that a killed agent has left running. */
-function inFolder(live: Folder, other: string, lock: string, script: string): Promise<string> {
+function inFolder(live: Switch["live"], other: string, lock: string, script: string): Promise<string> {
+  if (live instanceof VolumeFiles) return live.run(script, other);
   return using(openFolder(live), ({ fd }) => {
     const mounts = [
       { source: live.path, target: "/live", isWritable: true, descriptor: fd },
@@ -119,10 +132,11 @@ function nextStep({ live, fresh, old, inPlace }: SwitchState): "keep" | "install
 export async function stepSwitch({ live, workspace, fresh }: Switch): Promise<boolean> {
   const has = async (path: string): Promise<boolean> => (await find(path)) !== undefined;
   const [old, inPlace] = [join(workspace, OLD), await has(join(workspace, IN_PLACE))];
-  const step = nextStep({ live: await has(live.path), fresh: await has(fresh), old: await has(old), inPlace });
+  const isLive = live instanceof VolumeFiles ? inPlace : await has(live.path);
+  const step = nextStep({ live: isLive, fresh: await has(fresh), old: await has(old), inPlace });
   if (step === "lost" || !(await has(workspace)))
     throw new TriremeError("NotFound", "the new data is no longer on the node");
-  if (step !== "done" && !inPlace) {
+  if (step !== "done" && !inPlace && !(live instanceof VolumeFiles)) {
     await using(openParent(live), async (parent) => {
       const path = childOf(parent, basename(live.path));
       await (step === "keep" ? rename(path, old) : rename(fresh, path));

@@ -10,6 +10,7 @@ import { promisify } from "node:util";
 import { TriremeError } from "@trireme/base";
 import { workspacePath } from "../volumes/claims.ts";
 import { removeTree } from "../volumes/mounts.ts";
+import { unlessStuck } from "../volumes/driver-mounts.ts";
 
 export const NEW = "new";
 export const OLD = "old";
@@ -17,8 +18,15 @@ export const OLD = "old";
 const IGNORE = ".gitignore";
 
 /** Runs a program without a time limit, since its work grows with the volume. */
-export async function run(command: string, args: readonly string[]): Promise<string> {
-  const { stdout } = await promisify(execFile)(command, args).catch((cause: Error & { stderr?: string }) => {
+export async function run(command: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
+  signal?.throwIfAborted();
+  const running = promisify(execFile)(command, args);
+  const kill = (): boolean => running.child.kill("SIGKILL");
+  signal?.addEventListener("abort", kill);
+  const ended = signal
+    ? unlessStuck(running, signal).finally(() => signal.removeEventListener("abort", kill))
+    : running;
+  const { stdout } = await ended.catch((cause: Error & { stderr?: string }) => {
     throw new TriremeError("InternalError", cause.stderr?.trim() || cause.message, { cause });
   });
   return stdout;

@@ -17,6 +17,7 @@ import {
   LOCAL_PATH_PROVISIONER,
   UPLOAD_FOR,
   hasHadData,
+  isMountPod,
   isPinnedElsewhere,
   replacementOf,
   volumeBlockedReason,
@@ -70,7 +71,8 @@ export class ApiClaimSource implements ClaimSource {
       throw failed(`PV "${volume.metadata.name}" is bound to another claim: ${claimRef?.namespace}/${claimRef?.name}`);
     }
     const blocked = volumeBlockedReason(volume);
-    if (blocked !== undefined && pod.metadata.annotations?.[UPLOAD_FOR] !== name) throw failed(blocked);
+    if (blocked !== undefined && pod.metadata.annotations?.[UPLOAD_FOR] !== name && !isMountPod(pod, volume))
+      throw failed(blocked);
     const node = this.node();
     if (node !== undefined && !nodeCanAccessVolume(volume, node)) {
       throw failed(`MountVolume.NodeAffinity check failed for volume "${volume.metadata.name}"`);

@@ -3,7 +3,7 @@ import type { Problems } from "../../../values/field-error.ts";
 import { jsonEqual } from "../../../values/json.ts";
 import { dnsSubdomainProblems } from "../../../values/names.ts";
 import { isQuantity, parseQuantity } from "../../../values/quantity.ts";
-import { VOLUME_REPLACEMENT } from "./replacement.ts";
+import { VOLUME_REPLACEMENT, mayRebind } from "./replacement.ts";
 import { validateNodeSelector } from "../node-selector-validation.ts";
 import { validateDriverSource } from "./driver-validation.ts";
 import { type PersistentVolume, type PersistentVolumeClaim, PersistentVolumeSource } from "./schema.ts";
@@ -113,6 +113,11 @@ export function validatePersistentVolumeClaimUpdate(
   problems: Problems,
 ): void {
   const next = { ...spec };
+  if (mayRebind(status, next.volumeName, next.storageClassName)) {
+    next.volumeName = old.volumeName!;
+    if (old.storageClassName === undefined) delete next.storageClassName;
+    else next.storageClassName = old.storageClassName;
+  }
   if (old?.volumeName === undefined) delete next.volumeName;
   if (old?.storageClassName === undefined && old?.volumeName === undefined) delete next.storageClassName;
   const [size, before] = [spec, old].map((one) => one?.resources?.requests?.["storage"]);

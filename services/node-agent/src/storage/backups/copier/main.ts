@@ -35,6 +35,8 @@ export interface PassResult {
   /** A path that may have changed during the pass. Without one, the pass has seen a single state. */
   changed?: string;
   hasUnsettled?: boolean;
+  /** After a flush: whether the file system may have timestamps of whole seconds. */
+  isCoarse?: boolean;
 }
 
 const INDEX = "/staging/index";
@@ -295,10 +297,10 @@ async function handle(request: CopierRequest): Promise<PassResult> {
   if (request.type === "flush") {
     const failure = run("sync", ["--file-system", `/source/${config.name}`]);
     if (failure !== undefined) throw failure;
-  } else {
-    fs.writeFileSync(`${INDEX}.new`, Buffer.concat([indexHeader(), serialize(index)]));
-    fs.renameSync(`${INDEX}.new`, INDEX);
+    return { bytes: 0, isCoarse: fs.lstatSync(source(root)).ctimeMs % 1000 === 0 };
   }
+  fs.writeFileSync(`${INDEX}.new`, Buffer.concat([indexHeader(), serialize(index)]));
+  fs.renameSync(`${INDEX}.new`, INDEX);
   return { bytes: 0 };
 }
 

@@ -1,0 +1,22 @@
+/** Backups and replacements reach the files of a CSI or NFS volume through the mount of a pod. */
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
+
+/** Annotation of a driver volume: the node that backs it up. Unlike the hostname label, it does not locate the data. */
+export const BACKUP_NODE = "backup.trireme.dev/node";
+
+/** Whether the volume is the file system of a CSI driver or an NFS server. */
+export function isDriverVolume({ spec }: PersistentVolume): boolean {
+  return (spec.csi ?? spec.nfs) !== undefined && spec.volumeMode !== "Block";
+}
+
+export function backupNodeOf(volume: PersistentVolume): string | undefined {
+  const { annotations, labels } = volume.metadata;
+  return isDriverVolume(volume) ? annotations?.[BACKUP_NODE] : labels?.[HOSTNAME_LABEL];
+}
+
+/** Returns the name of the idle pod that mounts a driver volume for the agent while no other pod does. */
+export const mountPodName = (claimUid = ""): string => `tri-mount-${claimUid}`;
+
+export function isMountPod({ metadata }: Pod, volume: PersistentVolume): boolean {
+  return isDriverVolume(volume) && metadata.name === mountPodName(volume.spec.claimRef?.uid);
+}

@@ -1,0 +1,115 @@
+/**
+ * A move to another StorageClass. A temporary claim provisions the target, a replacement of both volumes fills it, and
+ * one write of the claim switches to it. Pure.
+ */
+import {
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  SELECTED_NODE,
+  VOLUME_REPLACEMENT,
+  controllerOf,
+  isMultiNode,
+  isPodTerminal,
+  mayRebind,
+  parseTime,
+} from "@trireme/api";
+import {
+  BACKUP_FOLDER,
+  BACKUP_NODE,
+  LOCAL_PATH_PROVISIONER,
+  type ReplaceRequest,
+  type Replacement,
+  SNAPSHOTS,
+  VOLUME_HAS_DATA,
+  isDriverVolume,
+  replaceRequestOf,
+  replacementOf,
+} from "@trireme/extensions";
+import { canProvisionOn, isBound, storageOf } from "@trireme/scheduling";
+import { type ClaimAction, type ClaimObserved, ownedBy, withAnnotations } from "./claim-decision.ts";
+import { claimOf, startReplacement } from "./start-replacement.ts";
+
+const PREFIX = "tri-move-";
+const PROVISION_TIMEOUT_MS = 5 * 60_000;
+
+/** Returns the name of the temporary claim, if the claim has a request for another class. */
+export function targetClaimOf(claim: PersistentVolumeClaim): string | undefined {
+  const request = replaceRequestOf(claim);
+  if (request?.source !== "class") return undefined;
+  return `${PREFIX}${request.id.replaceAll(".", "-").slice(0, 36)}-${claim.metadata.uid?.slice(0, 8)}`;
+}
+
+/** Whether the claim is the temporary one of a move that has ended, or has taken its volume. */
+export function isSpentTarget({ claim, sibling, volumes }: ClaimObserved): boolean {
+  const owner = controllerOf(claim);
+  if (owner?.kind !== "PersistentVolumeClaim" || !claim.metadata.name.startsWith(PREFIX)) return false;
+  const moved = sibling?.(owner.name)?.claim;
+  if (moved === undefined || targetClaimOf(moved) !== claim.metadata.name) return true;
+  return volumes.some(
+    ({ metadata, spec }) => metadata.name === claim.spec.volumeName && spec.claimRef?.uid === owner.uid,
+  );
+}
+
+/** Like {@link startReplacement}, but returns actions while the target is provisioned. */
+export function startClassMove(
+  observed: ClaimObserved,
+  volume: PersistentVolume,
+  { id, ref = "" }: ReplaceRequest,
+): Replacement | ClaimAction[] | string {
+  const { claim, classes, now = 0 } = observed;
+  const storageClass = classes.find(({ metadata }) => metadata.name === ref);
+  if (storageClass === undefined) return `the cluster has no StorageClass "${ref}"`;
+  const alone = startReplacement(observed, volume, { id, source: "class", ref });
+  if (typeof alone === "string") return alone;
+  if (volume.spec.storageClassName === ref) return { ...alone, phase: "Done", message: `already of the class ${ref}` };
+  const { accessModes = [], resources = {} } = claim.spec;
+  if (storageClass.provisioner === LOCAL_PATH_PROVISIONER && isMultiNode(accessModes))
+    return `volume ${claimOf(volume)} is shared between nodes, which the class ${ref} does not support`;
+  if (!canProvisionOn(storageClass, observed.node(alone.node)!))
+    return `the class ${ref} cannot create a volume on node ${alone.node}`;
+  const name = targetClaimOf(claim)!;
+  const target = observed.sibling?.(name)?.claim;
+  if (target === undefined) {
+    const metadata = { ...ownedBy(claim, name), annotations: { [SELECTED_NODE]: alone.node } };
+    const spec = { accessModes, resources, storageClassName: ref };
+    return [{ type: "create", object: { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec } }];
+  }
+  // A tenant can create a claim of that name, and quotas charge only the moved claim afterwards.
+  if (storageOf(target.spec.resources?.requests) !== storageOf(resources.requests))
+    return `claim ${name} has another size than ${claimOf(volume)}`;
+  // The cache of volumes can lag behind that of claims.
+  if (isBound(target) && observed.volumes.some(({ spec }) => spec.claimRef?.uid === target.metadata.uid))
+    return startReplacement(observed, volume, { id, source: "class", ref, others: [name] });
+  const isLate = now - (parseTime(target.metadata.creationTimestamp ?? "") ?? now) > PROVISION_TIMEOUT_MS;
+  return isLate ? `the class ${ref} has not created a volume: see \`tri events -n ${claim.metadata.namespace}\`` : [];
+}
+
+/** Returns the next write of the switch, or the reason why the claim stays on its volume. */
+export function rebind(
+  observed: ClaimObserved,
+  volume: PersistentVolume,
+  current: Replacement,
+): ClaimAction[] | string {
+  const { claim, pods, sibling, volumes } = observed;
+  const [volumeName, storageClassName] = [current.volumes[1]!, current.ref!];
+  const target = volumes.find(({ metadata }) => metadata.name === volumeName);
+  if (target?.status?.phase !== "Bound" || target.metadata.deletionTimestamp) return "the new volume was deleted";
+  if (replacementOf(target)?.id !== current.id || target.spec.storageClassName !== storageClassName)
+    return "the new volume was changed";
+  // A claim keeps its volume while a pod has it, since unmounting and detaching look the volume up by the claim.
+  const users = [...pods, ...(sibling?.(claimOf(target))?.pods ?? [])].filter((pod) => !isPodTerminal(pod));
+  if (users.length > 0) return users.flatMap((pod) => (pod.metadata.deletionTimestamp ? [] : { type: "stopPod", pod }));
+  if (!mayRebind(claim.status, volumeName, storageClassName)) return [];
+  if (target.spec.claimRef?.uid === claim.metadata.uid)
+    return [{ type: "writeClaim", claim: { ...claim, spec: { ...claim.spec, volumeName, storageClassName } } }];
+  const { annotations = {} } = volume.metadata;
+  const done = { ...current, volumes: [volumeName], phase: "Done", kept: undefined };
+  const handed = withAnnotations(target, {
+    [VOLUME_REPLACEMENT]: JSON.stringify(done),
+    [VOLUME_HAS_DATA]: "true",
+    [SNAPSHOTS]: annotations[SNAPSHOTS],
+    [BACKUP_FOLDER]: annotations[BACKUP_FOLDER],
+    [BACKUP_NODE]: isDriverVolume(target) ? current.node : undefined,
+  });
+  return [{ type: "writeVolume", volume: { ...handed, spec: { ...target.spec, claimRef: volume.spec.claimRef! } } }];
+}

@@ -1,0 +1,235 @@
+/** Goal: requests and deletions for CSI and NFS volumes. Method: both controllers' decisions, applied one at a time. */
+import {
+  CSI_NODE_ID_ANNOTATION,
+  type Node,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Pod,
+  mayRebind,
+} from "@trireme/api";
+import * as x from "@trireme/extensions";
+import { claimNamesOf } from "@trireme/scheduling";
+import { describe, expect, it } from "vitest";
+import { type ClaimAction, PROVISIONED_BY, withAnnotations } from "./claim-decision.ts";
+import { decideClaim } from "./decide-claim.ts";
+import { decideVolume } from "./decide-volume.ts";
+import { decideMountPod } from "./mount-pod.ts";
+
+const DAY = 86_400_000;
+const namespace = { metadata: { name: "ns", uid: "ns" } };
+const classes = [
+  { metadata: { name: "local" }, provisioner: x.LOCAL_PATH_PROVISIONER, volumeBindingMode: "WaitForFirstConsumer" },
+];
+const claimRef = { name: "db", namespace: "ns", uid: "c" };
+const MOVE = { source: "class", ref: "local" } as const;
+
+function claimOf(metadata: object, storage = "1Gi"): PersistentVolumeClaim {
+  const spec = { storageClassName: "cloud", resources: { requests: { storage } } };
+  return { metadata: { ...claimRef, ...metadata }, spec };
+}
+
+function podOn(nodeName: string): Pod {
+  const ownerReferences = [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "s", controller: true }];
+  const containers = [{ name: "c", volumeMounts: [{ name: "v", mountPath: "/v" }] }];
+  const spec = { nodeName, containers, volumes: [{ name: "v", persistentVolumeClaim: { claimName: "db" } }] };
+  return { metadata: { name: "app", ownerReferences }, spec, status: { phase: "Running" } };
+}
+
+/** A project's pod on n2 with the claim `db`, whose driver has rounded its size up. */
+class World {
+  readonly claims = new Map<string, PersistentVolumeClaim>();
+  readonly volumes = new Map<string, PersistentVolume>();
+  readonly pods = new Map([["app", podOn("n2")]]);
+  ready = ["n1", "n2"];
+  now = 0;
+
+  constructor(source: object = { csi: { driver: "d", volumeHandle: "h" } }, project = "ns") {
+    const spec = { claimRef, storageClassName: "cloud", capacity: { storage: "10Gi" }, ...source };
+    this.volumes.set("disk", {
+      metadata: { name: "disk", annotations: { [PROVISIONED_BY]: "d", [x.SNAPSHOTS]: "s@1970-01-01T00:00:01Z" } },
+      spec: { ...spec, persistentVolumeReclaimPolicy: "Delete" },
+    });
+    this.claims.set("db", claimOf({ labels: { [x.PART_OF_LABEL]: project } }));
+    this.run();
+  }
+
+  get claim(): PersistentVolumeClaim {
+    return this.claims.get("db")!;
+  }
+
+  get disk(): PersistentVolume {
+    return this.volumes.get("disk")!;
+  }
+
+  get outcome(): string {
+    return Object.values(x.progressOf(this.claim, "r") ?? {}).join(" ");
+  }
+
+  annotate(key: string, value?: string): this {
+    this.claims.set("db", withAnnotations(this.claim, { [key]: value }));
+    return this;
+  }
+
+  request(request: Partial<x.ReplaceRequest> = {}): this {
+    return this.annotate(x.REPLACE_REQUEST, JSON.stringify({ id: "r", source: "snapshot", ...request }));
+  }
+
+  run(rounds = 40, until = "never"): this {
+    for (let round = 0; round < rounds && !this.outcome.startsWith(until); round++) {
+      for (const name of [...this.claims.keys()]) this.reconcile(name);
+      for (const volume of [...this.volumes.values()]) this.reconcileVolume(volume);
+    }
+    return this;
+  }
+
+  private reconcile(name: string): void {
+    const annotations = { [x.LOCAL_PATH_ROOT]: "/l", [x.AGENT_LEVEL]: "3", [CSI_NODE_ID_ANNOTATION]: '{"d":"id"}' };
+    const node = (one: string): Node => ({
+      metadata: { name: one, annotations },
+      status: { conditions: [{ type: "Ready", status: this.ready.includes(one) ? "True" : "Unknown" }] },
+    });
+    const sibling = (one: string) => {
+      const claim = this.claims.get(one);
+      return claim && { claim, pods: [...this.pods.values()].filter((pod) => claimNamesOf(pod).includes(one)) };
+    };
+    const own = sibling(name)!;
+    const mountPod = this.pods.get(x.mountPodName(own.claim.metadata.uid));
+    const [volumes, nodes] = [[...this.volumes.values()], () => this.ready.map(node)];
+    const observed = { ...own, sibling, mountPod, node, nodes, namespace, classes, volumes };
+    const { actions, status } = decideClaim(observed);
+    for (const action of [...actions, ...decideMountPod(observed)]) this.act(own.claim, action);
+    if (status) this.claims.set(name, { ...this.claims.get(name)!, status });
+  }
+
+  private act({ metadata: { name }, spec, status }: PersistentVolumeClaim, action: ClaimAction): void {
+    if ("volume" in action) this.volumes.set(action.volume.metadata.name, action.volume);
+    if (action.type === "deleteClaim") this.claims.delete(name);
+    if (action.type === "stopPod") this.pods.delete(action.pod.metadata.name);
+    if (action.type === "writeClaim") {
+      const { volumeName, storageClassName } = action.claim.spec;
+      expect((spec.volumeName ?? volumeName) === volumeName || mayRebind(status, volumeName, storageClassName)).toBe(
+        true,
+      );
+      this.claims.set(name, action.claim);
+    }
+    if (action.type !== "create") return;
+    const object = { ...action.object, metadata: { ...action.object.metadata, uid: "new" } };
+    const [nodeName] = /n\d/.exec(JSON.stringify(object))!;
+    if (object.kind === "Pod")
+      this.pods.set(object.metadata.name, { ...object, spec: { ...object.spec, nodeName } } as Pod);
+    else this.claims.set(object.metadata.name, object as PersistentVolumeClaim);
+  }
+
+  /** Also reports the phase of an agent. */
+  private reconcileVolume(volume: PersistentVolume): void {
+    const claim = this.claims.get(volume.spec.claimRef!.name!);
+    const retention = { now: this.now, keepMs: DAY, kept: () => [] };
+    const { action, status } = decideVolume({ volume, claim, namespace, hasNode: true, retention });
+    const next = { ...(action && "volume" in action ? action.volume : volume), ...(status && { status }) };
+    const report = x.actingNode(next) && JSON.stringify(x.replacementOf(next));
+    this.volumes.set(volume.metadata.name, withAnnotations(next, { [x.REPLACEMENT_REPORT]: report }));
+    if (action?.type === "delete") this.volumes.delete(volume.metadata.name);
+  }
+}
+
+const nodesOf = ({ pods }: World): unknown[] => [...pods.values()].map(({ spec }) => spec.nodeName);
+
+it("backups follow the writer, and a request mounts an unused volume until a pod needs it", () => {
+  const world = new World();
+  expect(x.nodesOfVolume(world.disk)).toEqual(["n2"]);
+  world.pods.set("app", podOn("n1"));
+  expect(x.nodesOfVolume(world.run().disk)).toEqual(["n1"]);
+  world.pods.clear();
+  world.ready = ["n2"];
+  expect(nodesOf(world.annotate(x.BACKUP_REQUEST, "now").run())).toEqual(["n2"]);
+  world.pods.set("app", podOn("n2"));
+  expect([...world.run().pods.keys()]).toEqual(["app"]);
+});
+
+describe("a restore", () => {
+  it("replaces the pods by a mount pod on their node, and leaves the volume's source alone", () => {
+    const world = new World();
+    const { spec } = world.disk;
+    expect([...world.request().run(40, "Confirming").pods.keys(), ...nodesOf(world)]).toEqual(["tri-mount-c", "n2"]);
+    expect([world.run().outcome, world.pods.size, world.disk.spec]).toEqual([expect.stringMatching(/^Done/), 0, spec]);
+  });
+
+  it("is refused while a lost node may write", () => {
+    const world = new World();
+    world.ready = ["n1"];
+    expect(world.request().run().outcome).toContain("may still write on node n2");
+  });
+
+  it.each([
+    ["/srv/a/b", "Failed"],
+    ["/srv/", "Failed"],
+    ["/srv/ab", "Done"],
+  ])("beside another claim of the share %s: %s", (path, phase) => {
+    const world = new World({ nfs: { server: "nas", path: "/srv/a" } });
+    const other = { ...claimRef, name: "other", uid: "o" };
+    world.claims.set("other", claimOf(other));
+    world.volumes.set("other", {
+      metadata: { name: "other" },
+      spec: { claimRef: other, nfs: { server: "nas", path } },
+    });
+    expect(world.run().request().run().outcome).toContain(phase);
+  });
+});
+
+describe("a move to another class", () => {
+  it("switches the claim, and keeps its backups and the old volume", () => {
+    const world = new World().request(MOVE).run();
+    expect(world.outcome).toContain("Done");
+    expect(world.claim.spec).toMatchObject({ storageClassName: "local", volumeName: "pvc-new" });
+    expect([x.isKeptForUndo(world.disk), x.snapshotsOfClaim(world.claim).length]).toEqual([true, 1]);
+  });
+
+  it("leaves one usable volume, in whichever step it is withdrawn", () => {
+    for (let rounds = 0; rounds < 25; rounds++) {
+      const world = new World().request(MOVE).run(rounds).annotate(x.REPLACE_REQUEST).run();
+      const bound = [...world.volumes.values()].filter(({ spec }) => spec.claimRef?.uid === "c");
+      expect(bound.map((one) => [one.metadata.name, x.mayBackUp(one)])).toEqual([[world.claim.spec.volumeName, true]]);
+      expect([world.claims.size, world.pods.has("tri-mount-c"), x.isDiscarded(world.disk)]).toEqual([1, false, false]);
+    }
+  });
+
+  it("does not switch to a volume that is being deleted", () => {
+    const world = new World().request(MOVE);
+    while (x.replacementOf(world.disk)?.phase !== "Switching") world.run(1);
+    world.volumes.get("pvc-new")!.metadata.deletionTimestamp = "now";
+    expect(world.run().claim.spec.volumeName).toBe("disk");
+  });
+
+  it("deletes no claim that it has not created", () => {
+    const world = new World();
+    const ownerReferences = [{ kind: "PersistentVolumeClaim", name: "db", controller: true }];
+    world.claims.set("clone", claimOf({ name: "clone", uid: "o", ownerReferences }));
+    expect(world.run().claims.size).toBe(2);
+  });
+});
+
+describe("the CSI volume of a deleted claim", () => {
+  function deleted(project?: string): World {
+    const world = new World(undefined, project);
+    world.claims.set("db", claimOf({ uid: "later" }));
+    return world.run();
+  }
+  const undo = (world: World): unknown => world.annotate(x.RESTORED_FROM, "c").run().claim.spec.volumeName;
+
+  it("is hidden from its provisioner and its node for a day, and an undo binds it", () => {
+    const world = deleted();
+    expect([world.disk.status?.phase, x.nodesOfVolume(world.disk), undo(world)]).toEqual(["Pending", [], "disk"]);
+  });
+
+  it("is not bound again once its provisioner may delete it", () => {
+    const world = deleted();
+    world.now = DAY;
+    expect([world.run().disk.status?.phase, undo(world)]).toEqual(["Released", undefined]);
+  });
+
+  it("is released at once outside of a project, or if it is deleted", () => {
+    const world = deleted();
+    world.disk.metadata.deletionTimestamp = "now";
+    expect([world.run(), deleted("chart")].map(({ disk }) => disk.status?.phase)).toEqual(["Released", "Released"]);
+  });
+});
