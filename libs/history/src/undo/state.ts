@@ -43,6 +43,7 @@ const SET_BY_SERVER: readonly Path[] = [
     "deprecated.daemonset.template.generation",
     "pv.kubernetes.io/bind-completed",
     "pv.kubernetes.io/bound-by-controller",
+    "volume.beta.kubernetes.io/storage-provisioner",
     "volume.kubernetes.io/storage-provisioner",
     "trireme.dev/stable-replica-set",
     SELECTED_NODE,

@@ -14,6 +14,7 @@ import type { EventSpec } from "../../shared/context.ts";
 
 /** Annotation that names the provisioner that created a volume. */
 export const PROVISIONED_BY = "pv.kubernetes.io/provisioned-by";
+export const STORAGE_PROVISIONER = "volume.kubernetes.io/storage-provisioner";
 
 /** Observed state of a claim, reflecting all of the controller's own writes. */
 export interface ClaimObserved {
@@ -62,6 +63,11 @@ export function withAnnotations<T extends KubeObject>(
   const merged = Object.entries({ ...object.metadata.annotations, ...changes });
   const annotations = Object.fromEntries(merged.filter((entry): entry is [string, string] => entry[1] !== undefined));
   return { ...object, metadata: { ...object.metadata, annotations } };
+}
+
+/** Names the external provisioner of a claim. Those built before Kubernetes 1.23 read only the beta annotation. */
+export function withProvisioner(claim: PersistentVolumeClaim, name: string | undefined): PersistentVolumeClaim {
+  return withAnnotations(claim, { [STORAGE_PROVISIONER]: name, "volume.beta.kubernetes.io/storage-provisioner": name });
 }
 
 /** Returns the metadata of an object that exists for a request of the claim. */

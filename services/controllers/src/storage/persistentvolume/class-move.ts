@@ -26,7 +26,14 @@ import {
   replacementOf,
 } from "@trireme/extensions";
 import { canProvisionOn, isBound, storageOf } from "@trireme/scheduling";
-import { type ClaimAction, type ClaimObserved, ownedBy, withAnnotations } from "./claim-decision.ts";
+import {
+  type ClaimAction,
+  type ClaimObserved,
+  PROVISIONED_BY,
+  ownedBy,
+  withAnnotations,
+  withProvisioner,
+} from "./claim-decision.ts";
 import { claimOf, startReplacement } from "./start-replacement.ts";
 
 const PREFIX = "tri-move-";
@@ -100,8 +107,11 @@ export function rebind(
   const users = [...pods, ...(sibling?.(claimOf(target))?.pods ?? [])].filter((pod) => !isPodTerminal(pod));
   if (users.length > 0) return users.flatMap((pod) => (pod.metadata.deletionTimestamp ? [] : { type: "stopPod", pod }));
   if (!mayRebind(claim.status, volumeName, storageClassName)) return [];
-  if (target.spec.claimRef?.uid === claim.metadata.uid)
-    return [{ type: "writeClaim", claim: { ...claim, spec: { ...claim.spec, volumeName, storageClassName } } }];
+  if (target.spec.claimRef?.uid === claim.metadata.uid) {
+    const provisioner = isDriverVolume(target) ? target.metadata.annotations?.[PROVISIONED_BY] : undefined;
+    const spec = { ...claim.spec, volumeName, storageClassName };
+    return [{ type: "writeClaim", claim: withProvisioner({ ...claim, spec }, provisioner) }];
+  }
   const { annotations = {} } = volume.metadata;
   const done = { ...current, volumes: [volumeName], phase: "Done", kept: undefined };
   const handed = withAnnotations(target, {

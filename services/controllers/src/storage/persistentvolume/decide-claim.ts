@@ -40,8 +40,9 @@ import {
   type ClaimDecision,
   type ClaimObserved,
   PROVISIONED_BY,
+  STORAGE_PROVISIONER,
   affinityTo,
-  withAnnotations,
+  withProvisioner,
 } from "./claim-decision.ts";
 import { decideRequests } from "./decide-requests.ts";
 import { followWriter } from "./folder-node.ts";
@@ -52,9 +53,6 @@ import { mountNodeOf } from "./start-replacement.ts";
 export const CLAIM_PROTECTION = "kubernetes.io/pvc-protection";
 /** Standard PV binder annotations, which external tools read. */
 export const BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller";
-const STORAGE_PROVISIONER = "volume.kubernetes.io/storage-provisioner";
-/** Provisioners built before Kubernetes 1.23 read only this one. */
-const BETA_STORAGE_PROVISIONER = "volume.beta.kubernetes.io/storage-provisioner";
 
 const NOTHING: ClaimDecision = { actions: [] };
 
@@ -228,11 +226,7 @@ function bindOrProvision({ claim, volumes, classes, node }: ClaimObserved): Clai
       `Waiting for a volume to be created either by the external provisioner '${provisioner}' or manually by the system administrator. If volume creation is delayed, please verify that the provisioner is running and correctly registered.`,
     );
     if (claim.metadata.annotations?.[STORAGE_PROVISIONER] === provisioner) return decision;
-    const marked = withAnnotations(claim, {
-      [STORAGE_PROVISIONER]: provisioner,
-      [BETA_STORAGE_PROVISIONER]: provisioner,
-    });
-    return { ...decision, actions: [{ type: "writeClaim", claim: marked }] };
+    return { ...decision, actions: [{ type: "writeClaim", claim: withProvisioner(claim, provisioner) }] };
   }
   const problem = localPathProblem(claim, storageClass);
   if (problem !== undefined) {

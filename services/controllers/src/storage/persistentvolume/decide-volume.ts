@@ -9,7 +9,19 @@ import {
   mayRebind,
   parseTime,
 } from "@trireme/api";
-import { BACKUP_NODE, LOCAL_PATH_FINALIZER, LOCAL_PATH_PROVISIONER, PART_OF_LABEL, VOLUME_NAMESPACE, VOLUME_RELEASED_AT, VOLUME_REQUESTED, isDiscarded, keptPhaseOf, namespaceIdentity, replacementOf } from "@trireme/extensions";
+import {
+  BACKUP_NODE,
+  LOCAL_PATH_FINALIZER,
+  LOCAL_PATH_PROVISIONER,
+  PART_OF_LABEL,
+  VOLUME_NAMESPACE,
+  VOLUME_RELEASED_AT,
+  VOLUME_REQUESTED,
+  isDiscarded,
+  keptPhaseOf,
+  namespaceIdentity,
+  replacementOf,
+} from "@trireme/extensions";
 import type { EventSpec } from "../../shared/context.ts";
 import { PROVISIONED_BY } from "./claim-decision.ts";
 import { BOUND_BY_CONTROLLER } from "./decide-claim.ts";

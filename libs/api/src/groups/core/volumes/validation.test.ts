@@ -118,6 +118,19 @@ describe("a PersistentVolumeClaim", () => {
     ]);
   });
 
+  it("changes to another volume and class only as its stored status says", () => {
+    const message = "id: switching to volume w of the class d";
+    const problems = (reason: string, volumeName: string, storageClassName: string): number => {
+      const status = { conditions: [{ type: "Replaced", status: "False", reason, message }] };
+      const before = { ...claim({ volumeName: "v", storageClassName: "c" }), status };
+      return updated(PERSISTENTVOLUMECLAIMS, before, claim({ volumeName, storageClassName })).length;
+    };
+    expect(problems("Switching", "w", "d")).toBe(0);
+    expect([problems("Failed", "w", "d"), problems("Switching", "x", "d"), problems("Switching", "w", "c")]).toEqual([
+      1, 1, 1,
+    ]);
+  });
+
   it("can set its volume and class once, and cannot change other fields", () => {
     expect(updated(PERSISTENTVOLUMECLAIMS, claim(), claim({ volumeName: "v", storageClassName: "c" }))).toEqual([]);
     const refused = [expect.stringContaining("spec: Forbidden: spec is immutable after creation except")];
