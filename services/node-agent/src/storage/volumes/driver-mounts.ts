@@ -100,14 +100,18 @@ export class DriverMounts {
 
   /** No client caches the result of statfs. */
   private async probe(volume: PersistentVolume, path: string, signal: AbortSignal): Promise<void> {
+    // A probe that hangs would keep the mount busy.
+    const limit = { timeout: this.times.replyMs, killSignal: "SIGKILL" } as const;
     const running =
-      this.probes.get(path) ?? promisify(execFile)("stat", ["-f", path]).finally(() => this.probes.delete(path));
+      this.probes.get(path) ?? promisify(execFile)("stat", ["-f", path], limit).finally(() => this.probes.delete(path));
     this.probes.set(path, running);
     const replied = new AbortController();
-    const late = sleep(this.times.replyMs, AbortSignal.any([signal, replied.signal])).then(() => {
-      throw new TriremeError("ServiceUnavailable", `${subjectOf(volume)} does not respond: check its server or driver`);
-    });
-    await Promise.race([running, late]).finally(() => replied.abort());
+    const fail = (cause?: { stderr?: string } | void): never => {
+      const reason = cause?.stderr?.trim() || "check its server or driver";
+      throw new TriremeError("ServiceUnavailable", `${subjectOf(volume)} does not respond: ${reason}`, { cause });
+    };
+    const late = sleep(limit.timeout, AbortSignal.any([signal, replied.signal])).then(fail);
+    await Promise.race([running.catch(fail), late]).finally(() => replied.abort());
   }
 
   private async mountsOf({
