@@ -207,17 +207,9 @@ export class Agent {
     this.run(new SizeLimits({ ...local, pods, events, evict, podsRoot: join(dir, "volumes") }));
     const { store } = this.repositories;
     const drivers = new DriverMounts(findKubeletDir(dir), () => pods.list());
-    const backups = new VolumeBackups({
-      ...local,
-      drivers,
-      pods,
-      pauses: kubelet.pauses,
-      staging: this.staging,
-      hooks: new BackupHooks(cri, index),
-      settings: () => kubelet.settings.current,
-      store,
-      events,
-    });
+    const [{ pauses }, { staging }, hooks] = [kubelet, this, new BackupHooks(cri, index)];
+    const settings = () => kubelet.settings.current;
+    const backups = new VolumeBackups({ ...local, drivers, pods, pauses, staging, hooks, settings, store, events });
     this.run(backups);
     this.replacer = this.createReplacer(backups, drivers);
     this.run(this.replacer);
