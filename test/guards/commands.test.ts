@@ -322,6 +322,8 @@ it("run -v leaves no second server on the volume or folder of a database", async
   for (const source of ["data", "rows", "./pg", "./pg/16", "."])
     await expect(run(`tri run --dry-run=client --rm -v ${source}:/data new`)).rejects.toThrow("second server");
   await run("tri run --dry-run=client --rm -v ./pg:/old:ro -v ./other:/data new");
+  await run("tri stop pg");
+  await expect(run("tri run --dry-run=client -v data:/data new")).rejects.toThrow("second server");
 });
 
 it("run changes neither the network nor the endpoints of the deployed service", async () => {
