@@ -2,6 +2,7 @@ import {
   CONFIG_CHECKSUM,
   ON_FAILURE,
   ON_SUCCESS,
+  POD_HOSTNAME,
   RESTARTS_WITH,
   WARM_UP_SECONDS,
   JOB_DEFINITION,
@@ -61,7 +62,7 @@ function isServer(context: Context, service: Service): boolean {
 export function kindOf(context: Context, service: Service): WorkloadKind {
   const { pod, source } = service;
   const isStateful = writesAlone(context, service) || isDatabase(source);
-  // Use a Deployment if a host name is set, because a StatefulSet would override it.
+  // Use a Deployment if a host name is set, because a StatefulSet of Kubernetes would override it.
   return declaredKind(context, service) ?? (isStateful && !pod.spec.hostname ? "StatefulSet" : "Deployment");
 }
 
@@ -128,14 +129,13 @@ const SUPPORTED: Readonly<Record<string, readonly WorkloadKind[]>> = {
   "x-trireme.writers": ["Deployment", "StatefulSet"],
   "x-trireme.schedule": ["Job"],
   "x-trireme.timezone": ["Job"],
-  hostname: ["Deployment", "DaemonSet", "Job"],
 };
 
 /** Reports that a service runs in another service's pod, and that its workload-level keys are ignored. */
 export function reportSharedPod({ note, pod, source }: Service): void {
   note("network_mode", "adapted", `a container in the pods of ${pod.name}`);
   for (const key of [...Object.keys(SUPPORTED), "deploy.mode", "deploy.labels", "x-trireme.kind"]) {
-    if (key !== "hostname" && source.get(key)) note(key, "ignored", `the setting of ${pod.name} applies`);
+    if (source.get(key)) note(key, "ignored", `the setting of ${pod.name} applies`);
   }
 }
 
@@ -150,6 +150,10 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
   const sharing = writers && { [WRITERS]: writers };
   const spec = kind === "Job" ? jobSpec(service) : serverSpec(context, service, kind);
   pinToRelease(context, pod);
+  if (kind === "StatefulSet" && pod.spec.hostname) {
+    pod.annotations[POD_HOSTNAME] = pod.spec.hostname;
+    if (context.isPortable) note("hostname", "adapted", "Kubernetes names the host of a StatefulSet's pod itself");
+  }
   if (pod.inputs.length > 0) pod.annotations[CONFIG_CHECKSUM] = checksum(pod.inputs);
   if (pod.spec.initContainers || pod.spec.containers.length > 1)
     pod.annotations["kubectl.kubernetes.io/default-container"] = name;

@@ -43,6 +43,9 @@ export const ON_FAILURE = "on-failure.trireme.dev/";
 /** Prefix of a key that ends in a container's name. Its volumes in memory are emptied when it restarts. */
 export const EMPTY_TMPFS = "empty-tmpfs.trireme.dev/";
 
+/** Pod annotation: a DNS label that containers get in place of `spec.hostname`, which a StatefulSet overwrites. */
+export const POD_HOSTNAME = "trireme.dev/hostname";
+
 /** Whether a container that has exited by itself with this code is neither restarted nor ready. */
 export function stopsAfter(pod: Pod, container: string, exitCode: number | undefined, restarts = 0): boolean {
   if (exitCode === undefined || exitCode < 0 || exitCode > 127 || (exitCode > 0 && restarts > 0)) return false;

@@ -385,3 +385,11 @@ describe("a folder that the project has been given", () => {
     expect(changes(applied(writer, { files: ROWS, after: written }), true)).toEqual([]);
   });
 });
+
+it("keeps the hostname of replicas with anonymous volumes", () => {
+  const project = projectOf("services: {web: {image: app, hostname: own, scale: 2, volumes: [/a]}}");
+  const template = { metadata: { annotations: { "trireme.dev/hostname": "own" } } };
+  expect(workloadsIn(convert(project, { target: "trireme" }))).toMatchObject([
+    { kind: "StatefulSet", spec: { template } },
+  ]);
+});

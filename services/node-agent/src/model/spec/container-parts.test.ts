@@ -2,7 +2,7 @@ import { type Container, type Pod, qosClassOf } from "@trireme/api";
 import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { hostsFile, dnsServersFor, dnsSettings, parseResolvConf } from "../../runtime/pod-files.ts";
-import { containerConfig, mountsOf, sandboxConfig, subPathOf } from "./cri-config.ts";
+import { containerConfig, hostnameOf, mountsOf, sandboxConfig, subPathOf } from "./cri-config.ts";
 import { environmentNeeds, environmentOf } from "./environment.ts";
 import { expand } from "./expand.ts";
 import { limitsOf } from "../limits.ts";
@@ -248,6 +248,14 @@ describe("cri configuration", () => {
       "/host/k /k true",
     ]);
   });
+});
+
+it("takes the host name from the annotation only if it is a DNS label", () => {
+  const annotated = (name: string): Pod => ({
+    ...pod({}),
+    metadata: { name: "db-0", annotations: { "trireme.dev/hostname": name } },
+  });
+  expect(["db", "db\n1.2.3.4 bank"].map(annotated).map(hostnameOf)).toEqual(["db", "db-0"]);
 });
 
 describe("pod files", () => {

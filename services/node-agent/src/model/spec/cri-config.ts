@@ -2,7 +2,7 @@ import { type Container, type Pod, type VolumeMount, containersOf } from "@trire
 import { TriremeError } from "@trireme/base";
 import type { ContainerConfig, Mount, DeepPartial, PodSandboxConfig } from "@trireme/cri";
 import { MountPropagation, NamespaceMode, SecurityProfile_ProfileType as ProfileType } from "@trireme/cri";
-import type { ClusterSettings } from "@trireme/extensions";
+import { type ClusterSettings, POD_HOSTNAME } from "@trireme/extensions";
 import { type BlockDevice, mountsAndDevices } from "./devices.ts";
 import { ProgramSize, expand } from "./expand.ts";
 import { CONTAINER_NAME, CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, RESTART_COUNT } from "../labels.ts";
@@ -38,6 +38,8 @@ export function uidOfLogDirectory(name: string): string {
 
 /** Returns the pod's host name: a DNS label with at most 63 characters. */
 export function hostnameOf(pod: Pod): string {
+  const requested = pod.metadata.annotations?.[POD_HOSTNAME] ?? "";
+  if (/^[a-z\d][a-z\d-]{0,62}$/.test(requested)) return requested;
   return (pod.spec.hostname || pod.metadata.name).slice(0, 63).replace(/[-.]+$/, "");
 }
 
