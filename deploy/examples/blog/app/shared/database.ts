@@ -124,6 +124,8 @@ function createPool(password: string): pg.Pool {
   });
   // The pool replaces lost idle connections on demand.
   pool.on("error", (error) => log("database connection closed", { error: messageOf(error) }));
+  // A connection that is in use reports its error through the query. Without a listener, it would also end the process.
+  pool.on("connect", (client) => client.on("error", () => undefined));
   return pool;
 }
 
