@@ -7,7 +7,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { stringify } from "yaml";
 import { type Any, ROOT, isReady } from "../e2e/cluster.ts";
 import { within } from "../e2e/process.ts";
 import { type Lab, type TestMachine, openLab } from "./lab.ts";
@@ -34,6 +35,14 @@ const pod = (name: string, more: object): object => ({
   metadata: { name, labels: { app: name } },
   spec: { terminationGracePeriodSeconds: 1, containers: [{ name, image: IMAGE, ...more }] },
 });
+
+/** The machine is its own NFS server, since the kernel outside may have none. */
+const INSTALL_NFS = String.raw`set -e
+  mkdir -p /etc/nfs.conf.d /etc/exports.d /srv/export/empty
+  touch /srv/export/log
+  printf '[nfsd]\ngrace-time=10\nlease-time=10\n' >/etc/nfs.conf.d/test.conf
+  echo '/srv/export *(rw,no_root_squash,no_subtree_check)' >/etc/exports.d/test.exports
+  DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends nfs-kernel-server`;
 
 let lab: Lab;
 let vm: TestMachine;
@@ -74,6 +83,7 @@ beforeAll(async () => {
   directory = String(await once(issuer.stdout!, "data"));
   await vm.put(`${lab.dir}/ca.pem`, "issuer.pem");
   await vm.ok("apt-get update && apt-get install -y ufw && ufw allow 22,80,443/tcp && ufw --force enable", SLOW);
+  await vm.ok(INSTALL_NFS, SLOW);
   before = await vm.ok(SNAPSHOT, SLOW);
   await install(vm);
 });
@@ -159,7 +169,52 @@ it("keeps the last write through a power cut, and counts the restart", async () 
   expect((await api("GET", "/api/v1/namespaces/shop/configmaps/last")).data).toEqual({ write: "kept" });
 });
 
-it("leaves nothing after uninstall", async () => {
-  await vm.ok("tri uninstall --purge --yes", SLOW);
+describe("an NFS volume", () => {
+  const lines = async (): Promise<number[]> => (await vm.ok("cat /srv/export/log")).trim().split("\n").map(Number);
+
+  /** The writer numbers its lines, so the file shows a restart or a lost write. */
+  async function expectWrites(): Promise<void> {
+    const { length } = await lines();
+    await soon("the file grows", async () => expect((await lines()).length).toBeGreaterThan(length + 1));
+    const all = await lines();
+    expect(all).toEqual(all.map((_, i) => i + 1));
+  }
+
+  // For a run without the tests above.
+  beforeAll(() => vm.ok(`[ -e ${KUBECONFIG} ] || tri server --with-node --install`, SLOW));
+
+  it("is mounted from the driver_opts of a compose file", async () => {
+    const entrypoint = ["sh", "-c", "i=0; while echo $$((++i)) >>/data/log; do sleep 1; done"];
+    const input = stringify({
+      name: "files",
+      services: { writer: { image: IMAGE, entrypoint, volumes: ["data:/data"] } },
+      volumes: { data: { driver_opts: { type: "nfs", o: `addr=${vm.address},nfsvers=4`, device: ":/srv/export" } } },
+    });
+    await vm.ok("cat >files.yaml && tri apply -f files.yaml", { ...SLOW, input });
+    await expectWrites();
+  });
+
+  it("with a stopped server is named by why, and delays no other pod", async () => {
+    await vm.ok("systemctl stop nfs-server", SLOW);
+    await soon("the agent reports the volume", async () =>
+      expect(JSON.stringify(await api("GET", "/api/v1/namespaces/files/events"))).toContain("VolumeConditionAbnormal"),
+    );
+    const { stdout } = await vm.run("tri why writer -n files", SLOW);
+    expect(stdout).toContain(`cannot access /srv/export on the NFS server ${vm.address}`);
+    await api("POST", PODS, pod("other", {}));
+    await soon("another pod runs", async () => expect(isReady(await api("GET", `${PODS}/other`))).toBe(true));
+    await api("DELETE", `${PODS}/other`);
+    await soon("it is removed", () => expect(api("GET", `${PODS}/other`)).rejects.toThrow("NotFound"));
+  });
+
+  it("continues without a restart or a lost write when the server returns", async () => {
+    await vm.ok("systemctl start nfs-server", SLOW);
+    await expectWrites();
+  });
+});
+
+it("leaves nothing after uninstall, although the NFS server is stopped", async () => {
+  await vm.ok("systemctl stop nfs-server && tri uninstall --purge --yes", SLOW);
   expect(await vm.ok(SNAPSHOT, SLOW)).toBe(before);
+  expect(await vm.ok("[ ! -e /var/lib/kubelet ] && ls /srv/export")).toBe("empty\nlog\n");
 });

@@ -12,7 +12,7 @@ const DOWNLOADS: Readonly<Record<string, () => readonly string[]>> = {
   fresh: () => ["bash", "test/fresh/bare-root.sh"],
   "test/chaos/chaos": () => [process.execPath, "deploy/images/build-hosts.ts"],
   "test/e2e/examples/blog": () => builderOf(join(ROOT, "deploy/examples/blog")),
-  "test/machines/virtual-": () => ["bash", "test/machines/debian-root.sh"],
+  "test/machines/virtual-machine": () => ["bash", "test/machines/debian-root.sh"],
 };
 
 const runsPods = (item: string): boolean => declaredNeeds(item).includes("runc");

@@ -58,7 +58,7 @@ const FULL: Stages<Command> = [
   [[["integration"], ["fresh"], ["faults", "--ci"], ["e2e", "test/e2e/operations/"]], [["machines", ...IN_CONTAINERS]]],
   [
     [["e2e"], ["chaos"], ["differential"]],
-    [files("machines", "virtual-machine", "virtual-nfs"), SIM_CONTROL, ["sim-projects", "--jobs=1"], ["sim", "--ci"]],
+    [files("machines", "virtual-machine"), SIM_CONTROL, ["sim-projects", "--jobs=1"], ["sim", "--ci"]],
   ],
 ];
 
