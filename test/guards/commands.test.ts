@@ -302,6 +302,24 @@ it("node remove does not remove a server", async () => {
   await expect(run("tri node remove s2 --force")).rejects.toThrow("is a server");
 });
 
+it("node remove keeps a pod that may still write its volume", async () => {
+  await client.resource(NAMESPACES).create({ metadata: { name: project } });
+  await client.resource(NODES).create({ metadata: { name: "cut" } });
+  const [metadata, nfs] = [{ name: "nas" }, { server: "nas", path: "/" }];
+  await volumes.create({ metadata, spec: { accessModes: SPEC.accessModes, capacity: HOST_VOLUME.capacity, nfs } });
+  await claims().create({ metadata, spec: { ...SPEC, storageClassName: "", volumeName: "nas" } });
+  await expect.poll(async () => (await volumes.get("nas")).status?.phase).toBe("Bound");
+  const pods = client.resource<Pod>(PODS, project);
+  const spec = { nodeName: "cut", containers: [{ name: "c", image: "i" }] };
+  await pods.create({ metadata: { name: "web" }, spec });
+  await pods.create({
+    metadata,
+    spec: { ...spec, volumes: [{ name: "v", persistentVolumeClaim: { claimName: "nas" } }] },
+  });
+  await run("tri node remove cut --force");
+  expect(await names(PODS)).toEqual(["nas"]);
+});
+
 it("run leaves no second server on the volume of a database", async () => {
   await apply("", "data: {}", "", "pg: {image: postgres, volumes: [data:/data]}");
   await run("tri run --dry-run=client pg psql");

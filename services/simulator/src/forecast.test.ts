@@ -113,6 +113,20 @@ describe("forecast", { timeout: 120_000 }, () => {
     expect(warnings).toEqual([]);
   });
 
+  it.each([
+    ["ebs.csi.aws.com", expect.closeTo(5 + 5 + 7, -0.7)],
+    ["rbd.csi.ceph.com", null],
+  ])("moves a disk of %s only if its detach fences", async (driver, downSeconds) => {
+    const [size, common] = [{ storage: "1Gi" }, { accessModes: ["ReadWriteOnce"], storageClassName: "disk" }];
+    const volumeClaimTemplates = [{ metadata: { name: "data" }, spec: { ...common, resources: { requests: size } } }];
+    const { cluster, predict } = await startCluster(
+      object("v1", "PersistentVolume", "disk", { ...common, capacity: size, csi: { driver, volumeHandle: "h" } }),
+      workload("StatefulSet", "db", 1, { spec: { volumeClaimTemplates } }),
+    );
+    const { unavailable } = await predict({ type: "lose", nodes: [cluster.api.objects(PODS)[0]!.spec.nodeName!] });
+    expect(unavailable).toMatchObject([{ downSeconds }]);
+  });
+
   it("includes detection and toleration in the outage after the loss of a node", async () => {
     const { predict } = await startCluster(workload("Deployment", "web", 1), workload("StatefulSet", "db", 3));
     const { unavailable, warnings } = await predict({ type: "lose", nodes: ["a"] });

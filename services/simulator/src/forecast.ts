@@ -209,7 +209,7 @@ function podWarnings(before: readonly Pod[], after: readonly Pod[], lost: readon
     if (!isDeleted)
       return [`pod ${keyOf(pod)} is not evicted: it tolerates the loss, or too many nodes are unreachable`];
     return owner.kind === "StatefulSet"
-      ? [`pod ${keyOf(pod)} is replaced only when its node returns or is removed`]
+      ? [`pod ${keyOf(pod)} is replaced only when its node returns or is confirmed to be off`]
       : [];
   });
 }

@@ -23,8 +23,22 @@
   test: services/controllers/src/storage/attachment/controller.test.ts
   guards:
     - it: while the cache lacks
-      code: "!this.freshness.allows(key, sources)"
+      code: "!this.freshness.allows(key, this.sourcesOf(observed))"
       without: "false"
+
+- file: services/controllers/src/storage/attachment/decide.ts
+  destroys: a file system, through the late writes of a lost node
+  test: services/controllers/src/storage/attachment/controller.test.ts
+  guards:
+    - it: a mounted volume ends on
+      code: "revokes && "
+      without: ""
+    - it: a mounted volume ends on
+      code: users.filter(keepsVolume)
+      without: "[]"
+    - it: only after it has unmounted a revoked attachment
+      code: if (isMounted)
+      without: if (false)
 
 - file: services/controllers/src/storage/persistentvolume/decide-volume.ts
   destroys: a volume without a claim

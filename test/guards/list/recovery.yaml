@@ -58,3 +58,6 @@
     - it: node remove does not remove a server
       code: '["role"] === "server"'
       without: '["role"] === ""'
+    - it: node remove keeps a pod
+      code: isUnfenceable(one, drivers)
+      without: "false"

@@ -7,6 +7,9 @@ import { NAMESPACE, appOf, isActive } from "./state.ts";
 /** Longer than any timer after which a controller might replace a pod. */
 const OUTAGE_MS = 60_000;
 
+/** Outlasts the faults of a round, during which the scheduler may miss a cordon. */
+const CORDON_MS = 20_000;
+
 /** What else happens when the node of the volume is cut off. */
 export const TWISTS = ["nothing else", "a starting pod", "an older agent", "its removal", "a move back"] as const;
 
@@ -70,6 +73,7 @@ export class Failover {
         .nodes.map(({ metadata }) => metadata.name)
         .filter((other) => other !== name);
       for (const other of others) await patch(other, { spec: { unschedulable: true } });
+      await sleep(CORDON_MS);
       await pods.delete((await placedPod(user)).metadata.name);
       await until(user, () => state().attachments.length === 0);
       cluster.agents.setLost(name, false);
