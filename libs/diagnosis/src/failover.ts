@@ -1,5 +1,12 @@
-import { type Pod, isPodTerminal } from "@trireme/api";
-import { OUT_OF_SERVICE, fencingPeriodOf, isSingleWriter, isUnfenceable, outageOf } from "@trireme/extensions";
+import type { Pod } from "@trireme/api";
+import {
+  OUT_OF_SERVICE,
+  fencingPeriodOf,
+  holdsVolumes,
+  isSingleWriter,
+  isUnfenceable,
+  outageOf,
+} from "@trireme/extensions";
 import { boundVolumesOf, failoverOf } from "@trireme/scheduling";
 import { type Diagnosis, problem } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
@@ -46,6 +53,6 @@ export function lostWritersOf(facts: Facts, pod: Pod): Diagnosis[] {
   const volumes = boundVolumesOf(pod, facts.volumes ?? []).filter(isSingleWriter);
   if (volumes.length === 0) return [];
   return (facts.pods ?? [])
-    .filter((other) => !isPodTerminal(other) && boundVolumesOf(other, volumes).length > 0)
+    .filter((other) => holdsVolumes(other) && boundVolumesOf(other, volumes).length > 0)
     .flatMap((other) => diagnoseFailover(facts, other) ?? []);
 }

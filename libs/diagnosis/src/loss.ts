@@ -99,10 +99,6 @@ function workloadName(pod: Pod): string {
   return name.replace(`-${pod.metadata.labels?.["pod-template-hash"]}`, "");
 }
 
-/** All nodes of a local cluster see the folders of a project. */
-const isOnAllNodes = ({ metadata, spec }: PersistentVolume): boolean =>
-  spec.hostPath !== undefined && !spec.nodeAffinity && metadata.labels?.[extensions.PART_OF_LABEL] !== undefined;
-
 /** Leaves out configuration, which the project's folder can provide again. */
 function dataVolumes({ claims, volumes }: LossFacts): PersistentVolume[] {
   const { mounts, source } = extensions.VOLUME_ANNOTATIONS;
@@ -111,7 +107,9 @@ function dataVolumes({ claims, volumes }: LossFacts): PersistentVolume[] {
       mounts in annotations || !/^(?:configuration|file|folder):/.test(annotations[source] ?? ""),
   );
   const names = new Set(withData.map(({ spec }) => spec.volumeName));
-  return volumes.filter((one) => one.status?.phase === "Bound" && names.has(one.metadata.name) && !isOnAllNodes(one));
+  return volumes.filter(
+    (one) => one.status?.phase === "Bound" && names.has(one.metadata.name) && !extensions.isOnAllNodes(one),
+  );
 }
 
 function isStoredOn(volume: PersistentVolume, node: Node, pods: readonly Pod[]): boolean {
@@ -192,7 +190,7 @@ function replace(facts: LossFacts, cluster: scheduling.ClusterState, pod: Pod): 
   const result = scheduling.schedule(cluster, pending, createPrng(0));
   if (result.kind === "unschedulable") return "fits on no other node";
   cluster.assume(pending, result.node);
-  const volumes = scheduling.boundVolumesOf(pod, facts.volumes).filter((one) => !isOnAllNodes(one));
+  const volumes = scheduling.boundVolumesOf(pod, facts.volumes);
   const failover = scheduling.failoverOf(pod, { ...facts, volumes });
   return failover === "manual" || failover === "pinned" ? "until the node is tainted out-of-service" : undefined;
 }

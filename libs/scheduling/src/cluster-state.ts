@@ -1,5 +1,5 @@
 import { type Node, type Pod, isPodTerminal, keyOf } from "@trireme/api";
-import { LOCAL_PATH_ROOT } from "@trireme/extensions";
+import { LOCAL_PATH_ROOT, holdsVolumes } from "@trireme/extensions";
 import { type ClusterObjects, type ClusterView, viewOf } from "./cluster-view.ts";
 import { imagesOf } from "./image-locality.ts";
 import { LruCache } from "./lru-cache.ts";
@@ -8,6 +8,7 @@ import { NodeState } from "./node-state.ts";
 import { PodCounts } from "./pod-counts.ts";
 import { type AffinityTerm, type PodInfo, podInfo } from "./pod-info.ts";
 import { amountsOf } from "./resources.ts";
+import { claimNamesOf } from "./volumes.ts";
 
 /** Kept small, because every added or removed pod is matched against each cached query. */
 const MAX_CACHED_QUERIES = 128;
@@ -77,7 +78,7 @@ export class ClusterState {
   setPod(pod: Pod): void {
     const key = keyOf(pod);
     const placed = this.pods.get(key);
-    if (isPodTerminal(pod)) this.removePod(key);
+    if (isPodTerminal(pod) && !(holdsVolumes(pod) && claimNamesOf(pod).length > 0)) this.removePod(key);
     else if (pod.spec.nodeName) this.place(pod, pod.spec.nodeName, "bound");
     else if (pod.metadata.deletionTimestamp !== undefined) this.removePod(key);
     else if (placed === undefined || isSuperseded(placed, pod)) {

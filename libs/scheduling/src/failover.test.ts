@@ -1,5 +1,5 @@
 import type { CSIDriver, Node, PersistentVolume, Pod } from "@trireme/api";
-import { DETACH_FENCES, FENCED_PODS, FENCING } from "@trireme/extensions";
+import { DETACH_FENCES, FENCED_PODS, FENCING, PART_OF_LABEL } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { type Failover, failoverOf } from "./volumes.ts";
 
@@ -37,6 +37,7 @@ it.each<[string, Failover, object[], object?, object?]>([
   ["a disk of a zone", "detach", [within("zone", "a")]],
   ["a disk of a node", "pinned", [within("host", "n1")]],
   ["a disk and a folder", "pinned", [csi(EBS), { local: {} }]],
+  ["a disk and a folder of all nodes", "detach", [csi(EBS), { hostPath: {} }]],
   ["a selected node", "pinned", [csi(EBS)], {}, { nodeSelector: { host: "n1" } }],
   ["an annotated driver", "detach", [csi("fences")], MEMBER],
   ["a disk and an unknown driver", "manual", [csi(EBS), csi("rbd.csi.ceph.com")]],
@@ -46,6 +47,10 @@ it.each<[string, Failover, object[], object?, object?]>([
   ["a host path that it writes", "manual", [csi(EBS)], {}, hostPath(false)],
 ])("a pod with %s: %s", (_, expected, specs, metadata = {}, spec = {}) => {
   const pod = { metadata, spec: { nodeName: "n1", containers: [], ...spec } } as unknown as Pod;
-  const volumes = specs.map((one) => ({ spec: { accessModes: ["ReadWriteOnce"], ...one } }) as PersistentVolume);
+  const labels = { [PART_OF_LABEL]: "shop" };
+  const volumes = specs.map(
+    (one) =>
+      ({ metadata: { labels }, spec: { accessModes: ["ReadWriteOnce"], ...one } }) as unknown as PersistentVolume,
+  );
   expect(failoverOf(pod, { volumes, drivers, nodes })).toBe(expected);
 });

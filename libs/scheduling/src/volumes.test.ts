@@ -44,6 +44,7 @@ const CLASSES: StorageClass[] = [
   },
   { metadata: { name: "immediate" }, provisioner: "example.com/disk", volumeBindingMode: "Immediate" },
 ];
+const ENDED = { deletionTimestamp: "t", deletionGracePeriodSeconds: 30 };
 const user: Pod = {
   metadata: { name: "p", namespace: "default" },
   spec: {
@@ -192,12 +193,14 @@ describe("a pod with a claim", () => {
   it.each([
     ["follows its user", "ReadWriteOnce", "n2", {}, /^n2$/],
     ["waits for a terminating user", "ReadWriteOnce", "n2", { deletionTimestamp: "t" }, /3 node.* ReadWriteOnce /],
+    ["waits for the unmount of an ended user", "ReadWriteOnce", "n2", ENDED, /3 node.* ReadWriteOnce /],
     ["waits for a user on a removed node", "ReadWriteOnce", "gone", {}, /3 node.* ReadWriteOnce /],
     ["ignores its users", "ReadWriteMany", "gone", {}, /^n\d$/],
   ])("on NFS %s with %s", (_, mode, nodeName, metadata, expected) => {
     const nfs = { metadata: { name: "v" }, spec: { accessModes: [mode], nfs: { server: "nas", path: "/" } } };
     const other = { metadata: { ...user.metadata, name: "other", ...metadata }, spec: { ...user.spec, nodeName } };
-    expect(place(claim({ volumeName: "v" }, "Bound"), [nfs], undefined, other)).toMatch(expected);
+    const status = { phase: metadata === ENDED ? "Failed" : "Running" };
+    expect(place(claim({ volumeName: "v" }, "Bound"), [nfs], undefined, { ...other, status })).toMatch(expected);
   });
 
   it("with ReadWriteOncePod stays pending while another pod uses the claim", () => {

@@ -22,6 +22,7 @@ import {
   fencedPodsOf,
   isMountPod,
   isNodeLocal,
+  isOnAllNodes,
   isSingleWriter,
   isUnfenceable,
   volumeBlockedReason,
@@ -243,7 +244,7 @@ export function failoverOf(pod: Pod, { volumes, drivers, nodes }: FailoverFacts)
   const own = nodes.find(({ metadata }) => metadata.name === pod.spec.nodeName);
   const suits = (node: Node): boolean =>
     node !== own && matchesNodeSelector(pod, node) && volumes.every((volume) => nodeCanAccessVolume(volume, node));
-  if (volumes.some(isNodeLocal) || !nodes.some(suits)) return "pinned";
+  if (volumes.some((one) => isNodeLocal(one) && !isOnAllNodes(one)) || !nodes.some(suits)) return "pinned";
   if (volumes.some((volume) => isUnfenceable(volume, drivers))) return "manual";
   if (own !== undefined && fencedPodsOf(own).includes(pod.metadata.uid ?? "")) return "watchdog";
   if (!volumes.some(isSingleWriter)) return controllerOf(pod)?.kind === "StatefulSet" ? "manual" : "replaced";

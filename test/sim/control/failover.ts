@@ -30,10 +30,14 @@ export class Failover {
     const source = detach === "nfs" ? { nfs: { server: "nas", path: "/" } } : { csi: CSI };
     const [metadata, size] = [{ name: DISK }, { storage: "1Mi" }];
     const spec = { accessModes: ["ReadWriteOnce"], storageClassName: DISK };
-    await client.resource(api.CSIDRIVERS).create({ metadata: { name: CSI.driver, annotations }, spec: {} });
-    await client.resource(api.PERSISTENTVOLUMES).create({ metadata, spec: { ...spec, ...source, capacity: size } });
     await client
-      .resource(api.PERSISTENTVOLUMECLAIMS, NAMESPACE)
+      .resource<api.CSIDriver>(api.CSIDRIVERS)
+      .create({ metadata: { name: CSI.driver, annotations }, spec: {} });
+    await client
+      .resource<api.PersistentVolume>(api.PERSISTENTVOLUMES)
+      .create({ metadata, spec: { ...spec, ...source, capacity: size } });
+    await client
+      .resource<api.PersistentVolumeClaim>(api.PERSISTENTVOLUMECLAIMS, NAMESPACE)
       .create({ metadata, spec: { ...spec, resources: { requests: size } } });
     this.disk = new Disk(user, this.options);
     this.disk.run().catch(user.fail);
@@ -43,7 +47,7 @@ export class Failover {
   cutOff(twist: (typeof TWISTS)[number]): Action {
     const run = async (user: User): Promise<void> => {
       const { cluster, client, state, sleep } = user;
-      const [nodes, pods] = [client.resource(api.NODES), client.resource(api.PODS, NAMESPACE)];
+      const [nodes, pods] = [client.resource<api.Node>(api.NODES), client.resource(api.PODS, NAMESPACE)];
       const patch = (name: string, body: object) => nodes.patch(name, { type: "merge", body });
       await until(user, () => this.disk.writer);
       if (twist === "a starting pod") await pods.delete((await placedPod(user)).metadata.name);

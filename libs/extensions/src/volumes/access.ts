@@ -1,4 +1,5 @@
-import type { CSIDriver, PersistentVolume } from "@trireme/api";
+import { type CSIDriver, type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
+import { PART_OF_LABEL } from "../compose/depends-on.ts";
 
 /** CSIDriver annotation: whether a completed detach revokes the node's access, even while the node runs. */
 export const DETACH_FENCES = "trireme.dev/detach-fences";
@@ -19,6 +20,16 @@ const CLOUD_DISKS = new Set([
 /** Whether a volume is a folder or device of a node. */
 export function isNodeLocal({ spec }: PersistentVolume): boolean {
   return spec.local !== undefined || spec.hostPath !== undefined;
+}
+
+/** All nodes of a local cluster see the folders of a project. */
+export function isOnAllNodes({ metadata, spec }: PersistentVolume): boolean {
+  return spec.hostPath !== undefined && !spec.nodeAffinity && metadata.labels?.[PART_OF_LABEL] !== undefined;
+}
+
+/** A deleted pod ends before its volumes are unmounted. Only then does its agent confirm the deletion. */
+export function holdsVolumes(pod: Pod): boolean {
+  return !isPodTerminal(pod) || (pod.metadata.deletionGracePeriodSeconds ?? 0) > 0;
 }
 
 /** Whether several nodes may reach a volume, but only one may use it at a time. */

@@ -1,6 +1,7 @@
 import {
   CONFIGMAPS,
   CSIDRIVERS,
+  type CSIDriver,
   type ConfigMap,
   ENDPOINTSLICES,
   type EndpointSlice,
@@ -10,15 +11,15 @@ import {
   type Node,
   PERSISTENTVOLUMES,
   PODS,
+  type PersistentVolume,
   type Pod,
   SECRETS,
   type Secret,
   isNodeReady,
-  isPodTerminal,
 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
 import { drainNode, setUnschedulable } from "@trireme/controller";
-import { isUnfenceable } from "@trireme/extensions";
+import { holdsVolumes, isUnfenceable } from "@trireme/extensions";
 import { type Members, openMembers } from "@trireme/machine";
 import { type ServerAddress, hostRecordName, tokenSecretName } from "@trireme/pki";
 import { boundVolumesOf } from "@trireme/scheduling";
@@ -159,11 +160,11 @@ export async function removeMachine(
 
 /** Deletes by force, since a removed node cannot confirm that its pods have stopped. It may still write, though. */
 async function deletePodsOn(access: Access, node: string, progress: Progress): Promise<void> {
-  const { items: drivers } = await access.client.resource(CSIDRIVERS).list();
-  const { items: volumes } = await access.client.resource(PERSISTENTVOLUMES).list();
+  const { items: drivers } = await access.client.resource<CSIDriver>(CSIDRIVERS).list();
+  const { items: volumes } = await access.client.resource<PersistentVolume>(PERSISTENTVOLUMES).list();
   for (const pod of await podsOn(access, node)) {
     const { name, namespace } = pod.metadata;
-    if (!isPodTerminal(pod) && boundVolumesOf(pod, volumes).some((one) => isUnfenceable(one, drivers))) {
+    if (holdsVolumes(pod) && boundVolumesOf(pod, volumes).some((one) => isUnfenceable(one, drivers))) {
       const command = `kubectl delete pod ${name} -n ${namespace} --force`;
       progress.note(`warning: pod ${name} may still write its volume; once ${node} is powered off, run \`${command}\``);
     } else await ignoreNotFound(podsOf(access, pod).delete(name, { gracePeriodSeconds: 0 }));

@@ -10,7 +10,7 @@ import {
   isConditionTrue,
   isPodTerminal,
 } from "@trireme/api";
-import { DISK_IS_LOW, fencedPodsOf, isOutOfService, isShuttingDown } from "@trireme/extensions";
+import { DISK_IS_LOW, fencedPodsOf, holdsVolumes, isOutOfService, isShuttingDown } from "@trireme/extensions";
 import type { VolumeFence } from "../../shared/failover.ts";
 import { NOT_READY, UNREACHABLE, tolerationSeconds } from "./eviction.ts";
 
@@ -117,7 +117,7 @@ export function decideNode(observed: NodeObserved, now: number): NodeDecision {
 /** Returns the deletions for the pods of a removed node. Its machine may still run, and write their volumes. */
 export function decideStranded(pods: readonly Pod[], volumeFence: NodeObserved["volumeFence"]): NodeAction[] {
   return pods.flatMap((pod): NodeAction[] => {
-    if (isPodTerminal(pod) || (volumeFence(pod) ?? "complete") === "complete") return [{ type: "forceDelete", pod }];
+    if (!holdsVolumes(pod) || (volumeFence(pod) ?? "complete") === "complete") return [{ type: "forceDelete", pod }];
     return pod.metadata.deletionTimestamp === undefined ? [{ type: "evict", pod }] : [];
   });
 }
