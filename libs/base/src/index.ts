@@ -40,7 +40,7 @@ export { cloneJson, isRecord, ownValue } from "./own-value.ts";
 export { PingTimeout } from "./ping-timeout.ts";
 export { type Prng, createPrng } from "./prng.ts";
 export { RunningClock } from "./running-clock.ts";
-export { Semaphore } from "./semaphore.ts";
+export { KeyedMutex, Semaphore } from "./semaphore.ts";
 export { Throttle } from "./throttle.ts";
 export { KUBERNETES_MINOR, KUBERNETES_VERSION, VERSION } from "./version.ts";
 export { whenClosed } from "./when-closed.ts";

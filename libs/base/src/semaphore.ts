@@ -25,3 +25,18 @@ export class Semaphore {
     }
   }
 }
+
+/** Runs the jobs of each key in order. */
+export class KeyedMutex {
+  private readonly locks = new Map<string, Semaphore>();
+
+  async run<T>(key: string, job: () => Promise<T>): Promise<T> {
+    const lock = this.locks.get(key) ?? new Semaphore(1);
+    this.locks.set(key, lock);
+    try {
+      return await lock.run(job);
+    } finally {
+      if (lock.isIdle && this.locks.get(key) === lock) this.locks.delete(key);
+    }
+  }
+}

@@ -72,7 +72,7 @@ export {
   shareKubeletDir,
   unmountKubeletDir,
 } from "./mounts/kubelet-dir.ts";
-export { mountsBelow, unmountBelow } from "./mounts/unmount.ts";
+export { mountPoints, mountsBelow, unmountBelow } from "./mounts/unmount.ts";
 export { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 export { restartOutdated, stopProcesses } from "./processes/outdated.ts";
 export { isAlive, processIdOf, readLivePid, writePidFile } from "./processes/process-id.ts";

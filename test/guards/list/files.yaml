@@ -127,7 +127,7 @@
   test: services/node-agent/src/storage/volumes/volumes.test.ts
   guards:
     - it: and outlives the pod
-      code: "await unmountAll(dir);\n  const left = await mountsBelow(dir);"
+      code: "await unmountAll(dir);\n  const left = mountsBelow(dir);"
       without: const left = [];
 
 - file: services/node-agent/src/pods/images/collectable-images.ts

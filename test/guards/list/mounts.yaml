@@ -14,10 +14,10 @@
   test: services/node-agent/src/storage/csi/csi-plugin.test.ts
   guards:
     - it: after a reboot
-      code: "if (!(await this.isMounted(mount.target))) return undefined;"
+      code: "if (!this.isMounted(mount.target)) return undefined;"
       without: ""
     - it: after a reboot
-      code: "!(await this.isMounted(target))"
+      code: "!this.isMounted(target)"
       without: "false"
     - it: unstages after the last pod
       code: "isOrphan(uidOf(key))"
@@ -51,5 +51,5 @@
       code: "isLastHolder &&"
       without: "false &&"
     - it: staged mount is lost
-      code: "this.staged.get(id) === (await this.isMounted(stagingPathOf(mount)))"
+      code: "this.staged.get(id) === this.isMounted(stagingPathOf(mount))"
       without: "true"

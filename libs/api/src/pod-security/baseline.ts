@@ -229,6 +229,13 @@ function ulimits({ annotations }: PodLike): Violation | undefined {
   return raised.length === 0 ? undefined : { reason: "raised ulimits", detail: formatUlimits(raised) };
 }
 
+/** Trireme's own check. The node mounts the export, so the pod could read the volumes of other namespaces. */
+function nfsVolumes({ spec }: PodLike): Violation | undefined {
+  const names = (spec.volumes ?? []).filter(({ nfs }) => nfs !== undefined).map(({ name }) => `"${name}"`);
+  if (names.length === 0) return undefined;
+  return { reason: "nfs volumes", detail: `${names.join(", ")} must use the claim of a PersistentVolume instead` };
+}
+
 function windowsHostProcess(pod: PodLike): Violation | undefined {
   const bad = containersThat(pod, (one) => one.securityContext?.windowsOptions?.hostProcess === true);
   const by = setters(pod.spec.securityContext?.windowsOptions?.hostProcess === true, bad);
@@ -244,6 +251,7 @@ export const BASELINE: readonly Check[] = [
   { id: "hostPathVolumes", versions: [{ since: 0, check: hostPathVolumes }] },
   { id: "hostPorts", versions: [{ since: 0, check: hostPorts }] },
   { id: "hostProbesAndHostLifecycle", versions: [{ since: 34, check: hostProbes }] },
+  { id: "nfsVolumes", versions: [{ since: 0, check: nfsVolumes }] },
   { id: "privileged", versions: [{ since: 0, check: privileged }] },
   {
     id: "procMount",

@@ -115,6 +115,7 @@ describe("the restricted level", () => {
     expect(check("restricted", pod({ volumes }))).toBe(
       'restricted volume types (volumes "a", "b" use restricted volume types "hostPath", "nfs")',
     );
+    expect(check("baseline", pod({ volumes }))).toContain('nfs volumes ("b" must use the claim');
   });
 
   it("allows root in a user namespace from 1.35 on", () => {

@@ -36,11 +36,16 @@ function detach(mounts: readonly string[], timeoutMs: number): Promise<string> {
 /** Returns the mount points below a directory, deepest first. */
 export function mountsBelow(dir: string): string[] {
   const prefix = `${existsSync(dir) ? realpathSync(dir) : dir}/`;
-  return readFileSync("/proc/self/mounts", "utf8")
-    .split("\n")
-    .map((line) => unescapeMount(line.split(" ")[1] ?? ""))
+  return mountPoints()
     .filter((path) => path.startsWith(prefix))
     .toReversed();
+}
+
+/** Returns all mount points, oldest first, without accessing them. */
+export function mountPoints(): string[] {
+  return readFileSync("/proc/self/mounts", "utf8")
+    .split("\n")
+    .map((line) => unescapeMount(line.split(" ")[1] ?? ""));
 }
 
 /** Decodes the octal escapes of a mount table. */

@@ -46,10 +46,8 @@ describe("an agent that is killed at any call or write", () => {
       for (let count = 1, isOver = false; !isOver; count++) {
         const { csi } = (agent = await node.startAgent());
         const killed = agent.killAt(count);
-        setUp("a")
-          .then(() => csi.tearDown("a"))
-          .catch((error: Error) => points.add(error.message));
-        const point = await killed;
+        const life = setUp("a").then(() => csi.tearDown("a"));
+        const point = await Promise.race([killed, life.then(() => killed)]);
         points.add(point);
         isOver = point === "after Node write" && node.state.inUse === 0;
         agent = await node.startAgent();

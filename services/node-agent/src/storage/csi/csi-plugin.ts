@@ -14,7 +14,7 @@ import {
   requiresAttach,
   uniqueVolumeName,
 } from "@trireme/api";
-import { TriremeError, errorFrom, ignoring, sleepOn } from "@trireme/base";
+import { KeyedMutex, TriremeError, errorFrom, ignoring, sleepOn } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { NodePublishVolumeRequest } from "@trireme/proto/csi/v1/csi";
 import { claimNameOf } from "@trireme/scheduling";
@@ -22,7 +22,6 @@ import type { ConfigSource } from "../../cluster/config-source.ts";
 import { makeMountPoint, removeMountPoint, runHelper } from "../mounted/mount-points.ts";
 import { type MountedOptions, MountedPlugin, WAIT_MS, rethrow, uidOf, volumeOf } from "../mounted/mounted-plugin.ts";
 import type { Records } from "../mounted/records.ts";
-import { KeyedMutex } from "../mounted/tasks.ts";
 import type { VolumeRequest, VolumeStats } from "../volumes/plugin.ts";
 import type { ApiTokenSource } from "../volumes/tokens.ts";
 import { bytesOf, expandClaim, expansionTurn } from "./expansion.ts";
@@ -213,7 +212,7 @@ export class CsiPlugin extends MountedPlugin<CsiMount, CsiOptions> {
     const { volumes } = this.options;
     const id = idOf(mount);
     // After the loss of the mount, the driver would publish an empty folder.
-    if (this.staged.has(id) && this.staged.get(id) === (await this.isMounted(stagingPathOf(mount)))) return;
+    if (this.staged.has(id) && this.staged.get(id) === this.isMounted(stagingPathOf(mount))) return;
     const csi = request.persistent!.spec.csi!;
     const secrets = await this.readSecret(csi.nodeStageSecretRef);
     const before = volumes.get(id)!;
@@ -224,13 +223,13 @@ export class CsiPlugin extends MountedPlugin<CsiMount, CsiOptions> {
     try {
       await driver.call("nodeStageVolume", { ...this.identify(mount), ...fields, publishContext, secrets });
     } catch (error) {
-      if (before.stagingPath === undefined && isFinal(error) && !(await this.isMounted(stagingPath))) {
+      if (before.stagingPath === undefined && isFinal(error) && !this.isMounted(stagingPath)) {
         await removeMountPoint(this.hostPath(stagingPath), mount.isBlock ? 0 : 1);
         await volumes.set(id, before);
       }
       throw error;
     }
-    this.staged.set(id, await this.isMounted(stagingPath));
+    this.staged.set(id, this.isMounted(stagingPath));
   }
 
   private async publish(key: string, { driver, mount }: Call, request: NodePublishVolumeRequest): Promise<void> {
@@ -263,7 +262,7 @@ export class CsiPlugin extends MountedPlugin<CsiMount, CsiOptions> {
     const { drivers, mounts, volumes } = this.options;
     const mount = mounts.get(key);
     if (mount === undefined) return;
-    if (mount.state !== "reserved" || (await this.isMounted(mount.target))) {
+    if (mount.state !== "reserved" || this.isMounted(mount.target)) {
       const request = { volumeId: mount.volumeHandle, targetPath: mount.target };
       await drivers.get(mount.driver).call("nodeUnpublishVolume", request).catch(unlessDeleted);
     }
@@ -271,7 +270,7 @@ export class CsiPlugin extends MountedPlugin<CsiMount, CsiOptions> {
     // Without an attachment, only the pod's object keeps other nodes from mounting the volume.
     const volume = volumes.get(idOf(mount));
     const isLastHolder = volume?.attachment === undefined && this.usersOf(mount).length === 1;
-    if (isLastHolder && volume?.stagingPath && (await this.isMounted(volume.stagingPath))) await this.unstage(volume);
+    if (isLastHolder && volume?.stagingPath && this.isMounted(volume.stagingPath)) await this.unstage(volume);
     await mounts.delete(key);
   }
 

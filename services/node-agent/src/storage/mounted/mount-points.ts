@@ -4,10 +4,9 @@ import { mkdir, readdir, rmdir, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { TriremeError } from "@trireme/base";
-import { dependent } from "@trireme/machine";
+import { dependent, mountPoints } from "@trireme/machine";
 import { ifAbsent } from "../volumes/claim-links.ts";
 import { isInside } from "../volumes/folders.ts";
-import { mountPoints } from "../volumes/mounts.ts";
 import { type VolumeStats, statsOf } from "../volumes/plugin.ts";
 import type { HelperRequest } from "./helper/main.ts";
 
@@ -45,13 +44,13 @@ export async function readStats(path: string, signal: AbortSignal): Promise<Volu
 }
 
 /** Returns the newest mount on or below a path. */
-export async function findMount(path: string): Promise<string | undefined> {
-  return (await mountPoints()).findLast((mount) => isInside(mount, path));
+export function findMount(path: string): string | undefined {
+  return mountPoints().findLast((mount) => isInside(mount, path));
 }
 
 /** Unmounts everything on and below a path. Never lazily: a detached file system could still write. */
 export async function unmount(path: string): Promise<void> {
-  for (let mount = await findMount(path); mount !== undefined; mount = await findMount(path)) {
+  for (let mount = findMount(path); mount !== undefined; mount = findMount(path)) {
     await runChild(["umount", "--no-canonicalize", "--internal-only", mount]);
   }
 }
@@ -66,7 +65,7 @@ export async function makeMountPoint(path: string): Promise<void> {
 
 /** Removes a former mount point, and up to `parents` levels above it. Directories with files stay. */
 export async function removeMountPoint(path: string, parents = 0): Promise<void> {
-  const mount = await findMount(path);
+  const mount = findMount(path);
   if (mount !== undefined) throw new TriremeError("Conflict", `${mount} is still mounted`);
   for (let level = 0, at = path; level <= parents; level++, at = dirname(at)) {
     try {

@@ -1,14 +1,14 @@
 import { existsSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
-import { type Clock, TriremeError, errorFrom } from "@trireme/base";
+import { type Clock, KeyedMutex, TriremeError, errorFrom } from "@trireme/base";
 import { KUBELET_DIR, mapKubeletPath } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import type { PreparedVolume, VolumePlugin, VolumeRequest, VolumeStats } from "../volumes/plugin.ts";
 import { findMount, readStats, removeSubPaths, runHelper, unmount } from "./mount-points.ts";
 import type { Records } from "./records.ts";
-import { KeyedMutex, Operations, Tasks } from "./tasks.ts";
+import { Operations, Tasks } from "./tasks.ts";
 
 /** Time that a pod's step waits for an operation. It then reports the delay, and can react to a deletion. */
 export const WAIT_MS = 10_000;
@@ -91,7 +91,7 @@ export abstract class MountedPlugin<M extends PodMount, O extends MountedOptions
         throw err;
       });
       await mounts.set(key, { ...mounts.get(key)!, state: "ready" });
-      this.active.set(key, { isMount: await this.isMounted(mount.target) });
+      this.active.set(key, { isMount: this.isMounted(mount.target) });
     };
     await this.setUps.run(key, mount.source, WAIT_MS, () => this.mutex.run(key, start));
     return this.prepared(key, mount);
@@ -102,7 +102,7 @@ export abstract class MountedPlugin<M extends PodMount, O extends MountedOptions
     const mount = this.options.mounts.get(key);
     if (mount?.state !== "ready") return undefined;
     if (!this.active.has(key)) {
-      if (!(await this.isMounted(mount.target))) return undefined;
+      if (!this.isMounted(mount.target)) return undefined;
       this.active.set(key, { isMount: true });
     }
     return this.prepared(key, mount);
@@ -148,8 +148,8 @@ export abstract class MountedPlugin<M extends PodMount, O extends MountedOptions
     return mapKubeletPath(path, existsSync(kubeletDir) ? realpathSync(kubeletDir) : kubeletDir);
   }
 
-  protected async isMounted(path: string): Promise<boolean> {
-    return (await findMount(this.hostPath(path))) !== undefined;
+  protected isMounted(path: string): boolean {
+    return findMount(this.hostPath(path)) !== undefined;
   }
 
   /** Includes setups that have not written their record yet. */
@@ -206,8 +206,7 @@ export abstract class MountedPlugin<M extends PodMount, O extends MountedOptions
     const { isBlock, source, target } = mount;
     this.checkAccess?.(mount);
     if (this.active.get(key)?.isMount === false) return undefined;
-    if (!(await this.isMounted(target)))
-      throw new TriremeError("Conflict", `the mount of ${source} is gone: delete the pod`);
+    if (!this.isMounted(target)) throw new TriremeError("Conflict", `the mount of ${source} is gone: delete the pod`);
     if (isBlock || !this.active.has(key)) return undefined;
     return this.probes.run(key, source, WAIT_MS, () =>
       readStats(this.hostPath(target), this.signalOf(key)).catch(rethrow(source)),

@@ -57,6 +57,12 @@ it("mounts with the volume's options, and the next agent unmounts an orphan", as
   expect(["kubelet/pods", "records", "export"].map((name) => readdirSync(join(dir, name)))).toEqual([[], [], ["file"]]);
 });
 
+it("mounts an inline export without setuid files and devices", async () => {
+  const volume = { name: "data", nfs: { server: "nas", path: "/x" } };
+  await startAgent().setUp({ ...request("a"), volume, persistent: undefined, readOnly: false });
+  expect(readFileSync(join(dir, "arguments"), "utf8")).toBe("nas:/x nosuid,nodev,fg,retry=0\n");
+});
+
 it.each([
   ["nas", "echo refused >&2; exit 32", "NFS server nas: refused"],
   ["nas", "exit 0", "nothing was mounted"],

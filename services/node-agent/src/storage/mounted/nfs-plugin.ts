@@ -41,12 +41,11 @@ export class NfsPlugin extends MountedPlugin<PodMount, NfsOptions> {
     const path = this.hostPath(mount.target);
     const args = mountArguments(request, path, mount.readOnly);
     await this.options.mounts.set(key, { ...mount, state: "uncertain" });
-    if (await this.isMounted(mount.target)) return;
+    if (this.isMounted(mount.target)) return;
     await makeMountPoint(path);
     await runChild([program, ...args], this.signalOf(key)).catch(rethrow(mount.source));
     // With the option `nofail`, the exit code may be 0 after a failure.
-    if (!(await this.isMounted(mount.target)))
-      throw new TriremeError("NotFound", `${mount.source}: nothing was mounted`);
+    if (!this.isMounted(mount.target)) throw new TriremeError("NotFound", `${mount.source}: nothing was mounted`);
   }
 
   protected async unmount(key: string, { source, target }: PodMount): Promise<void> {
@@ -62,6 +61,7 @@ function mountArguments(request: VolumeRequest, target: string, readOnly: boolea
   if (!isIPv6(server) && !/^(\w[\w.-]*|\[[\da-f:.]+\])$/i.test(server)) {
     throw new TriremeError("Invalid", `nfs.server "${server}" is neither a host name nor an IP address`);
   }
-  const options = [...(request.persistent?.spec.mountOptions ?? []), "fg", "retry=0", ...(readOnly ? ["ro"] : [])];
+  const given = request.persistent === undefined ? ["nosuid", "nodev"] : (request.persistent.spec.mountOptions ?? []);
+  const options = [...given, "fg", "retry=0", ...(readOnly ? ["ro"] : [])];
   return [`${isIPv6(server) ? `[${server}]` : server}:${path}`, target, "-o", options.join()];
 }

@@ -1,4 +1,4 @@
-import { BoundedMap, type Clock, Semaphore, TriremeError, backoffDelay } from "@trireme/base";
+import { BoundedMap, type Clock, TriremeError, backoffDelay } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 
 const BACKOFF = { baseMs: 500, maxMs: 10_000 };
@@ -33,21 +33,6 @@ export class Tasks {
       });
     } finally {
       this.running.delete(task);
-    }
-  }
-}
-
-/** Runs the jobs of each key in order. */
-export class KeyedMutex {
-  private readonly locks = new Map<string, Semaphore>();
-
-  async run<T>(key: string, job: () => Promise<T>): Promise<T> {
-    const lock = this.locks.get(key) ?? new Semaphore(1);
-    this.locks.set(key, lock);
-    try {
-      return await lock.run(job);
-    } finally {
-      if (lock.isIdle && this.locks.get(key) === lock) this.locks.delete(key);
     }
   }
 }

@@ -12,11 +12,12 @@ import {
   isDriverVolume,
   isPinnedElsewhere,
 } from "@trireme/extensions";
+import { mountsBelow } from "@trireme/machine";
 import { claimNamesOf } from "@trireme/scheduling";
 import { type RestoreOptions, type SnapshotStore } from "../repositories/snapshot-store.ts";
 import { UPLOAD, makeLocalPath } from "../volumes/claims.ts";
 import { type Folder, isInside, resolveFolder } from "../volumes/folders.ts";
-import { mountsBelow, removeTree } from "../volumes/mounts.ts";
+import { removeTree } from "../volumes/mounts.ts";
 import { limitSize } from "../volumes/quotas.ts";
 import { type NodeFolders, setAside } from "./kept-folders.ts";
 import { selectSnapshots } from "./select-snapshots.ts";
@@ -167,7 +168,7 @@ export class Phase {
     if (isInside(await realpath(this.options.localPathRoot), path))
       throw invalid(`${path} contains the node's own data`);
     const found = await find(path);
-    const [mount] = await mountsBelow(path);
+    const [mount] = mountsBelow(path);
     if (mount !== undefined) throw invalid(`${path} contains the mount point ${mount}: unmount it first`);
     const isData = (name: string): boolean => name !== "lost+found" && name !== IMPORT_STAGING;
     if (this.replacement.ifEmpty && found && (!found.isDirectory() || (await readdir(path)).some(isData)))

@@ -8,7 +8,6 @@ import { type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
 import { TriremeError, sleep } from "@trireme/base";
 import { isMountPod } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
-import { mountsBelow } from "./mounts.ts";
 
 /** Arguments of setpriv. The program and its children end with the agent, and with the first process. */
 export const LIFETIME = ["--pdeathsig", "KILL", "unshare", "--pid", "--kill-child"];
@@ -119,7 +118,7 @@ export class DriverMounts {
     spec,
   }: PersistentVolume): Promise<{ path: string; pod: Pod | undefined }[]> {
     const end = spec.csi ? `/volumes/kubernetes.io~csi/${name}/mount` : `/volumes/kubernetes.io~nfs/${name}`;
-    return (await mountsBelow(this.root)).flatMap((path) => {
+    return mountsBelow(this.root).flatMap((path) => {
       if (!path.endsWith(end)) return [];
       const pod = this.pods().find(({ metadata }) => path.endsWith(`/pods/${metadata.uid}${end}`));
       // Any tenant can give an inline volume the name of a PersistentVolume.

@@ -1,8 +1,8 @@
 import { execFile } from "node:child_process";
-import { mkdir, readFile, realpath } from "node:fs/promises";
-import { dirname } from "node:path";
+import { mkdir, realpath } from "node:fs/promises";
 import { promisify } from "node:util";
 import { TriremeError } from "@trireme/base";
+import { mountPoints, mountsBelow } from "@trireme/machine";
 
 const run = promisify(execFile);
 
@@ -32,12 +32,12 @@ export async function bindDescriptor(fd: number, target: string): Promise<void> 
 
 /** Unmounts a directory and everything below it. */
 export async function unmountAll(dir: string): Promise<void> {
-  for (const mount of await mountsBelow(dir)) await run("umount", [mount]);
+  for (const mount of mountsBelow(dir)) await run("umount", [mount]);
   while (await isMountPoint(dir)) await run("umount", [dir]);
 }
 
 async function isMountPoint(dir: string): Promise<boolean> {
-  return (await mountsBelow(dirname(dir))).includes(await canonical(dir));
+  return mountPoints().includes(await canonical(dir));
 }
 
 /** Resolves symlinks, since the kernel's mount table lists canonical paths. */
@@ -51,23 +51,8 @@ function canonical(path: string): Promise<string> {
 /** Removes a directory tree. Unmounts everything below it first, so that data in mounted volumes is not deleted. */
 export async function removeTree(dir: string): Promise<void> {
   await unmountAll(dir);
-  const left = await mountsBelow(dir);
+  const left = mountsBelow(dir);
   if (left.length > 0) throw new TriremeError("InternalError", `failed to unmount ${left.join(", ")}`);
   // `fs.rm` uses full paths, so it fails for trees deeper than PATH_MAX, which containers can create.
   await run("rm", ["-rf", "--one-file-system", dir]);
-}
-
-/** Returns the mount points below a directory, deepest first. */
-export async function mountsBelow(dir: string): Promise<string[]> {
-  const below = `${await canonical(dir)}/`;
-  return (await mountPoints()).filter((path) => path.startsWith(below)).toSorted((a, b) => b.length - a.length);
-}
-
-/** Returns all mount points, oldest first, without accessing them. */
-export async function mountPoints(): Promise<string[]> {
-  return (await readFile("/proc/self/mounts", "utf8"))
-    .split("\n")
-    .map((line) =>
-      (line.split(" ")[1] ?? "").replaceAll(/\\(\d{3})/g, (_, o: string) => String.fromCharCode(parseInt(o, 8))),
-    );
 }

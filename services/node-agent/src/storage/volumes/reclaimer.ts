@@ -4,10 +4,11 @@ import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode, ignoring } 
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import { LOCAL_PATH_FINALIZER, VOLUME_DISCARDED, isKeptForUndo } from "@trireme/extensions";
+import { mountsBelow } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "./claims.ts";
 import { diskUsage } from "./disk-usage.ts";
-import { mountsBelow, removeTree } from "./mounts.ts";
+import { removeTree } from "./mounts.ts";
 import type { Volumes } from "./volumes.ts";
 
 /** Finalizer that blocks deletion of a volume while it is bound. */
@@ -143,7 +144,7 @@ export class Reclaimer {
     const inUse = await this.options.volumes.pathsInUse();
     if (inUse.has(path)) throw new TriremeError("Conflict", `${path} may still be in use by a pod`);
     if (this.isBorrowed(path)) throw new TriremeError("Conflict", `another project still has a claim for ${path}`);
-    const mounts = await mountsBelow(path);
+    const mounts = mountsBelow(path);
     if (mounts.length > 0)
       throw new TriremeError("Conflict", `the volume still contains mount points: ${mounts.join(", ")}`);
     if (!found.isDirectory()) {

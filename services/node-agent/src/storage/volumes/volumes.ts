@@ -2,7 +2,7 @@ import { chmod, lstat, mkdir, open, readdir, writeFile as write } from "node:fs/
 import { dirname, join } from "node:path";
 import type { Container, PersistentVolume, Pod, Volume } from "@trireme/api";
 import { parseQuantity } from "@trireme/api";
-import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { KeyedMutex, TriremeError, errorFrom, hasCode } from "@trireme/base";
 import { UPLOAD_FOR } from "@trireme/extensions";
 import { KUBELET_DIR, isKubeletPath, mapKubeletPath, mapLogPath, shareKubeletDir } from "@trireme/machine";
 import { claimNameOf } from "@trireme/scheduling";
@@ -46,8 +46,8 @@ export interface VolumesOptions extends LocalOptions {
 /** Creates and removes the volumes of pods. A pod's volumes and files are in `<root>/<uid>`. */
 export class Volumes {
   private readonly options: VolumesOptions;
-  /** Tail of each pod's task queue. Tasks run serially, since concurrent writers would delete each other's files. */
-  private readonly tasks = new Map<string, Promise<unknown>>();
+  /** A pod's tasks run serially, since concurrent writers would delete each other's files. */
+  private readonly tasks = new KeyedMutex();
   private readonly listeners: (() => void)[] = [];
   private readonly plugins: readonly VolumePlugin[];
 
@@ -58,13 +58,13 @@ export class Volumes {
 
   /** Creates all volumes of a pod and returns them by name. Idempotent. */
   prepare(pod: Pod, sources: EnvironmentSources): Promise<ReadonlyMap<string, PreparedVolume>> {
-    return this.serialize(pod.metadata.uid ?? "", () => this.prepareAll(pod, sources));
+    return this.tasks.run(pod.metadata.uid ?? "", () => this.prepareAll(pod, sources));
   }
 
   /** Updates the files of ConfigMap, Secret, projected and downwardAPI volumes. */
   refresh(pod: Pod, sources: EnvironmentSources, lookup: ConfigLookup): Promise<void> {
     const { uid = "" } = pod.metadata;
-    return this.serialize(uid, async () => {
+    return this.tasks.run(uid, async () => {
       const dir = join(this.dirOf(uid), "volumes");
       const budget = await MemoryBudget.of(pod, dir);
       for (const volume of (pod.spec.volumes ?? []).filter(isProjected)) {
@@ -116,7 +116,7 @@ export class Volumes {
 
   /** Removes the directory of a pod. */
   async remove(uid: string): Promise<void> {
-    await this.serialize(uid, () => removeTree(this.dirOf(uid)));
+    await this.tasks.run(uid, () => removeTree(this.dirOf(uid)));
     for (const listener of this.listeners) listener();
   }
 
@@ -161,14 +161,6 @@ export class Volumes {
   private dirOf(uid: string): string {
     if (!/^[\w-]+$/.test(uid)) throw new TriremeError("Invalid", `pod uid "${uid}" is not a valid file name`);
     return join(this.options.root, uid);
-  }
-
-  private serialize<T>(uid: string, task: () => Promise<T>): Promise<T> {
-    const next = (this.tasks.get(uid) ?? Promise.resolve()).then(task, task);
-    this.tasks.set(uid, next);
-    const end = (): void => void (this.tasks.get(uid) === next && this.tasks.delete(uid));
-    next.then(end, end);
-    return next;
   }
 
   private async prepareAll(pod: Pod, sources: EnvironmentSources): Promise<Map<string, PreparedVolume>> {
