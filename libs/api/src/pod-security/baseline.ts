@@ -231,9 +231,9 @@ function ulimits({ annotations }: PodLike): Violation | undefined {
 
 /** Trireme's own check. The node mounts the export, so the pod could read the volumes of other namespaces. */
 function nfsVolumes({ spec }: PodLike): Violation | undefined {
-  const names = (spec.volumes ?? []).filter(({ nfs }) => nfs !== undefined).map(({ name }) => `"${name}"`);
+  const names = (spec.volumes ?? []).filter(({ nfs }) => nfs !== undefined).map(({ name }) => name);
   if (names.length === 0) return undefined;
-  return { reason: "nfs volumes", detail: `${names.join(", ")} must use the claim of a PersistentVolume instead` };
+  return { reason: "nfs volumes", detail: `${quoted(names)} must use the claim of a PersistentVolume instead` };
 }
 
 function windowsHostProcess(pod: PodLike): Violation | undefined {
@@ -251,7 +251,8 @@ export const BASELINE: readonly Check[] = [
   { id: "hostPathVolumes", versions: [{ since: 0, check: hostPathVolumes }] },
   { id: "hostPorts", versions: [{ since: 0, check: hostPorts }] },
   { id: "hostProbesAndHostLifecycle", versions: [{ since: 34, check: hostProbes }] },
-  { id: "nfsVolumes", versions: [{ since: 0, check: nfsVolumes }] },
+  // The same id, since `restrictedVolumes` overrides both checks.
+  { id: "hostPathVolumes", versions: [{ since: 0, check: nfsVolumes }] },
   { id: "privileged", versions: [{ since: 0, check: privileged }] },
   {
     id: "procMount",
