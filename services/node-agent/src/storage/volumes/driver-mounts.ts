@@ -7,6 +7,7 @@ import { promisify } from "node:util";
 import { type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
 import { TriremeError, sleep } from "@trireme/base";
 import { isMountPod } from "@trireme/extensions";
+import { mountsBelow } from "@trireme/machine";
 import { claimNamesOf } from "@trireme/scheduling";
 
 /** Arguments of setpriv. The program and its children end with the agent, and with the first process. */
