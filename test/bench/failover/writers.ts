@@ -3,7 +3,7 @@ import { constants, open } from "node:fs/promises";
 import { sleep } from "@trireme/base";
 import { kubectl } from "../../e2e/cluster.ts";
 import { fetchText, openLoop } from "../../e2e/http.ts";
-import { eventually, expectThat } from "../../e2e/process.ts";
+import { expectThat, within } from "../../e2e/process.ts";
 
 /** A write that the blog has acknowledged. Times are in ms since the epoch. */
 export interface Write {
@@ -80,7 +80,10 @@ export async function startStaleWriter(path: string): Promise<(movedAt: number) 
     .finally(() => file.close())
     .catch((error: NodeJS.ErrnoException) => (refusal = error));
   return async (movedAt) => {
-    await eventually("the stale write ends", () => expectThat(refusal !== undefined || lastAt > movedAt, "it blocks"));
+    // After a cut, TCP may wait two minutes before it retransmits.
+    await within(240_000, "the stale write ends", () =>
+      expectThat(refusal !== undefined || lastAt > movedAt, "it blocks"),
+    );
     expectThat(lastAt <= movedAt, `two writers: the old node wrote ${lastAt - movedAt} ms after the volume had moved`);
     expectThat(["EIO", "EROFS"].includes(refusal?.code ?? ""), `the stale writer has failed: ${refusal?.message}`);
   };
