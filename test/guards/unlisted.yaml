@@ -5,11 +5,11 @@ Temporary files, locks and markers of its own:
   - libs/testkit/src/*.ts
   - services/cli/src/cluster/{actions,release,ssh}.ts
   - services/cli/src/{commands/change/stop,commands/deploy/run,doctor/facts,images/sources,watch/gate}.ts
-  - services/cli/src/local/{keeper,network/uplink,runtime-leftovers,shared-folders}.ts
+  - services/cli/src/local/{hosts,keeper,network/uplink,runtime-leftovers,shared-folders}.ts
   - services/cli/src/backup/{store-files,to-repository,unpack}.ts
   - services/cli/src/commands/data/{backup,restore}.ts
   - services/cli/src/{machine/install-release,machine/shutdown,recovery/save-state,project/build}.ts
-  - services/node-agent/src/storage/{repositories/snapshot-store,volumes/claim-links}.ts
+  - services/node-agent/src/storage/{mounted/nfs-plugin,repositories/snapshot-store,volumes/claim-links}.ts
   - services/node-agent/src/{node/fencing/watchdog,node/streams/user-exec,runtime/pod-pauses}.ts
   - services/state-store/src/wal/reserve.ts
 
@@ -56,6 +56,6 @@ Has a guard without a unit test:
   - services/ui/src/pages/resources/object.tsx # the confirmation
 
 Deletes nothing real:
-  - services/apiserver/src/web/web-interface.ts
+  - services/apiserver/src/{pipeline/token-requests,web/web-interface}.ts
   - services/cli/src/{addresses/move,cluster/checks,local/joining}.ts
   - services/simulator/src/*.ts

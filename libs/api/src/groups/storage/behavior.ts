@@ -111,7 +111,7 @@ function validateCsiNode({ spec }: CSINode, problems: Problems): void {
 function validateCsiNodeUpdate({ spec }: CSINode, { spec: old }: CSINode, problems: Problems): void {
   const before = new Map((old.drivers ?? []).map((driver) => [driver.name, driver]));
   for (const [index, driver] of (spec.drivers ?? []).entries()) {
-    const [next, was] = [driver, before.get(driver.name) ?? driver].map(({ allocatable: _, ...fixed }) => fixed);
+    const [next, was] = [driver, before.get(driver.name) ?? driver].map((one) => ({ ...one, allocatable: {} }));
     immutable(`spec.drivers[${index}]`, next, was, problems);
   }
 }

@@ -83,7 +83,7 @@ export function startClassMove(
   }
   // A tenant can create a claim of that name, and quotas charge only the moved claim afterwards.
   if (storageOf(target.spec.resources?.requests) !== storageOf(resources.requests))
-    return `claim ${name} has another size than ${claimOf(volume)}`;
+    return `the size of claim ${name} differs from that of ${claimOf(volume)}`;
   // The cache of volumes can lag behind that of claims.
   if (isBound(target) && observed.volumes.some(({ spec }) => spec.claimRef?.uid === target.metadata.uid))
     return startReplacement(observed, volume, { id, source: "class", ref, others: [name] });

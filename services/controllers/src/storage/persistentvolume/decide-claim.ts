@@ -242,6 +242,7 @@ function localPathProblem({ spec }: PersistentVolumeClaim, storageClass: Storage
     return "volumeBindingMode must be WaitForFirstConsumer, since the volume is created on the node of the first pod";
   }
   if (spec.volumeMode === "Block") return "volumeMode Block is not supported, use Filesystem";
+  if (spec.volumeAttributesClassName) return "claim.spec.volumeAttributesClassName needs a CSI provisioner";
   if (spec.selector !== undefined) return "claim.spec.selector is not supported for dynamic provisioning";
   // Provisioning an empty volume instead of a clone would look like data loss.
   if (spec.dataSource !== undefined || spec.dataSourceRef !== undefined) {

@@ -125,6 +125,7 @@ describe("a claim", () => {
       "access mode ReadWriteMany is not supported",
     );
     expect(none(claim({ storageClassName: "local-path", volumeMode: "Block" }, selected))).toContain("Block is not");
+    expect(none(claim({ storageClassName: "local-path", volumeAttributesClassName: "a" }, selected))).toContain("CSI");
     const dataSource = { kind: "PersistentVolumeClaim", name: "other" };
     expect(none(claim({ storageClassName: "local-path", dataSource }, selected))).toContain(
       "claim.spec.dataSource is not supported",

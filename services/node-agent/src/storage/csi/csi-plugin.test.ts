@@ -249,7 +249,7 @@ describe("faults", () => {
   });
 
   it("keeps files that a driver has written without a mount", async () => {
-    const create = (path: string): void => void mkdirSync(mapKubeletPath(path, node.kubeletDir));
+    const create = (path: string): void => mkdirSync(mapKubeletPath(path, node.kubeletDir));
     node.overrides = { nodePublishVolume: ({ targetPath }) => create(targetPath) };
     const file = join((await setUp("a")).path, "file");
     writeFileSync(file, "kept");

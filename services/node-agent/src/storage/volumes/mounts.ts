@@ -2,8 +2,7 @@ import { execFile } from "node:child_process";
 import { mkdir, realpath } from "node:fs/promises";
 import { promisify } from "node:util";
 import { TriremeError } from "@trireme/base";
-// The volume helper loads this file at each start, so it avoids the whole library.
-import { mountPoints, mountsBelow } from "@trireme/machine/mounts";
+import { mountPoints, mountsBelow } from "@trireme/machine";
 
 const run = promisify(execFile);
 
