@@ -28,7 +28,7 @@ services:
   db:
     image: trireme.local/hello:1
     user: "0"
-    command: [sh, -c, "trap 'echo stopped >>/data/log; exit' TERM; while :; do echo >>/data/busy; sleep 0.02; done"]
+    entrypoint: [sh, -c, "trap 'echo stopped >>/data/log; exit' TERM; while :; do echo >>/data/busy; sleep 0.02; done"]
     volumes: ["data:/data"]
 volumes:
   data:

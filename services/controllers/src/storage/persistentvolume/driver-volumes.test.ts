@@ -5,6 +5,7 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
+  VOLUME_REPLACEMENT,
   mayRebind,
 } from "@trireme/api";
 import * as x from "@trireme/extensions";
@@ -198,6 +199,23 @@ describe("a move to another class", () => {
     while (x.replacementOf(world.disk)?.phase !== "Switching") world.run(1);
     world.volumes.get("pvc-new")!.metadata.deletionTimestamp = "now";
     expect(world.run().claim.spec.volumeName).toBe("disk");
+  });
+
+  it("does not mount its target again during the switch, which waits for that pod", () => {
+    const { claim, disk } = new World();
+    const inPhase = (phase: string): PersistentVolume =>
+      withAnnotations(disk, {
+        [VOLUME_REPLACEMENT]: JSON.stringify({ ...MOVE, phase, node: "n1", volumes: ["old", "disk"] }),
+      });
+    const node = (): Node => ({
+      metadata: { name: "n1" },
+      status: { conditions: [{ type: "Ready", status: "True" }] },
+    });
+    const counts = ["Confirming", "Switching"].map((phase) => {
+      const old = { metadata: { ...inPhase(phase).metadata, name: "old" }, spec: {} };
+      return decideMountPod({ claim, classes, node, pods: [], volumes: [old, inPhase("Confirming")] }).length;
+    });
+    expect(counts).toEqual([1, 0]);
   });
 
   it("deletes no claim that it has not created", () => {

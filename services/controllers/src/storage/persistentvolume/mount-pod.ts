@@ -32,7 +32,9 @@ function wantedNode(observed: ClaimObserved): string | undefined {
   const volume = observed.volumes.find((one) => one.metadata.name === spec.volumeName);
   if (volume === undefined || volume.spec.claimRef?.uid !== metadata.uid || !isDriverVolume(volume)) return undefined;
   const replacement = activeReplacementOf(volume);
-  if (replacement?.source === "class" && replacement.phase === "Switching") return undefined;
+  // The switch to another class waits until neither volume has a pod. Only the first volume has that phase.
+  const first = observed.volumes.find((one) => one.metadata.name === replacement?.volumes[0]);
+  if (replacement?.source === "class" && first && activeReplacementOf(first)?.phase === "Switching") return undefined;
   if (replacement && phaseRule(replacement.phase).blocks) return replacement.node;
   // The pod must not keep the volume from the node of an application.
   if (usersOf(observed, [volume]).length > 0 || metadata.deletionTimestamp) return undefined;
