@@ -22,6 +22,10 @@ it("a program writes only to its writable mounts", async () => {
   expect([readdirSync(source), readdirSync(join(dir, "node"))]).toEqual([["link", "own"], []]);
 });
 
+it("a program cannot create a file that the next one would load", async () => {
+  await expect(touch("/etc/ld.so.preload.test", { isWritable: true })).rejects.toThrow("Read-only file system");
+});
+
 it("a program does not start if a mount is not the file that was opened", async () => {
   const descriptor = openSync(join(dir, "node"), "r");
   onTestFinished(() => closeSync(descriptor));

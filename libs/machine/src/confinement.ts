@@ -25,7 +25,8 @@ const LIBRARIES = ["/lib", "/lib64", "/usr/lib", "/usr/lib64", "/etc/ld.so.cache
 /**
  * Takes the working directory, four arguments per mount, `--` and the command. The new root is assembled over /sys,
  * which exists on every machine and contains no source. A descriptor cannot be mounted in another namespace, so the
- * mount is compared with it.
+ * mount is compared with it. The root is read-only: a write that a link redirects to /etc/ld.so.preload would run a
+ * pod's code in the next program, as root.
  */
 const SCRIPT = `
 root=/sys cwd=$1; shift
@@ -36,6 +37,7 @@ while [ "$1" != -- ]; do
   [ -z "$4" ] || [ "$root$2" -ef "$4" ] || { echo "$1 was replaced" >&2; exit 1; }
   shift 4
 done
+mount -n -o remount,bind,ro confined $root
 exec unshare --root=$root --wd="$cwd" "$@"`;
 
 /**
