@@ -4,6 +4,7 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
+  RESIZE_CONDITIONS,
   type Resource,
   WIREGUARD_KEY,
   groupResource,
@@ -109,10 +110,12 @@ function refusalOf(
 /** Returns the parts of a claim that a node must not change. */
 function withoutExpansion(claim: KubeObject): object {
   const { metadata, spec, status } = claim as PersistentVolumeClaim;
+  // Other conditions report restores and backups, and permit a change of the volume.
+  const conditions = (status?.conditions ?? []).filter(({ type }) => !RESIZE_CONDITIONS.has(type));
   return {
     metadata: { ...metadata, managedFields: [], resourceVersion: "" },
     spec,
-    status: { ...status, capacity: {}, conditions: [], allocatedResources: {}, allocatedResourceStatuses: {} },
+    status: { ...status, capacity: {}, conditions, allocatedResources: {}, allocatedResourceStatuses: {} },
   };
 }
 

@@ -1,5 +1,13 @@
 /** Goal: a node has the rights that its own CSI volumes need, and no more. */
-import { CSINODES, type KubeObject, NODES, PERSISTENTVOLUMECLAIMS, type Resource } from "@trireme/api";
+import {
+  CSINODES,
+  type KubeObject,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  type Resource,
+  mayRebind,
+  rebindingText,
+} from "@trireme/api";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";
 
@@ -61,6 +69,18 @@ it("a node reports only the expansion of its own claims", async () => {
   for (const body of [{ status: { phase: "Lost" } }, { metadata: { annotations: { a: "b" } } }]) {
     await expect(patchStatus(caller("n1"), PERSISTENTVOLUMECLAIMS, body)).rejects.toThrow("only report the expansion");
   }
+});
+
+it("a node neither reports a restore nor lets a claim change its volume", async () => {
+  const message = `r: ${rebindingText("other", "fast")}`;
+  const statusOf = (type: string) => ({ conditions: [{ type, status: "False", reason: "Switching", message }] });
+  const report = (type: string) => patchStatus(caller("n1"), PERSISTENTVOLUMECLAIMS, { status: statusOf(type) });
+  for (const type of ["Replaced", "BackedUp"]) await expect(report(type)).rejects.toThrow("only report the expansion");
+  await report("NodeResizeError");
+  expect(["Replaced", "NodeResizeError"].map((type) => mayRebind(statusOf(type), "other", "fast"))).toEqual([
+    true,
+    false,
+  ]);
 });
 
 it("a node cannot declare a volume attached", async () => {

@@ -1,11 +1,10 @@
 /** The node's part of a volume expansion, which follows that of the external resizer. */
 import { status as grpc } from "@grpc/grpc-js";
-import { type PersistentVolumeClaim, findCondition, formatTime, parseQuantity } from "@trireme/api";
+import { type PersistentVolumeClaim, RESIZE_CONDITIONS, findCondition, formatTime, parseQuantity } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ResourceClient } from "@trireme/client";
 import { isFinal, statusOf } from "./rpc.ts";
 
-const CONDITIONS = new Set(["Resizing", "FileSystemResizePending", "ControllerResizeError", "NodeResizeError"]);
 const INFEASIBLE = new Set([grpc.INVALID_ARGUMENT, grpc.OUT_OF_RANGE, grpc.NOT_FOUND]);
 
 export const bytesOf = (size = "0"): bigint => BigInt(parseQuantity(size).value);
@@ -52,6 +51,6 @@ export async function expandClaim(
   }
   await write(null, {
     capacity: { storage: size },
-    conditions: conditions.filter(({ type }) => !CONDITIONS.has(type)),
+    conditions: conditions.filter(({ type }) => !RESIZE_CONDITIONS.has(type)),
   });
 }

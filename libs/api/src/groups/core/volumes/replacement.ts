@@ -1,3 +1,4 @@
+import { RESIZE_CONDITIONS } from "../../storage/csi.ts";
 import type { PersistentVolumeClaim } from "./schema.ts";
 
 /** Annotation on a volume: its last restore, import or move. A write that advances it may change the volume's node. */
@@ -7,8 +8,10 @@ export const VOLUME_REPLACEMENT = "trireme.dev/replacement";
 export const rebindingText = (volume = "", className = ""): string =>
   `switching to volume ${volume} of the class ${className}`;
 
-/** Whether a claim may change to this volume and class. The permission is in the status, which no tenant can write. */
+/** Whether a claim may change to this volume and class. Neither tenants nor nodes can write that condition. */
 export function mayRebind(status: PersistentVolumeClaim["status"], volume?: string, className?: string): boolean {
   const text = `: ${rebindingText(volume, className)}`;
-  return (status?.conditions ?? []).some(({ reason, message }) => reason === "Switching" && message?.endsWith(text));
+  return (status?.conditions ?? []).some(
+    ({ type, reason, message }) => !RESIZE_CONDITIONS.has(type) && reason === "Switching" && message?.endsWith(text),
+  );
 }
