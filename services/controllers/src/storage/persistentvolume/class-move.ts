@@ -39,6 +39,8 @@ import { claimOf, startReplacement } from "./start-replacement.ts";
 const PREFIX = "tri-move-";
 const PROVISION_TIMEOUT_MS = 5 * 60_000;
 
+const sizeOf = ({ spec }: PersistentVolumeClaim) => storageOf(spec.resources?.requests);
+
 /** Returns the name of the temporary claim, if the claim has a request for another class. */
 export function targetClaimOf(claim: PersistentVolumeClaim): string | undefined {
   const request = replaceRequestOf(claim);
@@ -82,8 +84,7 @@ export function startClassMove(
     return [{ type: "create", object: { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec } }];
   }
   // A tenant can create a claim of that name, and quotas charge only the moved claim afterwards.
-  if (storageOf(target.spec.resources?.requests) !== storageOf(resources.requests))
-    return `the size of claim ${name} differs from that of ${claimOf(volume)}`;
+  if (sizeOf(target) !== sizeOf(claim)) return `the size of claim ${name} differs from that of ${claimOf(volume)}`;
   // The cache of volumes can lag behind that of claims.
   if (isBound(target) && observed.volumes.some(({ spec }) => spec.claimRef?.uid === target.metadata.uid))
     return startReplacement(observed, volume, { id, source: "class", ref, others: [name] });
@@ -112,6 +113,10 @@ export function rebind(
     const spec = { ...claim.spec, volumeName, storageClassName };
     return [{ type: "writeClaim", claim: withProvisioner({ ...claim, spec }, provisioner) }];
   }
+  // A tenant can expand or replace the temporary claim during the move.
+  const holder = sibling?.(claimOf(target))?.claim;
+  if (holder === undefined || holder.metadata.uid !== target.spec.claimRef?.uid || sizeOf(holder) !== sizeOf(claim))
+    return "a claim was resized or deleted during the move";
   const { annotations = {} } = volume.metadata;
   const done = { ...current, volumes: [volumeName], phase: "Done", kept: undefined };
   const handed = withAnnotations(target, {

@@ -218,6 +218,12 @@ describe("a move to another class", () => {
     expect(counts).toEqual([1, 0]);
   });
 
+  it("does not switch to a volume that has outgrown the quota's charge", () => {
+    const world = new World().request(MOVE).run(40, "Preparing");
+    world.claims.get("tri-move-r-c")!.spec.resources = { requests: { storage: "1Ti" } };
+    expect([world.run().claim.spec.volumeName, world.outcome]).toEqual(["disk", expect.stringContaining("resized")]);
+  });
+
   it("deletes no claim that it has not created", () => {
     const world = new World();
     const ownerReferences = [{ kind: "PersistentVolumeClaim", name: "db", controller: true }];
