@@ -122,6 +122,13 @@ it("takes neither an unmounted folder nor the mount of another tenant for the vo
   expect(await options.drivers.pathsOf(DISK)).toEqual([]);
 });
 
+it("does not take a mount inside of another volume for the volume", async () => {
+  mount();
+  const inner = pathOf(`thief/volumes/kubernetes.io~nfs/export/pods/${mountPodName("c")}`);
+  sh(`mkdir -p ${inner}; mount -t tmpfs t ${inner}`);
+  expect([await options.drivers.pathsOf(DISK), await options.drivers.isUsed(DISK)]).toEqual([[pathOf()], false]);
+});
+
 it("releases the mount when its pod ends", async () => {
   mount("db");
   const work = (_: string, aborted: AbortSignal): Promise<void> => sleep(pods.splice(0).length * 60_000, aborted);

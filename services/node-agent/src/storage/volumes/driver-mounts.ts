@@ -3,6 +3,8 @@
  * access such a mount, since it can hang.
  */
 import { execFile } from "node:child_process";
+import { realpathSync } from "node:fs";
+import { relative } from "node:path";
 import { promisify } from "node:util";
 import { type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
 import { TriremeError, sleep } from "@trireme/base";
@@ -121,7 +123,10 @@ export class DriverMounts {
     const end = spec.csi ? `/volumes/kubernetes.io~csi/${name}/mount` : `/volumes/kubernetes.io~nfs/${name}`;
     return mountsBelow(this.root).flatMap((path) => {
       if (!path.endsWith(end)) return [];
-      const pod = this.pods().find(({ metadata }) => path.endsWith(`/pods/${metadata.uid}${end}`));
+      const uid = relative(realpathSync(this.root), path.slice(0, -end.length));
+      // An NFS server chooses the paths of the mounts below its export.
+      if (uid.includes("/")) return [];
+      const pod = this.pods().find(({ metadata }) => metadata.uid === uid);
       // Any tenant can give an inline volume the name of a PersistentVolume.
       const isOwn =
         !pod ||
