@@ -52,7 +52,7 @@ const request = (uid: string, server = "nas"): VolumeRequest => ({
 
 it("mounts with the volume's options, and the next agent unmounts an orphan", async () => {
   await startAgent().setUp(request("a", "fd00::1"));
-  expect(readFileSync(join(dir, "arguments"), "utf8")).toBe("[fd00::1]:/x vers=4,fg,retry=0,ro\n");
+  expect(readFileSync(join(dir, "arguments"), "utf8")).toBe("[fd00::1]:/x vers=4,nodev,fg,retry=0,ro\n");
   await startAgent().sync();
   expect(["kubelet/pods", "records", "export"].map((name) => readdirSync(join(dir, name)))).toEqual([[], [], ["file"]]);
 });

@@ -61,7 +61,8 @@ function mountArguments(request: VolumeRequest, target: string, readOnly: boolea
   if (!isIPv6(server) && !/^(\w[\w.-]*|\[[\da-f:.]+\])$/i.test(server)) {
     throw new TriremeError("Invalid", `nfs.server "${server}" is neither a host name nor an IP address`);
   }
-  const given = request.persistent === undefined ? ["nosuid", "nodev"] : (request.persistent.spec.mountOptions ?? []);
-  const options = [...given, "fg", "retry=0", ...(readOnly ? ["ro"] : [])];
+  const given = request.persistent === undefined ? ["nosuid"] : (request.persistent.spec.mountOptions ?? []);
+  // Root reads the export for backups, and the mounts that a server adds below it inherit only these flags.
+  const options = [...given, "nodev", "fg", "retry=0", ...(readOnly ? ["ro"] : [])];
   return [`${isIPv6(server) ? `[${server}]` : server}:${path}`, target, "-o", options.join()];
 }
