@@ -69,8 +69,8 @@
   test: services/controllers/src/storage/persistentvolume/driver-volumes.test.ts
   guards:
     - it: is hidden from its provisioner
-      code: 'csi ? "Pending"'
+      code: 'hasExternalDeleter(spec) ? "Pending"'
       without: 'false ? "Pending"'
     - it: is not bound again
-      code: "if (spec.csi &&"
+      code: "if (hasExternalDeleter(spec) &&"
       without: "if (false &&"

@@ -20,14 +20,21 @@ export function namespaceIdentity({ metadata }: KubeObject): string {
   return metadata.annotations?.[RESTORED_FROM] ?? metadata.uid ?? "";
 }
 
+/** Whether a provisioner may act on the phase Released. Not all provisioners for NFS are CSI drivers. */
+export function hasExternalDeleter({ csi, nfs, persistentVolumeReclaimPolicy }: PersistentVolume["spec"]): boolean {
+  return csi !== undefined || (nfs !== undefined && persistentVolumeReclaimPolicy === "Delete");
+}
+
 /** Whether the data of a volume is removed or about to be. */
 export function isDiscarded({ metadata, spec, status }: PersistentVolume): boolean {
-  if (spec.csi && spec.persistentVolumeReclaimPolicy === "Delete" && status?.phase === "Released") return true;
+  if (hasExternalDeleter(spec) && spec.persistentVolumeReclaimPolicy === "Delete" && status?.phase === "Released")
+    return true;
   return metadata.deletionTimestamp !== undefined || metadata.annotations?.[VOLUME_DISCARDED] !== undefined;
 }
 
-/** Returns the phase of a volume that is kept for an undo. A CSI provisioner would delete a Released one. */
-export const keptPhaseOf = ({ csi }: PersistentVolume["spec"]): string => (csi ? "Pending" : "Released");
+/** Returns the phase of a volume that is kept for an undo. An external provisioner would delete a Released one. */
+export const keptPhaseOf = (spec: PersistentVolume["spec"]): string =>
+  hasExternalDeleter(spec) ? "Pending" : "Released";
 
 /** Whether a volume exists only for the undo of its claim's deletion. */
 export function isKeptForUndo({ metadata, spec, status }: PersistentVolume): boolean {

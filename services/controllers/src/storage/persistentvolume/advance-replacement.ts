@@ -12,10 +12,12 @@ import {
   activeReplacementOf,
   isKeptForUndo,
   isPinnedElsewhere,
+  isSingleWriter,
   phaseReportOf,
   phaseRule,
   replacementOf,
 } from "@trireme/extensions";
+import { boundVolumesOf } from "@trireme/scheduling";
 import { type ClaimAction, type ClaimObserved, affinityTo, withAnnotations } from "./claim-decision.ts";
 import { isAvailable, nodeOf, nodeProblem, podProblem, usersOf } from "./start-replacement.ts";
 import { rebind } from "./class-move.ts";
@@ -79,7 +81,9 @@ function dropLostPods(observed: ClaimObserved, members: readonly PersistentVolum
       !isAvailable(observed, nodeName) &&
       members.every((one) => isPinnedElsewhere(one, nodeName)),
   );
-  return lost.length === 0 ? undefined : lost.map((pod) => ({ type: "stopPod", pod, isForced: true }));
+  // The node may still write the other volumes of a pod, and only the pod keeps a second writer from them.
+  const harmless = lost.filter((pod) => !boundVolumesOf(pod, observed.volumes).some(isSingleWriter));
+  return harmless.length === 0 ? undefined : harmless.map((pod) => ({ type: "stopPod", pod, isForced: true }));
 }
 
 /** Returns undefined to stay in the phase. `request` is undefined if it was withdrawn. */

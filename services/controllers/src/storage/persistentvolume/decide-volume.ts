@@ -17,6 +17,7 @@ import {
   VOLUME_NAMESPACE,
   VOLUME_RELEASED_AT,
   VOLUME_REQUESTED,
+  hasExternalDeleter,
   isDiscarded,
   keptPhaseOf,
   namespaceIdentity,
@@ -77,7 +78,7 @@ export function decideVolume(observed: VolumeObserved): VolumeDecision {
   const isBound = isOwn && claim.spec.volumeName === volume.metadata.name;
   if (volume.metadata.deletionTimestamp !== undefined) {
     // The finalizer of an external provisioner waits for this phase.
-    const isReleased = volume.spec.csi !== undefined && Boolean(claimRef?.uid) && !isOwn;
+    const isReleased = hasExternalDeleter(volume.spec) && Boolean(claimRef?.uid) && !isOwn;
     return { ...(isReleased && { status: { phase: "Released" } }), ...releaseFinalizers(volume, isBound, hasNode) };
   }
   if (claimRef === undefined || !claimRef.uid) return { status: { phase: "Available" } };
@@ -96,7 +97,7 @@ function releaseMoved({ volume, namespace }: VolumeObserved): VolumeDecision {
   const spec = { ...volume.spec, claimRef: { ...volume.spec.claimRef, uid: `moved-${volume.metadata.uid}` } };
   return {
     status: { phase: keptPhaseOf(spec) },
-    action: { type: "write", volume: withAnnotations({ ...volume, spec }, marked) },
+    action: { type: "keep", volume: withAnnotations({ ...volume, spec }, marked) },
   };
 }
 
@@ -112,7 +113,8 @@ function markBound(volume: PersistentVolume, claim: PersistentVolumeClaim, names
   const isOfProject = [claim, namespace].some(
     (one) => one?.metadata.labels?.[PART_OF_LABEL] === claim.metadata.namespace,
   );
-  const requested = volume.spec.csi && isOfProject ? claim.spec.resources?.requests?.["storage"] : undefined;
+  const requested =
+    hasExternalDeleter(volume.spec) && isOfProject ? claim.spec.resources?.requests?.["storage"] : undefined;
   if (annotations[PROVISIONED_BY] !== LOCAL_PATH_PROVISIONER && requested === undefined) return {};
   if (namespace === undefined || ["Pod", "PersistentVolumeClaim"].includes(controllerOf(claim)?.kind ?? "")) return {};
   if (annotations[VOLUME_NAMESPACE] !== undefined && annotations[VOLUME_REQUESTED] === requested) return {};

@@ -1,6 +1,7 @@
 /** Goal: requests and deletions for CSI and NFS volumes. Method: both controllers' decisions, applied one at a time. */
 import {
   CSI_NODE_ID_ANNOTATION,
+  HOSTNAME_LABEL,
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -155,6 +156,27 @@ describe("a restore", () => {
     expect([world.run().outcome, world.pods.size, world.disk.spec]).toEqual([expect.stringMatching(/^Done/), 0, spec]);
   });
 
+  it.each([
+    ["ReadWriteOnce", true],
+    ["ReadWriteMany", false],
+  ])("of a folder: its pod with a %s share stays on the lost node: %s", (mode, stays) => {
+    const world = new World({ nfs: { server: "nas", path: "/a" }, accessModes: [mode] });
+    const folder = { ...claimRef, name: "folder", uid: "f" };
+    const annotations = {
+      [VOLUME_REPLACEMENT]: JSON.stringify({ source: "snapshot", phase: "Done", node: "n1", volumes: ["folder"] }),
+    };
+    world.claims.set("folder", claimOf(folder));
+    world.volumes.set("folder", {
+      metadata: { name: "folder", annotations, labels: { [HOSTNAME_LABEL]: "n1" } },
+      spec: { claimRef: folder, capacity: { storage: "1Gi" }, local: { path: "/l/f" }, nodeAffinity: {} },
+    });
+    const { metadata, spec } = world.pods.get("app")!;
+    Object.assign(metadata, { namespace: "ns", deletionTimestamp: "now", deletionGracePeriodSeconds: 30 });
+    spec.volumes!.push({ name: "f", persistentVolumeClaim: { claimName: "folder" } });
+    world.ready = ["n1"];
+    expect(world.run().pods.has("app")).toBe(stays);
+  });
+
   it("is refused while a lost node may write", () => {
     const world = new World();
     world.ready = ["n1"];
@@ -230,6 +252,15 @@ describe("a move to another class", () => {
     world.claims.set("clone", claimOf({ name: "clone", uid: "o", ownerReferences }));
     expect(world.run().claims.size).toBe(2);
   });
+});
+
+it("hides an NFS volume from its provisioner for a day after a move or a deletion", () => {
+  const source = { nfs: { server: "nas", path: "/a" } };
+  const worlds = [new World(source), new World(source).request(MOVE)];
+  worlds[0]!.claims.set("db", claimOf({ uid: "later" }));
+  expect(worlds.map((world) => world.run().disk.status?.phase)).toEqual(["Pending", "Pending"]);
+  for (const world of worlds) world.now = DAY;
+  expect(worlds.map((world) => x.isDiscarded(world.run().disk))).toEqual([true, true]);
 });
 
 describe("the CSI volume of a deleted claim", () => {
