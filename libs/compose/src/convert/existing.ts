@@ -117,7 +117,8 @@ export function existingClaims(storage: Storage): ExistingClaim[] {
         className: spec.storageClassName,
         provisioner: annotations["volume.kubernetes.io/storage-provisioner"],
         accessModes: spec.accessModes,
-        nfs: annotations[VOLUME_ANNOTATIONS.nfs],
+        // A move to a class leaves the annotation behind.
+        nfs: spec.storageClassName ? undefined : annotations[VOLUME_ANNOTATIONS.nfs],
         isImported: sources.length === 0 && mounts.length === 0,
       };
     });

@@ -220,7 +220,9 @@ function folderVolume(
 export const folderOf = ({ metadata }: KubeObject): string | undefined =>
   metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
 
-const isExport = ({ metadata }: KubeObject): boolean => metadata.annotations?.[VOLUME_ANNOTATIONS.nfs] !== undefined;
+const isExport = (claim: KubeObject): boolean =>
+  claim.metadata.annotations?.[VOLUME_ANNOTATIONS.nfs] !== undefined &&
+  !(claim as PersistentVolumeClaim).spec.storageClassName;
 
 /** Deletes the PersistentVolumes of folders and NFS exports whose claims are gone, if the caller may. The files stay. */
 export async function deleteFolderVolumes(

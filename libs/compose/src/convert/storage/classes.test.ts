@@ -116,6 +116,12 @@ describe("NFS", () => {
     expect(() => applied(ONE, [], volume, { ...ADMIN, ...after(first) })).toThrow("has its data in the volume a");
   });
 
+  it.each(["", EXPORT])("{%s} keeps a claim that has moved from the export to a class", (volume) => {
+    const storage = after(first);
+    Object.assign(storage.claims[0]!.spec, { storageClassName: "local-path", volumeName: "pvc-1" });
+    expect(claimsIn(applied(ONE, [], volume, { ...ADMIN, ...storage }))).toEqual(claimsIn(applied(ONE, [])));
+  });
+
   it("keeps an ordinary claim until the service is switched", () => {
     const old = applied(ONE, []);
     expect(applied(ONE, [], EXPORT, { ...ADMIN, ...after(old) }).objects).toEqual(old.objects);
