@@ -38,7 +38,8 @@ export async function runHelper(request: HelperRequest, signal: AbortSignal): Pr
 }
 
 export async function readStats(path: string, signal: AbortSignal): Promise<VolumeStats> {
-  const output = await runChild(["stat", "--file-system", "--format=%S %b %f %a %c %d", path], signal);
+  // The image for nodes has BusyBox, which lacks the long options.
+  const output = await runChild(["stat", "-f", "-c", "%S %b %f %a %c %d", path], signal);
   const [bsize = 0, blocks = 0, bfree = 0, bavail = 0, files = 0, ffree = 0] = output.split(" ").map(Number);
   return statsOf({ bsize, blocks, bfree, bavail, files, ffree });
 }
