@@ -91,6 +91,12 @@ const RULES: Readonly<Record<keyof typeof DIFFERENCES, Rule>> = {
   updates: {
     explains(mismatch, state, step) {
       const old = named(state, mismatch);
+      // Until a container restarts, its /etc/hosts keeps an alias that has left the file.
+      if (mismatch.aspect === `reaches:alias${old?.id}` && mismatch.trireme?.split(" | ").includes(mismatch.service))
+        return !has(
+          state.file.find(({ name }) => name === mismatch.service),
+          "alias",
+        );
       if (mismatch.aspect !== "started" || step.do !== "up" || old === undefined) return false;
       return !isDeepStrictEqual(surroundings(old.from, old.id), surroundings(state, old.id));
     },

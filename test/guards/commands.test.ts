@@ -18,6 +18,7 @@ import {
   type Resource,
   SECRETS,
   SELECTED_NODE,
+  SERVICES,
   STATEFULSETS,
   claimsOf,
   podSpecOf,
@@ -357,6 +358,26 @@ it("run changes neither the network nor the endpoints of the deployed service", 
 describe("a file with the same project name", () => {
   const useFile = (services: string, declared = ""): void =>
     writeFileSync("compose.yaml", `services: {${services}}\nvolumes: {${declared}}`);
+
+  it("keeps the volumes of an orphan's replicas", async () => {
+    useFile("web: {image: web, scale: 2, volumes: [/data]}");
+    await run("tri apply");
+    const uids = async () =>
+      (await claims().list()).items.map(({ metadata }) => metadata.deletionTimestamp ?? metadata.uid);
+    const before = await uids();
+    useFile("wiki: {image: wiki}");
+    await run("tri apply --volumes");
+    expect([before.length, await uids()]).toEqual([2, before]);
+  });
+
+  it("removes an alias that has passed from an orphan to its successor", async () => {
+    const alias = "networks: {default: {aliases: [site]}}";
+    for (const services of [`old: {image: web, ${alias}}`, `new: {image: web, ${alias}}`, "new: {image: web}"]) {
+      useFile(services);
+      await run("tri apply");
+    }
+    expect(await names(SERVICES)).toEqual(["new", "old"]);
+  });
 
   it("removes other services and their volumes only with --remove-orphans", async () => {
     await applyData();

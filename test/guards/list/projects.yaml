@@ -51,6 +51,14 @@
       code: "!isReferenced(one)"
       without: "true"
 
+- file: libs/compose/src/deployed/members.ts
+  destroys: the claims of a kept service's replicas
+  test: test/guards/commands.test.ts
+  guards:
+    - it: keeps the volumes of an orphan's replicas
+      code: name.startsWith(one)
+      without: "false"
+
 - file: libs/compose/src/convert/storage/data-checks.ts
   destroys: the link between a service and its data
   test: test/guards/commands.test.ts

@@ -1,4 +1,4 @@
-import { type NetworkPolicy, labelSelectorMatches } from "@trireme/api";
+import { type KubeObject, type NetworkPolicy, labelSelectorMatches } from "@trireme/api";
 import { ENFORCE_LABEL, NAME_LABEL } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
@@ -57,6 +57,18 @@ it.each([
   expect(applied(next, open).clientsOf("db")).toContain("web");
   expect(applied(next, { ...open, policies: [] }).clientsOf("db")).toContain("web");
   expect(applied(next, { ...applied(TIERS), kept: ["web"] }).clientsOf("db")).not.toContain("web");
+});
+
+it("separates a service that returns from the orphan that excludes it", () => {
+  const { policies, workloads } = applied(TIERS);
+  const isLeft = ({ metadata }: KubeObject): boolean => metadata.name !== "db";
+  const left = {
+    claims: [],
+    policies: policies.filter(isLeft),
+    workloads: workloads.filter(isLeft),
+    kept: ["api", "web"],
+  };
+  expect(applied({ db: TIERS.db }, left).clientsOf("db")).toEqual(["api", "db"]);
 });
 
 it("does not weaken a hand-written policy", () => {

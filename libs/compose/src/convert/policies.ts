@@ -69,12 +69,18 @@ function separatedFrom(context: Context, service: Service): string[] {
   const own = networkKeys(service.source);
   const declared = new Map(context.project.root.entries("services").map(([key, one]) => [serviceName(key), one]));
   const isDeployed = (name: string): boolean => workloads.some(({ metadata }) => metadata.name === name);
-  const live = policies.find((one) => isPolicyOf(service, one))?.spec.ingress?.[0]?.from?.[0]?.podSelector;
+  const excludes = (name: string, client: string): boolean => {
+    const live = policies.find((one) => isPolicyOf({ name }, one))?.spec.ingress?.[0]?.from?.[0]?.podSelector;
+    return live !== undefined && !labelSelectorMatches(live, { [NAME_LABEL]: client });
+  };
   const isSeparated = (name: string): boolean => {
     const source = declared.get(name);
     if (source && (networkOwner(source) || networkKeys(source).some((key) => own.includes(key)))) return false;
-    if (!kept.includes(name) || !isDeployed(name) || !isDeployed(service.name)) return source !== undefined;
-    return live !== undefined && !labelSelectorMatches(live, { [NAME_LABEL]: name });
+    if (!kept.includes(name) || !isDeployed(name)) return source !== undefined;
+    // The file no longer has the networks of an orphan, but its policy shows their effect.
+    return isDeployed(service.name)
+      ? excludes(service.name, name)
+      : source !== undefined || excludes(name, service.name);
   };
   return [...new Set([...declared.keys(), ...kept])].filter(isSeparated).toSorted();
 }
@@ -95,7 +101,7 @@ function otherProjects(context: Context, service: Service): object[] {
   });
 }
 
-const isPolicyOf = ({ name }: Service, { metadata }: NetworkPolicy): boolean =>
+const isPolicyOf = ({ name }: Pick<Service, "name">, { metadata }: NetworkPolicy): boolean =>
   metadata.name === name && metadata.labels?.[NAME_LABEL] === name;
 
 /** Whether only hand-written policies guard the service. Policies add up, so another one would weaken them. */

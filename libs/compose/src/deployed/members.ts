@@ -1,5 +1,5 @@
 /** The objects of a project in a cluster. */
-import { type KubeObject, type Secret, claimsOf, podSpecOf } from "@trireme/api";
+import { type KubeObject, type Secret, type StatefulSet, claimsOf, podSpecOf } from "@trireme/api";
 import {
   COMPOSE_MANAGER,
   MANIFEST_MANAGER,
@@ -44,14 +44,23 @@ export function orphansOf<T extends Member>(
 ): T[] {
   const isInactive = ({ object }: Member): boolean => inactive.includes(object.metadata.labels?.[NAME_LABEL] ?? "");
   // Volumes, configs and secrets belong to no service. Keep them while an inactive service refers to them.
-  const specs = JSON.stringify(members.filter(isInactive).map(({ object }) => Reflect.get(object, "spec")));
-  const references = new Set(specs.match(/"[a-z\d.-]+"/g));
-  const isReferenced = ({ object: { metadata } }: Member): boolean =>
-    metadata.labels?.[NAME_LABEL] === undefined && references.has(JSON.stringify(metadata.name));
+  const refersTo = referredBy(members.filter(isInactive).map(({ object }) => object));
+  const isReferenced = ({ object }: Member): boolean =>
+    object.metadata.labels?.[NAME_LABEL] === undefined && refersTo(object);
   const isWanted = (one: Member): boolean => isAmong(one, desired) || isExternalVolume(one, desired) || isManifest(one);
   return members.filter(
     (one) => isConverted(one) && !isWanted(one) && !isInactive(one) && !isReferenced(one) && !isVersion(one),
   );
+}
+
+/** Returns whether the spec of one of `objects` names another object, or has the template of that claim. */
+function referredBy(objects: readonly KubeObject[]): (other: KubeObject) => boolean {
+  const specs = objects.map((object) => (object as Partial<StatefulSet>).spec);
+  const names = new Set(JSON.stringify(specs).match(/"[a-z\d.-]+"/g));
+  const prefixes = objects.flatMap(({ metadata: { name } }, i) =>
+    (specs[i]?.volumeClaimTemplates ?? []).map(({ metadata }) => `${metadata.name}-${name}-`),
+  );
+  return ({ metadata: { name } }) => names.has(JSON.stringify(name)) || prefixes.some((one) => name.startsWith(one));
 }
 
 /** Whether a manifest has taken a member over from the compose file. */
