@@ -38,9 +38,9 @@ it("receives a container's mount, and deletes nothing through it", async () => {
 
 it("keeps the files of drivers", async () => {
   await shareKubeletDir(dir, kubelet);
-  sh("touch kubelet/plugins/file");
+  sh("touch kubelet/plugins/file; mkdir kubelet/plugins/pg_tblspc");
   await removeKubeletDir(dir);
-  expect(sh("ls kubelet/*")).toBe("file");
+  expect(sh("ls kubelet/plugins")).toBe("file\npg_tblspc");
 });
 
 it("unmounts a file system that never responds", async () => {

@@ -57,11 +57,12 @@ export async function unmountKubeletDir(dir: string): Promise<void> {
   if (isBound) await runTool("umount", ["--lazy", path]);
 }
 
-/** Also removes sockets and empty directories. Files stay, since a driver may store data there. */
+/** Also removes the sockets, and the directory unless it has files: a driver's data may need its empty folders. */
 export async function removeKubeletDir(dir: string): Promise<void> {
   await unmountKubeletDir(dir);
   if (!existsSync(entryOf(dir))) return;
-  const script = `find "$0" -mindepth 1 "(" -type s -o -type d -empty ")" -delete
+  const script = `find "$0" -type s -delete
+[ -n "$(find "$0" ! -type d | head -n 1)" ] || find "$0" -mindepth 1 -type d -empty -delete
     mountpoint -q "$0" || rmdir --ignore-fail-on-non-empty "$0"
     [ ! -L "$1" ] || rm "$1"`;
   await runTool("sh", ["-ec", script, realpathSync(entryOf(dir)), entryOf(dir)]);

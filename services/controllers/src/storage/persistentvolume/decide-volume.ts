@@ -32,6 +32,8 @@ export const VOLUME_PROTECTION = "kubernetes.io/pv-protection";
 
 /** Bounds the objects that a tenant can leave behind by creating and deleting claims. */
 const MAX_KEPT_PER_NAMESPACE = 100;
+/** A running controller releases a kept volume well within this time after it is due. */
+const OVERDUE_MS = 5 * 60_000;
 
 /** Observed state of a volume. */
 export interface VolumeObserved {
@@ -142,6 +144,11 @@ function keepForUndo({ volume, hasNode, retention }: VolumeObserved): VolumeDeci
     return { status, action: { type: "keep", volume: withAnnotations(volume, marked) } };
   }
   const requeueAfterMs = releasedAt + retention.keepMs - retention.now;
+  // The state may come from a backup, after which an undo has bound the volume again. The disk has no earlier state.
+  if (requeueAfterMs < -OVERDUE_MS && hasExternalDeleter(volume.spec)) {
+    const spec = { ...volume.spec, persistentVolumeReclaimPolicy: "Retain" };
+    return { status, action: { type: "keep", volume: { ...volume, spec } } };
+  }
   const newer = retention.kept().filter((other) => releaseOrder(other) > releaseOrder(volume));
   return requeueAfterMs > 0 && newer.length < MAX_KEPT_PER_NAMESPACE ? { status, requeueAfterMs } : undefined;
 }

@@ -282,6 +282,12 @@ describe("the CSI volume of a deleted claim", () => {
     expect([world.run().disk.status?.phase, undo(world)]).toEqual(["Released", undefined]);
   });
 
+  it("is retained if its deletion is overdue, as after the restore of a cluster", () => {
+    const world = deleted();
+    world.now = 2 * DAY;
+    for (let round = 0; round < 5; round++) expect(x.isDiscarded(world.run(1).disk)).toBe(false);
+  });
+
   it("is released at once outside of a project, or if it is deleted", () => {
     const world = deleted();
     world.disk.metadata.deletionTimestamp = "now";
