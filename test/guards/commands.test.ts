@@ -149,8 +149,10 @@ describe("apply", () => {
   it("does not replace a volume whose class has changed", async () => {
     await applyData();
     const { uid } = (await claims().get("data")).metadata;
-    await expect(apply("data:/data", "data: {x-trireme: {storage_class: fast}}")).rejects.toThrow("immutable");
-    await expect(run("tri plan")).rejects.toThrow("immutable");
+    await expect(apply("data:/data", "data: {x-trireme: {storage_class: fast}}")).rejects.toThrow("moves no data");
+    // Only the server rejects a smaller size.
+    await expect(apply("data:/data", "data: {x-trireme: {size: 1g}}")).rejects.toThrow("Forbidden");
+    await expect(run("tri plan")).rejects.toThrow("Forbidden");
     expect((await claims().get("data")).metadata.uid).toBe(uid);
   });
 
