@@ -10,14 +10,6 @@ export interface CsiVolumeId {
 /** Node annotation: a JSON object that maps each driver to its ID of the node. */
 export const CSI_NODE_ID_ANNOTATION = "csi.volume.kubernetes.io/nodeid";
 
-/** The conditions of a claim that belong to its expansion. A node can write no others. */
-export const RESIZE_CONDITIONS: ReadonlySet<string> = new Set([
-  "Resizing",
-  "FileSystemResizePending",
-  "ControllerResizeError",
-  "NodeResizeError",
-]);
-
 /** Returns the volume's name in a Node's `status.volumesAttached` and `status.volumesInUse`. */
 export function uniqueVolumeName({ driver, volumeHandle }: CsiVolumeId): string {
   return `kubernetes.io/csi/${driver}^${volumeHandle}`;
