@@ -8,6 +8,7 @@ import {
   type Service,
   type WireguardKey,
   internalIpv4,
+  isExcludedFromLoadBalancers,
   parseIpv4,
   parseIpv4Cidr,
 } from "@trireme/api";
@@ -238,7 +239,8 @@ export class Network {
     const nodes = informers.nodes.list();
     const address = parseIpv4(config.address);
     const externalAddress = parseIpv4(config.externalAddress);
-    const zone = informers.nodes.get("", config.name)?.metadata.labels?.["topology.kubernetes.io/zone"];
+    const own = informers.nodes.get("", config.name);
+    const zone = own?.metadata.labels?.["topology.kubernetes.io/zone"];
     const valid = <T>(values: readonly (T | undefined)[]): T[] =>
       [...new Set(values.filter((value) => value !== undefined))].toSorted();
     return {
@@ -246,6 +248,7 @@ export class Network {
       proxyTargets: valid(nodes.filter(hasProxySource).map((node) => parseIpv4Cidr(node.spec?.podCIDR))),
       allowsMetadata: settings.current["network.cloud-metadata"] === "allow",
       loadBalancer: settings.current["services.load-balancer"],
+      isExcluded: own !== undefined && isExcludedFromLoadBalancers(own),
       nodes: valid([...nodes.map(internalIpv4), address]),
       servers: valid(servers.servers.map((server) => parseIpv4(server.address))),
       ...(podCidr === undefined ? {} : { podCidr }),

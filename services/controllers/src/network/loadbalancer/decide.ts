@@ -3,15 +3,14 @@ import {
   type Service,
   externalIpv4,
   findCondition,
-  isConditionTrue,
+  isExcludedFromLoadBalancers,
+  isNodeReady,
   keyOf,
   publishedIpv4,
 } from "@trireme/api";
 import { ANNOUNCED, announcedBy } from "@trireme/extensions";
 import { allocateAddresses, portsOf } from "./pool.ts";
 
-/** Label that excludes a node from load balancers. */
-const EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers";
 /** Maximum number of address/port pairs per Service. The apiserver limits how many it allocates in one write. */
 const MAX_ADDRESS_PORTS = 60;
 
@@ -135,9 +134,7 @@ function byPrecedence(a: Service, b: Service): number {
  * Returns the Ready nodes. With `externalTrafficPolicy: Local`, keeps only nodes with endpoints, unless none has any.
  */
 function readyNodes(service: Service, { endpointNodes, nodes }: LoadBalancerState): readonly Node[] {
-  const ready = nodes.filter(
-    ({ metadata, status }) => metadata.labels?.[EXCLUDED] === undefined && isConditionTrue(status, "Ready"),
-  );
+  const ready = nodes.filter((node) => isNodeReady(node) && !isExcludedFromLoadBalancers(node));
   const local = service.spec.externalTrafficPolicy === "Local" ? endpointNodes(service) : undefined;
   const serving = ready.filter(({ metadata }) => local?.has(metadata.name));
   return serving.length > 0 ? serving : ready;

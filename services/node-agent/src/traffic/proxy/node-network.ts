@@ -27,6 +27,8 @@ export interface NodeNetwork {
   readonly allowsMetadata?: boolean;
   /** The setting `services.load-balancer`. */
   readonly loadBalancer?: string;
+  /** Whether this node is excluded from load balancers. */
+  readonly isExcluded?: boolean;
   readonly servers: readonly Ipv4[];
   readonly nodes: readonly Ipv4[];
   /** The cluster ports of this machine that a Service may share, as `address . protocol . port`. */

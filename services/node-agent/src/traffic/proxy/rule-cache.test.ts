@@ -85,7 +85,7 @@ function randomSlice(id: number, random: (limit: number) => number): EndpointSli
   };
 }
 
-it("serves a load balancer at the node's own address while that is behind the external one", () => {
+it("serves a load balancer at the node's own address if that is behind the external one, or the node is not Ready", () => {
   const spec = { type: "LoadBalancer", clusterIP: "10.96.0.9", ports: [{ port: 80 }] };
   const status = { loadBalancer: { ingress: [{ ip: "203.0.113.7" }] } };
   const service = { metadata: { namespace: "default", name: "web" }, spec, status } as Service;
@@ -94,4 +94,6 @@ it("serves a load balancer at the node's own address while that is behind the ex
     cache.update([service], [], "n", { ...network, ...more }, () => {}).get("default/web")?.[0]?.loadBalancerIPs;
   expect(addressesWith({ address: "192.0.2.1" })).toEqual(["203.0.113.7"]);
   expect(addressesWith({ address: "192.0.2.1", externalAddress: "203.0.113.7" })).toEqual(["203.0.113.7", "192.0.2.1"]);
+  expect(addressesWith({ address: "192.0.2.1", loadBalancer: "nodes" })).toEqual(["203.0.113.7", "192.0.2.1"]);
+  expect(addressesWith({ address: "192.0.2.1", loadBalancer: "nodes", isExcluded: true })).toEqual(["203.0.113.7"]);
 });

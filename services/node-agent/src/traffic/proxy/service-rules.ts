@@ -81,9 +81,13 @@ export function portRules(
     if (clusterIP === undefined || OTHER_PROXY.some((label) => service.metadata.labels?.[label] !== undefined))
       continue;
     const key = keyOf(service);
+    const own = byService.get(key) ?? [];
+    const canServe =
+      service.spec.externalTrafficPolicy !== "Local" ||
+      own.some(({ endpoints }) => endpoints?.some((one) => one.nodeName === nodeName));
     const externalIPs = claims.externalAddresses(service, service.spec.externalIPs ?? []);
     const loadBalancerIPs = claims
-      .externalAddresses(service, loadBalancerAddresses(service, network))
+      .externalAddresses(service, loadBalancerAddresses(service, network, canServe))
       .filter((ip) => !externalIPs.includes(ip));
     const poolIPs = loadBalancerIPs.filter((ip) => isPoolAddress(network, ip));
     const sourceRanges = sourceRangesOf(service);
@@ -93,7 +97,6 @@ export function portRules(
       const number = parsePort(port.port);
       if (protocol === undefined || number === undefined) continue;
       if (!claims.takeClusterAddress(service, clusterIP, protocol, number)) continue;
-      const own = byService.get(key) ?? [];
       const found = preferredEndpoints(endpointsOf(own, port, network, report), nodeName, network.zone);
       const targets = found.map(({ target }) => target);
       const local = (): Target[] =>
@@ -143,15 +146,17 @@ export function outsideAddresses(service: Service, network: NodeNetwork): string
 }
 
 /**
- * Returns the load balancer ingress IPs, except those with `ipMode: Proxy`. Packets for the node's external address
- * arrive with its own address, which is therefore added.
+ * Returns the load balancer ingress IPs, except those with `ipMode: Proxy`. The node's own address is added if packets
+ * for its external address arrive with it, and if the port is open on all nodes. The status lists only Ready nodes, but
+ * a node whose agent is slow must keep serving.
  */
-function loadBalancerAddresses({ spec, status }: Service, { address, externalAddress }: NodeNetwork): string[] {
+function loadBalancerAddresses({ spec, status }: Service, network: NodeNetwork, canServe = true): string[] {
+  const { address, externalAddress, isExcluded, loadBalancer } = network;
   if (spec.type !== "LoadBalancer") return [];
   const ips = (status?.loadBalancer?.ingress ?? []).flatMap(({ ip, ipMode }) => (ip && ipMode !== "Proxy" ? [ip] : []));
-  return address !== undefined && externalAddress !== undefined && ips.includes(externalAddress)
-    ? [...ips, address]
-    : ips;
+  if (address === undefined || ips.length === 0 || ips.includes(address)) return ips;
+  const isOnAllNodes = loadBalancer === "nodes" && !spec.loadBalancerClass;
+  return (isOnAllNodes && canServe && !isExcluded) || ips.includes(externalAddress ?? "") ? [...ips, address] : ips;
 }
 
 /** Legacy annotation for `loadBalancerSourceRanges`, used if the field is empty. */

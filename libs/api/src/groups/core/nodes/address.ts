@@ -28,3 +28,8 @@ function addressOf(node: Node, type: string): Ipv4 | undefined {
 export function isNodeReady({ status }: Node): boolean {
   return isConditionTrue(status, "Ready");
 }
+
+/** Whether a node's label excludes it from load balancers. */
+export function isExcludedFromLoadBalancers({ metadata }: Node): boolean {
+  return metadata.labels?.["node.kubernetes.io/exclude-from-external-load-balancers"] !== undefined;
+}
