@@ -197,9 +197,19 @@ async function apiserverEndpoints({ client }: Access): Promise<EndpointSlice> {
 }
 
 /** Whether the apiserver at this address serves. */
-export async function isServing(access: Access, address: string | undefined): Promise<boolean> {
+async function isServing(access: Access, address: string | undefined): Promise<boolean> {
   const { endpoints } = await apiserverEndpoints(access);
   return endpoints?.some((one) => one.addresses.includes(address ?? "") && one.conditions?.ready === true) === true;
+}
+
+/** Whether the apiserver at this address still serves after the time that the others need to notice a dead one. */
+export async function keepsServing(access: Access, address: string | undefined): Promise<boolean> {
+  const deadline = performance.now() + UNLISTED_TIMEOUT_MS;
+  while (await isServing(access, address)) {
+    if (performance.now() > deadline) return true;
+    await sleep(RETRY_MS);
+  }
+  return false;
 }
 
 async function waitUnlisted(access: Access, address: string | undefined): Promise<void> {

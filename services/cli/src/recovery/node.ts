@@ -5,7 +5,7 @@ import { claimKeyOf, snapshotsOf } from "@trireme/extensions";
 import { knownServers, readHostFile } from "@trireme/machine";
 import { hostRecordName, readTrusted } from "@trireme/pki";
 import { type Access, ignoreNotFound } from "../access/access.ts";
-import { isServing, removeFromStore, removeMachine } from "../access/remove.ts";
+import { keepsServing, removeFromStore, removeMachine } from "../access/remove.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { localClusterOf } from "../local/api.ts";
 import { printLine } from "../objects/output.ts";
@@ -37,9 +37,13 @@ export async function recoverNode(access: Access, name: string, options: Recover
   if (!isRemoved && !facts.nodes.some(({ metadata }) => metadata.name === name)) {
     throw cliError("not-found", `the cluster has no node "${name}"`, { fix: "see `tri get nodes`" });
   }
-  if (role === "server" && (await isServing(access, record?.data?.["address"]))) {
+  const address = record?.data?.["address"];
+  if (
+    role === "server" &&
+    (await progress.step(`check whether ${name} is down`, () => keepsServing(access, address)))
+  ) {
     throw cliError("conflict", `server "${name}" still serves the API, so its machine is not lost`, {
-      fix: "if it has failed just now, try again; otherwise run `tri doctor` on it",
+      fix: "run `tri doctor` on it",
     });
   }
   const { saved = [], unsaved = [] } = Object.groupBy(lost, (one) => (snapshotsOf(one)[0] ? "saved" : "unsaved"));
