@@ -68,7 +68,7 @@ export function oneOffPod(workload: KubeObject, main: string, services: readonly
       name: "",
       generateName: `${name}-run-`,
       namespace,
-      labels: Object.fromEntries(labels),
+      labels: { ...Object.fromEntries(labels), [ONE_OFF]: "true" },
       annotations,
     },
     spec: {

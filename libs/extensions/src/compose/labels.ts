@@ -12,7 +12,7 @@ export const ALL_PORTS = "trireme.dev/all-ports";
  */
 export const POD_ADDRESSES = "trireme.dev/pod-addresses";
 
-/** The readiness gate of pods from `tri run`. No controller sets it, so they receive no traffic from Services. */
+/** The label and readiness gate of pods from `tri run`. No controller sets the gate, so Services send them nothing. */
 export const ONE_OFF = "trireme.dev/one-off";
 
 /**

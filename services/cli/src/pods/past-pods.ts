@@ -1,6 +1,7 @@
 import { type Deployment, type Service, formatLabelSelector } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import { serviceName } from "@trireme/compose";
+import { ONE_OFF } from "@trireme/extensions";
 import type { PodQuery } from "@trireme/history";
 import { ignoreNotFound } from "../access/access.ts";
 import { type Target, findResource, parseReferences, resolveAll } from "../objects/resolve.ts";
@@ -15,7 +16,10 @@ export interface MissingName {
   readonly error: unknown;
 }
 
-/** Returns the query for the present and past pods of an object, or undefined if its kind has none. */
+/**
+ * Returns the query for the present and past pods of an object, or undefined if its kind has none. As in compose, the
+ * pods of `tri run` do not count.
+ */
 export function podQueryOf({ resource: { group, kind }, object }: Target): PodQuery | undefined {
   const { name, namespace } = object.metadata;
   if (kind === "Pod") return { namespace, pod: name };
@@ -25,7 +29,7 @@ export function podQueryOf({ resource: { group, kind }, object }: Target): PodQu
   const selector = formatLabelSelector(
     isByLabels ? { matchLabels: (object as Service).spec?.selector ?? {} } : (object as Deployment).spec?.selector,
   );
-  return selector === "" ? undefined : { namespace, labelSelector: [selector] };
+  return selector === "" ? undefined : { namespace, labelSelector: [`${selector},!${ONE_OFF}`] };
 }
 
 /** Like {@link resolveAll}, but returns the names that are not found instead of throwing, since they may have been deleted. */
