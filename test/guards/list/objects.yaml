@@ -47,6 +47,9 @@
     - it: is kept for the period
       code: "keepForUndo(observed) ?? "
       without: ""
+    - it: is retained after a restore
+      code: if (isRestoredBetween(
+      without: if (false && isRestoredBetween(
 
 - file: services/controllers/src/storage/persistentvolume/decide-volume.ts
   destroys: a retained volume

@@ -29,7 +29,10 @@ export function planRestore(
   now: number,
 ): { readonly consequence: string; readonly shown: string | undefined } {
   const [snapshot] = snapshotSet(claims.map(snapshotsOfClaim), wanted) ?? [];
-  const names = claims.map((claim) => claim.metadata.name + (folderOf(claim) ? ` (all of ${folderOf(claim)})` : ""));
+  const names = claims.map((claim) => {
+    const shared = folderOf(claim) ?? claim.metadata.annotations?.[VOLUME_ANNOTATIONS.nfs];
+    return claim.metadata.name + (shared ? ` (all of ${shared})` : "");
+  });
   const source = snapshot
     ? `snapshot ${snapshot.id}, which is ${humanDuration(now - snapshot.at)} old`
     : `${wanted ? `snapshot ${wanted}` : "the newest snapshot"}, whose age is unknown`;

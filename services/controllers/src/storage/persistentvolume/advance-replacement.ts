@@ -21,6 +21,7 @@ import { boundVolumesOf } from "@trireme/scheduling";
 import { type ClaimAction, type ClaimObserved, affinityTo, withAnnotations } from "./claim-decision.ts";
 import { isAvailable, nodeOf, nodeProblem, podProblem, usersOf } from "./start-replacement.ts";
 import { rebind } from "./class-move.ts";
+import { isRestoredBetween } from "./restore-gap.ts";
 
 /** Limit for a phase, as for one run of restic. */
 const PHASE_TIMEOUT_MS = 12 * 3600_000;
@@ -28,8 +29,6 @@ const PHASE_TIMEOUT_MS = 12 * 3600_000;
 const STOP_TIMEOUT_MS = 15 * 60_000;
 /** Covers the rounding of a pod's creation time, and the difference between the clocks of the servers. */
 const CLOCK_MARGIN_MS = 2000;
-/** Restoring the cluster's state raises the revision by this much. */
-const RESTORE_REVISION_BUMP = 1_000_000_000;
 
 const isSame = (a: Replacement | undefined, b: Replacement): boolean => a?.id === b.id && a.volumes[0] === b.volumes[0];
 const failed = (current: Replacement, message: string): Replacement => ({ ...current, phase: "Failed", message });
@@ -109,7 +108,7 @@ function nextPhase(
     return isAwaited || isAvailable(observed, node) ? undefined : failed(current, `node "${node}" is not available`);
   }
   if (request === undefined) return failed(current, "the request was withdrawn");
-  if (Number(members[0]!.metadata.resourceVersion) - current.revision >= RESTORE_REVISION_BUMP)
+  if (isRestoredBetween(current.revision, Number(members[0]!.metadata.resourceVersion)))
     return failed(current, "the request is from before the restore of the cluster");
   const problem = nodeProblem(observed, current) ?? podProblem(observed, members);
   if (problem !== undefined) return failed(current, problem);

@@ -265,6 +265,7 @@ class VolumeController implements ReconcilerSpec {
       namespace: this.context.caches.namespaces.get("", claimRef?.namespace ?? ""),
       retention: {
         now: this.context.clock.now(),
+        revision: this.context.caches.volumes.revision,
         keepMs: settings["volumes.keep-deleted-seconds"] * 1000,
         kept: () => this.context.caches.volumes.byIndex(KEPT_IN, claimRef?.namespace ?? ""),
       },

@@ -26,14 +26,13 @@ import {
 import type { EventSpec } from "../../shared/context.ts";
 import { PROVISIONED_BY } from "./claim-decision.ts";
 import { BOUND_BY_CONTROLLER } from "./decide-claim.ts";
+import { isRestoredBetween } from "./restore-gap.ts";
 
 /** Finalizer that blocks deletion of a volume while it is bound. */
 export const VOLUME_PROTECTION = "kubernetes.io/pv-protection";
 
 /** Bounds the objects that a tenant can leave behind by creating and deleting claims. */
 const MAX_KEPT_PER_NAMESPACE = 100;
-/** A running controller releases a kept volume well within this time after it is due. */
-const OVERDUE_MS = 5 * 60_000;
 
 /** Observed state of a volume. */
 export interface VolumeObserved {
@@ -50,6 +49,8 @@ export interface VolumeObserved {
 
 interface Retention {
   readonly now: number;
+  /** The current revision of the store. */
+  readonly revision: number;
   readonly keepMs: number;
   /** Returns the volumes of the same namespace that are kept for an undo. */
   readonly kept: () => readonly PersistentVolume[];
@@ -143,12 +144,17 @@ function keepForUndo({ volume, hasNode, retention }: VolumeObserved): VolumeDeci
     const marked = { ...annotations, [VOLUME_RELEASED_AT]: formatTime(retention.now) };
     return { status, action: { type: "keep", volume: withAnnotations(volume, marked) } };
   }
-  const requeueAfterMs = releasedAt + retention.keepMs - retention.now;
-  // The state may come from a backup, after which an undo has bound the volume again. The disk has no earlier state.
-  if (requeueAfterMs < -OVERDUE_MS && hasExternalDeleter(volume.spec)) {
+  // An undo after the backup may have bound the volume again, so it may hold the newest data.
+  if (isRestoredBetween(Number(volume.metadata.resourceVersion), retention.revision)) {
     const spec = { ...volume.spec, persistentVolumeReclaimPolicy: "Retain" };
-    return { status, action: { type: "keep", volume: { ...volume, spec } } };
+    const message =
+      "The volume may have been used since the backup of the cluster, so its reclaim policy is now Retain";
+    return {
+      action: { type: "keep", volume: { ...volume, spec } },
+      event: { type: "Warning", reason: "VolumeRetained", message },
+    };
   }
+  const requeueAfterMs = releasedAt + retention.keepMs - retention.now;
   const newer = retention.kept().filter((other) => releaseOrder(other) > releaseOrder(volume));
   return requeueAfterMs > 0 && newer.length < MAX_KEPT_PER_NAMESPACE ? { status, requeueAfterMs } : undefined;
 }

@@ -62,7 +62,7 @@ describe("a released local volume", () => {
       volume: of,
       claim: undefined,
       hasNode: true,
-      retention: { now, keepMs: DAY, kept: () => [] },
+      retention: { now, revision: 9, keepMs: DAY, kept: () => [] },
       ...more,
     });
 
@@ -84,11 +84,21 @@ describe("a released local volume", () => {
     expect(decide(volume(KEPT), DAY).action).toEqual({ type: "delete" });
   });
 
+  it("is retained after a restore of the cluster, since a later undo may have bound it", () => {
+    const saved = volume(KEPT);
+    saved.metadata.resourceVersion = "7";
+    const retention = { now: 0, revision: 1_000_000_007, keepMs: DAY, kept: () => [] };
+    expect(decide(saved, 0, { retention }).action).toMatchObject({
+      volume: { spec: { persistentVolumeReclaimPolicy: "Retain" } },
+    });
+    expect(decide(saved, DAY).action).toEqual({ type: "delete" });
+  });
+
   it("is deleted early without a period, a node or its data, and after 100 newer ones", () => {
     const newer = Array.from({ length: 100 }, (_, i) => volume(KEPT, `pvc-1${i}`));
     const decisions = [
-      decide(volume(KEPT), 0, { retention: { now: 0, keepMs: 0, kept: () => [] } }),
-      decide(volume(KEPT), 0, { retention: { now: 0, keepMs: DAY, kept: () => newer } }),
+      decide(volume(KEPT), 0, { retention: { now: 0, revision: 9, keepMs: 0, kept: () => [] } }),
+      decide(volume(KEPT), 0, { retention: { now: 0, revision: 9, keepMs: DAY, kept: () => newer } }),
       decide(volume(KEPT), 0, { hasNode: false }),
       decide(volume({ ...KEPT, [VOLUME_DISCARDED]: "true" }), 0),
     ];

@@ -125,7 +125,7 @@ class World {
   /** Also reports the phase of an agent. */
   private reconcileVolume(volume: PersistentVolume): void {
     const claim = this.claims.get(volume.spec.claimRef!.name!);
-    const retention = { now: this.now, keepMs: DAY, kept: () => [] };
+    const retention = { now: this.now, revision: 9, keepMs: DAY, kept: () => [] };
     const { action, status } = decideVolume({ volume, claim, namespace, hasNode: true, retention });
     const next = { ...(action && "volume" in action ? action.volume : volume), ...(status && { status }) };
     const report = x.actingNode(next) && JSON.stringify(x.replacementOf(next));
@@ -280,12 +280,6 @@ describe("the CSI volume of a deleted claim", () => {
     const world = deleted();
     world.now = DAY;
     expect([world.run().disk.status?.phase, undo(world)]).toEqual(["Released", undefined]);
-  });
-
-  it("is retained if its deletion is overdue, as after the restore of a cluster", () => {
-    const world = deleted();
-    world.now = 2 * DAY;
-    for (let round = 0; round < 5; round++) expect(x.isDiscarded(world.run(1).disk)).toBe(false);
   });
 
   it("is released at once outside of a project, or if it is deleted", () => {
