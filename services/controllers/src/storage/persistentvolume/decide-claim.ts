@@ -14,6 +14,7 @@ import {
   LOCAL_PATH_PROVISIONER,
   LOCAL_PATH_ROOT,
   MOVE_REQUEST,
+  PART_OF_LABEL,
   RESTORED_FROM,
   RESTORE_REQUEST,
   VOLUME_HAS_DATA,
@@ -344,8 +345,10 @@ function isReservedFor(volume: PersistentVolume, claim: PersistentVolumeClaim): 
   if (volume.spec.claimRef === undefined || volume.metadata.deletionTimestamp !== undefined) return false;
   if (!isClaimOf(volume, claim)) return false;
   if (volume.spec.claimRef.uid) return true;
+  // As in Kubernetes, a reservation overrides the class. But a project's former folder must not replace a new volume.
+  const isOfProject = volume.metadata.labels?.[PART_OF_LABEL] === claim.metadata.namespace;
   const sameClass = (volume.spec.storageClassName ?? "") === (claim.spec.storageClassName ?? "");
-  return sameClass && volumeSatisfies(claim, volume);
+  return (sameClass || !isOfProject) && volumeSatisfies(claim, volume);
 }
 
 function named(volumes: readonly PersistentVolume[], name: string | undefined): PersistentVolume | undefined {

@@ -112,6 +112,12 @@ describe("a claim", () => {
     expect(decide(claim({ volumeName: "b" }), [foreign])).toMatchObject({ actionNames: [], reason: "FailedBinding" });
   });
 
+  it("binds to a reserved volume of another class, unless that is a folder of its project", () => {
+    const first = (labels: Record<string, string>) =>
+      decide(claim({ storageClassName: "other" }), [volume("kept", { claimRef: ref() }, { labels })]).actionNames[0];
+    expect([first({}), first({ "app.kubernetes.io/part-of": "ns" })]).toEqual(["writeVolume kept", undefined]);
+  });
+
   it("reports why it is not bound", () => {
     const none = (of: PersistentVolumeClaim) => decide(of).message;
     expect(none(claim())).toBe("no persistent volumes available for this claim and no storage class is set");
