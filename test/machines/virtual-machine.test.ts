@@ -19,6 +19,7 @@ const SLOW = { timeoutMs: 800_000 };
 const HOST = "shop.example.com";
 const KUBECONFIG = "/var/lib/trireme/host/admin.kubeconfig";
 const PODS = "/api/v1/namespaces/default/pods";
+const POLICIES = "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies";
 const IMAGE = "trireme.local/hello:1";
 
 const PAGE = readFileSync(join(ROOT, "docs/one-machine.md"), "utf8");
@@ -106,6 +107,7 @@ it("keeps the API closed to the outside", async () => {
 });
 
 it("lets a pod call a Service of its own node, and the API, by name", async () => {
+  await api("POST", POLICIES, { metadata: { name: "open" }, spec: { podSelector: {}, ingress: [{}] } });
   await api("POST", PODS, pod("client", { resources: { limits: { cpu: "200m", memory: "32Mi" } } }));
   await soon("the client runs", async () => expect(isReady(await api("GET", `${PODS}/client`))).toBe(true));
   expect(await inClient("wget -qO- http://web.shop:8080/ && nc -w 10 kubernetes 443 -e true")).toMatch(/^web-/);
@@ -133,12 +135,8 @@ it("shows usage with top", async () => {
   );
 });
 
-it("enforces a NetworkPolicy", async () => {
-  const ingress = { podSelector: { matchLabels: { "app.kubernetes.io/name": "ingress" } }, namespaceSelector: {} };
-  await api("POST", "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies", {
-    metadata: { name: "only-ingress" },
-    spec: { podSelector: {}, ingress: [{ from: [ingress] }] },
-  });
+it("enforces the project's NetworkPolicy", async () => {
+  await api("DELETE", `${POLICIES}/open`);
   await soon("the client is denied", async () =>
     expect(await inClient("nc -w 1 web.shop 8080 -e true 2>&1 || true")).toContain("nc: timed out"),
   );
