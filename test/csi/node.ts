@@ -1,5 +1,6 @@
 /** `node.ts DIR DRIVER...`: the node service of the test drivers, which also registers them. It runs in a pod. */
 import { mkdirSync, rmSync } from "node:fs";
+import { basename } from "node:path";
 import { promisify } from "node:util";
 import { Server, ServerCredentials, type handleUnaryCall, status } from "@grpc/grpc-js";
 import { type NodeServer, NodeService, NodeServiceCapability_RPC_Type } from "@trireme/proto/csi/v1/csi";
@@ -22,7 +23,9 @@ function handler<Request extends { volumeId: string; targetPath?: string; stagin
       console.log(call.getPath(), ID, error?.message ?? "ok");
       respond(error && { code: status.INTERNAL, details: error.message.slice(-300) }, {});
     };
-    runScript(dir, script(call.request), { ID, TARGET }).then(() => finish(null), finish);
+    const hold = `hold-${basename(call.getPath())}`;
+    const held = `(${script(call.request)}\n); while [ -d ${hold} ]; do touch ${hold}/held || true; sleep 0.1; done`;
+    runScript(dir, held, { ID, TARGET }).then(() => finish(null), finish);
   };
 }
 

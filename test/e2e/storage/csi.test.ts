@@ -1,8 +1,8 @@
 /** Goal: a driver's volume follows its pod to another node, and leaves nothing behind. Method: the driver of test/csi. */
-import { globSync, readFileSync } from "node:fs";
+import { globSync, mkdirSync, readFileSync, renameSync, statSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Installation, STORAGE_DIR, installDrivers, mountsOn } from "../../csi/install.ts";
-import { applyText, ensureCluster, freshNamespace, getJson, kubectl } from "../cluster.ts";
+import { applyText, ensureCluster, freshNamespace, getJson, kubectl, status } from "../cluster.ts";
 import { eventually } from "../process.ts";
 
 const NS = "csi";
@@ -46,6 +46,26 @@ it("mounts the volume on one node after the other", async () => {
     await kubectl("delete", "pod/writer", "-n", NS);
   }
   volume = (await getJson("pvc", "data", "-n", NS)).spec.volumeName;
+  expect(readFileSync(`${STORAGE_DIR}/volumes/${volume}/log`, "utf8")).toBe("node1\nnode2\n");
+});
+
+it.each(["Stage", "Publish", "Unpublish", "Unstage"])("leaks nothing if the agent is killed after %s", async (call) => {
+  const hold = `${STORAGE_DIR}/hold-Node${call}Volume`;
+  const { agent } = (await status()).nodes.find(({ name }) => name === "node1")!.pids;
+  mkdirSync(hold);
+  await applyText(manifests("node1"));
+  if (call.startsWith("Un")) {
+    await kubectl("wait", "pod/writer", "-n", NS, "--for=condition=Ready", "--timeout=90s");
+    await kubectl("delete", "pod/writer", "-n", NS, "--wait=false");
+  }
+  await eventually("the driver has acted", () => statSync(`${hold}/held`));
+  process.kill(agent, "SIGKILL");
+  await kubectl("delete", "pod/writer", "-n", NS, "--force", "--ignore-not-found");
+  renameSync(hold, `${hold}-${agent}`);
+  await eventually("the volume is detached", async () =>
+    expect((await getJson("volumeattachments")).items).toEqual([]),
+  );
+  expect(mountsOn("node1")).toEqual([]);
   expect(readFileSync(`${STORAGE_DIR}/volumes/${volume}/log`, "utf8")).toBe("node1\nnode2\n");
 });
 
