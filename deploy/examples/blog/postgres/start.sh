@@ -12,7 +12,10 @@ if [ ! -e "$PGDATA/PG_VERSION" ]; then
   initdb --pgdata="$PGDATA.new" --username=postgres --auth=peer --encoding=UTF8 --no-locale --no-instructions
   # The superuser can only connect from inside the container; network connections require a password.
   echo "host all all all scram-sha-256" >>"$PGDATA.new/pg_hba.conf"
+  # Otherwise a failure of the machine in the next seconds loses that line, or the new name.
+  sync "$PGDATA.new/pg_hba.conf"
   mv "$PGDATA.new" "$PGDATA"
+  sync "${PGDATA%/*}"
 fi
 
 postgres -D "$PGDATA" -c listen_addresses='*' -c unix_socket_directories=/run/postgresql \
