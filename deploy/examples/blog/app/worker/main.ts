@@ -56,7 +56,7 @@ runUntilSignal(async () => {
       try {
         const id = queue.isReady() ? await queue.take(POLL_SECONDS) : undefined;
         if (id !== undefined) await sendOne(id);
-        else while (!stopping && (await sendOne(undefined)));
+        else while (!stopping && (await sendOne(undefined))) iterationStart = Date.now();
         if (!queue.isReady()) await pause(RETRY_MS);
       } catch (error) {
         if (!stopping) log("failed to send mail", { error: messageOf(error) });
