@@ -8,6 +8,8 @@ const LIST = "mails";
 const MAX_WAITING = 10_000;
 const RECONNECT_MS = 500;
 const COMMAND_MS = 2_000;
+/** A dead machine closes no connection, and TCP retransmits to it for a quarter of an hour. */
+const SILENCE_MS = 15_000;
 
 export interface Queue {
   /** Enqueues an email ID. Returns false if Redis is unavailable. */
@@ -22,7 +24,8 @@ export interface Queue {
 export function openQueue(): Queue {
   const client = createClient({
     url: setting("REDIS_URL"),
-    socket: { reconnectStrategy: RECONNECT_MS, connectTimeout: COMMAND_MS },
+    socket: { reconnectStrategy: RECONNECT_MS, connectTimeout: COMMAND_MS, socketTimeout: SILENCE_MS },
+    pingInterval: SILENCE_MS / 3,
     // Fail immediately while disconnected instead of queueing commands.
     disableOfflineQueue: true,
   });
