@@ -4,5 +4,6 @@ export { diagnose } from "./diagnose.ts";
 export type { Diagnosis, Fix } from "./diagnosis.ts";
 export { gatherFacts } from "./facts.ts";
 export { type Loss, type LossFacts, describeLosses, gatherLossFacts, lossesOf } from "./loss.ts";
+export { isVolumeFailing } from "./mount.ts";
 export { nodesToCheck, withNetwork } from "./network.ts";
 export { sh } from "./fixes.ts";

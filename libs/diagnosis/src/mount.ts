@@ -1,13 +1,17 @@
 /** Explains why a node cannot provide an NFS or CSI volume to a pod. */
-import { type PersistentVolume, type Pod, type Volume, requiresAttach } from "@trireme/api";
+import { type Event, type PersistentVolume, type Pod, type Volume, requiresAttach } from "@trireme/api";
 import { isSingleWriter } from "@trireme/extensions";
 import { claimNameOf } from "@trireme/scheduling";
 import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, named, timeOf } from "./facts.ts";
-import { sh } from "./fixes.ts";
+import { fixIn, sh } from "./fixes.ts";
 
 /** Nodes repeat the event every 30 s while a mounted volume fails, and send none when it recovers. */
 const ABNORMAL_MS = 90_000;
+
+/** Whether an event reports a mounted volume that still fails. */
+export const isVolumeFailing = (event: Event, now: number): boolean =>
+  event.reason === "VolumeConditionAbnormal" && now - Date.parse(timeOf(event)) < ABNORMAL_MS;
 
 export const findDriver = (part: string): Fix => ({
   description: `Check that the ${part} is installed and runs, and read its log`,
@@ -21,7 +25,7 @@ export function diagnoseMounts(facts: Facts, pod: Pod): Diagnosis | undefined {
     ({ state }) => !["ContainerCreating", "PodInitializing"].includes(state?.waiting?.reason ?? ""),
   );
   const events = facts.events?.filter(({ involvedObject }) => involvedObject.uid === pod.metadata.uid) ?? [];
-  const recent = events.filter((event) => facts.now - Date.parse(timeOf(event)) < ABNORMAL_MS);
+  const recent = events.filter((event) => isVolumeFailing(event, facts.now));
   const warning = isMounted
     ? lastWarning({ ...facts, events: recent }, pod, /^VolumeConditionAbnormal/)
     : lastWarning(facts, pod, /^Failed(?:Mount|MapVolume|AttachVolume)/);
@@ -35,7 +39,14 @@ export function diagnoseMounts(facts: Facts, pod: Pod): Diagnosis | undefined {
       (hasFailed ? failureCause(pod, bound?.spec ?? volume) : undefined);
     if (cause === undefined) continue;
     const message = `cannot ${isMounted ? "use" : "mount"} volume ${volume.name}: ${cause.message}`;
-    return problem(pod, message, { details: cause.error ? [cause.error] : details, fixes: [cause.fix] });
+    // A FUSE mount does not survive the restart of its driver.
+    const remount = fixIn(
+      pod,
+      "If it does, delete the pod to mount the volume again",
+      sh`tri delete pod ${pod.metadata.name}`,
+    );
+    const fixes = isMounted ? [cause.fix, remount] : [cause.fix];
+    return problem(pod, message, { details: cause.error ? [cause.error] : details, fixes });
   }
   return isMounted && warning ? problem(pod, "cannot use one of its volumes", { details }) : undefined;
 }

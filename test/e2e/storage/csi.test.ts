@@ -2,8 +2,8 @@
 import { globSync, mkdirSync, readFileSync, renameSync, statSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Installation, STORAGE_DIR, installDrivers, mountsOn } from "../../csi/install.ts";
-import { applyText, ensureCluster, freshNamespace, getJson, kubectl, status } from "../cluster.ts";
-import { eventually } from "../process.ts";
+import { applyText, ensureCluster, freshNamespace, getJson, kubectl, status, tri } from "../cluster.ts";
+import { eventually, must } from "../process.ts";
 
 const NS = "csi";
 let drivers: Installation;
@@ -67,6 +67,18 @@ it.each(["Stage", "Publish", "Unpublish", "Unstage"])("leaks nothing if the agen
   );
   expect(mountsOn("node1")).toEqual([]);
   expect(readFileSync(`${STORAGE_DIR}/volumes/${volume}/log`, "utf8")).toBe("node1\nnode2\n");
+});
+
+it("reports a pod whose mount is lost, and advises its deletion", async () => {
+  await applyText(manifests("node1"));
+  await kubectl("wait", "pod/writer", "-n", NS, "--for=condition=Ready", "--timeout=90s");
+  await must("umount", [mountsOn("node1").find((path) => path.includes("/pods/"))!]);
+  await eventually("status names the pod", async () =>
+    expect((await tri(["status"])).stdout).toContain("writer (csi) cannot use a volume"),
+  );
+  expect((await tri(["why", "writer", "-n", NS])).stdout).toContain("tri delete pod writer");
+  await kubectl("delete", "pod/writer", "-n", NS);
+  expect((await tri(["status"])).stdout).not.toContain("cannot use a volume");
 });
 
 it("unmounts, detaches and deletes the volume with its claim", async () => {

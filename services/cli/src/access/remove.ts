@@ -19,7 +19,7 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
 import { drainNode, setUnschedulable } from "@trireme/controller";
-import { holdsVolumes, isUnfenceable } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, clusterSettings, holdsVolumes, isUnfenceable } from "@trireme/extensions";
 import { type Members, openMembers } from "@trireme/machine";
 import { type ServerAddress, hostRecordName, tokenSecretName } from "@trireme/pki";
 import { boundVolumesOf } from "@trireme/scheduling";
@@ -142,33 +142,51 @@ export async function removeNode(access: Access, name: string, force: boolean, p
   await removeMachine(access, name, "node", force, progress);
 }
 
-/** Deletes a machine's record and its Node object, if it has one. Drains the node first unless `force` is set. */
+/**
+ * Deletes a machine's record and its Node object, if it has one. Drains the node first unless `force` is set.
+ * Returns the pods that stay because they may still write a volume.
+ */
 export async function removeMachine(
   access: Access,
   name: string,
   role: "server" | "node",
   force: boolean,
   progress: Progress,
-): Promise<void> {
+): Promise<Pod[]> {
   const nodes = access.client.resource<Node>(NODES);
   const node = await ignoreNotFound(setUnschedulable(access.client, name, true));
   if (node !== undefined && !force) await progress.step(`drain ${name}`, () => drain(access, name));
   await deleteMachineRecord(access, name, role);
   await ignoreNotFound(nodes.delete(name));
-  if (force) await deletePodsOn(access, name, progress);
+  if (node !== undefined) await warnOfLostCopies(access, name, progress);
+  return force ? deletePodsOn(access, name, progress) : [];
+}
+
+/** A volume lists its snapshots, but not where they are. */
+async function warnOfLostCopies({ client }: Access, node: string, progress: Progress): Promise<void> {
+  const found = await ignoreNotFound(client.resource<ConfigMap>(CONFIGMAPS, NAMESPACE).get(SETTINGS_CONFIGMAP.name));
+  const settings = clusterSettings(found?.data);
+  if (settings["backup.peers"] !== "on" || settings["backup.repository"] !== "") return;
+  progress.note(
+    `warning: any backups that ${node} held are gone, but a volume lists them until its next backup; ` +
+      "run `tri volume backup` for each volume",
+  );
 }
 
 /** Deletes by force, since a removed node cannot confirm that its pods have stopped. It may still write, though. */
-async function deletePodsOn(access: Access, node: string, progress: Progress): Promise<void> {
+async function deletePodsOn(access: Access, node: string, progress: Progress): Promise<Pod[]> {
+  const writers: Pod[] = [];
   const { items: drivers } = await access.client.resource<CSIDriver>(CSIDRIVERS).list();
   const { items: volumes } = await access.client.resource<PersistentVolume>(PERSISTENTVOLUMES).list();
   for (const pod of await podsOn(access, node)) {
     const { name, namespace } = pod.metadata;
     if (holdsVolumes(pod) && boundVolumesOf(pod, volumes).some((one) => isUnfenceable(one, drivers))) {
+      writers.push(pod);
       const command = `kubectl delete pod ${name} -n ${namespace} --force`;
       progress.note(`warning: pod ${name} may still write its volume; once ${node} is powered off, run \`${command}\``);
     } else await ignoreNotFound(podsOf(access, pod).delete(name, { gracePeriodSeconds: 0 }));
   }
+  return writers;
 }
 
 async function drain({ client }: Access, node: string): Promise<void> {

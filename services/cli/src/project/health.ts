@@ -11,19 +11,22 @@ export interface HealthFacts {
   readonly servers?: readonly Machine[];
   readonly nodes?: readonly Machine[];
   readonly workloads: readonly KubeObject[];
+  /** The pods with a mounted volume that fails. They may be ready. */
+  readonly failingMounts?: readonly KubeObject[];
 }
 
 /** Maximum number of names in a list. */
 const MAX_NAMES = 3;
 
 /** Returns one sentence on the health of a cluster and its services. Pure. */
-export function describeHealth({ servers, nodes, workloads }: HealthFacts): string {
+export function describeHealth({ servers, nodes, workloads, failingMounts = [] }: HealthFacts): string {
   const stopped = workloads.filter(isStopped);
   const active = workloads.filter((one) => !isStopped(one));
   const machines = new Set([...(servers ?? []), ...(nodes ?? [])].flatMap(({ name, ready }) => (ready ? [] : name)));
   const problems = [
     ...(machines.size > 0 ? [`${listOf([...machines])} ${machines.size === 1 ? "is" : "are"} not ready`] : []),
     ...active.flatMap(problemOf),
+    ...failingMounts.map((pod) => `${shownName(pod)} cannot use a volume`),
   ];
   if (problems.length > 0) return `Not healthy: ${listOf(problems)}; \`tri why\` shows the causes.`;
   const parts = Object.entries({ server: servers, node: nodes, service: active }).flatMap(([noun, all]) =>

@@ -1,5 +1,5 @@
 /** `node recover`: continues without a lost machine. */
-import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, type Pod } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import { claimKeyOf, snapshotsOf } from "@trireme/extensions";
 import { knownServers, readHostFile } from "@trireme/machine";
@@ -58,14 +58,23 @@ export async function recoverNode(access: Access, name: string, options: Recover
   volumesLostWith(name, await readFacts(client));
 
   await markLost(client, lost);
-  await progress.step(`remove ${name}`, () => removeMachine(access, name, role, true, progress));
+  const writers = await progress.step(`remove ${name}`, () => removeMachine(access, name, role, true, progress));
   const failures = await Promise.all([restoreSets(client, sets, progress), leaveStore(access, name, role, options)]);
-  const problems = [...failures.flat(), ...unsaved.map(unsavedProblem)];
+  const problems = [...failures.flat(), ...unsaved.map(unsavedProblem), ...writers.map(writerProblem)];
   if (problems.length > 0) throw new CliError(problems, { outcome: `${name} is removed; all else is restored` });
   const users = [...[...lost, ...earlier].map(({ spec }) => spec.claimRef), ...pods.map(({ metadata }) => metadata)];
   await awaitWorkloads(access, progress, new Set(users.map((one) => one?.namespace)));
   printLine(`${name} is removed, and its services run on other nodes`);
   for (const line of await backupWarnings(client)) progress.note(line);
+}
+
+function writerProblem({ metadata: { name, namespace }, spec }: Pod): Problem {
+  return {
+    id: "conflict",
+    place: `${namespace}/${name}`,
+    message: "the pod may still write its volume, so its replacement waits",
+    fix: `once ${spec.nodeName} is powered off, run \`kubectl delete pod ${name} -n ${namespace} --force\``,
+  };
 }
 
 /** Removes the machine's member of the store, if it has one. That needs the keys of another server of this cluster. */

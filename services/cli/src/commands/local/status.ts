@@ -1,5 +1,6 @@
-import { DEPLOYMENTS, PROJECTS, type Project } from "@trireme/api";
+import { DEPLOYMENTS, EVENTS, type Event, PODS, PROJECTS, type Pod, type Project } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
+import { isVolumeFailing } from "@trireme/diagnosis";
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
 import { describeApiStatus, readApiStatus } from "../../access/api-status.ts";
@@ -58,10 +59,16 @@ async function projectHealth(access: Access): Promise<string> {
 
 async function healthOf(access: Access, machines: Omit<HealthFacts, "workloads">): Promise<string> {
   const found = await listWorkloads(createScope(access, { allNamespaces: machines.nodes !== undefined }));
+  const namespace = machines.nodes ? undefined : access.namespace;
+  const failingMounts = (await ignoreForbidden(listFailingMounts(access, namespace))) ?? [];
   const health = plainLine(
-    describeHealth({ ...machines, workloads: found.map(({ object, resource: { kind } }) => ({ ...object, kind })) }),
+    describeHealth({
+      ...machines,
+      failingMounts,
+      workloads: found.map(({ object, resource: { kind } }) => ({ ...object, kind })),
+    }),
   );
-  const projects = access.client.resource<Project>(PROJECTS, machines.nodes ? undefined : access.namespace);
+  const projects = access.client.resource<Project>(PROJECTS, namespace);
   // Ready pods may serve the errors of a release that was not rolled back.
   const failed = ((await ignoring(["Forbidden", "NotFound"], projects.list()))?.items ?? [])
     .filter(({ status }) => status?.phase === "Failed")
@@ -70,6 +77,15 @@ async function healthOf(access: Access, machines: Omit<HealthFacts, "workloads">
     );
   const losses = machines.servers && (await readLosses(access.client, machines.servers));
   return [health, ...failed, ...(await backupWarnings(access.client))].join("\n") + formatLosses(losses);
+}
+
+async function listFailingMounts({ client }: Access, namespace: string | undefined): Promise<Pod[]> {
+  const { items } = await client
+    .resource<Event>(EVENTS, namespace)
+    .list({ fieldSelector: "reason=VolumeConditionAbnormal" });
+  const uids = new Set(items.filter((one) => isVolumeFailing(one, Date.now())).map((one) => one.involvedObject.uid));
+  if (uids.size === 0) return [];
+  return (await client.resource<Pod>(PODS, namespace).list()).items.filter(({ metadata }) => uids.has(metadata.uid));
 }
 
 /** How long the API of a local cluster may take to respond. */
