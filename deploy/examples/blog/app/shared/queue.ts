@@ -28,6 +28,8 @@ export function openQueue(): Queue {
     pingInterval: SILENCE_MS / 3,
     // Fail immediately while disconnected instead of queueing commands.
     disableOfflineQueue: true,
+    // The client ignores errors of this handshake, and would then report a closed connection as ready for ever.
+    disableClientInfo: true,
   });
   let lastError = "";
   client.on("error", (error: unknown) => {
