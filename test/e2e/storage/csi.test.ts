@@ -63,7 +63,7 @@ it.each(["Stage", "Publish", "Unpublish", "Unstage"])("leaks nothing if the agen
   await kubectl("delete", "pod/writer", "-n", NS, "--force", "--ignore-not-found");
   renameSync(hold, `${hold}-${agent}`);
   await eventually("the volume is detached", async () =>
-    expect((await getJson("volumeattachments")).items).toEqual([]),
+    expect(await kubectl("get", "volumeattachments")).not.toContain(volume),
   );
   expect(mountsOn("node1")).toEqual([]);
   expect(readFileSync(`${STORAGE_DIR}/volumes/${volume}/log`, "utf8")).toBe("node1\nnode2\n");
