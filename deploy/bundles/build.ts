@@ -11,6 +11,7 @@ const PROGRAMS = {
   ...Object.fromEntries(SERVICES.map((name) => [name, `services/${name}/src/main.ts`])),
   // The apiserver's worker thread for YAML.
   yaml: "services/apiserver/src/yaml/main.ts",
+  "backup-job": "services/control/src/backup-job/main.ts",
   // The worker thread of `tri simulate`.
   simulate: "services/simulator/src/main.ts",
   // Runs in the build of the container of the driver docker.
@@ -73,8 +74,8 @@ const commonJs = (meta: string): string =>
   `__filename=${meta}.filename,__dirname=${meta}.dirname;`;
 
 // Running processes may still load files of earlier builds, so these are deleted only after some hours.
-for (const [folder, hours] of Object.entries({ cli: 24, "code-cache": 1 })) {
-  for (const file of globSync("*", { cwd: `${outdir}/${folder}` }).map((name) => `${outdir}/${folder}/${name}`)) {
+for (const [pattern, hours] of Object.entries({ "cli/*": 24, "code-cache/{,*/}*.js-*": 1 })) {
+  for (const file of globSync(pattern, { cwd: outdir }).map((name) => `${outdir}/${name}`)) {
     const ageMs = Date.now() - (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0);
     if (ageMs > hours * 3_600_000) rmSync(file, { force: true });
   }

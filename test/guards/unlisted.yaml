@@ -15,7 +15,8 @@ Temporary files, locks and markers of its own:
 
 Configuration, caches and credentials that are generated again:
   - libs/machine/src/{firewall/firewalld,join/change-address}.ts
-  - services/apiserver/src/backups/pruner.ts
+  - services/apiserver/src/backups/{off-site,pruner}.ts
+  - services/supervisor/src/{jobs,view}.ts
   - services/balancer/src/node-ports.ts
   - services/cli/src/local/{docker-credentials,identities,image-store}.ts
   - services/cli/src/{machine/install,machine/prepare,setup/build,setup/install}.ts

@@ -11,6 +11,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { stringify } from "yaml";
 import { type Any, ROOT, isReady } from "../e2e/cluster.ts";
 import { within } from "../e2e/process.ts";
+import { expectLeastPrivilege } from "../e2e/security/privileges.ts";
 import { type Lab, type TestMachine, openLab } from "./lab.ts";
 import { SNAPSHOT, install } from "./release.ts";
 
@@ -127,6 +128,11 @@ it("limits CPU and memory", async () => {
 
 it("protects its own processes from the OOM killer", async () => {
   expect(await vm.ok("ps -o oomadj= -C nats-server,containerd", SLOW)).toMatch(/^(?: *-999\n){2}$/);
+});
+
+it("runs only the supervisor, the agent and containerd as root", async () => {
+  const names = await expectLeastPrivilege((script) => vm.ok(script, SLOW), "/var/lib/trireme/host");
+  expect(names).toEqual(expect.arrayContaining(["control", "dns", "ingress", "nats", "store"]));
 });
 
 it("shows usage with top", async () => {

@@ -39,6 +39,7 @@ const SHORT: Stages<Command> = [
         "local-cluster/up",
         "observability/scrape",
         "operations/as-typed",
+        "security/privileges",
       ),
       ["chaos", "--fault", "kill the leader"],
     ],

@@ -128,7 +128,7 @@ const serverFiles: FilesLayer = {
   from: "files",
   copy: {
     ...hostFiles,
-    ...bundlesOf(["state-store", "control", "yaml", "scheduler", "controllers", "simulate"]),
+    ...bundlesOf(["state-store", "control", "backup-job", "yaml", "scheduler", "controllers", "simulate"]),
     "opt/trireme/.build/ui": "../../../.build/ui",
   },
   executable: EXECUTABLE,

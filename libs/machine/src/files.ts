@@ -7,7 +7,8 @@ import { type Machine, isNode } from "./machine.ts";
 import { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 import { withDropIns } from "./processes/containerd-drop-ins.ts";
 import { readLivePid } from "./processes/process-id.ts";
-import { type Programs, childrenBeforeJoin, childrenOf, serversFileOf } from "./processes/processes.ts";
+import { type Programs, childrenBeforeJoin, childrenOf, dutiesOf, serversFileOf } from "./processes/processes.ts";
+import { withUsableSandboxes } from "./processes/sandbox.ts";
 import type { SupervisorSpec } from "./processes/supervisor-spec.ts";
 
 /** Reads `host.json`; undefined if this machine has not joined a cluster. */
@@ -52,7 +53,11 @@ export function writeRunFiles(host: Machine, file: HostFile | undefined, program
     configureContainerd(host);
   }
   const children = file === undefined ? childrenBeforeJoin(host) : childrenOf(file, host, programs);
-  const spec: SupervisorSpec = { name: host.name, children };
+  const spec: SupervisorSpec = {
+    name: host.name,
+    children: withUsableSandboxes(children, programs),
+    ...(file && dutiesOf(file, host, programs)),
+  };
   return writeIfChanged(specFileOf(host), `${JSON.stringify(spec, null, 2)}\n`);
 }
 

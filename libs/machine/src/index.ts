@@ -74,7 +74,7 @@ export {
 } from "./mounts/kubelet-dir.ts";
 export { mountPoints, mountsBelow, unmountBelow } from "./mounts/unmount.ts";
 export { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
-export { restartOutdated, stopProcesses } from "./processes/outdated.ts";
+export { restartOutdated, runsCurrentSpecs, stopProcesses } from "./processes/outdated.ts";
 export { isAlive, processIdOf, readLivePid, writePidFile } from "./processes/process-id.ts";
 export {
   type Programs,
@@ -83,12 +83,28 @@ export {
   STORE_NODE_FLAGS,
   childrenOf,
   criSocketOf,
+  jobSocketOf,
   serversFileOf,
   shutdownFileOf,
   supervisorCommand,
 } from "./processes/processes.ts";
 export { removedReason } from "./processes/removed.ts";
-export type { ChildSpec, ProcessId, SupervisorSpec } from "./processes/supervisor-spec.ts";
+export {
+  type SandboxMount,
+  USERS,
+  runsAsRoot,
+  sandboxObstacle,
+  sandboxed,
+  withUsableSandboxes,
+} from "./processes/sandbox.ts";
+export {
+  type ChildSpec,
+  type JobSpec,
+  type ProcessId,
+  SPEC_VERSION,
+  type Sandbox,
+  type SupervisorSpec,
+} from "./processes/supervisor-spec.ts";
 export {
   type InstalledProgram,
   type Version,

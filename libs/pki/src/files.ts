@@ -3,18 +3,20 @@ import {
   chmodSync,
   closeSync,
   existsSync,
+  fchownSync,
   fsyncSync,
   mkdirSync,
   openSync,
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Ca, type KeyPair, caFromPem } from "./ca.ts";
 
-/** Writes a file atomically with mode 0600. */
+/** Writes a file atomically with mode 0600. A file of root gets the owner of its directory, which must read it. */
 export function writePrivateFile(path: string, content: string | Uint8Array): void {
   mkdirPrivate(dirname(path));
   const temporary = `${path}.${randomBytes(4).toString("hex")}`;
@@ -23,6 +25,8 @@ export function writePrivateFile(path: string, content: string | Uint8Array): vo
     try {
       // Unlike writeSync, this throws if the disk fills up after a partial write.
       writeFileSync(file, content);
+      const { uid, gid } = statSync(dirname(path));
+      if (uid !== 0 && process.geteuid?.() === 0) fchownSync(file, uid, gid);
       fsyncSync(file);
     } finally {
       closeSync(file);

@@ -78,7 +78,13 @@ export {
   ensureNodeAuthority,
   isOfNodeAuthority,
 } from "./node-authority.ts";
-export { APISERVER_NAME, checkAgent, checkApiserver, checkApiserverName } from "./server-identity.ts";
+export {
+  APISERVER_NAME,
+  NATS_ROUTES_GROUP,
+  checkAgent,
+  checkApiserver,
+  checkApiserverName,
+} from "./server-identity.ts";
 export { readSharedFolder, sharedFolderOf, writeSharedFolder } from "./shared-folder.ts";
 export {
   CA_PATH,

@@ -28,3 +28,6 @@ export function checkAgent(node: string, host: string, certificate: PeerCertific
     `${host} is not the agent of node ${node}: its certificate belongs to "${certificate.subject?.CN ?? ""}"`,
   );
 }
+
+/** The organization of the certificates for NATS routes. They are of `peer-ca`, but identify no member of the store. */
+export const NATS_ROUTES_GROUP = "trireme:nats";

@@ -1,4 +1,15 @@
-import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  chownSync,
+  closeSync,
+  constants as fileFlags,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { constants } from "node:os";
 import { BroadcastChannel, isMainThread } from "node:worker_threads";
 import { TriremeError, sleep } from "@trireme/base";
@@ -10,7 +21,7 @@ export interface ProfileRequest {
   readonly seconds: number;
 }
 
-/** Requests and results are files that only root can access. Node's inspector port would be open to all local users. */
+/** Requests and results are private files. Node's inspector port would be open to all local users. */
 const directoryOf = (pid: number): string => `/run/trireme-profile-${pid}`;
 const REQUEST_FILE = "request.json";
 const PENDING_SUFFIX = ".pending";
@@ -61,17 +72,28 @@ export async function collectProfiles(pid: number, request: ProfileRequest): Pro
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   try {
     writeFileSync(`${directory}/${REQUEST_FILE}`, JSON.stringify(request));
+    const { uid, gid } = statSync(`/proc/${pid}`);
+    for (const path of [`${directory}/${REQUEST_FILE}`, directory]) chownSync(path, uid, gid);
     process.kill(pid, SIGNAL);
     await sleep(request.seconds * 1000);
     for (let waitedMs = 0; waitedMs < WRITE_TIMEOUT_MS; waitedMs += POLL_MS) {
       await sleep(POLL_MS);
       const files = readdirSync(directory).filter((file) => file !== REQUEST_FILE);
       if (files.length === 0 || files.some((file) => file.endsWith(PENDING_SUFFIX))) continue;
-      return new Map(files.map((file) => [file, readFileSync(`${directory}/${file}`)]));
+      return new Map(files.map((file) => [file, readWithoutLink(`${directory}/${file}`)]));
     }
     throw new TriremeError("Timeout", `process ${pid} wrote no profile; see its log`);
   } finally {
     rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+function readWithoutLink(path: string): Buffer {
+  const descriptor = openSync(path, fileFlags.O_NOFOLLOW | fileFlags.O_NONBLOCK);
+  try {
+    return readFileSync(descriptor);
+  } finally {
+    closeSync(descriptor);
   }
 }
 

@@ -30,6 +30,7 @@ import { createMetricsAuthorizer } from "./auth/metrics-authorizer.ts";
 import { cachedHosts, revocationReason, subscribeHosts } from "./auth/node/host-records.ts";
 import { SigningKeyFiles } from "./auth/tokens/signing-keys.ts";
 import { passwordRoute } from "./backups/passwords.ts";
+import { pruneOffSite } from "./backups/off-site.ts";
 import { Pruner } from "./backups/pruner.ts";
 import { bootstrap } from "./bootstrap/bootstrap.ts";
 import type { ApiserverConfig } from "./config.ts";
@@ -97,6 +98,8 @@ export interface ApiserverDeps {
   readonly metrics?: MetricsRegistry;
   /** Metrics endpoints that the apiserver serves on behalf of other local components, each on its own port. */
   readonly metricsEndpoints?: readonly MetricsEndpoint[];
+  /** Default: prunes in this process, which must then be able to write the backup directory. */
+  readonly pruneOffSite?: typeof pruneOffSite;
 }
 
 /** Metrics of another component, served here so that the same authorization applies. */
@@ -368,7 +371,14 @@ function createTasks(
     new DefinitionCleanup(pipeline, cache, clock, log),
     startable(() => new PushedList(core).removeWithNamespaces(clock, log)),
     availability,
-    new Pruner({ ...core, name, cacheDir: join(pkiDir, "../prune-cache"), clock, log }),
+    new Pruner({
+      ...core,
+      name,
+      cacheDir: join(pkiDir, "../prune-cache"),
+      offSite: deps.pruneOffSite ?? pruneOffSite,
+      clock,
+      log,
+    }),
     new RequestSigner({ pipeline, cache, pkiDir, clock, log }),
     ...(bus === undefined
       ? []

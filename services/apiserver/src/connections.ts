@@ -6,7 +6,7 @@ import { ServerDirectory, type ServerSwitch } from "@trireme/controller";
 import { LiveIdentity, applyRotation } from "@trireme/pki";
 import { type StoreClient, createStoreClient } from "@trireme/store-client";
 import { type Logger, type Registry, createRegistry } from "@trireme/telemetry";
-import { type Apiserver, type MetricsEndpoint, createApiserver } from "./app.ts";
+import { type Apiserver, type ApiserverDeps, createApiserver } from "./app.ts";
 import type { ApiserverConfig } from "./config.ts";
 
 export interface ConnectedApiserver extends Pick<Apiserver, "cached" | "holderOf" | "onMachines"> {
@@ -19,7 +19,7 @@ export interface ConnectedApiserver extends Pick<Apiserver, "cached" | "holderOf
 export async function connectApiserver(
   config: ApiserverConfig,
   log: Logger,
-  metricsEndpoints: readonly MetricsEndpoint[] = [],
+  more: Pick<ApiserverDeps, "metricsEndpoints" | "pruneOffSite"> = {},
 ): Promise<ConnectedApiserver> {
   await applyRotation(config.pkiDir);
   const metrics = createRegistry();
@@ -39,7 +39,7 @@ export async function connectApiserver(
     connectOwnMember,
     log,
     metrics,
-    metricsEndpoints,
+    ...more,
     onServers,
     ...(bus === undefined ? {} : { bus }),
   };

@@ -2,9 +2,10 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type MetricsEndpoint, connectApiserver } from "@trireme/apiserver";
 import { sleep, systemClock } from "@trireme/base";
+import { writeMachines } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
+import { runBackupJob } from "./backup-job/client.ts";
 import type { ControlConfig } from "./config.ts";
-import { openFirewalls } from "./firewalls.ts";
 import { natsPage } from "./nats-page.ts";
 import { startStateBackups } from "./state-backups.ts";
 import { storePage } from "./store-page.ts";
@@ -39,8 +40,20 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
     { name: "store", port: config.storeMetricsPort, page: storePage(config) },
     { name: "nats", port: config.natsMetricsPort, page: natsPage(config.natsMonitorHost, config.natsMonitorPort) },
   ];
-  const apiserver = await connectApiserver(config, log.child({ part: "apiserver" }), metricsEndpoints);
-  const stopFirewalls = config.hostDir === undefined ? undefined : openFirewalls(config.hostDir, apiserver, log);
+  const { hostDir } = config;
+  const apiserver = await connectApiserver(config, log.child({ part: "apiserver" }), {
+    metricsEndpoints,
+    ...(hostDir !== undefined && {
+      pruneOffSite: (prune, _, signal) => runBackupJob(hostDir, { type: "prune", ...prune }, signal),
+    }),
+  });
+  apiserver.onMachines((addresses) => {
+    try {
+      if (hostDir !== undefined) writeMachines(hostDir, addresses);
+    } catch (err) {
+      log.warn("failed to write the list of machines", { err });
+    }
+  });
   const stopBackups = startStateBackups(config, apiserver, log);
   return {
     async start() {
@@ -59,7 +72,6 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
       // Stop the workers first: they release their Leases through an apiserver, preferably the local one.
       await Promise.all(workers.map((worker) => worker.stop()));
       await apiserver.stop();
-      stopFirewalls?.();
     },
   };
 }

@@ -14,7 +14,7 @@ export const controlFlags = {
     optional: true,
   }),
   hostDir: flag.string({
-    help: "Data directory of the server. If set, its firewalls are opened for the cluster's machines.",
+    help: "Data directory of the server. If set, its supervisor opens the firewalls and runs the backup jobs.",
     optional: true,
   }),
   schedulerMetricsPort: port("the scheduler", 10_259),

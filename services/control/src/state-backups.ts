@@ -1,12 +1,10 @@
 /** Runs `tri backup` whenever the cluster's state in the repository is outdated. */
-import { execFile } from "node:child_process";
-import { join } from "node:path";
-import { promisify } from "node:util";
 import { CONFIGMAPS, type ConfigMap, PERSISTENTVOLUMES, type PersistentVolume, SECRETS } from "@trireme/api";
 import type { ConnectedApiserver } from "@trireme/apiserver";
 import { systemClock as clock } from "@trireme/base";
 import * as extensions from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
+import { runBackupJob } from "./backup-job/client.ts";
 import type { ControlConfig } from "./config.ts";
 
 const CHECK_MS = 30_000;
@@ -14,7 +12,6 @@ const CHECK_MS = 30_000;
 const MAX_AGE_MS = 3600_000;
 /** The delay after a failure, and of the other servers behind the leader, which may lack restic or the mount. */
 const RETRY_MS = 300_000;
-const TIMEOUT_MS = 6 * 3600_000;
 
 export interface SavedState {
   /** In milliseconds since the epoch. */
@@ -41,8 +38,8 @@ function outlineOf(source: ConnectedApiserver): string {
 
 /** Returns a function that stops the backups. */
 export function startStateBackups(config: ControlConfig, apiserver: ConnectedApiserver, log: Logger): () => void {
-  const { hostDir, workerDir } = config;
-  if (hostDir === undefined || workerDir === undefined) return () => undefined;
+  const { hostDir } = config;
+  if (hostDir === undefined) return () => undefined;
   const stopping = new AbortController();
   let outline = "";
   let changedAt = 0;
@@ -55,10 +52,8 @@ export function startStateBackups(config: ControlConfig, apiserver: ConnectedApi
     if (current !== outline && changedAt <= savedAt) changedAt = clock.now();
     outline = current;
     if (clock.now() < dueAt({ savedAt, changedAt }, apiserver.holderOf("controllers") === config.name)) return;
-    const command = [process.execPath, join(workerDir, "cli.mjs"), "backup", `--data-dir=${hostDir}/`];
-    const env = { PATH: process.env["PATH"], TRIREME_NO_BUILD: "1" };
-    // A child inherits the high priority of this process.
-    await promisify(execFile)("nice", command, { env, timeout: TIMEOUT_MS, signal: stopping.signal });
+    const [problem] = await runBackupJob(hostDir, { type: "save" }, stopping.signal);
+    if (problem !== undefined) throw new Error(problem);
     log.info("saved the cluster's state");
   };
   const run = async (): Promise<void> => {

@@ -1,13 +1,21 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { dirname } from "node:path";
 import { flag, parseConfigOrExit } from "@trireme/config";
-import { processIdOf } from "@trireme/machine";
+import { SPEC_VERSION, type SupervisorSpec, processIdOf } from "@trireme/machine";
+import { openFirewalls } from "./firewalls.ts";
+import { serveJobs } from "./jobs.ts";
 import { watchMachine } from "./machine-watch.ts";
 import { type Log, Supervisor, readSpec } from "./supervisor.ts";
 
 /** Runs the supervisor of one host, or the keeper of a local cluster, which restarts the hosts' supervisors. */
 const config = parseConfigOrExit("supervisor", {
   spec: flag.string({ help: "The JSON file that lists the processes to keep running.", placeholder: "FILE" }),
+  specVersion: flag.int({
+    help: "Version of that file. An upgrade reads it from the command line.",
+    default: SPEC_VERSION,
+    min: 1,
+    max: SPEC_VERSION,
+  }),
   pidFile: flag.string({
     help: "File to write the supervisor's own pid to.",
     placeholder: "FILE",
@@ -31,14 +39,22 @@ const log: Log = (message, keys) => {
   process.stdout.write(`${JSON.stringify(line)}\n`);
 };
 const supervisor = new Supervisor(log);
-process.on("SIGHUP", () => supervisor.apply(readSpec(config.spec)));
+let duties: ((() => void) | undefined)[] = [];
+const stopDuties = (): void => duties.forEach((stop) => stop?.());
+const apply = (spec: SupervisorSpec): void => {
+  supervisor.apply(spec);
+  stopDuties();
+  const { job, firewallsOf } = spec;
+  duties = [job && serveJobs(job, log), firewallsOf === undefined ? undefined : openFirewalls(firewallsOf, log)];
+};
+process.on("SIGHUP", () => apply(readSpec(config.spec)));
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
   process.on(signal, () => {
     supervisor.stop();
     process.exit(0);
   });
 }
-supervisor.apply(first);
+apply(first);
 // A caller that waits for this file can rely on every child having been started.
 const self = processIdOf(process.pid);
 if (config.pidFile !== undefined && self !== undefined) supervisor.recordPid(config.pidFile, self);
@@ -53,6 +69,7 @@ if (config.restart !== undefined) {
   const command = JSON.parse(config.restart) as string[];
   watchMachine(dirname(config.spec), log, () => {
     postStart?.kill();
+    stopDuties();
     process.execve!(command[0]!, command, process.env);
   });
 }

@@ -22,13 +22,17 @@ import {
 } from "@trireme/machine";
 import { INITIAL_RESTART_STATE, type RestartState, decideRestart, isFinal } from "./decide.ts";
 import { watchPath } from "./file-watcher.ts";
+import { prepareSandbox, syncView, syncedFiles, viewOf } from "./view.ts";
 
 /** Interval for polling adopted processes. This process is not their parent, so it receives no exit event. */
 const ADOPTED_POLL_MS = 250;
 /** Interval for rotating logs. All other housekeeping is triggered by changes. */
 const HOUSEKEEPING_MS = 30_000;
+/** Delay after the change of a file. Keys and certificates change together, and each reload of NATS disconnects clients. */
+const SETTLE_MS = 100;
 /** Size at which a log is rotated (copied to `.1` and truncated). A busy process reaches it in a few days. */
 const MAX_LOG_BYTES = 32 * 1024 * 1024;
+const SANDBOX_ENVIRONMENT = { HOME: "/", TMPDIR: "/tmp", TRIREME_TOKEN: undefined, TRIREME_UNPRIVILEGED: "1" };
 
 /** Writes one JSON line. The supervisor has no logging library, to stay small. */
 export type Log = (message: string, keys: Readonly<Record<string, unknown>>) => void;
@@ -56,6 +60,7 @@ export class Supervisor {
   private readonly log: Log;
   private housekeeping: NodeJS.Timeout | undefined;
   private adoptedPoll: NodeJS.Timeout | undefined;
+  private settling: NodeJS.Timeout | undefined;
   private unwatch: (() => void)[] = [];
 
   constructor(log: Log) {
@@ -89,6 +94,7 @@ export class Supervisor {
   /** Stops managing the children, which keep running. */
   stop(): void {
     clearInterval(this.housekeeping);
+    clearTimeout(this.settling);
     clearTimeout(this.adoptedPoll);
     for (const unwatch of this.unwatch) unwatch();
     for (const child of this.children.values()) clearTimeout(child.timer);
@@ -121,21 +127,21 @@ export class Supervisor {
     // Do not start yet. Housekeeping checks these files again.
     if ([spec.holdFile, spec.stopFile, spec.final?.file].some(exists)) return;
     if (spec.needsFile !== undefined && !existsSync(spec.needsFile)) return;
-    const [program, ...argv] = spec.command;
     child.startedAt = performance.now();
     child.adopted = false;
     const onError = (thrown: unknown): void => {
-      this.log("failed to start child", { child: spec.name, command: program, err: (thrown as Error).message });
+      this.log("failed to start child", { child: spec.name, command: spec.command[0], err: (thrown as Error).message });
       this.onExit(child, undefined);
     };
     let output: number | undefined;
     let started: ChildProcess;
     try {
+      const [program, ...argv] = spec.sandbox === undefined ? spec.command : prepareSandbox(spec.command, spec.sandbox);
       output = openSync(spec.logFile, "a", 0o600);
       started = spawn(program ?? "", argv, {
         detached: true,
         stdio: ["ignore", output, output],
-        env: { ...process.env, ...spec.env },
+        env: { ...process.env, ...(spec.sandbox && SANDBOX_ENVIRONMENT), ...spec.env },
         cwd: "/",
       });
     } catch (thrown) {
@@ -143,7 +149,7 @@ export class Supervisor {
     } finally {
       if (output !== undefined) closeSync(output);
     }
-    if (spec.reloads !== undefined) child.loaded = changedAt(spec.reloads);
+    if (spec.reloads !== undefined) child.loaded = changedAt(spec);
     started.once("error", onError);
     if (started.pid === undefined) return;
     const id = processIdOf(started.pid) ?? { pid: started.pid, startTime: "" };
@@ -166,6 +172,8 @@ export class Supervisor {
     try {
       writeFileSync(file, `${JSON.stringify({ child: spec.name, code, time: new Date().toISOString() })}\n`, {
         mode: 0o600,
+        // The folder is the child's, which could have left a link.
+        flag: "wx",
       });
       this.log("child will not be restarted", { child: spec.name, code, until: `${file} is removed` });
     } catch (thrown) {
@@ -206,13 +214,19 @@ export class Supervisor {
   }
 
   private housekeep(): void {
+    clearTimeout(this.settling);
+    this.settling = undefined;
     for (const [file, id] of this.unwrittenPids) this.recordPid(file, id);
     // Watch the files before reading them, so that no change is missed.
     for (const unwatch of this.unwatch) unwatch();
     this.unwatch = [...this.children.values()]
-      .flatMap(({ spec }) => [spec.needsFile, spec.reloads].filter((file) => file !== undefined))
-      .map((file) => watchPath(file, () => this.housekeep()));
+      .flatMap(({ spec }) => [spec.needsFile, ...(spec.sandbox ? syncedFiles(spec.sandbox) : [spec.reloads])])
+      .filter((file) => file !== undefined)
+      .map((file) => watchPath(file, () => (this.settling ??= setTimeout(() => this.housekeep(), SETTLE_MS))));
     for (const child of this.children.values()) {
+      const { name, sandbox } = child.spec;
+      if (sandbox)
+        syncView(sandbox, (file, err) => this.log("failed to copy file", { child: name, file, err: String(err) }));
       if (child.running === undefined && child.timer === undefined) this.start(child);
       this.terminateIfStopped(child);
       this.reload(child);
@@ -231,7 +245,7 @@ export class Supervisor {
   private reload(child: Child): void {
     const { running, spec } = child;
     if (spec.reloads === undefined || running === undefined || !isAlive(running)) return;
-    const now = changedAt(spec.reloads);
+    const now = changedAt(spec);
     if (now === child.loaded) return;
     child.loaded = now;
     process.kill(running.pid, "SIGHUP");
@@ -254,8 +268,9 @@ function exists(file: string | undefined): boolean {
   return file !== undefined && existsSync(file);
 }
 
-/** Returns the ctime of a file in milliseconds, or -1 if it does not exist. */
-function changedAt(path: string): number {
+/** Returns the ctime in milliseconds of the `reloads` file that the child sees, or -1 if it does not exist. */
+function changedAt({ reloads = "", sandbox }: ChildSpec): number {
+  const path = sandbox === undefined ? reloads : viewOf(sandbox) + reloads.slice(sandbox.dir.length);
   return statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? -1;
 }
 

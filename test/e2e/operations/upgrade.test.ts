@@ -129,6 +129,12 @@ it("upgrades a cluster of the last release without a lost write, a failed reques
   await secrets.create({ metadata: { name: "kept", namespace: "default" }, data } as Secret);
   await upgradeUnderLoad("first");
   expect((await secrets.get("kept")).data).toEqual(data);
+  const server = join(kubeconfig, "../hosts/server1");
+  expect(await expectLeastPrivilege((script) => must("sh", ["-c", script]), server)).toEqual([
+    "control",
+    "nats",
+    "store",
+  ]);
 }, 600_000);
 
 it("writes a new format only while all servers report that they read it", async () => {

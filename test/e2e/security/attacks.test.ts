@@ -112,12 +112,14 @@ describe("the store's peer port (A5)", () => {
     const hello = (member: Any, clusterId = BigInt(table.header.cluster_id)): Hello => {
       return { clusterId, memberId: BigInt(member.ID), name: member.name, peerUrls: member.peerURLs };
     };
-    const { ca, cert, key } = pair("peer");
-    const tls = credentials.createSsl(Buffer.from(ca), Buffer.from(key!), Buffer.from(cert!));
-    const client = new PeerServiceClient(`${now.servers[1]!.address}:2380`, tls);
-    const connect = (as: Hello): Promise<string> =>
+    const clientOf = ({ cert, key }: ReturnType<typeof pair>): PeerServiceClient => {
+      const tls = credentials.createSsl(Buffer.from(pair("peer").ca), Buffer.from(key!), Buffer.from(cert!));
+      return new PeerServiceClient(`${now.servers[1]!.address}:2380`, tls);
+    };
+    const [client, nats] = [clientOf(pair("peer")), clientOf(pair("nats-route"))];
+    const connect = (as: Hello, from = client): Promise<string> =>
       new Promise((resolve) => {
-        const stream = client.connect();
+        const stream = from.connect();
         stream.on("data", () => {
           resolve("welcome");
           stream.cancel();
@@ -129,6 +131,8 @@ describe("the store's peer port (A5)", () => {
       expect(await connect(hello(own, 1n))).toBe(`7 peer ${own.name} belongs to another cluster`);
       const mismatch = `certificate ${own.name} is not valid for member ${other.name}`;
       expect(await connect(hello(other))).toBe(`7 ${mismatch}`);
+      const invented = hello({ ...own, ID: "1", name: `nats:${own.name}` });
+      expect(await connect(invented, nats).finally(() => nats.close())).toMatch(/^7 certificate nats:.* is not valid/);
       const itself = `peer ${target.name} has the ID of this member`;
       expect(await connect(hello(target))).toBe(`7 ${itself}`);
       const log = () => readFileSync(`/var/lib/trireme/${CLUSTER}/hosts/${target.name}/log/store.log`, "utf8");

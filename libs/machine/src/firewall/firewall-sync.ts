@@ -53,7 +53,7 @@ export interface FirewallSyncOptions {
 
 /**
  * Keeps the other firewalls of a machine open for the cluster's traffic. Changes nothing on a machine without one. One
- * process per machine runs it: the agent, or the control plane of a server that is not a node.
+ * process per machine runs it: the agent, or the supervisor of a server that is not a node.
  */
 export class FirewallSync {
   private readonly options: FirewallSyncOptions;

@@ -58,8 +58,8 @@ export function natsConfigOf(host: Machine, file: HostFile, servers: HostFile["s
     certFile: `${pki}/nats.crt`,
     keyFile: `${pki}/nats.key`,
     caFile: `${pki}/${CLIENT_AUTHORITIES_FILE}.crt`,
-    // Routes can publish and subscribe to any subject, so require a store peer certificate.
-    routeTls: { certFile: `${pki}/peer.crt`, keyFile: `${pki}/peer.key`, caFile: `${pki}/peer-ca.crt` },
+    // Routes can publish and subscribe to any subject, so require a certificate that only servers have.
+    routeTls: { certFile: `${pki}/nats-route.crt`, keyFile: `${pki}/nats-route.key`, caFile: `${pki}/peer-ca.crt` },
     ...root,
   });
 }

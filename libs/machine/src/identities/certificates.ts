@@ -1,4 +1,4 @@
-import { APISERVER_NAME, NODE_AUTHORITY_FILE, nodeIdentities } from "@trireme/pki";
+import { APISERVER_NAME, NATS_ROUTES_GROUP, NODE_AUTHORITY_FILE, nodeIdentities } from "@trireme/pki";
 import { type Machine, apiServiceAddress, isNode } from "../machine.ts";
 
 /** The cluster's root CAs. Store and peer certificates grant no access to the API, and vice versa. */
@@ -79,6 +79,14 @@ export function certificatesOf(host: Machine, hostId: string, serviceCidr: strin
     }),
     cert("peer", { ca: "peer-ca", cn: host.name, sans: [host.address, host.name], server: true, client: true }),
     cert("nats", { ca: "ca", cn: `nats:${host.name}`, sans: [NATS_NAME, host.address], server: true, client: true }),
+    cert("nats-route", {
+      ca: "peer-ca",
+      cn: `nats:${host.name}`,
+      o: NATS_ROUTES_GROUP,
+      sans: [host.address],
+      server: true,
+      client: true,
+    }),
     cert("scheduler", { ca: "ca", cn: "system:kube-scheduler", client: true }),
     cert("controllers", { ca: "ca", cn: "system:kube-controller-manager", client: true }),
     ...ofNode,

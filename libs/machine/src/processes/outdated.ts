@@ -2,7 +2,8 @@ import { readFileSync, statSync } from "node:fs";
 import { TriremeError, sleep } from "@trireme/base";
 import { signalProcess } from "../cgroups.ts";
 import { isAlive, readLivePid } from "./process-id.ts";
-import type { ChildSpec, SupervisorSpec } from "./supervisor-spec.ts";
+import { runsAsRoot } from "./sandbox.ts";
+import { type ChildSpec, SPEC_VERSION, type SupervisorSpec } from "./supervisor-spec.ts";
 
 /** Allows time for a store to transfer leadership, or an apiserver to drain requests, before exiting. */
 const RESTART_TIMEOUT_MS = 60_000;
@@ -11,18 +12,27 @@ const STOP_TIMEOUT_MS = 20_000;
 const POLL_MS = 50;
 
 /**
- * Whether a child needs a restart because its command differs from its spec or its program was replaced after it
- * started. False if the child is not running, since it will start with the current spec.
+ * Whether a child needs a restart because its command or user differs from its spec or its program was replaced after
+ * it started. False if the child is not running, since it will start with the current spec.
  */
 export function isOutdated(child: ChildSpec): boolean {
-  const running = commandOf(readLivePid(child.pidFile)?.pid);
-  if (running === undefined) return false;
+  const pid = readLivePid(child.pidFile)?.pid;
+  const running = commandOf(pid);
+  // The command line is empty during an exec.
+  if (running === undefined || running.length === 0) return false;
   if (child.addsArguments)
     return running.slice(1 - child.command.length).join("\0") !== child.command.slice(1).join("\0");
   // Compare only the suffix: a wrapper such as `nsenter` execs the rest of its command line.
-  if (running.join("\0") !== child.command.slice(-running.length).join("\0")) return true;
+  const own = running.slice(running.lastIndexOf("--") + 1);
+  if (own.join("\0") !== child.command.slice(-own.length).join("\0")) return true;
+  if (child.sandbox !== undefined && runsAsRoot(pid!)) return true;
   const startedAt = statSync(child.pidFile).mtimeMs;
   return child.command.some((part) => part.endsWith(".mjs") && statSync(part).mtimeMs > startedAt);
+}
+
+/** Whether a running supervisor can run the specs of this release. */
+export function runsCurrentSpecs(pid: number): boolean {
+  return commandOf(pid)?.includes(`--spec-version=${SPEC_VERSION}`) === true;
 }
 
 /** Returns a process's command line, or undefined if it has exited. */

@@ -1,11 +1,12 @@
 import { availableParallelism, totalmem } from "node:os";
 import { EXIT_REMOVED } from "@trireme/base";
 import { natsMonitorHost } from "@trireme/bus";
-import type { ServerAddress } from "@trireme/pki";
+import { CLIENT_AUTHORITIES_FILE, type ServerAddress } from "@trireme/pki";
 import { type HostFile, initialStore } from "../host-file.ts";
 import { type Machine, PORTS, isNode } from "../machine.ts";
 import { removedFileOf } from "./removed.ts";
-import type { ChildSpec } from "./supervisor-spec.ts";
+import { USERS } from "./sandbox.ts";
+import { type ChildSpec, SPEC_VERSION, type Sandbox, type SupervisorSpec } from "./supervisor-spec.ts";
 
 /** Locations of the programs that a host runs. */
 export interface Programs {
@@ -59,6 +60,52 @@ const CONTROL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=4"];
 
 /** Node flags for processes that hold little state and need only a small young generation. */
 export const SMALL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2"];
+
+const pair = (name: string): string[] => [`pki/${name}.key`, `pki/${name}.crt`];
+
+/** What the unprivileged processes of a host may access. */
+const ACCESS: Partial<Record<keyof typeof USERS, Omit<Sandbox, "user" | "dir">>> = {
+  control: {
+    owns: ["pki", "audit", "history"],
+    reads: ["jobs"],
+    outputs: ["admin.kubeconfig", "servers.json", "machines.json"],
+  },
+  store: {
+    owns: ["store"],
+    inputs: ["pki/store-ca.crt", "pki/peer-ca.crt", ...pair("store-server"), ...pair("peer")],
+    // Once root has filled an ext4 disk, other users cannot reuse the blocks that they free, such as the WAL's reserve.
+    capability: "sys_resource",
+  },
+  nats: {
+    inputs: [
+      "nats/nats.conf",
+      `pki/${CLIENT_AUTHORITIES_FILE}.crt`,
+      "pki/peer-ca.crt",
+      ...pair("nats-route"),
+      ...pair("nats"),
+    ],
+  },
+  dns: {
+    inputs: ["servers.json", "pki/nats-creds/dns.json", "pki/ca.crt", ...pair("dns")],
+    capability: "net_bind_service",
+  },
+};
+
+/** Returns the work that needs root, and that the supervisor of a server therefore does for its control process. */
+export function dutiesOf(
+  file: HostFile,
+  host: Machine,
+  programs: Programs,
+): Pick<SupervisorSpec, "job" | "firewallsOf"> {
+  if (host.role !== "server" || file.phase !== "joined") return {};
+  const command = ["nice", programs.node, `${programs.bundles}/backup-job.mjs`, host.dir];
+  const opensFirewalls = !isNode(host) && !host.address.startsWith("127.");
+  return { job: { socket: jobSocketOf(host), command }, ...(opensFirewalls && { firewallsOf: host.dir }) };
+}
+
+export function jobSocketOf(host: Pick<Machine, "dir">): string {
+  return `${host.dir}/jobs/backup.sock`;
+}
 
 /** Returns the processes to run on a host, in start order. */
 export function childrenOf(file: HostFile, host: Machine, programs: Programs): ChildSpec[] {
@@ -184,7 +231,8 @@ const SUPERVISOR_NODE_FLAGS = ["--max-old-space-size=48", "--max-semi-space-size
 
 /** Returns the command that supervises the processes in a spec file. */
 export function supervisorCommand(programs: Programs, specFile: string): string[] {
-  return [programs.node, ...SUPERVISOR_NODE_FLAGS, `${programs.bundles}/supervisor.mjs`, `--spec=${specFile}`];
+  const flags = [`--spec-version=${SPEC_VERSION}`, `--spec=${specFile}`];
+  return [programs.node, ...SUPERVISOR_NODE_FLAGS, `${programs.bundles}/supervisor.mjs`, ...flags];
 }
 
 /**
@@ -208,9 +256,16 @@ function bundle(
   nodeFlags: readonly string[] = NODE_FLAGS,
 ): ChildSpec {
   const command = [programs.node, ...nodeFlags, `${programs.bundles}/${file}.mjs`, ...flags];
-  return { ...child(host, name, command), env: NODE_ENVIRONMENT };
+  return { ...child(host, name, command, { bundles: programs.bundles }), env: NODE_ENVIRONMENT };
 }
 
-function child(host: Machine, name: string, command: readonly string[]): ChildSpec {
-  return { name, command, logFile: `${host.dir}/log/${name}.log`, pidFile: `${host.dir}/run/${name}.pid` };
+function child(
+  { dir }: Machine,
+  name: string,
+  command: readonly string[],
+  more: Pick<Sandbox, "bundles"> = {},
+): ChildSpec {
+  const [user, access] = [USERS[name as keyof typeof USERS], ACCESS[name as keyof typeof USERS]];
+  const files = { logFile: `${dir}/log/${name}.log`, pidFile: `${dir}/run/${name}.pid` };
+  return { name, command, ...files, ...(access && { sandbox: { user, dir, ...access, ...more } }) };
 }

@@ -20,12 +20,45 @@ export interface ChildSpec {
   readonly reloads?: string;
   /** Scheduling priority, -20 (highest) to 19; ignored without CAP_SYS_NICE. */
   readonly nice?: number;
+  /** Without one, the child has the user and the privileges of the supervisor. */
+  readonly sandbox?: Sandbox;
 }
+
+/** The user of a process, and all that it sees of a data directory. Files and folders are relative to `dir`. */
+export interface Sandbox {
+  /** The ID of the user and of its group. */
+  readonly user: number;
+  readonly dir: string;
+  /** Files that it reads. None may be in or below a folder with outputs. */
+  readonly inputs?: readonly string[];
+  /** Files that it reads and replaces. All are in one folder. */
+  readonly outputs?: readonly string[];
+  /** Folders that it reads, and root writes. */
+  readonly reads?: readonly string[];
+  /** Folders that belong to it. */
+  readonly owns?: readonly string[];
+  /** The absolute path of the bundles, if it runs one. */
+  readonly bundles?: string;
+  /** For ports below 1024, or for the blocks that ext4 reserves for root. Omitted if the supervisor lacks it. */
+  readonly capability?: "net_bind_service" | "sys_resource";
+}
+
+/** A command that the supervisor runs for each connection to a Unix socket. */
+export interface JobSpec {
+  readonly socket: string;
+  readonly command: readonly string[];
+}
+
+/** Raised when a supervisor of an older release cannot run the specs of this one. */
+export const SPEC_VERSION = 2;
 
 /** Contents of the supervisor's spec file, which is read at startup and on SIGHUP. */
 export interface SupervisorSpec {
   readonly name: string;
   readonly children: readonly ChildSpec[];
+  readonly job?: JobSpec;
+  /** The data directory of a server whose firewalls the supervisor keeps open. On a node, the agent does. */
+  readonly firewallsOf?: string;
 }
 
 /** Identifies a process even if its pid is reused. `startTime` is field 22 of /proc/PID/stat. */

@@ -21,11 +21,12 @@ import {
   backupOwnerOf,
   hasBackups,
 } from "@trireme/extensions";
-import { Holder, Repository } from "@trireme/machine";
+import { Holder } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import type { Agents } from "../egress/agents.ts";
 import { APISERVER } from "../request/user.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
+import type { pruneOffSite } from "./off-site.ts";
 import { type PasswordParts, namespacesIn, passwordOf, volumesIn } from "./passwords.ts";
 import { Sweep } from "./sweep.ts";
 
@@ -41,6 +42,7 @@ interface PrunerOptions extends PasswordParts {
   /** The name of this server. */
   readonly name: string;
   readonly cacheDir: string;
+  readonly offSite: typeof pruneOffSite;
   readonly agents: Agents;
   readonly reads: ConsistentReads;
   readonly settings: () => ClusterSettings;
@@ -93,13 +95,14 @@ export class Pruner {
   }
 
   private async sweep(): Promise<readonly string[]> {
-    const { cache, cacheDir, clock, objects, settings } = this.options;
+    const { cache, cacheDir, clock, objects, offSite, settings } = this.options;
     const { "backup.keep-days": keepDays, "backup.peers": peers, "backup.repository": root } = settings();
     const { signal } = this.stopping;
     const namespace = namespacesIn(cache);
     const owners = volumesIn(cache).flatMap((volume) => backupOwnerOf(volume, namespace) ?? []);
     const minExpired = this.sweeps++ % SWEEPS_PER_DAY === 0 ? 1 : MIN_EXPIRED;
-    const sweep = new Sweep({ now: clock.now(), keepDays, owners, namespace, minExpired, signal });
+    const policy = { now: clock.now(), keepDays, owners, minExpired };
+    const sweep = new Sweep({ ...policy, namespace, signal });
     if (peers === "on") {
       await sweep.peers(this.holders(), async (path) => ({
         path,
@@ -108,14 +111,9 @@ export class Pruner {
         signal,
       }));
     }
-    if (root !== "") {
-      const secret = objects.cached({ resource: SECRETS as Resource, ...BACKUP_SECRET })?.object as Secret | undefined;
-      const credentials = new Map(
-        Object.entries(secret?.data ?? {}).map(([key, text]) => [key, Buffer.from(text, "base64")]),
-      );
-      await sweep.offSite((path) => new Repository({ root, path, credentials, cacheDir, signal }));
-    }
-    return sweep.problems;
+    if (root === "") return sweep.problems;
+    const secret = objects.cached({ resource: SECRETS as Resource, ...BACKUP_SECRET })?.object as Secret | undefined;
+    return [...sweep.problems, ...(await offSite({ ...policy, root, secret: secret?.data ?? {} }, cacheDir, signal))];
   }
 
   private holders(): Holder[] {

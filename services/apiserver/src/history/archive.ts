@@ -1,4 +1,4 @@
-import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, readFile, readdir, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "@trireme/base";
 import type { ClusterSettings } from "@trireme/extensions";
@@ -50,8 +50,10 @@ export class Archive {
 
   /** Loads the files. Removes them if they cannot be decrypted, as after the restore of another cluster's backup. */
   async open(): Promise<void> {
-    if (!this.keys.load()) await rm(this.dir, { recursive: true, force: true });
     await mkdir(this.dir, { recursive: true, mode: 0o700 });
+    // The folder itself is a mount point.
+    for (const name of this.keys.load() ? [] : await readdir(this.dir))
+      await rm(join(this.dir, name), { recursive: true });
     this.keys.save();
     await this.segments.load();
     const text = await readFile(join(this.dir, "checkpoint.json"), "utf8").catch((thrown: NodeJS.ErrnoException) => {

@@ -19,8 +19,7 @@ import type { Logger } from "@trireme/telemetry";
 /** Delay before the first check, so that it does not slow down startup. */
 const FIRST_CHECK_MS = 5_000;
 
-/** The certificate for NATS routes, which the store's peers also use. */
-const ROUTE_CERTIFICATE = "peer";
+const ROUTE_CERTIFICATE = "nats-route";
 
 /**
  * Renews the certificates of this server's components (store, peers, NATS, API) and of its `admin.kubeconfig`, for the

@@ -13,6 +13,7 @@ import {
   signalProcess,
   stopProcesses,
   supervisorCommand,
+  withUsableSandboxes,
   writeIfChanged,
   writeRunFiles,
 } from "@trireme/machine";
@@ -75,7 +76,7 @@ export function prepareHosts(plan: ClusterPlan, programs: Programs): void {
     name: "keeper",
     children: [
       ...running.map((host) => supervisorChild(host, programs, roots)),
-      balancerChild(plan, programs),
+      ...withUsableSandboxes([balancerChild(plan, programs)], programs),
       ...(readUplink(plan) === undefined ? [] : [uplinkChild(plan)]),
     ],
   };

@@ -6,6 +6,7 @@ import {
   PORTS,
   type Programs,
   SMALL_NODE_FLAGS,
+  USERS,
   specFileOf,
   supervisorCommand,
 } from "@trireme/machine";
@@ -47,6 +48,14 @@ export function balancerChild(plan: ClusterPlan, programs: Programs): ChildSpec 
     env: NODE_ENVIRONMENT,
     logFile: `${plan.dir}/log/balancer.log`,
     pidFile: `${plan.dir}/run/balancer.pid`,
+    sandbox: {
+      user: USERS.balancer,
+      dir: plan.dir,
+      inputs: ["balancer.json", "pki/ca.crt", "pki/balancer.key", "pki/balancer.crt"],
+      outputs: ["run/servers.json", "run/node-ports.json"],
+      bundles: programs.bundles,
+      capability: "net_bind_service",
+    },
   };
 }
 

@@ -1,6 +1,13 @@
 import { existsSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { type Programs, createCgroup, enterCgroup, preloadKernelModules, readHostFile } from "@trireme/machine";
+import {
+  type Programs,
+  createCgroup,
+  enterCgroup,
+  preloadKernelModules,
+  readHostFile,
+  sandboxObstacle,
+} from "@trireme/machine";
 import { readRoutes } from "../addresses/ranges.ts";
 import { requiredPorts } from "../doctor/facts.ts";
 import { requirePorts, requirePrograms, requireSpace } from "../doctor/preflight.ts";
@@ -38,6 +45,8 @@ export async function up(options: UpOptions, progress: Progress): Promise<Cluste
   const programs = findPrograms();
   const plan = await choosePlan(options);
   for (const warning of overlapWarnings(plan, await readRoutes())) progress.note(warning);
+  const obstacle = sandboxObstacle(programs);
+  if (obstacle !== undefined) progress.note(`warning: all processes run as root, without a sandbox: ${obstacle}`);
   enterClusterCgroup(plan);
   await preloadKernelModules({ isolated: true });
   const isNew = await resetHosts(plan);

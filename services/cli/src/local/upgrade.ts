@@ -20,15 +20,7 @@ export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<vo
   }
   const programs = findPrograms();
   await createIdentities(plan);
-  await startProcesses(plan, programs);
-  // Wait for all servers first: restarting one while another is down could lose quorum.
-  await progress.step("all servers ready", () => Promise.all(plan.servers.map((host) => waitReady(host))));
-  const { leaders } = await observe(plan);
-  const servers = plan.servers.toSorted((a, b) => Number(leaders.has(a.name)) - Number(leaders.has(b.name)));
-  for (const host of new Set([...servers, ...plan.nodes])) {
-    await progress.step(`upgrade ${host.name}`, () => upgradeHost(host));
-  }
-  await waitForNodes(plan, progress);
+  // First, since the specs of this release may need its supervisor.
   await progress.step("upgrade supervisors", async () => {
     await stopKeeper(plan);
     await startProcesses(plan, programs);
@@ -37,4 +29,12 @@ export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<vo
     const supervisors = children.filter(({ name }) => name !== "balancer" && name !== "uplink");
     await restartOutdated({ name: "keeper", children: supervisors });
   });
+  // Wait for all servers first: restarting one while another is down could lose quorum.
+  await progress.step("all servers ready", () => Promise.all(plan.servers.map((host) => waitReady(host))));
+  const { leaders } = await observe(plan);
+  const servers = plan.servers.toSorted((a, b) => Number(leaders.has(a.name)) - Number(leaders.has(b.name)));
+  for (const host of new Set([...servers, ...plan.nodes])) {
+    await progress.step(`upgrade ${host.name}`, () => upgradeHost(host));
+  }
+  await waitForNodes(plan, progress);
 }

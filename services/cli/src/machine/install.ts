@@ -1,7 +1,8 @@
 import { spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { type Machine, readLivePid, stopProcesses } from "@trireme/machine";
+import { TriremeError, sleep } from "@trireme/base";
+import { type Machine, readLivePid, stopProcesses, waitReady } from "@trireme/machine";
 import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import type { Progress } from "../progress.ts";
 import { runOk } from "../shell.ts";
@@ -16,6 +17,8 @@ const INHERITED = /^(PATH|HOME|SSL_CERT_(FILE|DIR)|NODE_EXTRA_CA_CERTS|(HTTPS?|N
 /** Options that the data directory stores. In the environment file, they would override those of a later `--install`. */
 const STORED =
   /^TRIREME_(NAME|(EXTERNAL_)?ADDRESS|JOIN|TOKEN|REPLACE|WITH_NODE|TLS_SAN|(POD|SERVICE)_CIDR|CLUSTER_NAME)$/;
+const START_TIMEOUT_MS = 120_000;
+const POLL_MS = 100;
 
 const commandOf = ({ role }: Machine): string => (role === "server" ? "server" : "agent");
 
@@ -89,6 +92,22 @@ export async function stopSupervisor(host: Machine): Promise<void> {
   const unit = runningUnit(host);
   if (unit !== undefined) await runOk(["systemctl", "stop", unit]);
   await stopProcesses(host.dir, ["supervisor"]);
+}
+
+/** Replaces a machine's supervisor by that of this release. A server's unit also restarts its control plane. */
+export async function restartSupervisor(host: Machine): Promise<void> {
+  const unit = runningUnit(host);
+  if (unit === undefined) {
+    const fix = `stop and start \`tri ${commandOf(host)}\`, which leaves containers running, and run this command again`;
+    throw new TriremeError("Conflict", `the supervisor of "${host.name}" is too old for this release; ${fix}`);
+  }
+  await waitReady(host);
+  await runOk(["systemctl", "restart", unit]);
+  for (let waitedMs = 0; supervisorPid(host) === undefined; waitedMs += POLL_MS) {
+    if (waitedMs > START_TIMEOUT_MS)
+      throw new TriremeError("Timeout", `${unit} did not start; see journalctl -u ${unit}`);
+    await sleep(POLL_MS);
+  }
 }
 
 /** Returns the systemd unit that `--install` has created for a machine, if any. It may be stopped. */

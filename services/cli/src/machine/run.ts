@@ -1,4 +1,4 @@
-import { writeFileSync } from "node:fs";
+import { writeFileSync, writeSync } from "node:fs";
 import { TriremeError, errorFrom } from "@trireme/base";
 import {
   type HostFile,
@@ -12,6 +12,7 @@ import {
   openFirewallsOnce,
   readHostFile,
   readLivePid,
+  sandboxObstacle,
   signalProcess,
   specFileOf,
   supervisorCommand,
@@ -44,6 +45,8 @@ export function execSupervisor(host: Machine, file: HostFile, programs: Programs
   // The store of a joining server must not start before its member is added.
   writeRunFiles(host, file.phase === "joined" ? file : undefined, programs);
   cancelShutdown(host);
+  const obstacle = process.getuid?.() === 0 ? sandboxObstacle(programs) : undefined;
+  if (obstacle !== undefined) writeSync(2, `warning: all processes run as root, without a sandbox: ${obstacle}\n`);
   const flags = [
     `--pid-file=${host.dir}/run/supervisor.pid`,
     `--post-start=${JSON.stringify([...process.argv, "--post-start"])}`,

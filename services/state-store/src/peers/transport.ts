@@ -20,6 +20,7 @@ import {
   type SendSnapshotResponse,
 } from "@trireme/proto/trireme/raft/v1/raft";
 import type { Message, SnapMessage } from "@trireme/raft";
+import { NATS_ROUTES_GROUP } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { serverError } from "../errors.ts";
 import type { PeerMetrics } from "../metrics.ts";
@@ -332,6 +333,7 @@ type Caller = Pick<ServerReadableStream<unknown, unknown>, "getAuthContext" | "g
 
 /** Whether the certificate matches the member's name, or its address if no name has been published yet. */
 function matchesMember(certificate: PeerCertificate, member: MemberInfo): boolean {
+  if (certificate.subject.O === NATS_ROUTES_GROUP) return false;
   return member.name === "" ? matchesAddress(certificate, member) : certificate.subject.CN === member.name;
 }
 

@@ -14,6 +14,7 @@ import { containerObstacle } from "../../doctor/privileges.ts";
 import { checkQuorum, isMember, probeMembers } from "../../doctor/quorum.ts";
 import { type CheckResult, fail, formatResult } from "../../doctor/result.ts";
 import { checkRotation } from "../../doctor/rotation.ts";
+import { checkUsers } from "../../doctor/users.ts";
 import { checkWebhooks } from "../../doctor/webhooks.ts";
 import { localClusterOf } from "../../local/api.ts";
 import { isOffline } from "../../local/choose-plan.ts";
@@ -88,7 +89,7 @@ async function checkHost(dir: string, options: DoctorOptions): Promise<void> {
     // Without a default route, the fix has a placeholder.
     defaultAddress: () => defaultAddress().catch(() => undefined),
   });
-  report([...checkFacts(facts), ...checkRotation([dir], dataDirFlag(dir))]);
+  report([...checkFacts(facts), ...checkRotation([dir], dataDirFlag(dir)), ...checkUsers([dir])]);
   const own = facts.servers.find(({ name }) => name === facts.installation?.file.name);
   if (own?.readyStatus === 200 && isMember(dir) && facts.members?.some(({ status }) => status?.hasLeader)) {
     const { client } = await serverAccess(dir);
@@ -120,6 +121,7 @@ async function checkCluster(options: DoctorOptions): Promise<void> {
     const results = checkQuorum(members, `tri server recover --cluster ${plan.name}`);
     report(results);
     if (results.length > 0) return;
+    report(checkUsers([plan, ...plan.managed].map(({ dir }) => dir)));
     report(
       checkRotation(
         plan.servers.map(({ dir }) => dir),

@@ -4,6 +4,7 @@ import {
   isNode,
   readHostFile,
   readLivePid,
+  runsCurrentSpecs,
   signalProcess,
   writeRunFiles,
 } from "@trireme/machine";
@@ -14,7 +15,7 @@ import { requireControl, withClusterLock } from "../../local/guards.ts";
 import { keeperPid } from "../../local/keeper.ts";
 import { findCluster, readCluster } from "../../local/state.ts";
 import { upgrade } from "../../local/upgrade.ts";
-import { updateUnits } from "../../machine/install.ts";
+import { restartSupervisor, updateUnits } from "../../machine/install.ts";
 import { installRelease } from "../../machine/install-release.ts";
 import { findPrograms } from "../../machine/programs.ts";
 import { installedRelease } from "../../machine/release.ts";
@@ -86,8 +87,12 @@ async function upgradeMachine(dir: string, cgroup: string): Promise<readonly str
   }
   const { address, name, role, withNode } = file;
   const host = { name, role, withNode, address, dir, cgroup };
-  if (role === "server") await createServerIdentities(host, file);
   await updateUnits(host);
+  if (!runsCurrentSpecs(supervisor.pid)) {
+    await restartSupervisor(host);
+    return ["supervisor", ...(await upgradeHost(host))];
+  }
+  if (role === "server") await createServerIdentities(host, file);
   writeRunFiles(host, file, findPrograms());
   signalProcess(supervisor.pid, "SIGHUP");
   return upgradeHost(host);

@@ -1,0 +1,27 @@
+// `backup-job DIR` reads one job for the server with this data directory, and writes its problems.
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { promisify } from "node:util";
+import { pruneOffSite } from "@trireme/apiserver";
+import { errorFrom } from "@trireme/base";
+import type { BackupJob } from "./client.ts";
+
+const SAVE_TIMEOUT_MS = 6 * 3600_000;
+
+async function run(job: BackupJob, dir: string, signal: AbortSignal): Promise<readonly string[]> {
+  if (job.type === "prune") return pruneOffSite(job, join(dir, "prune.tmp"), signal);
+  const args = [join(import.meta.dirname, "cli.mjs"), "backup", `--data-dir=${dir}/`];
+  const env = { PATH: process.env["PATH"], TRIREME_NO_BUILD: "1" };
+  await promisify(execFile)(process.execPath, args, { env, timeout: SAVE_TIMEOUT_MS, signal });
+  return [];
+}
+
+const cancelled = new AbortController();
+const input = createInterface(process.stdin).on("close", () => cancelled.abort());
+const [line] = (await once(input, "line")) as [string];
+const problems = await run(JSON.parse(line) as BackupJob, process.argv[2]!, cancelled.signal).catch(
+  (thrown: unknown) => [errorFrom(thrown).message],
+);
+process.stdout.write(`${JSON.stringify(problems)}\n`, () => process.exit(0));

@@ -1,0 +1,72 @@
+import { execFileSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { type Sandbox, USERS } from "@trireme/machine";
+import { expect, it, onTestFinished } from "vitest";
+import { prepareSandbox, syncView, viewOf } from "./view.ts";
+
+function create(access: Partial<Sandbox>, files: Record<string, string>) {
+  const dir = mkdtempSync(`${tmpdir()}/view-`);
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  mkdirSync(`${dir}/data`, { mode: 0o700 });
+  const write = (file: string, text: string): void => writeFileSync(`${dir}/${file}`, text, { mode: 0o600 });
+  for (const [file, text] of Object.entries(files)) write(file, text);
+  const sandbox = { user: USERS.dns, dir, ...access };
+  const failed: string[] = [];
+  const sync = (): void => syncView(sandbox, (file) => failed.push(file));
+  const sh = (script: string): string => {
+    sync();
+    const [program, ...args] = prepareSandbox(["sh", "-ec", `cd ${dir}; ${script}`], sandbox);
+    return execFileSync(program!, args, { encoding: "utf8", stdio: "pipe" });
+  };
+  const read = (file: string): string => readFileSync(`${dir}/${file}`, "utf8");
+  return { dir, view: viewOf(sandbox), failed, read, sh, sync, write };
+}
+
+it("shows only the inputs, read-only, and follows their changes", () => {
+  const { dir, sh, write } = create({ inputs: ["data/own"] }, { "data/own": "1", "data/other": "secret" });
+  expect(sh("cat data/*; id -u")).toBe(`1${USERS.dns}\n`);
+  expect(() => sh("echo 2 >data/own")).toThrow(/Permission denied/);
+  write("data/own", "3");
+  expect(sh("cat data/*")).toBe("3");
+  rmSync(`${dir}/data/own`);
+  expect(sh("ls data")).toBe("");
+});
+
+it("touches the certificate when another input changes", async () => {
+  const { sync, view, write } = create({ inputs: ["ca", "cert"] }, { ca: "", cert: "" });
+  const changedAt = (): number => (sync(), statSync(`${view}/cert`).ctimeMs);
+  const before = changedAt();
+  expect(changedAt()).toBe(before);
+  let version = 0;
+  await expect.poll(() => (write("ca", `${version++}`), changedAt())).not.toBe(before);
+});
+
+it("keeps the last write of an output, by the process or by root", () => {
+  const { read, sh, sync, write } = create({ outputs: ["list"] }, { list: "1" });
+  sh("umask 077; printf 2 >new; mv -f new list");
+  sync();
+  expect([read("list"), sh("cat list")]).toEqual(["2", "2"]);
+  write("list", "3");
+  expect([sh("cat list"), read("list")]).toEqual(["3", "3"]);
+});
+
+it.each(["ln -s $PWD/secret", "mkfifo", "truncate -s 2M"])("rejects an output made with %s", (command) => {
+  const { failed, read, sh, sync } = create({ outputs: ["list"] }, { list: "1", secret: "secret" });
+  sh(`rm -f list; ${command} list`);
+  sync();
+  expect([failed, read("list"), read("secret")]).toEqual([["list"], "1", "secret"]);
+});
+
+it("gives it the files that root left in its folder, but not the targets of links", () => {
+  const { dir, read, sh } = create({ owns: ["data"] }, { "data/log": "1", secret: "" });
+  symlinkSync(`${dir}/secret`, `${dir}/data/link`);
+  sh("printf 2 >>data/log");
+  expect([read("data/log"), statSync(`${dir}/secret`).uid]).toEqual(["12", 0]);
+});
+
+it("lets it read a folder of root, and write only its own part", () => {
+  const { sh } = create({ reads: ["data"], owns: ["data/run"] }, { "data/config": "1" });
+  expect(sh("cat data/config; touch data/run/socket")).toBe("1");
+  expect(() => sh("touch data/other")).toThrow(/Read-only/);
+});

@@ -1,0 +1,141 @@
+/**
+ * The folder that a sandboxed process sees as its data directory. Files are copied, not mounted, because they are
+ * replaced by a rename, which a mount does not follow.
+ */
+import * as fs from "node:fs";
+import { dirname, join } from "node:path";
+import { type Sandbox, type SandboxMount, sandboxed } from "@trireme/machine";
+
+/** Far more than any certificate, kubeconfig or list of machines. */
+const MAX_FILE_BYTES = 1024 * 1024;
+
+export function viewOf({ dir, user }: Sandbox): string {
+  return `${dir}/run/views/${user}`;
+}
+
+/** Creates the folders of a sandbox, and returns the command line that runs `command` in it. */
+export function prepareSandbox(command: readonly string[], sandbox: Sandbox): string[] {
+  const { dir, user, outputs = [], owns = [], reads = [] } = sandbox;
+  const [view, scratch] = [viewOf(sandbox), `${dir}/run/views/root`];
+  for (const folder of [view, scratch]) createFolder(folder);
+  for (const folder of outputs.map((file) => dirname(join(view, file)))) {
+    createFolder(folder);
+    fs.chownSync(folder, user, user);
+  }
+  const [readable, owned] = [reads.map((name) => join(dir, name)), owns.map((name) => join(dir, name))];
+  for (const folder of [...readable, ...owned]) fs.mkdirSync(folder, { recursive: true, mode: 0o700 });
+  for (const folder of readable) shareWithGroup(folder, user, owned);
+  const mounts: SandboxMount[] = [
+    [view, dir, "rw"],
+    ...readable.map((folder) => [folder, folder, "ro"] as const),
+    ...owned.map((folder) => [folder, folder, "owned"] as const),
+    ...codeCacheOf(sandbox),
+  ];
+  return sandboxed(command, sandbox, mounts, scratch);
+}
+
+/** Each user has its own code cache, since a cache contains executable code. */
+function codeCacheOf({ bundles, user }: Sandbox): SandboxMount[] {
+  if (bundles === undefined) return [];
+  const own = `${bundles}/code-cache/${user}`;
+  try {
+    createFolder(own);
+    fs.chownSync(own, user, user);
+    return [[own, dirname(own), "rw"]];
+  } catch {
+    return []; // A read-only installation. The process starts more slowly.
+  }
+}
+
+function shareWithGroup(path: string, group: number, except: readonly string[]): void {
+  const stats = fs.lstatSync(path, { throwIfNoEntry: false });
+  if (stats === undefined || !(stats.isFile() || stats.isDirectory()) || except.includes(path)) return;
+  fs.chownSync(path, 0, group);
+  // With the setgid bit, new files inherit the group.
+  fs.chmodSync(path, stats.isFile() ? 0o640 : 0o2750);
+  if (stats.isDirectory()) for (const name of fs.readdirSync(path)) shareWithGroup(join(path, name), group, except);
+}
+
+/** Returns the files whose changes need a {@link syncView}. */
+export function syncedFiles(sandbox: Sandbox): string[] {
+  const { dir, inputs = [], outputs = [] } = sandbox;
+  return [
+    ...[...inputs, ...outputs].map((file) => join(dir, file)),
+    ...outputs.map((file) => join(viewOf(sandbox), file)),
+  ];
+}
+
+/** Copies the changed outputs to the data directory, and its changed files to the view. A failure skips one file. */
+export function syncView(sandbox: Sandbox, onError: (file: string, thrown: unknown) => void): void {
+  const { dir, user, inputs = [], outputs = [] } = sandbox;
+  const view = viewOf(sandbox);
+  const attempt = <T>(file: string, step: (copy: string) => T): T | void => {
+    try {
+      return step(join(view, file));
+    } catch (thrown) {
+      onError(file, thrown);
+    }
+  };
+  const sync = (file: string): boolean => attempt(file, (copy) => syncFile(join(dir, file), copy, user)) === true;
+  for (const file of outputs) sync(file);
+  if (!inputs.map(sync).includes(true)) return;
+  // Processes reload all their files when the ctime of their certificate changes.
+  for (const file of inputs) attempt(file, (copy) => fs.existsSync(copy) && fs.chmodSync(copy, 0o640));
+}
+
+/** A copy belongs to the user from its write until it is copied back. Returns whether the copy was changed. */
+function syncFile(original: string, copy: string, user: number): boolean {
+  const seen = withFile(copy, (content, descriptor) => {
+    if (fs.fstatSync(descriptor).uid !== user) return content;
+    replaceFile(original, content);
+    fs.fchmodSync(descriptor, 0o640);
+    fs.fchownSync(descriptor, 0, user);
+    return content;
+  });
+  const wanted = withFile(original, (content) => content);
+  if (wanted === seen) return false;
+  if (wanted === undefined) fs.unlinkSync(copy);
+  else replaceFile(copy, wanted, user);
+  return true;
+}
+
+/** Reads a file of a folder that another user may write. Returns undefined if it does not exist. */
+function withFile(path: string, use: (content: string, descriptor: number) => string): string | undefined {
+  if (fs.lstatSync(path, { throwIfNoEntry: false }) === undefined) return undefined;
+  const descriptor = fs.openSync(path, fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK);
+  try {
+    const stats = fs.fstatSync(descriptor);
+    if (!stats.isFile() || stats.size > MAX_FILE_BYTES) throw new Error(`${path} is not a small regular file`);
+    const buffer = Buffer.alloc(stats.size);
+    return use(buffer.toString("utf8", 0, fs.readSync(descriptor, buffer)), descriptor);
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}
+
+/** Writes a file atomically. Only root and `group` can read it. */
+function replaceFile(path: string, content: string, group?: number): void {
+  createFolder(dirname(path));
+  const temporary = `${path}.${process.hrtime.bigint()}`;
+  const descriptor = fs.openSync(temporary, "wx", 0o600);
+  try {
+    fs.writeFileSync(descriptor, content);
+    if (group === undefined) fs.fsyncSync(descriptor);
+    else {
+      fs.fchownSync(descriptor, 0, group);
+      fs.fchmodSync(descriptor, 0o640);
+    }
+    fs.renameSync(temporary, path);
+  } finally {
+    fs.closeSync(descriptor);
+    fs.rmSync(temporary, { force: true });
+  }
+}
+
+/** Creates a folder and its parents with mode 0755, under any umask. */
+function createFolder(path: string): void {
+  if (fs.existsSync(path)) return;
+  createFolder(dirname(path));
+  fs.mkdirSync(path, { recursive: true });
+  fs.chmodSync(path, 0o755);
+}

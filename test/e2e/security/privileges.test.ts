@@ -1,0 +1,24 @@
+/** Goal: only the supervisors, the agent and containerd are root, and each other process can open only its own files. */
+import { readFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { expect, it } from "vitest";
+import { CLUSTER, ensureCluster } from "../cluster.ts";
+import { must } from "../process.ts";
+import { expectLeastPrivilege } from "./privileges.ts";
+
+const sh = (script: string): Promise<string> => must("sh", ["-c", script]);
+
+it("runs each process as a user of its own, which can open no other keys, store files or sockets", async () => {
+  const { servers, nodes } = await ensureCluster();
+  const hosts = dirname(dirname(dirname(nodes[0]!.criSocket)));
+  expect(await expectLeastPrivilege(sh, `/var/lib/trireme/${CLUSTER}`)).toEqual(["balancer"]);
+  for (const { name } of servers) {
+    expect(await expectLeastPrivilege(sh, `${hosts}/${name}`)).toEqual(["control", "nats", "store"]);
+  }
+  for (const { name } of nodes) expect(await expectLeastPrivilege(sh, `${hosts}/${name}`)).toContain("dns");
+});
+
+it("keeps no mount of a pod or a namespace busy", async () => {
+  const { pids } = (await ensureCluster()).nodes[0]!;
+  expect(readFileSync(`/proc/${pids.dns}/mountinfo`, "utf8")).not.toMatch(/\/run\/(netns|containerd)/);
+});
