@@ -26,6 +26,7 @@ import { fetchText } from "../http.ts";
 import { type Load, startLoad, startSteadyWriter, sumOf } from "../load.ts";
 import { adoptOldProject } from "./old-project.ts";
 import { eventually, must } from "../process.ts";
+import { expectLeastPrivilege } from "../security/privileges.ts";
 
 const NAME = `${CLUSTER.slice(0, 14)}-old`;
 const WRITES_PER_SECOND = 50;
@@ -129,7 +130,7 @@ it("upgrades a cluster of the last release without a lost write, a failed reques
   await secrets.create({ metadata: { name: "kept", namespace: "default" }, data } as Secret);
   await upgradeUnderLoad("first");
   expect((await secrets.get("kept")).data).toEqual(data);
-  const server = join(kubeconfig, "../hosts/server1");
+  const server = `/var/lib/trireme/${NAME}/hosts/server1`;
   expect(await expectLeastPrivilege((script) => must("sh", ["-c", script]), server)).toEqual([
     "control",
     "nats",
