@@ -31,6 +31,8 @@ export interface IngressRoute {
   readonly isExact: boolean;
   /** Set if the prefix may end within a path segment. */
   readonly isPartial?: true;
+  /** Set if the prefix was written as a regular expression, such as `/api(/|$)(.*)`. */
+  readonly ignoresCase?: true;
   /** Name of an {@link IngressTarget}. */
   readonly target: string;
   /** Length of the path as written. As in ingress-nginx, the longer of a prefix and a regular expression wins. */
@@ -240,8 +242,9 @@ class Planner {
     const captures = options.rewrite?.group === undefined || prefix === undefined ? {} : { prefix };
     const target = this.target(ingress, item.backend, text, parsed, captures);
     if (target === undefined) return;
-    const partial = options.hasPartialPaths && !isExact ? { isPartial: true as const } : {};
-    const route = { host, path, isExact, ...partial, target: target.name, rank: text.length, owner: keyOf(ingress) };
+    const whole = prefix === undefined ? {} : { ignoresCase: true as const };
+    const match = options.hasPartialPaths && !isExact ? { isPartial: true as const } : whole;
+    const route = { host, path, isExact, ...match, target: target.name, rank: text.length, owner: keyOf(ingress) };
     this.reportConflict(ingress, host, path, this.route(route));
   }
 

@@ -27,6 +27,22 @@ export function clientConditions(ranges: readonly string[] = []): string[] {
   );
 }
 
+/** The headers that the proxy sets for all backends. */
+const OWN_HEADERS = [
+  ...["For", "Host", "Port", "Proto", "Scheme"].map((name) => `X-Forwarded-${name}`),
+  "X-Real-IP",
+  "X-Request-ID",
+  "X-Scheme",
+  "Content-Length",
+  "Transfer-Encoding",
+];
+
+/** Renders a rule that removes other spellings of headers. CGI, WSGI and PHP read `X_Real_IP` as `X-Real-IP`. */
+export function removeAliases(...names: readonly string[]): string {
+  const exact = names.join("|").toLowerCase();
+  return `http-request del-header '^(?!(${exact})$)(${exact.replaceAll(/[-_]/g, "[^a-z0-9]")})$' -m reg`;
+}
+
 /** Renders the frontend's rules that set {@link CLIENT}, {@link SCHEME} and the headers about them. */
 export function clientRules(settings: TrustSettings): string[] {
   const groups = groupsOf(settings["ingress.trusted-proxies"].flatMap((text) => parseSourceRange(text) ?? []));
@@ -50,6 +66,8 @@ export function clientRules(settings: TrustSettings): string[] {
     `http-request set-header X-Forwarded-Host %[req.hdr(host)]${unlessForwarded("x-forwarded-host")}`,
     `http-request set-header X-Forwarded-Port %[${SCHEME},length,sub(4),iif(443,80)]${unlessForwarded("x-forwarded-port")}`,
     `http-request set-header X-Request-ID %[uuid,regsub(-,,g)] unless { req.hdr(x-request-id) -m found }`,
+    `http-request del-header Forwarded${unlessForwarded("forwarded")}`,
+    removeAliases(...OWN_HEADERS),
     // CGI programs would take it for the variable HTTP_PROXY (CVE-2016-5385).
     "http-request del-header Proxy",
   ].map((line) => `  ${line}`);

@@ -45,7 +45,7 @@ core.register_action("authorize", { "http-req" }, function(txn, backend, slots, 
   local lines = { method .. " " .. path .. " HTTP/1.1", "connection: close", "content-length: 0" }
   for name, value in pairs(own) do lines[#lines + 1] = name .. ": " .. value end
   for name, values in pairs(headers) do
-    if not OMITTED[name] and not own[(name:gsub("_", "-"))] then
+    if not OMITTED[name] and not own[(name:gsub("%W", "-"))] then
       for index = 0, #values do lines[#lines + 1] = name .. ": " .. values[index] end
     end
   end
@@ -96,8 +96,8 @@ export function externalAuthentication(options: IngressOptions, target: string, 
     `  http-after-response add-header ${header} %[var(${variable})] if { var(${variable}) -m found }`;
   const signIn = signInLocation(options);
   return [
-    // With `Host: open.example/,closed.example`, the Service would read another host from the URL than the proxy did.
-    "  http-request deny status 400 unless { req.fhdr_cnt(host) eq 1 } { req.fhdr(host) -m reg '^[A-Za-z0-9._-]+(:[0-9]+)?$' }",
+    // Without a host, the Service would take the start of the path for it.
+    "  http-request deny status 400 unless { req.fhdr(host) -m reg ^[^:] }",
     `  http-request lua.authorize ${target} ${slots} ${authMethod} ${authUrl!.host} '${authUrl!.path}' ,${copied}`,
     ...(signIn === undefined ? [] : [`  http-request redirect location '${signIn}' code 302 if ${has("401")}`]),
     ...["401", "403"].map((status) => `  http-request return status ${status} if ${has(status)}`),

@@ -3,8 +3,10 @@
  * haproxy with the rendered files in front of echo servers.
  */
 import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { type IncomingMessage, type Server, type ServerResponse, createServer, request } from "node:http";
+import { connect as connectHttp2 } from "node:http2";
 import { request as secureRequest } from "node:https";
 import { type AddressInfo, createConnection } from "node:net";
 import { tmpdir } from "node:os";
@@ -13,7 +15,7 @@ import { connect } from "node:tls";
 import type { Ingress, Ipv4, Port, Service } from "@trireme/api";
 import { type HostPattern, NGINX_PREFIX, PROXY_PREFIX, planIngresses } from "@trireme/extensions";
 import { createCa } from "@trireme/pki";
-import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { userListsOf } from "./basic-auth.ts";
 import type { TrustSettings } from "./client.ts";
 import { ConfigFiles } from "./config-files.ts";
@@ -32,6 +34,7 @@ let certificate = "";
 
 const MAX_HEADER_SIZE = 65_536;
 const COOKIES = Array.from({ length: 7 }, (_, index) => `c${index}=${"x".repeat(4000)}`);
+const MANY = Object.fromEntries(Array.from({ length: 400 }, (_, index) => [`h${index}`, "1"]));
 /** Responses that stay open until a test ends them. */
 const held: ServerResponse[] = [];
 
@@ -56,6 +59,7 @@ async function listen(name: string): Promise<Port> {
     if (url === "/check?a=%20") return authorize(received, response);
     if (url === "/held") return void held.push(response);
     if (url === "/login") response.setHeader("set-cookie", COOKIES);
+    if (url === "/many") response.setHeaders(new Map(Object.entries(MANY)));
     response
       .setHeader("received", `${headers.host} ${headers["x-forwarded-prefix"]}`)
       .setHeader("request", JSON.stringify(headers))
@@ -165,6 +169,8 @@ const INGRESSES = [
     "+response-headers": `Content-Security-Policy: ${POLICY}\nReceived:`,
     "+compression": "true",
   }),
+  ingress("manual", "manual.test", ["/api(/|$)(.*)"], { "rewrite-target": "/$2" }),
+  ingress("manual-admin", "manual.test", ["/api/admin", "=/api/keys"], CLOSED),
   ingress("a", "a.example", ["/shop"]),
   ingress("moved", "a.example", ["/shop/old(/|$)(.*)"], { "rewrite-target": "/new/$2" }),
   ingress("fixed", "a.example", ["=/exact"], { "rewrite-target": "/fixed" }),
@@ -297,6 +303,17 @@ it.each([
   ["admin.example", "/private/aa", 503, undefined],
   ["outside.test", "/", 503, undefined],
   ["b.example/,sso.test", "/", 400, undefined],
+  ["closed.example:80,b.example", "/", 400, undefined],
+  ["closed:80.example", "/", 400, undefined],
+  ["%63losed.example", "/", 400, undefined],
+  ["b.example:80@closed.example", "/", 400, undefined],
+  ["[2001:db8::1]:80", "/", 404, undefined],
+  ["b.example", "/a/%2Fb//c?off=10%", 200, "/a/%2Fb//c?off=10%"],
+  ["manual.test", "/api/b%20c?x=1", 200, "/b%20c?x=1"],
+  ["manual.test", "/API/b", 200, "/b"],
+  ["manual.test", "/api/admin", 403, undefined],
+  ["manual.test", "/API/admin", 404, undefined],
+  ["manual.test", "/API/keys", 404, undefined],
   ["a.example", "/shopping", 404, undefined],
   ["a.example", "/shop/old/item", 200, "/new/item"],
   ["a.example", "/shop/old", 200, "/new/"],
@@ -414,6 +431,53 @@ it("accepts 32 kB of headers in both directions, and paths of 8 kB", async () =>
   expect((await send("b.example", "/login")).headers["set-cookie"]).toEqual(COOKIES);
   expect((await send("b.example", "/", { headers: { cookie: cookie + cookie } })).status).toBe(400);
   expect((await send("b.example", `/${"x".repeat(8192)}`)).status).toBe(414);
+});
+
+it("accepts hundreds of headers in both directions", async () => {
+  const answer = await send("b.example", "/many", { headers: MANY });
+  expect(answer.headers).toMatchObject(MANY);
+  expect(receivedOf(answer)).toMatchObject(MANY);
+});
+
+it.each([
+  ["/", [], 404],
+  ["http://b.example/", ["b.example"], 200],
+  ["/", ["closed.example", "b.example"], 400],
+  ["http://closed.example/", [], 400],
+  ["http://closed.example/", ["b.example"], 400],
+  ["http://closed.example@b.example/", ["b.example"], 400],
+  ["admin/page", ["admin.example"], 400],
+  ["*/../admin", ["admin.example"], 400],
+  ["/admin#/../page", ["admin.example"], 400],
+])("responds to the target %s with the hosts %j with %i", async (target, hosts, status) => {
+  const head = [`GET ${target} HTTP/1.0`, ...hosts.map((host) => `Host: ${host}`)];
+  expect(await exchange(LOCAL, `${head.join("\r\n")}\r\n\r\n`)).toContain(` ${status} `);
+});
+
+it("passes on only the host that it has routed by over HTTP/2", async () => {
+  const session = connectHttp2(`https://${LOCAL}:${ports.https}`, {
+    servername: "b.example",
+    rejectUnauthorized: false,
+  });
+  onTestFinished(() => session.destroy());
+  const responseTo = async (headers: Record<string, string>): Promise<unknown> =>
+    (await once(session.request(headers), "response"))[0];
+  expect(await responseTo({ ":authority": "b.example", host: "closed.example" })).toMatchObject({
+    received: "b.example undefined",
+  });
+  expect(await responseTo({ ":authority": "closed.example:80,b.example" })).toMatchObject({ ":status": 400 });
+});
+
+it.each([
+  ["b.example", ["X_Forwarded_For", "X-Forwarded_Host", "x.real.ip", "X_Scheme", "Forwarded", "Transfer_Encoding"]],
+  ["headers.example", ["X_Added", "X_Removed"]],
+  ["vhost.example", ["X_Forwarded_Prefix"]],
+  ["sso.test", ["X.User", "X.Groups"]],
+])("removes other spellings of the headers that it controls for %s", async (host, names) => {
+  const headers = { ...Object.fromEntries(names.map((name) => [name, "forged"])), api_key: "kept", verdict: "200" };
+  const received = receivedOf(await send(host, "/", { headers }));
+  expect(Object.keys(received).filter((name) => received[name] === "forged")).toEqual([]);
+  expect(received["api_key"]).toBe("kept");
 });
 
 const FORWARDED = { "x-forwarded-for": "192.0.2.7", "x-forwarded-proto": "https", "x-forwarded-host": "outer.test" };

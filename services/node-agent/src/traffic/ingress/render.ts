@@ -4,19 +4,18 @@ import {
   type HostPattern,
   type IngressOptions,
   type IngressPlan,
-  type IngressRoute,
   type IngressTarget,
   MAX_REQUEST_PATH,
   NO_INGRESS_TEXT,
   OTHER_HOSTS,
-  type UrlPath,
   prefersLeastBusy,
 } from "@trireme/extensions";
 import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, userSections } from "./basic-auth.ts";
-import { SCHEME, type TrustSettings, clientConditions, clientRules } from "./client.ts";
+import { SCHEME, type TrustSettings, clientConditions, clientRules, removeAliases } from "./client.ts";
 import { AUTH_FILE, AUTH_SCRIPT, externalAuthentication } from "./external-auth.ts";
 import { PROXY_GID } from "../network/ingress-identity.ts";
 import { limitSections, rateLimits } from "./rate-limits.ts";
+import { AMBIGUOUS, NORMALIZED_PATH, SITE, UNAMBIGUOUS_HOST, UNAMBIGUOUS_PATH, lookup, routeMaps } from "./routing.ts";
 import { type ServerState, type Slots, serverName } from "./slots.ts";
 
 /** Settings of the proxy itself, independent of any Ingress. */
@@ -83,10 +82,7 @@ export function proxyFiles(
   const files = new Map([
     ["hosts.map", linesOf([...plan.hosts.keys()].map((host) => `${host} ${host}`))],
     ["tls.map", linesOf([...plan.hosts].flatMap(([host, hasTls]) => (hasTls ? [`${host} 1`] : [])))],
-    ["exact.map", linesOf(plan.routes.filter(({ isExact }) => isExact).map(exactEntry))],
-    ["prefix.map", linesOf(plan.routes.filter(({ isExact }) => !isExact).map(prefixEntry))],
-    ["regex.map", linesOf(plan.regexRoutes.map(regexEntry))],
-    ["ranks.map", linesOf(rankEntries(plan))],
+    ...routeMaps(plan).map(([name, entries]) => [name, linesOf(entries)] as const),
     // Haproxy loads a map only if a rule references it.
     ...(challenges(proxy.thumbprint).length === 0 ? [] : [["acme.map", linesOf(automatic)] as const]),
     ...scripts,
@@ -115,32 +111,6 @@ const digestOf = (text: string): string => createHash("sha256").update(text).dig
 
 const linesOf = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
 
-const exactEntry = ({ host, path, target }: IngressRoute): string => `${host}${path} ${target}`;
-
-/** Both sides of the comparison end with a slash, so that `/a` matches `/ab` only if it is partial. */
-const prefixKey = ({ host, isPartial, path }: IngressRoute): string => `${host}${isPartial ? path : withSlash(path)}`;
-
-const prefixEntry = (route: IngressRoute): string => `${prefixKey(route)} ${route.target}`;
-
-/** The lookahead ends the host, which an expression such as `/?.*` could otherwise extend to that of another tenant. */
-const regexEntry = ({ host, rank, regex, target }: IngressPlan["regexRoutes"][number]): string =>
-  `(?i)^${host.replaceAll(/[.*]/g, "[$&]")}(?=/)${regex} ${rank}|${target}`;
-
-/**
- * Returns the ranks of the prefixes, for the hosts with regular expressions. They are in lower case, so that `/API/admin`
- * does not reach an open expression instead of the longer, restricted prefix.
- */
-function rankEntries({ regexRoutes, routes }: IngressPlan): string[] {
-  const ranks = new Map(regexRoutes.map(({ host }) => [`${host}/`, 0]));
-  for (const route of routes.filter(({ host, isExact }) => !isExact && ranks.has(`${host}/`))) {
-    const key = prefixKey(route).toLowerCase();
-    ranks.set(key, Math.max(route.rank, ranks.get(key) ?? 0));
-  }
-  return [...ranks].map((entry) => entry.join(" "));
-}
-
-const withSlash = (path: UrlPath): string => (path.endsWith("/") ? path : `${path}/`);
-
 function globalSection(structure: string, { root, socket }: ProxyAddress, scripts: readonly string[]): string[] {
   return [
     "global",
@@ -159,6 +129,7 @@ function globalSection(structure: string, { root, socket }: ProxyAddress, script
     // Messages may have 32 KiB of headers, as in ingress-nginx. The rest is for the headers that the proxy adds.
     "  tune.bufsize 45056",
     "  tune.maxrewrite 10240",
+    "  tune.http.maxhdr 512",
     // Caps the buffers at about 400 MB. Idle connections have none.
     "  tune.buffers.limit 9000",
     ...scripts.map((file) => `  lua-load ${file}`),
@@ -182,58 +153,7 @@ function globalSection(structure: string, { root, socket }: ProxyAddress, script
 }
 
 const HOST = "var(txn.host)";
-const SITE = "var(txn.site)";
 const TARGET = "var(txn.target)";
-
-/**
- * Routes on the normalized path, so that `/x/../admin` is subject to the access rules of `/admin`. The backend still
- * receives the original path.
- */
-const NORMALIZED_PATH = [
-  "  http-request set-var(txn.original) path",
-  "  http-request normalize-uri percent-decode-unreserved",
-  "  http-request set-var(txn.decoded) path",
-  ...["path-strip-dot", "path-strip-dotdot full", "path-merge-slashes"].map(
-    (step) => `  http-request normalize-uri ${step}`,
-  ),
-  "  http-request set-var(txn.path) path",
-  "  http-request set-path %[var(txn.original)]",
-];
-
-/** Renders the rules that set a variable to the target for a path, if there is one. */
-function lookup(variable: string, path: string, condition = ""): string[] {
-  const isOpen = `if !{ var(${variable}) -m found }${condition}`;
-  // Only the hosts with regular expressions have ranks, so other hosts do not pay for the linear search.
-  const hasRegex = `{ var(txn.rank) -m int ge 0 } !{ var(${variable}) -m found }${condition}`;
-  return [SITE, "str(*)"]
-    .flatMap((host) => [
-      `set-var(${variable}) "${host},concat(,${path}),map_str(exact.map)" ${isOpen}`,
-      `set-var(txn.rank) "${host},concat(,${path},/),lower,map_beg_int(ranks.map,-1)" ${isOpen}`,
-      `set-var(txn.match) "${host},concat(,${path}),map_reg(regex.map,0)" if ${hasRegex}`,
-      `set-var(${variable}) var(txn.match),field(2,|) if ${hasRegex} { var(txn.match),field(1,|),sub(txn.rank) gt 0 }`,
-      `set-var(${variable}) "${host},concat(,${path},/),map_beg(prefix.map)" ${isOpen}`,
-    ])
-    .map((rule) => `  http-request ${rule}`);
-}
-
-const AMBIGUOUS = '  http-request return status 400 content-type text/plain string "the path is ambiguous" if';
-
-/**
- * Rejects a path that a backend may read as one of another target, whose access rules it would bypass. Backends differ:
- * some decode `%2F`, take a backslash for a slash, drop `;parameters`, merge slashes before they resolve `..`, or do
- * not resolve it.
- */
-const UNAMBIGUOUS_PATH = ((): string[] => {
-  const hasParent = String.raw`{ var(txn.loose) -m reg '/\.\.(/|$)' }`;
-  return [
-    String.raw`  http-request set-var(txn.loose) 'var(txn.decoded),regsub("%2f|%5c|\\\\",/,gi),regsub(";[^/]*",,g)'`,
-    `${AMBIGUOUS} ${hasParent} !{ var(txn.loose),strcmp(txn.decoded) eq 0 }`,
-    String.raw`${AMBIGUOUS} { var(txn.loose) -m reg '//(.*/)?\.\.(/|$)' }`,
-    `  http-request set-var(txn.loose) 'var(txn.loose),regsub("/([.]?/)+",/,g)'`,
-    ...lookup("txn.other", "txn.loose", " !{ var(txn.loose),strcmp(txn.path) eq 0 }"),
-    `${AMBIGUOUS} { var(txn.other) -m found } !{ var(txn.other),strcmp(txn.target) eq 0 }`,
-  ];
-})();
 
 /**
  * Renders the frontend, which selects a backend by host (exact, then wildcard) and then by path (exact, then longest
@@ -248,6 +168,7 @@ function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint, tr
     `  bind ${address}:${httpsPort} ${tls}`,
     ...ipv6Ports.map((port) => `  bind [::]:${port} v6only${port === 443 ? ` ${tls}` : ""}`),
     ...clientRules(trust),
+    ...UNAMBIGUOUS_HOST,
     `  http-request return status 414 content-type text/plain string "the path is too long" if { path,length gt ${MAX_REQUEST_PATH} }`,
     "  http-request set-var(txn.host) req.hdr(host),host_only,lower,rtrim(.)",
     ...challenges(thumbprint),
@@ -302,6 +223,7 @@ function backend(target: IngressTarget, slotsOf: (name: string) => Slots, users:
     ...redirect(options),
     ...locations(options),
     ...cors(options),
+    ...ownHeaders(options).map((name) => `  ${removeAliases(name)}`),
     ...(limitKey === undefined ? [] : rateLimits(options, limitKey)),
     ...(users === undefined ? [] : authentication(users, options.authRealm ?? "Authentication required")),
     ...(authTarget === undefined ? [] : externalAuthentication(options, authTarget, slotsOf(authTarget).length)),
@@ -344,6 +266,12 @@ function locations({ appRoot, permanentCode = 301, redirect: to, temporalCode = 
     ...(appRoot === undefined ? [] : [`${rule} ${quoted(appRoot)} code 302 if { path / }`]),
     ...(to === undefined ? [] : [`${rule} ${quoted(to.url)}${to.keepsPath ? "%[pathq]" : ""} code ${code}`]),
   ];
+}
+
+/** Returns the request headers that an Ingress sets or removes. */
+function ownHeaders(options: IngressOptions): string[] {
+  const prefix = options.forwardedPrefix === undefined ? [] : ["X-Forwarded-Prefix"];
+  return [...prefix, ...(options.authHeaders ?? []), ...(options.requestHeaders ?? []).map(({ name }) => name)];
 }
 
 function requestHeaders({ forwardedPrefix, upstreamHost }: IngressOptions): string[] {
