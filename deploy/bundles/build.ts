@@ -110,6 +110,7 @@ const loaders = await build({
     // The copier of backups runs confined, with this one file.
     { in: "services/node-agent/src/storage/backups/copier/main.ts", out: "copier" },
     { in: "services/node-agent/src/storage/mounted/helper/main.ts", out: "volume-helper" },
+    { in: "services/node-agent/src/traffic/relay/udp/main.ts", out: "udp-relay" },
   ],
   outExtension: { ".js": ".mjs" },
   sourcemap: false,

@@ -27,6 +27,7 @@ const proxy = new ServiceProxy({
   clock: systemClock,
   log: { ...silentLogger, error: (message, keys) => process.stderr.write(`${message} ${String(keys?.["err"])}\n`) },
   events: { warning: ({ metadata }, reason, message) => print({ event: [metadata.name, reason, message] }) },
+  onHealth: (health) => print({ health: Object.fromEntries(health) }),
   drainer: { applied: () => print({ synced: true }) },
   metrics: { proxySync: () => undefined },
 });

@@ -14,7 +14,7 @@ const NETNS = `trireme-proxy-${process.pid}`;
 const ip = (...args: string[]): string => execFileSync("ip", args, { encoding: "utf8" });
 
 let child: ChildProcess;
-let messages: { ready?: boolean; synced?: boolean; event?: string[] }[] = [];
+let messages: { ready?: boolean; synced?: boolean; health?: object; event?: string[] }[] = [];
 let onMessage: () => void = () => undefined;
 
 async function until(condition: string, isTrue: () => boolean): Promise<void> {
@@ -281,17 +281,14 @@ describe("connections", () => {
   });
 
   it("to the health check port return whether the node has endpoints", async () => {
-    for (const [nodeName, status] of [
-      ["n1", "200"],
-      ["n2", "503"],
+    for (const [nodeName, localEndpoints] of [
+      ["n1", 1],
+      ["n2", 0],
     ]) {
       const local = { type: "LoadBalancer", externalTrafficPolicy: "Local", healthCheckNodePort: 30_999 };
       const endpoints = [{ addresses: ["10.244.1.2"], nodeName }];
       await update([service("web", { clusterIP: "10.96.0.51", ...local })], [slice("web", endpoints)]);
-      const request = "exec 3<>/dev/tcp/127.0.0.1/30999; printf 'GET / HTTP/1.1\\r\\nHost: n\\r\\n\\r\\n' >&3; cat <&3";
-      // Poll, because the port is opened independently of the rule update.
-      const response = (): string => inside("timeout", "10", "bash", "--norc", "-c", request);
-      await expect.poll(response).toMatch(new RegExp(`^HTTP/1.1 ${status} .*"name":"web"`, "s"));
+      expect(messages.findLast(({ health }) => health)?.health).toMatchObject({ 30_999: { localEndpoints } });
     }
   });
 });

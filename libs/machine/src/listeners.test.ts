@@ -11,7 +11,7 @@ tcp LISTEN 0 9 *:22 *:*
 tcp LISTEN 0 9 [::]:80 [::]:* users:(("haproxy",pid=7,fd=1))
 tcp LISTEN 0 9 [::ffff:127.0.0.1]:8080 *:* users:(("java",pid=8,fd=1))
 tcp LISTEN 0 9 127.0.0.1:81 0.0.0.0:* users:(("node",pid=9,fd=1))`;
-  expect(parseListeners(text, 9).map((one) => Object.values(one).join(" "))).toEqual([
+  expect(parseListeners(text, (pid) => pid === 9).map((one) => Object.values(one).join(" "))).toEqual([
     "tcp 0.0.0.0 22 ",
     "udp 127.0.0.53 53 systemd-resolve",
     "tcp 127.0.0.1 8080 java",

@@ -1,23 +1,31 @@
 /** The sockets on which the programs of this network namespace listen. */
-import { closeSync, openSync, readSync } from "node:fs";
+import { closeSync, openSync, readFileSync, readSync } from "node:fs";
 import { ANY_ADDRESS, type Listener } from "@trireme/extensions";
 import { runTool } from "./tool.ts";
 
 /** The start of Linux's default range for the sockets of clients. */
 const FIRST_EPHEMERAL_PORT = 32_768;
 
-/** Returns the sockets that accept IPv4 clients, except those of this process. Programs are named only for root. */
+/** Returns the sockets that accept IPv4 clients, except those of this process and of the port relay. Only root sees programs. */
 export async function readListeners(): Promise<Listener[]> {
-  return parseListeners(await runTool("ss", ["-Hlntup"]), process.pid);
+  return parseListeners(await runTool("ss", ["-Hlntup"]), (pid) => pid === process.pid || isRelay(pid));
+}
+
+function isRelay(pid: number): boolean {
+  try {
+    return /\/relay\/(?:current\/haproxy\.cfg|udp\.json)/.test(readFileSync(`/proc/${pid}/cmdline`, "utf8"));
+  } catch {
+    return false; // No such process.
+  }
 }
 
 /** Parses the output of `ss -Hlntup`, which shows a dual-stack socket as `*` and an IPv6-only one as `[::]`. Pure. */
-export function parseListeners(text: string, ownPid: number): Listener[] {
+export function parseListeners(text: string, isOwn: (pid: number) => boolean): Listener[] {
   const found = text.split("\n").flatMap((line): Listener[] => {
     const [protocol = "", , , , local = ""] = line.split(/\s+/);
     const [, host, number] = /^(?:\[::ffff:)?(\*|[\d.]+)\]?(?:%\S+)?:(\d+)$/.exec(local) ?? [];
     const [, program = "", pid] = /users:\(\("(.*?)",pid=(\d+)/.exec(line) ?? [];
-    if (host === undefined || Number(pid) === ownPid) return [];
+    if (host === undefined || isOwn(Number(pid))) return [];
     const port = Number(number);
     // The UDP socket of a client looks like that of a server.
     if (protocol === "udp" && port >= FIRST_EPHEMERAL_PORT && pid !== undefined && !program.startsWith("docker")) {

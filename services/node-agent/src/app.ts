@@ -40,7 +40,6 @@ import { Registration } from "./node/registration.ts";
 import { GrpcServer } from "./node/server/grpc-server.ts";
 import { StatusWriter } from "./pods/status/status-writer.ts";
 import { PolicyEnforcer } from "./traffic/policy/enforcer.ts";
-import { RelayedServices } from "./traffic/proxy/relayed-services.ts";
 import { RecordsHandler } from "./pods/records/records-handler.ts";
 import { UsageRecorder } from "./pods/records/usage-recorder.ts";
 import { PodStreams } from "./node/streams/pod-streams.ts";
@@ -217,7 +216,6 @@ export class Agent {
     this.run(policies);
     // Running pods may be of an older release, or their rules may have been removed while no agent ran.
     ports.repair().catch((err: unknown) => log.error("failed to bind ports of running pods", { err }));
-    void this.run(new RelayedServices({ address, informers, clock, log }));
     this.networkChecker.start();
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));
     const logs = new PodLogs({ host, index, pods: informers.pods, clock });

@@ -262,7 +262,7 @@ it("gRPC passes through, with streams", async () => {
 
 /** Kills a node's haproxy and waits until it has exited. Until then the kernel accepts connections for it. */
 async function killProxy(node: string): Promise<void> {
-  const pids = await must("pgrep", ["-f", `haproxy .*/${CLUSTER}/.*${node}/`]);
+  const pids = await must("pgrep", ["-f", `haproxy .*/${CLUSTER}/.*${node}/ingress/`]);
   const processes = pids.split("\n").flatMap((pid) => processIdOf(Number(pid)) ?? []);
   // Ignore the exit code: kill fails if a worker has already exited.
   await run("kill", ["-KILL", ...processes.map(({ pid }) => String(pid))]);

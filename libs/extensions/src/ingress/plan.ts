@@ -48,7 +48,7 @@ export interface RegexRoute extends Pick<IngressRoute, "host" | "rank" | "target
  * A proxy backend: a Service port plus Ingress options. Ingresses that use the same port and options share a target.
  */
 export interface IngressTarget {
-  /** Unique name made of letters, digits and `.:-_`. Includes the name of the oldest Ingress that uses the target. */
+  /** Unique name made of letters, digits and `.:-_`. Starts with `NAMESPACE:` and its oldest Ingress. */
   readonly name: string;
   /** Undefined if the Service or port does not exist, or if the Ingress must not be served. */
   readonly backend?: { readonly service: Service; readonly port: ServicePort };

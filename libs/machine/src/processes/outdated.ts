@@ -1,4 +1,5 @@
 import { readFileSync, statSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { TriremeError, sleep } from "@trireme/base";
 import { signalProcess } from "../cgroups.ts";
 import { isAlive, readLivePid } from "./process-id.ts";
@@ -51,7 +52,19 @@ export async function restartOutdated(
   return restarted;
 }
 
+async function waitForText({ name, needsFile, needsText }: ChildSpec): Promise<void> {
+  if (needsFile === undefined || needsText === undefined) return;
+  const deadline = performance.now() + RESTART_TIMEOUT_MS;
+  while (!(await readFile(needsFile, "utf8").catch(() => "")).includes(needsText)) {
+    if (performance.now() > deadline) {
+      throw new TriremeError("Timeout", `${name} was not restarted, because ${needsFile} is outdated; see agent.log`);
+    }
+    await sleep(POLL_MS);
+  }
+}
+
 async function restart(child: ChildSpec): Promise<void> {
+  await waitForText(child);
   const started = performance.now();
   const elapsed = (): number => performance.now() - started;
   let stopped: number | undefined;

@@ -27,7 +27,7 @@ describe("processes", () => {
     const names = (machine: Machine): string[] =>
       childrenOf(fileOf(machine), machine, programs).map((child) => child.name);
     expect(names(server2)).toEqual(["nats", "store", "control"]);
-    expect(names(node1)).toEqual(["containerd", "agent", "dns", "ingress"]);
+    expect(names(node1)).toEqual(["containerd", "agent", "dns", "ingress", "relay", "udp-relay"]);
   });
 
   it("lists a server's own address first and spreads nodes over servers", () => {

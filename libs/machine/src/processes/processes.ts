@@ -130,6 +130,7 @@ function nodeChildren(file: HostFile, host: Machine, programs: Programs): ChildS
     `--servers-file=${serversFileOf(host)}`,
     `--cluster-dns-domain=cluster.local`,
   ];
+  const udpRoutes = `${host.dir}/relay/udp.json`;
   return [
     containerd(host),
     bundle(host, programs, "agent", "node-agent", [
@@ -143,17 +144,21 @@ function nodeChildren(file: HostFile, host: Machine, programs: Programs): ChildS
       ...(file.externalAddress === undefined ? [] : [`--external-address=${file.externalAddress}`]),
     ]),
     bundle(host, programs, "dns", "dns", common, SMALL_NODE_FLAGS),
-    ingress(host),
+    haproxy(host, "ingress"),
+    haproxy(host, "relay"),
+    { ...bundle(host, programs, "udp-relay", "udp-relay", [udpRoutes], SMALL_NODE_FLAGS), needsFile: udpRoutes },
   ];
 }
 
-/** The ingress proxy. It starts once the agent writes its configuration, i.e. when the first Ingress exists. */
-function ingress(host: Machine): ChildSpec {
-  const dir = `${host.dir}/ingress`;
+/** The ingress proxy or the port relay. It starts once the agent writes its configuration, i.e. when it is needed. */
+function haproxy(host: Machine, name: string): ChildSpec {
+  const dir = `${host.dir}/${name}`;
   const config = `${dir}/current/haproxy.cfg`;
   return {
-    ...child(host, "ingress", ["haproxy", "-W", "-S", `${dir}/master.sock`, "-f", config]),
+    ...child(host, name, ["haproxy", "-W", "-S", `${dir}/run/master.sock`, "-f", config]),
     needsFile: config,
+    // With the configuration of an earlier agent, haproxy starts only as root.
+    needsText: "TRIREME_UNPRIVILEGED",
     addsArguments: true,
   };
 }

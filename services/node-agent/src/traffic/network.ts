@@ -5,7 +5,6 @@ import {
   type IngressClass,
   type Ipv4Cidr,
   type Node,
-  type Service,
   type WireguardKey,
   internalIpv4,
   isExcludedFromLoadBalancers,
@@ -33,6 +32,7 @@ import { conflist, writeConflist } from "./network/pod-network.ts";
 import { Routes, readLinks } from "./network/routes.ts";
 import { Tunnels } from "./network/tunnels.ts";
 import { wireguardKey } from "./network/wireguard.ts";
+import { PortRelay, type PortRelayOptions } from "./relay/port-relay.ts";
 
 const RETRY_MS = 1000;
 
@@ -44,9 +44,8 @@ export interface NetworkOptions {
     readonly dir: string;
     readonly externalAddress?: string | undefined;
   };
-  readonly informers: {
+  readonly informers: PortRelayOptions["informers"] & {
     readonly nodes: NodeCache;
-    readonly services: Informer<Service>;
     readonly slices: Informer<EndpointSlice>;
     readonly ingresses: Informer<Ingress>;
     readonly ingressClasses: Informer<IngressClass>;
@@ -73,6 +72,7 @@ export class Network {
   /** Public key of the node's WireGuard device. */
   readonly publicKey: WireguardKey;
   private readonly ingress: IngressProxy;
+  private readonly relay: PortRelay;
   private podCidr: Ipv4Cidr | undefined;
   /** MTU for new pods. */
   private mtu: number | undefined;
@@ -125,6 +125,7 @@ export class Network {
       clock,
       log,
     });
+    this.relay = new PortRelay({ dir: join(config.dir, "relay"), address: config.address, informers, clock, log });
     this.proxy = new ServiceProxy({
       node: config.name,
       services: informers.services,
@@ -132,6 +133,7 @@ export class Network {
       network: () => this.nodeNetwork(),
       drainer,
       ingress: this.ingress,
+      onHealth: (health) => this.relay.setHealth(health),
       events,
       metrics,
       clock,
@@ -171,6 +173,7 @@ export class Network {
     this.announcer.start();
     this.proxy.requestUpdate();
     void this.ingress.start();
+    void this.relay.start();
   }
 
   /** Stops syncing. Leaves the rules in place so that Services keep working while the agent is down. */
@@ -181,6 +184,7 @@ export class Network {
     this.announcer.stop();
     this.sockets.stop();
     this.ingress.stop();
+    this.relay.stop();
   }
 
   /** Restores the table of the Service proxy. Returns false if it has not been installed yet. */

@@ -10,7 +10,7 @@ import { type NftTable, PartedTable, renderChanges, renderReplacement } from "./
 import { hasClients, keepClients } from "./proxy/affinity.ts";
 import { AcceptedRules, onlyRules } from "./proxy/accepted-rules.ts";
 import { FaultEvents } from "./proxy/fault.ts";
-import { HealthChecks, serviceHealth } from "./proxy/health-checks.ts";
+import { type HealthByPort, serviceHealth } from "./proxy/health-checks.ts";
 import type { NodeNetwork } from "./proxy/node-network.ts";
 import { TABLE, baseTable, proxyTable, serviceTable } from "./proxy/render.ts";
 import { RuleCache, type RuleGroups } from "./proxy/rule-cache.ts";
@@ -44,6 +44,8 @@ export interface ServiceProxyOptions {
   readonly network: () => NodeNetwork;
   /** The ingress proxy, which receives the same endpoint updates. */
   readonly ingress: Pick<IngressProxy, "applyEndpoints">;
+  /** Receives the responses for health checks after each update of the rules. */
+  readonly onHealth?: (health: HealthByPort) => void;
   /** Notified once EndpointSlices have been applied to both nftables and the ingress proxy. */
   readonly drainer: Pick<Drainer, "applied">;
   /** Records Warning events for objects with invalid fields. */
@@ -58,7 +60,6 @@ export class ServiceProxy {
   private readonly options: ServiceProxyOptions;
   private readonly faults: FaultEvents;
   private readonly accepted = new AcceptedRules();
-  private readonly healthChecks: HealthChecks;
   private readonly flows = new StaleFlowQueue();
   private readonly cache = new RuleCache();
   /** The rules in the kernel. */
@@ -80,7 +81,6 @@ export class ServiceProxy {
   constructor(options: ServiceProxyOptions) {
     this.options = options;
     this.faults = new FaultEvents(options.events);
-    this.healthChecks = new HealthChecks(options.log);
   }
 
   /** Updates the rules after an object has changed. */
@@ -103,7 +103,6 @@ export class ServiceProxy {
   stop(): void {
     this.stopped = true;
     this.cancel?.();
-    this.healthChecks.stop();
   }
 
   private schedule(delay: number): void {
@@ -129,7 +128,7 @@ export class ServiceProxy {
       await this.apply(this.accepted.knownGroups(groups), network);
       for (const filter of this.flows.take()) await tryTool("conntrack", ["-D", "-p", "udp", ...filter]);
       if (!this.flows.isEmpty) this.isStale = true;
-      if (!this.stopped) this.healthChecks.update(serviceHealth(services.list(), [...this.groups.values()].flat()));
+      this.options.onHealth?.(serviceHealth(services.list(), [...this.groups.values()].flat()));
       this.faults.flush();
       await ingress.applyEndpoints(list);
       drainer.applied(list);

@@ -1,6 +1,7 @@
 /** Renders HTTP basic authentication (RFC 7617) for haproxy. */
 import { createHash } from "node:crypto";
 import { type IngressTarget, MAX_USERS_COST_MS, type ProxyUser, costOfUsers, parseHtpasswd } from "@trireme/extensions";
+import { dividedTables } from "./shares.ts";
 
 /** The users of one Secret. */
 export interface UserList {
@@ -79,12 +80,9 @@ export const needsScript = (lists: Iterable<UserList>): boolean => [...lists].so
 /** Renders the sections that the rules of {@link authentication} refer to. */
 export function userSections(lists: Iterable<UserList>): string[] {
   const distinct = [...new Set(lists)];
-  if (distinct.length === 0) return [];
+  const namespaces = distinct.map(({ namespace }) => namespace);
   return [
-    "backend verified",
-    "  stick-table type string len 100 size 10k expire 1h store gpt0",
-    "backend checks",
-    "  stick-table type string len 64 size 10k expire 1m store gpc0_rate(10s)",
+    ...dividedTables("verified", namespaces, 20_000, "type string len 100 expire 1h store gpt0"),
     ...distinct.flatMap(({ id, users }) => [
       `userlist ${id}`,
       ...users.flatMap((user) => (isApr1(user) || isSha1(user) ? [] : `  user ${user.name} password '${user.hash}'`)),
@@ -107,14 +105,14 @@ export function authentication({ id, namespace, users }: UserList, realm: string
     // With several headers, the cache and the check would read different ones.
     "deny status 400 if { req.fhdr_cnt(authorization) gt 1 }",
     `set-var(txn.credentials) req.fhdr(authorization),sha2(256),hex,concat(${id})`,
-    "set-var(txn.verified) bool(1) if { var(txn.credentials),table_gpt0(verified) eq 1 }",
+    `set-var(txn.verified) bool(1) if { var(txn.credentials),table_gpt0(verified.${namespace}) eq 1 }`,
     ...users.map((user) => `set-var(txn.checked) bool(1) if !${isVerified} ${isUser(user)}`),
-    `track-sc1 str(${namespace}) table checks if ${isChecked}`,
+    // The frontend tracks the namespace in counter 1.
     `deny status 429 if ${isChecked} { sc_gpc0_rate(1) ge ${maxChecks} }`,
     `sc-inc-gpc0(1) if ${isChecked}`,
     ...users.map((user) => `set-var(txn.verified) bool(1) if ${isChecked} ${isUser(user)} ${matches(user)}`),
     `auth realm '${realm}' unless ${isVerified}`,
-    "track-sc0 var(txn.credentials) table verified",
+    `track-sc0 var(txn.credentials) table verified.${namespace}`,
     "sc-set-gpt0(0) 1",
   ].map((rule) => `  http-request ${rule}`);
 }

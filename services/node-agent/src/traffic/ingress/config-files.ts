@@ -1,10 +1,30 @@
-import { existsSync, readFileSync, readlinkSync, renameSync, rmSync, symlinkSync } from "node:fs";
-import { join } from "node:path";
-import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { dirname, join } from "node:path";
 import { CONFIG_FILE, type ProxyFiles } from "./render.ts";
 
 /** Name of the symlink to the active configuration directory. */
 const CURRENT = "current";
+
+/** Writes a file atomically, unless it is unchanged. Haproxy reads it through the group, which it inherits from its folder. */
+export function writeGroupFile(path: string, content: string): void {
+  if (existsSync(path) && readFileSync(path, "utf8") === content) return;
+  mkdirSync(dirname(path), { recursive: true });
+  chmodSync(dirname(path), 0o2750);
+  const temporary = `${path}.new`;
+  writeFileSync(temporary, content, { flush: true });
+  chmodSync(temporary, 0o640);
+  renameSync(temporary, path);
+}
 
 /**
  * Writes each version of haproxy's configuration to its own directory, so that haproxy never starts with a mix of
@@ -15,7 +35,6 @@ export class ConfigFiles {
 
   constructor(dir: string) {
     this.dir = dir;
-    mkdirPrivate(dir);
   }
 
   /** The configuration version that haproxy will load when it next starts. */
@@ -28,7 +47,7 @@ export class ConfigFiles {
     const dir = join(this.dir, version);
     const previous = this.current;
     try {
-      for (const [name, content] of files) writePrivateFile(join(dir, name), content);
+      for (const [name, content] of files) writeGroupFile(join(dir, name), content);
       await check(dir);
     } catch (error) {
       rmSync(dir, { recursive: true, force: true });
@@ -45,7 +64,7 @@ export class ConfigFiles {
   async accepts({ files }: ProxyFiles, check: (dir: string) => Promise<void>): Promise<boolean> {
     const dir = join(this.dir, "trial");
     try {
-      for (const [name, content] of files) writePrivateFile(join(dir, name), content);
+      for (const [name, content] of files) writeGroupFile(join(dir, name), content);
       await check(dir);
       return true;
     } catch {
@@ -57,9 +76,7 @@ export class ConfigFiles {
 
   /** Persists endpoint changes in the current configuration file, so that they survive a haproxy restart. */
   update({ files, version }: ProxyFiles): void {
-    const path = join(this.dir, version, CONFIG_FILE);
-    const content = files.get(CONFIG_FILE) ?? "";
-    if (readFileSync(path, "utf8") !== content) writePrivateFile(path, content);
+    writeGroupFile(join(this.dir, version, CONFIG_FILE), files.get(CONFIG_FILE) ?? "");
   }
 
   /** Removes all versions. Haproxy does not start without one. */

@@ -13,6 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "node:tls";
 import type { Ingress, Ipv4, Port, Service } from "@trireme/api";
+import { systemClock } from "@trireme/base";
 import { type HostPattern, NGINX_PREFIX, PROXY_PREFIX, planIngresses } from "@trireme/extensions";
 import { createCa } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
@@ -32,6 +33,7 @@ let ports: { http: Port; https: Port; app: Port; other: Port };
 let process: ChildProcess;
 let certificate = "";
 
+const CAPACITY = 100;
 const MAX_HEADER_SIZE = 65_536;
 const COOKIES = Array.from({ length: 7 }, (_, index) => `c${index}=${"x".repeat(4000)}`);
 const MANY = Object.fromEntries(Array.from({ length: 400 }, (_, index) => [`h${index}`, "1"]));
@@ -161,6 +163,10 @@ const INGRESSES = [
     ...ingress("slow", "slow.example", ["/"]),
     metadata: { name: "slow", namespace: "other", annotations: { [`${NGINX_PREFIX}auth-secret`]: "slow" } },
   },
+  {
+    ...ingress("next", "next.test", ["/"]),
+    metadata: { name: "next", namespace: "next", annotations: { [`${NGINX_PREFIX}limit-rpm`]: "1" } },
+  },
   ingress("tls-users", "tls.users.test", ["/"], { "auth-secret": "users" }),
   ingress("partial", "partial.example", ["/api(/|$)(.*)"], { "+partial-paths": "true", "rewrite-target": "/$2" }),
   ingress("nested", "partial.example", ["/app(/|$)(.*)"], { "+partial-paths": "true", "rewrite-target": "/v1/app/$2" }),
@@ -206,7 +212,6 @@ function filesFor(
   const slots = new Map(plan.targets.map(({ name }) => [name, assignSlots([], [{ ip: LOCAL, port: app }])]));
   const own = { pem: certificate, hosts: [] };
   const { http: httpPort, https: httpsPort } = ports;
-  const { root, socket } = haproxy;
   return proxyFiles(
     plan,
     slots,
@@ -215,8 +220,8 @@ function filesFor(
       address: LOCAL,
       httpPort,
       httpsPort,
-      socket,
-      root,
+      dir,
+      capacity: CAPACITY,
       thumbprint,
       trust,
     },
@@ -508,6 +513,23 @@ it("limits the rate of a client for each Ingress, after a burst", async () => {
   await vi.waitFor(async () => expect(await statusesOf("rps.test", 1)).toEqual([200]), { timeout: 5000 });
 });
 
+it("serves another namespace while the pods of one do not respond", async () => {
+  const pending = Array.from({ length: CAPACITY / 2 }, () => send("b.example", "/held"));
+  await vi.waitFor(() => expect(held).toHaveLength(pending.length), { timeout: 10_000 });
+  // The exchange ends only if the proxy closes the connection.
+  expect(await exchange(LOCAL, "GET / HTTP/1.1\r\nHost: open.example\r\n\r\n")).toContain("for this namespace");
+  expect(await statusesOf("next.test", 1)).toEqual([200]);
+  for (const response of held.splice(0)) response.end();
+  await Promise.all(pending);
+  expect(await statusesOf("open.example", 1)).toEqual([200]);
+});
+
+it("keeps the rate limits of a namespace when another loses its entries", async () => {
+  for (const host of ["rpm.test", "next.test"]) expect(await statusesOf(host, 8)).toContain(503);
+  await haproxy.run(["clear table limits.n"]);
+  expect([await statusesOf("rpm.test", 1), await statusesOf("next.test", 1)]).toEqual([[200], [503]]);
+});
+
 it("limits the concurrent requests of a client", async () => {
   const first = send("single.test", "/held");
   await vi.waitFor(() => expect(held).toHaveLength(1), { timeout: 5000 });
@@ -607,16 +629,14 @@ it("changes endpoints without a reload, and backends with one", async () => {
   expect(await statusesOf("sso.test", 1, { verdict: "200" }), "no endpoint for auth-url").toEqual([500]);
   const files = filesFor([...INGRESSES, ingress("new", "new.test", ["/"], { "proxy-read-timeout": "9" })], ports.other);
   await configFiles.replace(files, (path) => haproxy.check(path));
-  await haproxy.reload();
-  await isServing(files);
+  await haproxy.load(files, true, systemClock);
   expect((await send("new.test", "/")).body).toMatch(/^other /);
 });
 
 it("changes maps of a cluster without an ACME account", async () => {
   const files = filesFor(INGRESSES, ports.app, [], "");
   await configFiles.replace(files, (path) => haproxy.check(path));
-  await haproxy.reload();
-  await isServing(files);
+  await haproxy.load(files, true, systemClock);
   await haproxy.change(filesFor([...INGRESSES, ingress("later", "later.test", ["/"])], ports.app, [], ""));
   expect((await send("later.test", "/")).status).toBe(200);
 });
@@ -625,8 +645,7 @@ async function trust(ranges: string[], protocol: "x-forwarded" | "proxy"): Promi
   const settings = { "ingress.trusted-proxies": ranges, "ingress.trusted-proxy-protocol": protocol };
   const files = filesFor(INGRESSES, ports.app, [], "", settings);
   await configFiles.replace(files, (path) => haproxy.check(path));
-  await haproxy.reload();
-  await isServing(files);
+  await haproxy.load(files, true, systemClock);
 }
 
 /** Sends text from a source address. Returns all that the proxy responds. */
@@ -679,8 +698,7 @@ it("serves the default certificate for no host that has its own, whatever names 
   certificate = other.cert + other.key;
   const files = filesFor(INGRESSES, ports.app, [{ pem: own.cert + own.key, hosts: ["*.example" as HostPattern] }]);
   await configFiles.replace(files, (path) => haproxy.check(path));
-  await haproxy.reload();
-  await isServing(files);
+  await haproxy.load(files, true, systemClock);
   expect([await issuerOf("tls.example"), await issuerOf("other.test")]).toEqual(["own", "tls.example"]);
 });
 

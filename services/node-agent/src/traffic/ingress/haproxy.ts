@@ -1,8 +1,10 @@
-import { connect } from "node:net";
-import { join } from "node:path";
-import { TriremeError } from "@trireme/base";
-import { runTool } from "@trireme/machine";
-import { mkdirPrivate } from "@trireme/pki";
+import { closeSync, constants, mkdirSync, openSync } from "node:fs";
+import { connect, createServer } from "node:net";
+import { basename, join } from "node:path";
+import { type Clock, TriremeError, sleepOn } from "@trireme/base";
+import type { BoundPort } from "@trireme/extensions";
+import { readLivePid, runTool, signalProcess } from "@trireme/machine";
+import type { Logger } from "@trireme/telemetry";
 import { certificateChanges, hasEntries, linesOf, partsOf } from "./live-changes.ts";
 import { CERTIFICATE_LIST, CONFIG_FILE, type ProxyFiles } from "./render.ts";
 import { type ServerState, parseServerState } from "./slots.ts";
@@ -11,43 +13,96 @@ import { type ServerState, parseServerState } from "./slots.ts";
 const TIMEOUT_MS = 1000;
 /** Maximum commands per connection. A batch must fit in haproxy's 16 KiB buffer. */
 const BATCH = 50;
+/** Far more than the state of all servers. */
+const MAX_OUTPUT = 64 * 1024 * 1024;
+const POLL_MS = 50;
+/** Worker startup timeout, long enough for a busy machine. */
+const START_MS = 15_000;
+/** The errors of a kernel without IPv6. */
+const NO_IPV6 = new Set<unknown>(["EAFNOSUPPORT", "EADDRNOTAVAIL"]);
+/** The errors of a Unix socket on which no process listens. */
+const NOT_RUNNING = new Set<unknown>(["ENOENT", "ECONNREFUSED"]);
+/** Node has no constant for this flag of Linux. */
+const O_PATH = 0o10_000_000;
 
-/** Controls haproxy through its admin and master sockets. The supervisor owns the process. */
+type TcpPort = Pick<BoundPort, "address" | "port">;
+
+export const bindAddress = ({ address, port }: TcpPort): string =>
+  `${address.includes(":") ? `[${address}]` : address}:${port}`;
+
+const codeOf = (error: unknown): unknown => (error as NodeJS.ErrnoException).code;
+
+/**
+ * Controls haproxy through its admin and master sockets. The supervisor owns the process. Its responses and its folder
+ * `run` are not trusted, since it parses the input of any client.
+ */
 export class Haproxy {
-  /** Path of the worker's admin socket. */
-  readonly socket: string;
-  /** The worker's chroot directory. */
-  readonly root: string;
-  private readonly master: string;
+  private readonly dir: string;
+  /** Unavailable ports that have been logged. */
+  private reported = new Set<string>();
 
+  /** `dir` is in the machine's data directory, and has the name of the supervisor's child. */
   constructor(dir: string) {
-    this.socket = join(dir, "admin.sock");
-    this.master = join(dir, "master.sock");
-    this.root = join(dir, "empty");
-    mkdirPrivate(this.root);
+    this.dir = dir;
+    for (const name of ["empty", "run"]) mkdirSync(join(dir, name), { recursive: true, mode: 0o700 });
   }
 
   /** Returns the structure hash of the loaded configuration; undefined if the process is not running. */
   async structure(): Promise<string | undefined> {
-    const info = await request(this.socket, "show info").catch(() => undefined);
+    const info = await this.request("show info").catch(() => undefined);
     return info === undefined ? undefined : (/^description: (.*)$/m.exec(info)?.[1] ?? "");
   }
 
   async servers(): Promise<ServerState> {
-    return parseServerState(await request(this.socket, "show servers state"));
+    return parseServerState(await this.request("show servers state"));
   }
 
   async run(commands: readonly string[]): Promise<void> {
     for (let start = 0; start < commands.length; start += BATCH) {
-      await request(this.socket, commands.slice(start, start + BATCH).join(";"));
+      await this.request(commands.slice(start, start + BATCH).join(";"));
+    }
+  }
+
+  /** Returns the ports on which haproxy listens or can listen, and logs the others. With one of those, it would not start. */
+  async availablePorts<T extends TcpPort>(wanted: readonly T[], log: Logger): Promise<T[]> {
+    const own = wanted.length === 0 ? undefined : await this.listeners();
+    // The haproxy of an earlier release reports no listeners. It has bound them as root, so the probe can share them.
+    const reusePort = own?.size === 0;
+    const errors = new Map<string, Error>();
+    for (const port of wanted) {
+      const error = own?.has(bindAddress(port)) ? undefined : await listenError(port, reusePort);
+      if (error !== undefined) errors.set(bindAddress(port), error);
+    }
+    // Haproxy may have started meanwhile.
+    if (errors.size > 0) for (const port of (await this.listeners()) ?? []) errors.delete(port);
+    for (const [port, err] of errors) {
+      if (!this.reported.has(port) && !NO_IPV6.has(codeOf(err))) log.warn("failed to listen", { port, err });
+    }
+    this.reported = new Set(errors.keys());
+    return wanted.filter((port) => !errors.has(bindAddress(port)));
+  }
+
+  /** Returns the addresses of the frontends with `option socket-stats`; undefined if the process is not running. */
+  private async listeners(): Promise<Set<string> | undefined> {
+    try {
+      // The type 8 selects listeners.
+      const [header, ...rows] = linesOf(await this.expect("show stat -1 8 -1", /^# /)).map((line) => line.split(","));
+      return new Set(rows.map((row) => row[header!.indexOf("addr")] ?? ""));
+    } catch (error) {
+      if (codeOf(error) === "NotFound") return undefined;
+      throw error;
+    }
+  }
+
+  async changeMaps({ files }: Pick<ProxyFiles, "files">): Promise<void> {
+    for (const [name, content] of files) {
+      if (name.endsWith(".map")) await this.changeMap(name, linesOf(content));
     }
   }
 
   /** Updates the running haproxy's maps and certificates to match `files`. Throws if haproxy rejects a change. */
   async change({ files }: ProxyFiles): Promise<void> {
-    for (const [name, content] of files) {
-      if (name.endsWith(".map")) await this.changeMap(name, linesOf(content));
-    }
+    await this.changeMaps({ files });
     const { added, removed } = certificateChanges(
       await this.expect(`show ssl crt-list -n ${CERTIFICATE_LIST}`, /^# /),
       linesOf(files.get(CERTIFICATE_LIST) ?? ""),
@@ -78,7 +133,7 @@ export class Haproxy {
 
   /** Sends a command and returns its output. Throws if the output does not match `response`. */
   private async expect(command: string, response: RegExp): Promise<string> {
-    const output = await request(this.socket, command);
+    const output = await this.request(command);
     if (response.test(output)) return output;
     throw new TriremeError("Invalid", `haproxy rejected "${command.split("\n")[0]}": ${output.trim()}`);
   }
@@ -89,30 +144,58 @@ export class Haproxy {
   }
 
   /**
-   * Starts a worker with the current configuration. It takes over the listening sockets, so that no connection is lost.
+   * Waits until haproxy serves the current configuration. A running one starts a worker, which takes over the listening
+   * sockets, so that no connection is lost. Otherwise the supervisor starts it.
    */
-  async reload(): Promise<void> {
-    await request(this.master, "reload");
+  async load({ structure }: ProxyFiles, isRunning: boolean, clock: Clock): Promise<void> {
+    const deadline = clock.monotonic() + START_MS;
+    if (isRunning) await this.request("reload", "master.sock");
+    while ((await this.structure()) !== structure) {
+      if (clock.monotonic() > deadline) throw new TriremeError("Timeout", "haproxy has not loaded its configuration");
+      await sleepOn(clock, POLL_MS);
+    }
   }
 
-  /** Stops haproxy gracefully, letting in-flight requests finish. */
-  async stop(): Promise<void> {
-    const processes = await request(this.master, "show proc");
-    const pid = /^(\d+)\s+master\s/m.exec(processes)?.[1];
-    if (pid !== undefined) process.kill(Number(pid), "SIGUSR1");
+  /** Stops haproxy, gracefully with SIGUSR1. The pid is the supervisor's record, since haproxy could report any. */
+  signal(signal: "SIGTERM" | "SIGUSR1"): void {
+    const master = readLivePid(join(this.dir, `../run/${basename(this.dir)}.pid`));
+    if (master !== undefined) signalProcess(master.pid, signal);
+  }
+
+  /** Throws `NotFound` if haproxy is not running. One that was started as root may have its sockets outside `run`. */
+  private async request(command: string, socket = "admin.sock"): Promise<string> {
+    for (const path of [join(this.dir, "run", socket), join(this.dir, socket)]) {
+      try {
+        return await exchange(path, command);
+      } catch (cause) {
+        if (NOT_RUNNING.has(codeOf(cause))) continue;
+        throw new TriremeError("ServiceUnavailable", `haproxy is not responding on ${path}`, { cause });
+      }
+    }
+    throw new TriremeError("NotFound", `haproxy is not running in ${this.dir}`);
   }
 }
 
-function request(path: string, command: string): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const fail = (cause: unknown): void =>
-      reject(new TriremeError("ServiceUnavailable", `haproxy is not responding on ${path}`, { cause }));
-    const socket = connect(path);
-    let output = "";
+async function exchange(path: string, command: string): Promise<string> {
+  // A connection by path would follow a link, for example to the socket of containerd.
+  const descriptor = openSync(path, O_PATH | constants.O_NOFOLLOW);
+  try {
+    const socket = connect(`/proc/self/fd/${descriptor}`).setEncoding("utf8");
     socket.setTimeout(TIMEOUT_MS, () => socket.destroy(new TriremeError("Timeout", "no response")));
-    socket.setEncoding("utf8").on("data", (text: string) => (output += text));
-    socket.on("error", fail);
-    socket.on("close", () => resolve(output));
-    socket.end(`${command}\n`);
+    let output = "";
+    for await (const text of socket.end(`${command}\n`)) {
+      output += text as string;
+      if (output.length > MAX_OUTPUT) throw new TriremeError("Invalid", "the response is too long");
+    }
+    return output;
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+function listenError({ address: host, port }: TcpPort, reusePort: boolean): Promise<Error | undefined> {
+  return new Promise((resolve) => {
+    const probe = createServer((socket) => socket.destroy()).once("error", resolve);
+    probe.listen({ host, port, ipv6Only: host === "::", reusePort }, () => probe.close(() => resolve(undefined)));
   });
 }

@@ -9,7 +9,7 @@ import {
   type Service,
   apiVersionOf,
 } from "@trireme/api";
-import { type Clock, TriremeError, backoffDelay } from "@trireme/base";
+import { type Clock, backoffDelay } from "@trireme/base";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import {
   ACME_THUMBPRINT,
@@ -21,20 +21,19 @@ import {
   managedIngresses,
   planIngresses,
 } from "@trireme/extensions";
-import { createCa, writePrivateFile } from "@trireme/pki";
+import { createCa } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { searchAccepted } from "../network/search-accepted.ts";
 import type { LiveConfig } from "../../cluster/live-config.ts";
 import { endpointsOf } from "../proxy/endpoints.ts";
 import { ingressIpv6Ports } from "../proxy/ipv6-ports.ts";
-import { ipv6ListenError, reportListenError } from "../proxy/relay.ts";
 import type { NodeNetwork } from "../proxy/node-network.ts";
 import { slicesByService } from "../proxy/service-rules.ts";
 import type { ConfigWatcher } from "../../cluster/config-watch.ts";
 import { userListsOf } from "./basic-auth.ts";
-import { ConfigFiles } from "./config-files.ts";
+import { ConfigFiles, writeGroupFile } from "./config-files.ts";
 import { Haproxy } from "./haproxy.ts";
-import { type CertificateFile, type ProxyFiles, proxyFiles } from "./render.ts";
+import { type CertificateFile, MAX_CONNECTIONS, type ProxyFiles, proxyFiles } from "./render.ts";
 import { Secrets } from "./secrets.ts";
 import { type ServerState, assignNamespace, serverCommands } from "./slots.ts";
 
@@ -47,8 +46,6 @@ const RETRY_BACKOFF = { baseMs: 1000, maxMs: REFRESH_MS };
 /** Timeout for reading Secrets. A Secret that has not synced by then is treated as missing. */
 const SECRETS_MS = 5000;
 const POLL_MS = 50;
-/** Worker startup timeout, long enough for a busy machine. */
-const START_MS = 15_000;
 
 export interface IngressProxyOptions {
   /** Name of this node. */
@@ -78,8 +75,8 @@ export class IngressProxy {
   private readonly secrets: Secrets;
   /** Undefined while there are no Ingresses. */
   private plan: IngressPlan | undefined;
-  /** Whether haproxy can listen on each wanted IPv6 port. */
-  private ipv6: ReadonlyMap<number, boolean> = new Map();
+  /** The wanted IPv6 ports on which haproxy can listen. */
+  private ipv6Ports: readonly number[] = [];
   private defaultCertificate = "";
   /** The resourceVersion of each Ingress that haproxy rejected, keyed by UID. */
   private readonly rejected = new Map<string, string | undefined>();
@@ -184,7 +181,7 @@ export class IngressProxy {
     this.plan = this.planOf(managed);
     await this.readSecrets(this.plan);
     const present: ServerState = await this.haproxy.servers().catch(() => new Map());
-    await this.probeIpv6(present.size > 0);
+    await this.probeIpv6();
     const files = this.filesOf(this.plan, present);
     const needsReload = (await this.haproxy.structure()) !== files.structure;
     if (needsReload && this.options.clock.monotonic() - this.reloadedAt < RELOAD_GAP_MS) return this.requestUpdate();
@@ -193,16 +190,11 @@ export class IngressProxy {
     await this.load(files);
   }
 
-  /** Finds the IPv6 ports that are available. With an unavailable one, haproxy would not start and serve nothing. */
-  private async probeIpv6(isRunning: boolean): Promise<void> {
+  private async probeIpv6(): Promise<void> {
     const { informers, log } = this.options;
-    const found = new Map<number, boolean>();
-    for (const port of ingressIpv6Ports(informers.services.get(INGRESS_SERVICE.namespace, INGRESS_SERVICE.name))) {
-      const error = isRunning && this.ipv6.get(port) ? undefined : await ipv6ListenError(port);
-      if (error !== undefined && this.ipv6.get(port) !== false) reportListenError(log, port, error);
-      found.set(port, error === undefined);
-    }
-    this.ipv6 = found;
+    const service = informers.services.get(INGRESS_SERVICE.namespace, INGRESS_SERVICE.name);
+    const wanted = ingressIpv6Ports(service).map((port) => ({ address: "::", port }));
+    this.ipv6Ports = (await this.haproxy.availablePorts(wanted, log)).map(({ port }) => port);
   }
 
   private async replace(files: ProxyFiles, ingresses: readonly Ingress[], present: ServerState): Promise<void> {
@@ -219,15 +211,15 @@ export class IngressProxy {
   }
 
   private filesOf(plan: IngressPlan, present: ServerState): ProxyFiles {
-    const { address, informers } = this.options;
+    const { address, dir, informers } = this.options;
     const { annotations } = informers.services.get(INGRESS_SERVICE.namespace, INGRESS_SERVICE.name)?.metadata ?? {};
     const proxy = {
       address,
       httpPort: INGRESS_PORTS.http,
       httpsPort: INGRESS_PORTS.https,
-      ipv6Ports: [...this.ipv6].flatMap(([port, isAvailable]) => (isAvailable ? [port] : [])),
-      socket: this.haproxy.socket,
-      root: this.haproxy.root,
+      ipv6Ports: this.ipv6Ports,
+      dir,
+      capacity: MAX_CONNECTIONS,
       trust: this.options.settings.current,
       thumbprint: annotations?.[ACME_THUMBPRINT] ?? "",
     };
@@ -264,18 +256,11 @@ export class IngressProxy {
     await this.sendEndpoints(this.options.informers.slices.list());
   }
 
-  private async reload({ structure, version }: ProxyFiles, isRunning: boolean): Promise<void> {
+  private async reload(files: ProxyFiles, isRunning: boolean): Promise<void> {
     const { clock, log } = this.options;
     this.reloadedAt = clock.monotonic();
-    // If haproxy is not running, the supervisor starts it.
-    if (isRunning) await this.haproxy.reload();
-    while ((await this.haproxy.structure()) !== structure) {
-      if (clock.monotonic() > this.reloadedAt + START_MS) {
-        throw new TriremeError("Timeout", "haproxy has not loaded its configuration");
-      }
-      await this.sleep(POLL_MS);
-    }
-    log.info("ingress configuration loaded", { version });
+    await this.haproxy.load(files, isRunning, clock);
+    log.info("ingress configuration loaded", { version: files.version });
   }
 
   /** Updates maps and certificates through the runtime API. Returns false if a reload is needed instead. */
@@ -295,7 +280,7 @@ export class IngressProxy {
     const isRunning = (await this.haproxy.structure()) !== undefined;
     if (this.files.current === undefined && !isRunning) return;
     this.files.clear();
-    if (isRunning) await this.haproxy.stop();
+    if (isRunning) this.haproxy.signal("SIGUSR1");
     this.options.log.info("stopped haproxy because no ingresses exist");
   }
 
@@ -334,7 +319,7 @@ export class IngressProxy {
     const path = join(this.options.dir, "default.pem");
     if (existsSync(path)) return readFileSync(path, "utf8");
     const { cert, key } = await createCa("default certificate of the ingress proxy");
-    writePrivateFile(path, cert + key);
+    writeGroupFile(path, cert + key);
     return cert + key;
   }
 

@@ -1,14 +1,14 @@
 /** Renders the limits for the requests of one client to one Ingress. */
 import type { IngressOptions, IngressTarget } from "@trireme/extensions";
 import { CLIENT, clientConditions } from "./client.ts";
+import { dividedTables } from "./shares.ts";
 
-/**
- * All Ingresses share one table of about 15 MB, so its size does not depend on their number. A full table evicts its
- * oldest entries, which resets their limits.
- */
+const namespaceOf = (limitKey: string): string => limitKey.split(":")[0]!;
+
+/** The tables take about 15 MB in total. A full one evicts its oldest entries, which resets their limits. */
 export function limitSections(targets: readonly IngressTarget[]): string[] {
-  if (targets.every(({ limitKey }) => limitKey === undefined)) return [];
-  return ["backend limits", "  stick-table type binary len 20 size 100k expire 10m store conn_cur,gpt(2)"];
+  const namespaces = targets.flatMap(({ limitKey }) => (limitKey === undefined ? [] : namespaceOf(limitKey)));
+  return dividedTables("limits", namespaces, 100_000, "type binary len 20 expire 10m store conn_cur,gpt(2)");
 }
 
 /** Times are in ticks of 10 µs, modulo 2^32 to fit the table. They wrap after 12 hours, long after an entry expires. */
@@ -39,7 +39,7 @@ export function rateLimits(options: IngressOptions, key: string): string[] {
   };
   return [
     ...clientConditions(unlimitedSources).map((matches) => `set-var(txn.unlimited) bool(1) if ${matches}`),
-    `track-sc2 ${CLIENT},concat(@${key}),sha1 table limits if ${isLimited}`,
+    `track-sc2 ${CLIENT},concat(@${key}),sha1 table limits.${namespaceOf(key)} if ${isLimited}`,
     ...(maxConnections ? [`${reject} { sc_conn_cur(2) gt ${maxConnections} }`] : []),
     `set-var(txn.now) date(0,us),div(${1_000_000 / TICKS_PER_SECOND})`,
     ...bucket(0, 60, requestsPerMinute),

@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import {
   type HeaderValue,
   type HostPattern,
@@ -14,8 +13,10 @@ import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, use
 import { SCHEME, type TrustSettings, clientConditions, clientRules, removeAliases } from "./client.ts";
 import { AUTH_FILE, AUTH_SCRIPT, externalAuthentication } from "./external-auth.ts";
 import { PROXY_GID } from "../network/ingress-identity.ts";
+import { digestOf, keepAlive, processSettings, textOf } from "./process.ts";
 import { limitSections, rateLimits } from "./rate-limits.ts";
 import { AMBIGUOUS, NORMALIZED_PATH, SITE, UNAMBIGUOUS_HOST, UNAMBIGUOUS_PATH, lookup, routeMaps } from "./routing.ts";
+import { shareRules } from "./shares.ts";
 import { type ServerState, type Slots, serverName } from "./slots.ts";
 
 /** Settings of the proxy itself, independent of any Ingress. */
@@ -25,10 +26,10 @@ export interface ProxyAddress {
   readonly httpsPort: number;
   /** The published ports, 80 and 443, on which the proxy itself accepts IPv6 clients. */
   readonly ipv6Ports?: readonly number[];
-  /** Path of the admin socket. */
-  readonly socket: string;
-  /** Empty directory that the workers chroot into. */
-  readonly root: string;
+  /** Directory of the configuration files and sockets. */
+  readonly dir: string;
+  /** The number of connections that the namespaces share. */
+  readonly capacity: number;
   readonly trust: TrustSettings;
   /** Thumbprint of the cluster's ACME account. */
   readonly thumbprint?: string;
@@ -48,6 +49,9 @@ export interface ProxyFiles {
   /** File contents by file name. */
   readonly files: ReadonlyMap<string, string>;
 }
+
+/** Each takes two file descriptors. */
+export const MAX_CONNECTIONS = 10_000;
 
 export const CONFIG_FILE = "haproxy.cfg";
 /** Haproxy's crt-list, which maps certificate files to hosts. The first entry is the default certificate. */
@@ -80,17 +84,17 @@ export function proxyFiles(
   const list = named.map(({ file, hosts }) => [file, ...(hosts.length === 0 ? ["!*"] : hosts)].join(" "));
   const automatic = plan.certificates.flatMap(({ host, isAutomatic }) => (isAutomatic ? [`${host} 1`] : []));
   const files = new Map([
-    ["hosts.map", linesOf([...plan.hosts.keys()].map((host) => `${host} ${host}`))],
-    ["tls.map", linesOf([...plan.hosts].flatMap(([host, hasTls]) => (hasTls ? [`${host} 1`] : [])))],
-    ...routeMaps(plan).map(([name, entries]) => [name, linesOf(entries)] as const),
+    ["hosts.map", textOf([...plan.hosts.keys()].map((host) => `${host} ${host}`))],
+    ["tls.map", textOf([...plan.hosts].flatMap(([host, hasTls]) => (hasTls ? [`${host} 1`] : [])))],
+    ...routeMaps(plan).map(([name, entries]) => [name, textOf(entries)] as const),
     // Haproxy loads a map only if a rule references it.
-    ...(challenges(proxy.thumbprint).length === 0 ? [] : [["acme.map", linesOf(automatic)] as const]),
+    ...(challenges(proxy.thumbprint).length === 0 ? [] : [["acme.map", textOf(automatic)] as const]),
     ...scripts,
-    [CERTIFICATE_LIST, linesOf(list)],
+    [CERTIFICATE_LIST, textOf(list)],
     ...named.map(({ file, pem }) => [file, pem] as const),
   ]);
   const configOf = (structure: string, state: (name: string) => Slots): string =>
-    linesOf([
+    textOf([
       ...globalSection(structure, proxy, [...scripts.keys()]),
       ...userSections(users.values()),
       ...limitSections(plan.targets),
@@ -107,25 +111,13 @@ export function proxyFiles(
   return { version, structure, files };
 }
 
-const digestOf = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, 32);
-
-const linesOf = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
-
-function globalSection(structure: string, { root, socket }: ProxyAddress, scripts: readonly string[]): string[] {
+function globalSection(structure: string, { dir }: ProxyAddress, scripts: readonly string[]): string[] {
   return [
-    "global",
-    "  default-path config",
+    ...processSettings(dir, structure, PROXY_GID),
     // Required by normalize-uri.
     "  expose-experimental-directives",
-    `  description "${structure}"`,
-    `  stats socket "${socket}" mode 600 level admin expose-fd listeners`,
-    "  log stdout format raw daemon notice",
-    // Drop privileges by numeric ID, since node images have no haproxy user.
-    "  uid 65534",
-    `  gid ${PROXY_GID}`,
-    `  chroot "${root}"`,
     // Cap file descriptors, because haproxy reserves memory for every possible connection.
-    "  fd-hard-limit 20000",
+    `  fd-hard-limit ${2 * MAX_CONNECTIONS}`,
     // Messages may have 32 KiB of headers, as in ingress-nginx. The rest is for the headers that the proxy adds.
     "  tune.bufsize 45056",
     "  tune.maxrewrite 10240",
@@ -143,6 +135,7 @@ function globalSection(structure: string, { root, socket }: ProxyAddress, script
     "  timeout tunnel 1h",
     "  timeout http-request 15s",
     "  timeout http-keep-alive 60s",
+    ...keepAlive("srvtcpka"),
     "  retries 3",
     "  option redispatch 1",
     // A server may close a keep-alive connection while a request is in flight.
@@ -154,12 +147,15 @@ function globalSection(structure: string, { root, socket }: ProxyAddress, script
 
 const HOST = "var(txn.host)";
 const TARGET = "var(txn.target)";
+const BUSY =
+  'return status 503 content-type text/plain string "too many requests for this namespace" hdr connection close';
 
 /**
  * Renders the frontend, which selects a backend by host (exact, then wildcard) and then by path (exact, then longest
  * prefix or expression). Unmatched requests fall back to rules without a host and, for unknown hosts, to the default backend.
  */
-function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint, trust }: ProxyAddress): string[] {
+function frontend(proxy: ProxyAddress): string[] {
+  const { address, capacity, httpPort, httpsPort, ipv6Ports = [], thumbprint, trust } = proxy;
   const tls = `ssl crt-list ${CERTIFICATE_LIST} alpn h2,http/1.1`;
   const unless = (name: string): string => `if !{ ${name} -m found }`;
   return [
@@ -167,6 +163,9 @@ function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint, tr
     `  bind ${address}:${httpPort}`,
     `  bind ${address}:${httpsPort} ${tls}`,
     ...ipv6Ports.map((port) => `  bind [::]:${port} v6only${port === 443 ? ` ${tls}` : ""}`),
+    "  option socket-stats",
+    // For each namespace, the requests in progress and the rate of password checks.
+    "  stick-table type string len 64 size 20k expire 1m store conn_cur,gpc0_rate(10s)",
     ...clientRules(trust),
     ...UNAMBIGUOUS_HOST,
     `  http-request return status 414 content-type text/plain string "the path is too long" if { path,length gt ${MAX_REQUEST_PATH} }`,
@@ -180,6 +179,7 @@ function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint, tr
     `  http-request set-var(txn.target) str(${OTHER_HOSTS}/),map_beg(prefix.map) ${unless(TARGET)} { ${SITE} -m str * }`,
     `  http-request return status 404 content-type text/plain string "${NO_INGRESS_TEXT}" ${unless(TARGET)}`,
     ...UNAMBIGUOUS_PATH,
+    ...shareRules(`${TARGET},field(1,:)`, "ingress", capacity, BUSY).map((rule) => `  http-request ${rule}`),
     `  use_backend %[${TARGET}]`,
   ];
 }

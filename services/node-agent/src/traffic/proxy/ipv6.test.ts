@@ -1,12 +1,7 @@
-import { once } from "node:events";
-import { type AddressInfo, connect, createServer } from "node:net";
-import { text } from "node:stream/consumers";
 import type { NetworkPolicy, Pod, Service } from "@trireme/api";
 import { INGRESS_SERVICE } from "@trireme/extensions";
-import { silentLogger } from "@trireme/telemetry";
-import { expect, it, onTestFinished, vi } from "vitest";
+import { expect, it } from "vitest";
 import { ingressIpv6Ports, relayedPorts } from "./ipv6-ports.ts";
-import { Relay, ipv6ListenError } from "./relay.ts";
 
 const service = (spec: Partial<Service["spec"]> = {}): Service => ({
   metadata: { namespace: "ns", name: "web" },
@@ -27,7 +22,7 @@ it.each<[string, Service, number[]]>([
   ["a cluster IP", service({ type: "ClusterIP" }), []],
   ["the ingress proxy", { ...service(), metadata: INGRESS_SERVICE }, []],
 ])("selects the relayed ports of %s", (_, one, expected) => {
-  expect([...relayedPorts([one], [], [])]).toEqual(expected);
+  expect([...relayedPorts([one], [], []).keys()]).toEqual(expected);
 });
 
 it.each<[string, object, boolean]>([
@@ -45,20 +40,6 @@ it.each<[string, object, boolean]>([
 
 it("leaves ports to pods with hostNetwork, and to the ingress proxy only once it has addresses", () => {
   const pod = { metadata: {}, spec: { hostNetwork: true, containers: [{ ports: [{ containerPort: 80 }] }] } } as Pod;
-  expect([...relayedPorts([service()], [], [pod])]).toEqual([30_080]);
+  expect([...relayedPorts([service()], [], [pod]).keys()]).toEqual([30_080]);
   expect([service(), { ...service(), status: {} }, undefined].map(ingressIpv6Ports)).toEqual([[80], [], []]);
-});
-
-it("relays a half-closed connection completely, and frees the port", async () => {
-  const echo = createServer({ allowHalfOpen: true }, (socket) => socket.pipe(socket));
-  await once(echo.listen(0, "127.0.0.1"), "listening");
-  const { port } = echo.address() as AddressInfo;
-  const relay = new Relay(silentLogger);
-  onTestFinished(() => void (relay.stop(), echo.close()));
-  relay.update([{ protocol: "tcp", address: "::", port, target: { host: "127.0.0.1", port } }]);
-  await vi.waitFor(async () => expect(await ipv6ListenError(port)).toMatchObject({ code: "EADDRINUSE" }), 10_000);
-  const sent = "x".repeat(4_000_000);
-  expect((await text(connect({ host: "::1", port }).end(sent))).length).toBe(sent.length);
-  relay.update([]);
-  expect(await ipv6ListenError(port)).toBeUndefined();
 });

@@ -1,8 +1,13 @@
 import { type Service, parseIpv4 } from "@trireme/api";
-import { loopbackPortsOf } from "@trireme/extensions";
+import { type BoundPort, loopbackPortsOf } from "@trireme/extensions";
 import { isOnNodes } from "./ipv6-ports.ts";
-import type { Route } from "./relay.ts";
 import { byAge } from "./service-rules.ts";
+
+/** A local port of a namespace, and the IPv4 address to which it is relayed. */
+export interface Route extends BoundPort {
+  readonly namespace: string;
+  readonly target: { readonly host: string; readonly port: number };
+}
 
 /**
  * Returns the ports that Services publish on loopback, older Services first. A socket serves them, because address
@@ -16,6 +21,7 @@ export function loopbackRoutes(services: readonly Service[]): Route[] {
     if (host === undefined || (spec.type === "LoadBalancer" && !isOnNodes(service))) return [];
     return loopbackPortsOf(service).map(({ index, ...bound }) => ({
       ...bound,
+      namespace: service.metadata.namespace ?? "",
       target: { host, port: spec.ports![index]!.port },
     }));
   });

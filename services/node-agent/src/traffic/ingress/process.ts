@@ -1,0 +1,36 @@
+/** The settings that the haproxy of the Ingresses and that of the port relay have in common. */
+import { hash } from "node:crypto";
+
+export const digestOf = (text: string): string => hash("sha256", text).slice(0, 32);
+
+export const textOf = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
+
+/** The ID of the user `nobody` and of its group. */
+export const NOBODY = 65_534;
+
+/**
+ * Renders the start of the global section. If the supervisor starts haproxy as root, as earlier releases do, the workers
+ * change to the group `gid`, and the socket is where the agents of these releases expect it.
+ */
+export function processSettings(dir: string, structure: string, gid: number): string[] {
+  const socket = (path: string): string => `  stats socket "${dir}/${path}" mode 600 level admin expose-fd listeners`;
+  return [
+    "global",
+    "  default-path config",
+    `  description "${structure}"`,
+    "  log stdout format raw daemon notice",
+    ".if defined(TRIREME_UNPRIVILEGED)",
+    socket("run/admin.sock"),
+    ".else",
+    socket("admin.sock"),
+    `  uid ${NOBODY}`,
+    `  gid ${gid}`,
+    `  chroot "${dir}/empty"`,
+    ".endif",
+  ];
+}
+
+/** Renders TCP keep-alive probes, which detect within 90 s that a client or a pod has vanished. */
+export function keepAlive(side: "clitcpka" | "srvtcpka"): string[] {
+  return [`  option ${side}`, `  ${side}-idle 30s`, `  ${side}-intvl 10s`, `  ${side}-cnt 6`];
+}
