@@ -3,17 +3,20 @@
  * haproxy with the rendered files in front of echo servers.
  */
 import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { type IncomingMessage, type Server, type ServerResponse, createServer, request } from "node:http";
+import { connect as connectHttp2 } from "node:http2";
 import { request as secureRequest } from "node:https";
 import { type AddressInfo, createConnection } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "node:tls";
 import type { Ingress, Ipv4, Port, Service } from "@trireme/api";
+import { systemClock } from "@trireme/base";
 import { type HostPattern, NGINX_PREFIX, PROXY_PREFIX, planIngresses } from "@trireme/extensions";
 import { createCa } from "@trireme/pki";
-import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { userListsOf } from "./basic-auth.ts";
 import type { TrustSettings } from "./client.ts";
 import { ConfigFiles } from "./config-files.ts";
@@ -30,8 +33,10 @@ let ports: { http: Port; https: Port; app: Port; other: Port };
 let process: ChildProcess;
 let certificate = "";
 
+const CAPACITY = 100;
 const MAX_HEADER_SIZE = 65_536;
 const COOKIES = Array.from({ length: 7 }, (_, index) => `c${index}=${"x".repeat(4000)}`);
+const MANY = Object.fromEntries(Array.from({ length: 400 }, (_, index) => [`h${index}`, "1"]));
 /** Responses that stay open until a test ends them. */
 const held: ServerResponse[] = [];
 
@@ -56,6 +61,7 @@ async function listen(name: string): Promise<Port> {
     if (url === "/check?a=%20") return authorize(received, response);
     if (url === "/held") return void held.push(response);
     if (url === "/login") response.setHeader("set-cookie", COOKIES);
+    if (url === "/many") response.setHeaders(new Map(Object.entries(MANY)));
     response
       .setHeader("received", `${headers.host} ${headers["x-forwarded-prefix"]}`)
       .setHeader("request", JSON.stringify(headers))
@@ -157,6 +163,10 @@ const INGRESSES = [
     ...ingress("slow", "slow.example", ["/"]),
     metadata: { name: "slow", namespace: "other", annotations: { [`${NGINX_PREFIX}auth-secret`]: "slow" } },
   },
+  {
+    ...ingress("next", "next.test", ["/"]),
+    metadata: { name: "next", namespace: "next", annotations: { [`${NGINX_PREFIX}limit-rpm`]: "1" } },
+  },
   ingress("tls-users", "tls.users.test", ["/"], { "auth-secret": "users" }),
   ingress("partial", "partial.example", ["/api(/|$)(.*)"], { "+partial-paths": "true", "rewrite-target": "/$2" }),
   ingress("nested", "partial.example", ["/app(/|$)(.*)"], { "+partial-paths": "true", "rewrite-target": "/v1/app/$2" }),
@@ -165,6 +175,8 @@ const INGRESSES = [
     "+response-headers": `Content-Security-Policy: ${POLICY}\nReceived:`,
     "+compression": "true",
   }),
+  ingress("manual", "manual.test", ["/api(/|$)(.*)"], { "rewrite-target": "/$2" }),
+  ingress("manual-admin", "manual.test", ["/api/admin", "=/api/keys"], CLOSED),
   ingress("a", "a.example", ["/shop"]),
   ingress("moved", "a.example", ["/shop/old(/|$)(.*)"], { "rewrite-target": "/new/$2" }),
   ingress("fixed", "a.example", ["=/exact"], { "rewrite-target": "/fixed" }),
@@ -200,7 +212,6 @@ function filesFor(
   const slots = new Map(plan.targets.map(({ name }) => [name, assignSlots([], [{ ip: LOCAL, port: app }])]));
   const own = { pem: certificate, hosts: [] };
   const { http: httpPort, https: httpsPort } = ports;
-  const { root, socket } = haproxy;
   return proxyFiles(
     plan,
     slots,
@@ -209,8 +220,8 @@ function filesFor(
       address: LOCAL,
       httpPort,
       httpsPort,
-      socket,
-      root,
+      dir,
+      capacity: CAPACITY,
       thumbprint,
       trust,
     },
@@ -297,6 +308,17 @@ it.each([
   ["admin.example", "/private/aa", 503, undefined],
   ["outside.test", "/", 503, undefined],
   ["b.example/,sso.test", "/", 400, undefined],
+  ["closed.example:80,b.example", "/", 400, undefined],
+  ["closed:80.example", "/", 400, undefined],
+  ["%63losed.example", "/", 400, undefined],
+  ["b.example:80@closed.example", "/", 400, undefined],
+  ["[2001:db8::1]:80", "/", 404, undefined],
+  ["b.example", "/a/%2Fb//c?off=10%", 200, "/a/%2Fb//c?off=10%"],
+  ["manual.test", "/api/b%20c?x=1", 200, "/b%20c?x=1"],
+  ["manual.test", "/API/b", 200, "/b"],
+  ["manual.test", "/api/admin", 403, undefined],
+  ["manual.test", "/API/admin", 404, undefined],
+  ["manual.test", "/API/keys", 404, undefined],
   ["a.example", "/shopping", 404, undefined],
   ["a.example", "/shop/old/item", 200, "/new/item"],
   ["a.example", "/shop/old", 200, "/new/"],
@@ -416,6 +438,53 @@ it("accepts 32 kB of headers in both directions, and paths of 8 kB", async () =>
   expect((await send("b.example", `/${"x".repeat(8192)}`)).status).toBe(414);
 });
 
+it("accepts hundreds of headers in both directions", async () => {
+  const answer = await send("b.example", "/many", { headers: MANY });
+  expect(answer.headers).toMatchObject(MANY);
+  expect(receivedOf(answer)).toMatchObject(MANY);
+});
+
+it.each([
+  ["/", [], 404],
+  ["http://b.example/", ["b.example"], 200],
+  ["/", ["closed.example", "b.example"], 400],
+  ["http://closed.example/", [], 400],
+  ["http://closed.example/", ["b.example"], 400],
+  ["http://closed.example@b.example/", ["b.example"], 400],
+  ["admin/page", ["admin.example"], 400],
+  ["*/../admin", ["admin.example"], 400],
+  ["/admin#/../page", ["admin.example"], 400],
+])("responds to the target %s with the hosts %j with %i", async (target, hosts, status) => {
+  const head = [`GET ${target} HTTP/1.0`, ...hosts.map((host) => `Host: ${host}`)];
+  expect(await exchange(LOCAL, `${head.join("\r\n")}\r\n\r\n`)).toContain(` ${status} `);
+});
+
+it("passes on only the host that it has routed by over HTTP/2", async () => {
+  const session = connectHttp2(`https://${LOCAL}:${ports.https}`, {
+    servername: "b.example",
+    rejectUnauthorized: false,
+  });
+  onTestFinished(() => session.destroy());
+  const responseTo = async (headers: Record<string, string>): Promise<unknown> =>
+    (await once(session.request(headers), "response"))[0];
+  expect(await responseTo({ ":authority": "b.example", host: "closed.example" })).toMatchObject({
+    received: "b.example undefined",
+  });
+  expect(await responseTo({ ":authority": "closed.example:80,b.example" })).toMatchObject({ ":status": 400 });
+});
+
+it.each([
+  ["b.example", ["X_Forwarded_For", "X-Forwarded_Host", "x.real.ip", "X_Scheme", "Forwarded", "Transfer_Encoding"]],
+  ["headers.example", ["X_Added", "X_Removed"]],
+  ["vhost.example", ["X_Forwarded_Prefix"]],
+  ["sso.test", ["X.User", "X.Groups"]],
+])("removes other spellings of the headers that it controls for %s", async (host, names) => {
+  const headers = { ...Object.fromEntries(names.map((name) => [name, "forged"])), api_key: "kept", verdict: "200" };
+  const received = receivedOf(await send(host, "/", { headers }));
+  expect(Object.keys(received).filter((name) => received[name] === "forged")).toEqual([]);
+  expect(received["api_key"]).toBe("kept");
+});
+
 const FORWARDED = { "x-forwarded-for": "192.0.2.7", "x-forwarded-proto": "https", "x-forwarded-host": "outer.test" };
 
 it("replaces the headers about the client, and removes the header Proxy", async () => {
@@ -442,6 +511,23 @@ it("limits the rate of a client for each Ingress, after a burst", async () => {
   expect(await statusesOf("exempt.test", 8)).not.toContain(503);
   expect(await statusesOf("rps.test", 30)).toContain(503);
   await vi.waitFor(async () => expect(await statusesOf("rps.test", 1)).toEqual([200]), { timeout: 5000 });
+});
+
+it("serves another namespace while the pods of one do not respond", async () => {
+  const pending = Array.from({ length: CAPACITY / 2 }, () => send("b.example", "/held"));
+  await vi.waitFor(() => expect(held).toHaveLength(pending.length), { timeout: 10_000 });
+  // The exchange ends only if the proxy closes the connection.
+  expect(await exchange(LOCAL, "GET / HTTP/1.1\r\nHost: open.example\r\n\r\n")).toContain("for this namespace");
+  expect(await statusesOf("next.test", 1)).toEqual([200]);
+  for (const response of held.splice(0)) response.end();
+  await Promise.all(pending);
+  expect(await statusesOf("open.example", 1)).toEqual([200]);
+});
+
+it("keeps the rate limits of a namespace when another loses its entries", async () => {
+  for (const host of ["rpm.test", "next.test"]) expect(await statusesOf(host, 8)).toContain(503);
+  await haproxy.run(["clear table limits.n"]);
+  expect([await statusesOf("rpm.test", 1), await statusesOf("next.test", 1)]).toEqual([[200], [503]]);
 });
 
 it("limits the concurrent requests of a client", async () => {
@@ -543,16 +629,14 @@ it("changes endpoints without a reload, and backends with one", async () => {
   expect(await statusesOf("sso.test", 1, { verdict: "200" }), "no endpoint for auth-url").toEqual([500]);
   const files = filesFor([...INGRESSES, ingress("new", "new.test", ["/"], { "proxy-read-timeout": "9" })], ports.other);
   await configFiles.replace(files, (path) => haproxy.check(path));
-  await haproxy.reload();
-  await isServing(files);
+  await haproxy.load(files, true, systemClock);
   expect((await send("new.test", "/")).body).toMatch(/^other /);
 });
 
 it("changes maps of a cluster without an ACME account", async () => {
   const files = filesFor(INGRESSES, ports.app, [], "");
   await configFiles.replace(files, (path) => haproxy.check(path));
-  await haproxy.reload();
-  await isServing(files);
+  await haproxy.load(files, true, systemClock);
   await haproxy.change(filesFor([...INGRESSES, ingress("later", "later.test", ["/"])], ports.app, [], ""));
   expect((await send("later.test", "/")).status).toBe(200);
 });
@@ -561,8 +645,7 @@ async function trust(ranges: string[], protocol: "x-forwarded" | "proxy"): Promi
   const settings = { "ingress.trusted-proxies": ranges, "ingress.trusted-proxy-protocol": protocol };
   const files = filesFor(INGRESSES, ports.app, [], "", settings);
   await configFiles.replace(files, (path) => haproxy.check(path));
-  await haproxy.reload();
-  await isServing(files);
+  await haproxy.load(files, true, systemClock);
 }
 
 /** Sends text from a source address. Returns all that the proxy responds. */
@@ -615,8 +698,7 @@ it("serves the default certificate for no host that has its own, whatever names 
   certificate = other.cert + other.key;
   const files = filesFor(INGRESSES, ports.app, [{ pem: own.cert + own.key, hosts: ["*.example" as HostPattern] }]);
   await configFiles.replace(files, (path) => haproxy.check(path));
-  await haproxy.reload();
-  await isServing(files);
+  await haproxy.load(files, true, systemClock);
   expect([await issuerOf("tls.example"), await issuerOf("other.test")]).toEqual(["own", "tls.example"]);
 });
 

@@ -1,22 +1,22 @@
-import { createHash } from "node:crypto";
 import {
   type HeaderValue,
   type HostPattern,
   type IngressOptions,
   type IngressPlan,
-  type IngressRoute,
   type IngressTarget,
   MAX_REQUEST_PATH,
   NO_INGRESS_TEXT,
   OTHER_HOSTS,
-  type UrlPath,
   prefersLeastBusy,
 } from "@trireme/extensions";
 import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, userSections } from "./basic-auth.ts";
-import { SCHEME, type TrustSettings, clientConditions, clientRules } from "./client.ts";
+import { SCHEME, type TrustSettings, clientConditions, clientRules, removeAliases } from "./client.ts";
 import { AUTH_FILE, AUTH_SCRIPT, externalAuthentication } from "./external-auth.ts";
 import { PROXY_GID } from "../network/ingress-identity.ts";
+import { digestOf, keepAlive, processSettings, textOf } from "./process.ts";
 import { limitSections, rateLimits } from "./rate-limits.ts";
+import { AMBIGUOUS, NORMALIZED_PATH, SITE, UNAMBIGUOUS_HOST, UNAMBIGUOUS_PATH, lookup, routeMaps } from "./routing.ts";
+import { shareRules } from "./shares.ts";
 import { type ServerState, type Slots, serverName } from "./slots.ts";
 
 /** Settings of the proxy itself, independent of any Ingress. */
@@ -26,10 +26,10 @@ export interface ProxyAddress {
   readonly httpsPort: number;
   /** The published ports, 80 and 443, on which the proxy itself accepts IPv6 clients. */
   readonly ipv6Ports?: readonly number[];
-  /** Path of the admin socket. */
-  readonly socket: string;
-  /** Empty directory that the workers chroot into. */
-  readonly root: string;
+  /** Directory of the configuration files and sockets. */
+  readonly dir: string;
+  /** The number of connections that the namespaces share. */
+  readonly capacity: number;
   readonly trust: TrustSettings;
   /** Thumbprint of the cluster's ACME account. */
   readonly thumbprint?: string;
@@ -49,6 +49,9 @@ export interface ProxyFiles {
   /** File contents by file name. */
   readonly files: ReadonlyMap<string, string>;
 }
+
+/** Each takes two file descriptors. */
+export const MAX_CONNECTIONS = 10_000;
 
 export const CONFIG_FILE = "haproxy.cfg";
 /** Haproxy's crt-list, which maps certificate files to hosts. The first entry is the default certificate. */
@@ -81,20 +84,17 @@ export function proxyFiles(
   const list = named.map(({ file, hosts }) => [file, ...(hosts.length === 0 ? ["!*"] : hosts)].join(" "));
   const automatic = plan.certificates.flatMap(({ host, isAutomatic }) => (isAutomatic ? [`${host} 1`] : []));
   const files = new Map([
-    ["hosts.map", linesOf([...plan.hosts.keys()].map((host) => `${host} ${host}`))],
-    ["tls.map", linesOf([...plan.hosts].flatMap(([host, hasTls]) => (hasTls ? [`${host} 1`] : [])))],
-    ["exact.map", linesOf(plan.routes.filter(({ isExact }) => isExact).map(exactEntry))],
-    ["prefix.map", linesOf(plan.routes.filter(({ isExact }) => !isExact).map(prefixEntry))],
-    ["regex.map", linesOf(plan.regexRoutes.map(regexEntry))],
-    ["ranks.map", linesOf(rankEntries(plan))],
+    ["hosts.map", textOf([...plan.hosts.keys()].map((host) => `${host} ${host}`))],
+    ["tls.map", textOf([...plan.hosts].flatMap(([host, hasTls]) => (hasTls ? [`${host} 1`] : [])))],
+    ...routeMaps(plan).map(([name, entries]) => [name, textOf(entries)] as const),
     // Haproxy loads a map only if a rule references it.
-    ...(challenges(proxy.thumbprint).length === 0 ? [] : [["acme.map", linesOf(automatic)] as const]),
+    ...(challenges(proxy.thumbprint).length === 0 ? [] : [["acme.map", textOf(automatic)] as const]),
     ...scripts,
-    [CERTIFICATE_LIST, linesOf(list)],
+    [CERTIFICATE_LIST, textOf(list)],
     ...named.map(({ file, pem }) => [file, pem] as const),
   ]);
   const configOf = (structure: string, state: (name: string) => Slots): string =>
-    linesOf([
+    textOf([
       ...globalSection(structure, proxy, [...scripts.keys()]),
       ...userSections(users.values()),
       ...limitSections(plan.targets),
@@ -111,54 +111,17 @@ export function proxyFiles(
   return { version, structure, files };
 }
 
-const digestOf = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, 32);
-
-const linesOf = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
-
-const exactEntry = ({ host, path, target }: IngressRoute): string => `${host}${path} ${target}`;
-
-/** Both sides of the comparison end with a slash, so that `/a` matches `/ab` only if it is partial. */
-const prefixKey = ({ host, isPartial, path }: IngressRoute): string => `${host}${isPartial ? path : withSlash(path)}`;
-
-const prefixEntry = (route: IngressRoute): string => `${prefixKey(route)} ${route.target}`;
-
-/** The lookahead ends the host, which an expression such as `/?.*` could otherwise extend to that of another tenant. */
-const regexEntry = ({ host, rank, regex, target }: IngressPlan["regexRoutes"][number]): string =>
-  `(?i)^${host.replaceAll(/[.*]/g, "[$&]")}(?=/)${regex} ${rank}|${target}`;
-
-/**
- * Returns the ranks of the prefixes, for the hosts with regular expressions. They are in lower case, so that `/API/admin`
- * does not reach an open expression instead of the longer, restricted prefix.
- */
-function rankEntries({ regexRoutes, routes }: IngressPlan): string[] {
-  const ranks = new Map(regexRoutes.map(({ host }) => [`${host}/`, 0]));
-  for (const route of routes.filter(({ host, isExact }) => !isExact && ranks.has(`${host}/`))) {
-    const key = prefixKey(route).toLowerCase();
-    ranks.set(key, Math.max(route.rank, ranks.get(key) ?? 0));
-  }
-  return [...ranks].map((entry) => entry.join(" "));
-}
-
-const withSlash = (path: UrlPath): string => (path.endsWith("/") ? path : `${path}/`);
-
-function globalSection(structure: string, { root, socket }: ProxyAddress, scripts: readonly string[]): string[] {
+function globalSection(structure: string, { dir }: ProxyAddress, scripts: readonly string[]): string[] {
   return [
-    "global",
-    "  default-path config",
+    ...processSettings(dir, structure, PROXY_GID),
     // Required by normalize-uri.
     "  expose-experimental-directives",
-    `  description "${structure}"`,
-    `  stats socket "${socket}" mode 600 level admin expose-fd listeners`,
-    "  log stdout format raw daemon notice",
-    // Drop privileges by numeric ID, since node images have no haproxy user.
-    "  uid 65534",
-    `  gid ${PROXY_GID}`,
-    `  chroot "${root}"`,
     // Cap file descriptors, because haproxy reserves memory for every possible connection.
-    "  fd-hard-limit 20000",
+    `  fd-hard-limit ${2 * MAX_CONNECTIONS}`,
     // Messages may have 32 KiB of headers, as in ingress-nginx. The rest is for the headers that the proxy adds.
     "  tune.bufsize 45056",
     "  tune.maxrewrite 10240",
+    "  tune.http.maxhdr 512",
     // Caps the buffers at about 400 MB. Idle connections have none.
     "  tune.buffers.limit 9000",
     ...scripts.map((file) => `  lua-load ${file}`),
@@ -172,6 +135,7 @@ function globalSection(structure: string, { root, socket }: ProxyAddress, script
     "  timeout tunnel 1h",
     "  timeout http-request 15s",
     "  timeout http-keep-alive 60s",
+    ...keepAlive("srvtcpka"),
     "  retries 3",
     "  option redispatch 1",
     // A server may close a keep-alive connection while a request is in flight.
@@ -182,64 +146,16 @@ function globalSection(structure: string, { root, socket }: ProxyAddress, script
 }
 
 const HOST = "var(txn.host)";
-const SITE = "var(txn.site)";
 const TARGET = "var(txn.target)";
-
-/**
- * Routes on the normalized path, so that `/x/../admin` is subject to the access rules of `/admin`. The backend still
- * receives the original path.
- */
-const NORMALIZED_PATH = [
-  "  http-request set-var(txn.original) path",
-  "  http-request normalize-uri percent-decode-unreserved",
-  "  http-request set-var(txn.decoded) path",
-  ...["path-strip-dot", "path-strip-dotdot full", "path-merge-slashes"].map(
-    (step) => `  http-request normalize-uri ${step}`,
-  ),
-  "  http-request set-var(txn.path) path",
-  "  http-request set-path %[var(txn.original)]",
-];
-
-/** Renders the rules that set a variable to the target for a path, if there is one. */
-function lookup(variable: string, path: string, condition = ""): string[] {
-  const isOpen = `if !{ var(${variable}) -m found }${condition}`;
-  // Only the hosts with regular expressions have ranks, so other hosts do not pay for the linear search.
-  const hasRegex = `{ var(txn.rank) -m int ge 0 } !{ var(${variable}) -m found }${condition}`;
-  return [SITE, "str(*)"]
-    .flatMap((host) => [
-      `set-var(${variable}) "${host},concat(,${path}),map_str(exact.map)" ${isOpen}`,
-      `set-var(txn.rank) "${host},concat(,${path},/),lower,map_beg_int(ranks.map,-1)" ${isOpen}`,
-      `set-var(txn.match) "${host},concat(,${path}),map_reg(regex.map,0)" if ${hasRegex}`,
-      `set-var(${variable}) var(txn.match),field(2,|) if ${hasRegex} { var(txn.match),field(1,|),sub(txn.rank) gt 0 }`,
-      `set-var(${variable}) "${host},concat(,${path},/),map_beg(prefix.map)" ${isOpen}`,
-    ])
-    .map((rule) => `  http-request ${rule}`);
-}
-
-const AMBIGUOUS = '  http-request return status 400 content-type text/plain string "the path is ambiguous" if';
-
-/**
- * Rejects a path that a backend may read as one of another target, whose access rules it would bypass. Backends differ:
- * some decode `%2F`, take a backslash for a slash, drop `;parameters`, merge slashes before they resolve `..`, or do
- * not resolve it.
- */
-const UNAMBIGUOUS_PATH = ((): string[] => {
-  const hasParent = String.raw`{ var(txn.loose) -m reg '/\.\.(/|$)' }`;
-  return [
-    String.raw`  http-request set-var(txn.loose) 'var(txn.decoded),regsub("%2f|%5c|\\\\",/,gi),regsub(";[^/]*",,g)'`,
-    `${AMBIGUOUS} ${hasParent} !{ var(txn.loose),strcmp(txn.decoded) eq 0 }`,
-    String.raw`${AMBIGUOUS} { var(txn.loose) -m reg '//(.*/)?\.\.(/|$)' }`,
-    `  http-request set-var(txn.loose) 'var(txn.loose),regsub("/([.]?/)+",/,g)'`,
-    ...lookup("txn.other", "txn.loose", " !{ var(txn.loose),strcmp(txn.path) eq 0 }"),
-    `${AMBIGUOUS} { var(txn.other) -m found } !{ var(txn.other),strcmp(txn.target) eq 0 }`,
-  ];
-})();
+const BUSY =
+  'return status 503 content-type text/plain string "too many requests for this namespace" hdr connection close';
 
 /**
  * Renders the frontend, which selects a backend by host (exact, then wildcard) and then by path (exact, then longest
  * prefix or expression). Unmatched requests fall back to rules without a host and, for unknown hosts, to the default backend.
  */
-function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint, trust }: ProxyAddress): string[] {
+function frontend(proxy: ProxyAddress): string[] {
+  const { address, capacity, httpPort, httpsPort, ipv6Ports = [], thumbprint, trust } = proxy;
   const tls = `ssl crt-list ${CERTIFICATE_LIST} alpn h2,http/1.1`;
   const unless = (name: string): string => `if !{ ${name} -m found }`;
   return [
@@ -247,7 +163,11 @@ function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint, tr
     `  bind ${address}:${httpPort}`,
     `  bind ${address}:${httpsPort} ${tls}`,
     ...ipv6Ports.map((port) => `  bind [::]:${port} v6only${port === 443 ? ` ${tls}` : ""}`),
+    "  option socket-stats",
+    // For each namespace, the requests in progress and the rate of password checks.
+    "  stick-table type string len 64 size 20k expire 1m store conn_cur,gpc0_rate(10s)",
     ...clientRules(trust),
+    ...UNAMBIGUOUS_HOST,
     `  http-request return status 414 content-type text/plain string "the path is too long" if { path,length gt ${MAX_REQUEST_PATH} }`,
     "  http-request set-var(txn.host) req.hdr(host),host_only,lower,rtrim(.)",
     ...challenges(thumbprint),
@@ -259,6 +179,7 @@ function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint, tr
     `  http-request set-var(txn.target) str(${OTHER_HOSTS}/),map_beg(prefix.map) ${unless(TARGET)} { ${SITE} -m str * }`,
     `  http-request return status 404 content-type text/plain string "${NO_INGRESS_TEXT}" ${unless(TARGET)}`,
     ...UNAMBIGUOUS_PATH,
+    ...shareRules(`${TARGET},field(1,:)`, "ingress", capacity, BUSY).map((rule) => `  http-request ${rule}`),
     `  use_backend %[${TARGET}]`,
   ];
 }
@@ -302,6 +223,7 @@ function backend(target: IngressTarget, slotsOf: (name: string) => Slots, users:
     ...redirect(options),
     ...locations(options),
     ...cors(options),
+    ...ownHeaders(options).map((name) => `  ${removeAliases(name)}`),
     ...(limitKey === undefined ? [] : rateLimits(options, limitKey)),
     ...(users === undefined ? [] : authentication(users, options.authRealm ?? "Authentication required")),
     ...(authTarget === undefined ? [] : externalAuthentication(options, authTarget, slotsOf(authTarget).length)),
@@ -344,6 +266,12 @@ function locations({ appRoot, permanentCode = 301, redirect: to, temporalCode = 
     ...(appRoot === undefined ? [] : [`${rule} ${quoted(appRoot)} code 302 if { path / }`]),
     ...(to === undefined ? [] : [`${rule} ${quoted(to.url)}${to.keepsPath ? "%[pathq]" : ""} code ${code}`]),
   ];
+}
+
+/** Returns the request headers that an Ingress sets or removes. */
+function ownHeaders(options: IngressOptions): string[] {
+  const prefix = options.forwardedPrefix === undefined ? [] : ["X-Forwarded-Prefix"];
+  return [...prefix, ...(options.authHeaders ?? []), ...(options.requestHeaders ?? []).map(({ name }) => name)];
 }
 
 function requestHeaders({ forwardedPrefix, upstreamHost }: IngressOptions): string[] {
