@@ -28,6 +28,7 @@ import { singleWriter } from "./plugins/single-writer.ts";
 import { settings } from "./settings.ts";
 import {
   defaultStorageClass,
+  deletedVolumeQuota,
   namespaceIdentityAccess,
   persistentVolumeClaimResize,
   storageObjectInUseProtection,
@@ -64,6 +65,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     storageObjectInUseProtection,
     defaultStorageClass,
     persistentVolumeClaimResize,
+    deletedVolumeQuota,
     singleWriter,
     defaultIngressClass,
     ingressHosts(authorizer),

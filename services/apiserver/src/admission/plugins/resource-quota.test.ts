@@ -9,6 +9,7 @@ import {
   type ResourceQuotaSpec,
   SERVICES,
 } from "@trireme/api";
+import { RESTORED_FROM, VOLUME_RELEASED_AT, VOLUME_REQUESTED } from "@trireme/extensions";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../../testing/fixture.ts";
 
@@ -43,6 +44,37 @@ const service = (name: string, spec: object): KubeObject =>
   ({ apiVersion: "v1", kind: "Service", metadata: { name }, spec: { ports: [{ port: 80 }], ...spec } }) as KubeObject;
 
 describe("a quota", () => {
+  it("rejects new claims, but no undo, while deleted volumes exceed it", async () => {
+    await limit({ hard: { "requests.storage": "5Gi" } });
+    const accessModes = ["ReadWriteOnce"];
+    const create = (kind: string, name: string, annotations: object, spec: object) =>
+      fixture.create({
+        apiVersion: "v1",
+        kind,
+        metadata: { name, annotations },
+        spec: { accessModes, ...spec },
+      } as KubeObject);
+    const keep = (name: string) =>
+      create(
+        "PersistentVolume",
+        name,
+        { [VOLUME_RELEASED_AT]: "2026-01-01T00:00:00Z", [VOLUME_REQUESTED]: "5Gi" },
+        {
+          capacity: { storage: "5Gi" },
+          csi: { driver: "disk.test", volumeHandle: name },
+          claimRef: { namespace: "default", name, uid: name },
+          persistentVolumeReclaimPolicy: "Delete",
+        },
+      );
+    const claim = (name: string, annotations = {}) =>
+      create("PersistentVolumeClaim", name, annotations, { resources: { requests: { storage: "1Gi" } } });
+    await keep("a");
+    await claim("first");
+    await keep("b");
+    await expect(claim("second", { [RESTORED_FROM]: "a" })).rejects.toThrow("the deleted volumes that are kept");
+    await claim("a", { [RESTORED_FROM]: "a" });
+  });
+
   it("counts requests, limits and extended resources, and rejects what exceeds them", async () => {
     await limit({ hard: { pods: "2", cpu: "1", "limits.memory": "1Gi", "requests.example.com/gpu": "1" } });
     const small = { requests: { cpu: "600m" }, limits: { memory: "512Mi", "example.com/gpu": "1" } };

@@ -1,13 +1,17 @@
 import {
   type KubeObject,
+  PERSISTENTVOLUMES,
+  type PersistentVolume,
   type PersistentVolumeClaim,
+  RESOURCEQUOTAS,
   type Resource,
+  type ResourceQuota,
   STORAGECLASSES,
   type StorageClass,
   defaultClassOf,
   parseQuantity,
 } from "@trireme/api";
-import { RESTORED_FROM } from "@trireme/extensions";
+import { RESTORED_FROM, VOLUME_REQUESTED, isDiscarded, isKeptForUndo } from "@trireme/extensions";
 import type { Authorizer } from "../../auth/authorizer.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { type AdmissionPlugin, isCore, isCreateOf } from "../plugin.ts";
@@ -52,6 +56,35 @@ export const persistentVolumeClaimResize: AdmissionPlugin = {
     const reason =
       "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize";
     throw forbidden(resource, object.metadata.name, reason);
+  },
+};
+
+/**
+ * Rejects a new claim while the namespace's deleted driver volumes, which are kept for an undo, exceed its storage
+ * quota. They are counted apart from its claims, so that a project can replace all its volumes once.
+ */
+export const deletedVolumeQuota: AdmissionPlugin = {
+  name: "DeletedVolumeQuota",
+  appliesTo: isCreateOf("persistentvolumeclaims"),
+  validate({ cluster, object, resource }) {
+    const { annotations, name, namespace } = object.metadata;
+    for (const quota of cluster.list(RESOURCEQUOTAS as Resource, namespace) as Iterable<ResourceQuota>) {
+      const limit = quota.spec?.hard?.["requests.storage"];
+      if (limit === undefined) continue;
+      let kept = 0n;
+      for (const volume of cluster.list(PERSISTENTVOLUMES as Resource) as Iterable<PersistentVolume>) {
+        const { claimRef = {} } = volume.spec;
+        if (claimRef.namespace !== namespace || !isKeptForUndo(volume) || isDiscarded(volume)) continue;
+        // An undo needs no new volume.
+        if (claimRef.name === name && claimRef.uid === annotations?.[RESTORED_FROM]) return [];
+        kept += parseQuantity(volume.metadata.annotations?.[VOLUME_REQUESTED] ?? "0").nanos;
+      }
+      if (kept <= parseQuantity(limit).nanos) continue;
+      const reason = `the deleted volumes that are kept for an undo exceed requests.storage=${limit}`;
+      const fix = "wait until they expire, or raise the quota";
+      throw forbidden(resource, name, `exceeded quota: ${quota.metadata.name}: ${reason}; ${fix}`);
+    }
+    return [];
   },
 };
 
