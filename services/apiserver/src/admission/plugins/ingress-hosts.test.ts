@@ -1,5 +1,5 @@
 import { INGRESSES, type Ingress, type KubeObject, PROJECTS, type Project, type Resource } from "@trireme/api";
-import { INGRESS_CONTROLLER, planIngresses, projectUser } from "@trireme/extensions";
+import { INGRESS_CONTROLLER, UNDO_MANAGER, planIngresses, projectUser } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";
 
@@ -91,6 +91,15 @@ it("an Ingress whose class appears later gets no route or certificate for the ho
   const own = routes.filter(({ target }) => target.startsWith("default:"));
   expect([...own, ...certificates].map(({ host }) => host)).toEqual(["free.test", "free.test"]);
   expect(problems[0]?.message).toContain("host late.test belongs to another namespace");
+});
+
+it("an administrator's undo does not restore an Ingress for the host of another namespace", async () => {
+  await fixture.create(ingress("shop", hosts("undone.test")));
+  const target = { resource: INGRESSES as Resource, namespace: "default", name: undefined };
+  const undo = fixture.pipeline.create(ADMIN, target, ingress("default", hosts("undone.test")), {
+    fieldManager: UNDO_MANAGER,
+  });
+  await expect(undo).rejects.toThrow("an undo does not share hosts");
 });
 
 it("a host keeps its owner while its class is missing", async () => {
