@@ -1,14 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
-import {
-  BoundedQueue,
-  ManualClock,
-  TriremeError,
-  assert,
-  createPrng,
-  errorFrom,
-  hasCode,
-  systemClock,
-} from "./index.ts";
+import { ManualClock, TriremeError, assert, createPrng, errorFrom, hasCode, systemClock } from "./index.ts";
 
 describe("assert", () => {
   it("throws an error with the given message", () => {
@@ -63,23 +54,6 @@ describe("ManualClock", () => {
     cancel();
     clock.advance(20);
     expect(seen).toEqual(["a", "a2", "b"]);
-  });
-});
-
-describe("BoundedQueue", () => {
-  it("rejects items when full and keeps the order through compaction", () => {
-    const queue = new BoundedQueue<number>(100);
-    const out: number[] = [];
-    for (let i = 0; i < 300; i++) {
-      expect(queue.push(i)).toBe(true);
-      if (i % 3 !== 0) out.push(queue.shift()!);
-      if (i % 3 === 0 && queue.size > 50) out.push(queue.shift()!);
-    }
-    while (queue.size > 0) out.push(queue.shift()!);
-    expect(out).toEqual(Array.from({ length: 300 }, (_, i) => i));
-    const full = new BoundedQueue<number>(1);
-    full.push(1);
-    expect(full.push(2)).toBe(false);
   });
 });
 

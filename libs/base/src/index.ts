@@ -10,7 +10,6 @@ export { BTree } from "./b-tree.ts";
 export { type Backoff, backoffDelay } from "./backoff.ts";
 export { BlockAllocator } from "./block-allocator.ts";
 export { BoundedMap } from "./bounded-map.ts";
-export { BoundedQueue } from "./bounded-queue.ts";
 export {
   type Clock,
   MAX_TIMEOUT_MS,
@@ -44,3 +43,4 @@ export { KeyedMutex, Semaphore } from "./semaphore.ts";
 export { Throttle } from "./throttle.ts";
 export { KUBERNETES_MINOR, KUBERNETES_VERSION, VERSION } from "./version.ts";
 export { whenClosed } from "./when-closed.ts";
+export { untilAborted } from "./until-aborted.ts";

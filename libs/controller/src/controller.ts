@@ -51,12 +51,6 @@ export class TerminalError extends Error {
 /** Interval at which all keys are reconciled, to repair missed events. */
 const RESYNC_MS = 600_000;
 
-/**
- * Maximum number of queued keys, ten times the object count of a large cluster. Excess keys are dropped and picked up
- * by the next resync.
- */
-const MAX_KEYS = 200_000;
-
 /** Creates a controller. Call `start` to run it. */
 export function createController(options: ControllerOptions): Controller {
   assert((options.workers ?? 1) > 0, "a controller must have at least one worker");
@@ -144,7 +138,7 @@ class ReconcileLoop {
 
   private add(key: string): void {
     const { clock, metrics, name } = this.parts;
-    if (this.abort.signal.aborted || this.queue.depth >= MAX_KEYS) return;
+    if (this.abort.signal.aborted) return;
     if (this.queue.add(key, clock.monotonic())) metrics.adds.inc({ name });
     this.schedule();
   }

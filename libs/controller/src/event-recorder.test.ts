@@ -55,6 +55,15 @@ describe("the event recorder", () => {
     expect(created[0]!.metadata.name).toMatch(/^a\.[0-9a-f]+$/);
   });
 
+  it("writes the event of a namespace while another one fills the queue", async () => {
+    const { created, recorder, settle } = setup();
+    for (let i = 0; i < 9000; i++) recorder.normal({ metadata: { name: `p${i}`, namespace: "flood" } }, "Flood", "");
+    recorder.normal(POD, "Scheduled", "");
+    await settle(1);
+    recorder.stop();
+    expect(created[1]?.reason).toBe("Scheduled");
+  });
+
   it("writes few events while a burst continues, and all of them afterwards", async () => {
     const { created, recorder, settle } = setup();
     for (let i = 0; i < 200; i++) {

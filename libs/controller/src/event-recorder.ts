@@ -1,6 +1,7 @@
 import { EVENTS, type Event, type KubeObject, type ObjectReference, formatTime } from "@trireme/api";
 import { type ApiClient, MAX_BATCH_ITEMS } from "@trireme/client";
-import { BoundedMap, BoundedQueue, type Clock, errorFrom, sleepOn } from "@trireme/base";
+import { BoundedMap, type Clock, errorFrom, sleepOn } from "@trireme/base";
+import { FairSet } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 
 /** Records Events about objects. Best effort: never throws or blocks, and drops events when overloaded. */
@@ -86,7 +87,7 @@ export function createEventRecorder(options: EventRecorderOptions): SharedEventR
 /** Queues events and writes them to the API. */
 class EventWriter {
   private readonly options: EventRecorderOptions;
-  private readonly queue = new BoundedQueue<PendingEvent>(MAX_QUEUED);
+  private readonly queue = new FairSet<PendingEvent>({ members: MAX_QUEUED });
   private readonly written = new BoundedMap<string, WrittenEvent>(MAX_CACHED);
   private readonly buckets = new BoundedMap<string, Bucket>(MAX_CACHED);
   private isDraining = false;
@@ -106,10 +107,9 @@ class EventWriter {
       event.message.length > MAX_MESSAGE_LENGTH
         ? `${event.message.slice(0, MAX_MESSAGE_LENGTH - 3)}...`
         : event.message;
-    if (!this.queue.push({ ...event, message, atMs: clock.now() })) {
-      log.debug("event queue full, dropping event", { reason: event.reason });
-      return;
-    }
+    const dropped = this.queue.add({ ...event, message, atMs: clock.now() }, event.object.namespace ?? "");
+    if (dropped !== undefined) log.debug("event queue full, dropping event", { reason: dropped.reason });
+    if (dropped?.type === "Warning") this.queuedWarnings -= 1;
     this.lastRecordedMs = clock.monotonic();
     if (event.type === "Warning") this.queuedWarnings += 1;
     if (!this.isDraining) void this.drain();
@@ -117,7 +117,7 @@ class EventWriter {
 
   stop(): void {
     this.stopped = true;
-    this.queue.clear();
+    for (const event of this.queue) this.queue.delete(event);
   }
 
   private isAllowed(object: ObjectReference): boolean {
@@ -142,7 +142,7 @@ class EventWriter {
       for (let batches = 1; this.queue.size > 0; batches++) {
         const batch = Array.from({ length: Math.min(MAX_BATCH_ITEMS, this.queue.size) }, () => this.queue.shift()!);
         await this.writeBatch(batch);
-        const isOverdue = clock.now() - batch.at(-1)!.atMs > OVERDUE_MS;
+        const isOverdue = batch.some(({ atMs }) => clock.now() - atMs > OVERDUE_MS);
         if (batches >= BATCHES_IN_BURST && !isOverdue && this.mayWait()) break;
       }
     }

@@ -14,6 +14,13 @@ describe("WorkQueue", () => {
     ]);
   });
 
+  it("serves namespaces round-robin", () => {
+    const queue = new WorkQueue(BACKOFF);
+    const keys = ["a/1", "pods|a/2", "a/3", "b/1"];
+    for (const key of keys) queue.add(key, 0);
+    expect(keys.map(() => queue.take(0)?.key)).toEqual(["a/1", "b/1", "pods|a/2", "a/3"]);
+  });
+
   it("never returns a key that is being processed; a key added meanwhile follows", () => {
     const queue = new WorkQueue(BACKOFF);
     queue.add("a", 0);

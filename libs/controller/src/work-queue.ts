@@ -1,4 +1,5 @@
 import { type Backoff, backoffDelay } from "@trireme/base";
+import { FairSet } from "@trireme/overload";
 
 /** Starts at 10 ms so that conflicts are retried quickly, and is capped at 30 s. */
 export const DEFAULT_BACKOFF: Backoff = { baseMs: 10, maxMs: 30_000 };
@@ -9,6 +10,15 @@ export const DEFAULT_BACKOFF: Backoff = { baseMs: 10, maxMs: 30_000 };
  */
 const CHANGED_DELAY_MS = 100;
 
+/**
+ * Maximum number of queued keys, ten times the object count of a large cluster. The namespace with the most loses the
+ * excess until the next resync.
+ */
+const MAX_KEYS = 200_000;
+
+/** Matches the namespace in a key that ends with `NAMESPACE/NAME`. */
+const NAMESPACE = /[\w-]*\//;
+
 interface Delayed {
   readonly at: number;
   readonly order: number;
@@ -16,12 +26,14 @@ interface Delayed {
 
 /**
  * Queue of keys with the semantics of client-go's workqueue: a key is queued at most once, never processed
- * concurrently, and requeued if it was added while being processed. Callers pass in the current time.
+ * concurrently, and requeued if it was added while being processed. Namespaces are served round-robin. Callers pass in
+ * the current time.
  */
 export class WorkQueue {
   private readonly backoff: Backoff;
-  /** Keys to process, in insertion order, with the time at which they were added. */
+  /** Keys to process, with the time at which they were added. */
   private readonly ready = new Map<string, number>();
+  private readonly turns = new FairSet<string>({ members: MAX_KEYS });
   private readonly delayed = new Map<string, Delayed>();
   private readonly processing = new Set<string>();
   /** Keys added while they were being processed. */
@@ -58,7 +70,7 @@ export class WorkQueue {
       return true;
     }
     this.delayed.delete(key);
-    this.ready.set(key, now);
+    this.enqueue(key, now);
     return true;
   }
 
@@ -75,12 +87,12 @@ export class WorkQueue {
   /** Removes and returns the next key and the time it waited. */
   take(now: number): { key: string; waitedMs: number } | undefined {
     this.promote(now);
-    for (const [key, addedAt] of this.ready) {
-      this.ready.delete(key);
-      this.processing.add(key);
-      return { key, waitedMs: now - addedAt };
-    }
-    return undefined;
+    const key = this.turns.shift();
+    if (key === undefined) return undefined;
+    const waitedMs = now - this.ready.get(key)!;
+    this.ready.delete(key);
+    this.processing.add(key);
+    return { key, waitedMs };
   }
 
   /** Marks a key as successfully processed. If `requeueAfterMs` is set, requeues it after that delay. */
@@ -112,6 +124,12 @@ export class WorkQueue {
     return this.delayed.size === 0 ? undefined : this.dueAt;
   }
 
+  private enqueue(key: string, addedAt: number): void {
+    this.ready.set(key, addedAt);
+    const dropped = this.turns.add(key, NAMESPACE.exec(key)?.[0] ?? "");
+    if (dropped !== undefined) this.ready.delete(dropped);
+  }
+
   private delay(key: string, at: number): void {
     const known = this.delayed.get(key);
     if (known !== undefined && known.at <= at) return;
@@ -125,7 +143,7 @@ export class WorkQueue {
     if (addedAt === undefined) return;
     this.dirty.delete(key);
     this.delayed.delete(key);
-    this.ready.set(key, Math.min(addedAt, now));
+    this.enqueue(key, Math.min(addedAt, now));
   }
 
   private promote(now: number): void {
@@ -140,7 +158,7 @@ export class WorkQueue {
     for (const [key, { at }] of due) {
       this.delayed.delete(key);
       if (this.processing.has(key)) this.dirty.set(key, at);
-      else this.ready.set(key, at);
+      else this.enqueue(key, at);
     }
   }
 }

@@ -37,7 +37,13 @@ type Unary<Q, A> = (
   callback: (error: ServiceError | null, response: A) => void,
 ) => ClientUnaryCall;
 
-export type Call = <Q, A>(operation: string, timeoutMs: number, method: Unary<Q, A>, request: Q) => Promise<A>;
+export type Call = <Q, A>(
+  operation: string,
+  timeoutMs: number,
+  method: Unary<Q, A>,
+  request: Q,
+  signal?: AbortSignal,
+) => Promise<A>;
 
 /** Returns the named method, bound to its client. */
 export type Methods<C> = <K extends keyof C>(name: K) => C[K];
@@ -57,10 +63,14 @@ export function metadataOf(lease?: string): Metadata {
 /** Returns a function that calls a method with a timeout and rejects with a TriremeError. */
 export function createCall(observe?: CallObserver): Call {
   const metadata = metadataOf();
-  return (operation, timeoutMs, method, request) => {
+  return (operation, timeoutMs, method, request, signal) => {
     const started = performance.now();
     return new Promise((resolve, reject) => {
-      method(request, metadata, { deadline: Date.now() + timeoutMs }, (error, response) => {
+      signal?.throwIfAborted();
+      const cancel = (): void => call.cancel();
+      signal?.addEventListener("abort", cancel);
+      const call = method(request, metadata, { deadline: Date.now() + timeoutMs }, (error, response) => {
+        signal?.removeEventListener("abort", cancel);
         observe?.(operation, (performance.now() - started) / 1000, error !== null);
         if (error !== null) reject(fromServiceError(error));
         else resolve(response);

@@ -231,13 +231,13 @@ function imageOperations(call: Call, method: Methods<ImageServiceClient>) {
   const imageSpec = (name: string): ImageSpec => ({ image: name, annotations: {} });
   return {
     /** Returns the image's reference in the runtime. */
-    pullImage: async (name: string, auth?: DeepPartial<AuthConfig>) => {
+    pullImage: async (name: string, auth?: DeepPartial<AuthConfig>, signal?: AbortSignal) => {
       const request = {
         image: imageSpec(name),
         auth: auth && AuthConfig.fromPartial(auth as object),
         sandboxConfig: undefined,
       };
-      return (await call("pull_image", PULL_TIMEOUT_MS, method("pullImage"), request)).imageRef;
+      return (await call("pull_image", PULL_TIMEOUT_MS, method("pullImage"), request, signal)).imageRef;
     },
     listImages: async () =>
       (await call("list_images", READ_TIMEOUT_MS, method("listImages"), { filter: undefined })).images,

@@ -9,7 +9,7 @@ export interface FairSetBounds {
 
 /**
  * A bounded set whose members belong to groups. When the set is full, it evicts the least recently used member of the
- * largest group, so a large group cannot displace smaller ones.
+ * largest group, so a large group cannot displace smaller ones. With {@link shift}, it is a fair queue.
  */
 export class FairSet<T> {
   private readonly bounds: Required<FairSetBounds>;
@@ -30,6 +30,10 @@ export class FairSet<T> {
     return this.groupOf.keys();
   }
 
+  sizeOf(group: string): number {
+    return this.groups.get(group)?.size ?? 0;
+  }
+
   has(member: T): boolean {
     return this.groupOf.has(member);
   }
@@ -46,6 +50,18 @@ export class FairSet<T> {
     this.groups.set(group, members);
     this.groupOf.set(member, group);
     return evicted;
+  }
+
+  /** Removes and returns the least recently used member of the next eligible group, round-robin. */
+  shift(isEligible?: (group: string) => boolean): T | undefined {
+    for (const [group, members] of this.groups) {
+      if (isEligible?.(group) === false) continue;
+      const [member] = members;
+      this.delete(member!);
+      if (this.groups.delete(group)) this.groups.set(group, members);
+      return member;
+    }
+    return undefined;
   }
 
   /** Makes a member the most recently used of its group. */

@@ -1,5 +1,6 @@
 import { TriremeError } from "@trireme/base";
 import type { Flow, PriorityLevel } from "./flow.ts";
+import { Shares } from "./shares.ts";
 
 /**
  * The kinds of capacity that are limited. `receiving` counts requests whose body is still arriving, `bufferedBytes` the
@@ -46,7 +47,7 @@ const RETRY_AFTER_SECONDS = 1;
  * 429 and `Retry-After`; there is no queue.
  */
 export class InFlightLimits {
-  private readonly held = new Map<string, number>();
+  private readonly shares = new Map<string, Shares>();
   private readonly onRejected: (level: PriorityLevel, seat: Seat) => void;
 
   constructor(onRejected: (level: PriorityLevel, seat: Seat) => void = () => {}) {
@@ -55,7 +56,7 @@ export class InFlightLimits {
 
   /** Returns the number of seats in use across all priority levels. */
   inFlight(seat: Seat): number {
-    return Object.keys(LEVELS).reduce((sum, level) => sum + (this.held.get(`${level} ${seat}`) ?? 0), 0);
+    return Object.keys(LEVELS).reduce((sum, level) => sum + (this.shares.get(`${level} ${seat}`)?.used ?? 0), 0);
   }
 
   /**
@@ -65,34 +66,14 @@ export class InFlightLimits {
   admit(flow: Flow, seat: Seat, wanted = 1): () => void {
     const { level } = flow;
     const { seats, share } = LEVELS[level];
-    const ofLevel = `${level} ${seat}`;
-    const ofUser = `${ofLevel} ${flow.key}`;
     const perUser = Math.floor(seats[seat] * share);
+    const key = `${level} ${seat}`;
+    if (!this.shares.has(key)) this.shares.set(key, new Shares({ total: seats[seat], perGroup: perUser }));
     // Cap an oversized request at the user's full share, so that it can still run on its own.
-    const amount = Math.min(wanted, perUser);
-    if (this.exceeds(ofUser, amount, perUser) || this.exceeds(ofLevel, amount, seats[seat])) {
-      this.onRejected(level, seat);
-      throw tooManyRequests(flow, seat, perUser);
-    }
-    this.add(ofLevel, amount);
-    this.add(ofUser, amount);
-    let released = false;
-    return () => {
-      if (released) return;
-      released = true;
-      this.add(ofLevel, -amount);
-      this.add(ofUser, -amount);
-    };
-  }
-
-  private exceeds(key: string, amount: number, bound: number): boolean {
-    return (this.held.get(key) ?? 0) + amount > bound;
-  }
-
-  private add(key: string, amount: number): void {
-    const now = (this.held.get(key) ?? 0) + amount;
-    if (now === 0) this.held.delete(key);
-    else this.held.set(key, now);
+    const release = this.shares.get(key)!.tryAcquire(flow.key, Math.min(wanted, perUser));
+    if (release !== undefined) return release;
+    this.onRejected(level, seat);
+    throw tooManyRequests(flow, seat, perUser);
   }
 }
 

@@ -24,6 +24,13 @@ describe("SchedulingQueue", () => {
     ]);
   });
 
+  it("serves the namespaces of one priority round-robin", () => {
+    const queue = new SchedulingQueue();
+    const pods = [pod("a"), pod("b"), { ...pod("x"), metadata: { name: "x", namespace: "other", uid: "x" } }];
+    for (const one of pods) queue.add(one);
+    expect(pods.map(() => popName(queue, 0))).toEqual(["a", "x", "b"]);
+  });
+
   it("never returns a pod in flight; adding it again changes nothing", () => {
     const queue = new SchedulingQueue();
     queue.add(pod("a"));

@@ -1,5 +1,6 @@
 import { type Pod, keyOf } from "@trireme/api";
 import { backoffDelay } from "@trireme/base";
+import { FairSet } from "@trireme/overload";
 import { type ClusterEvent, type FilterName, mayBecomeSchedulable } from "@trireme/scheduling";
 
 /** Backoff after a failed attempt. Kubernetes has the same maximum but starts at 1 s; attempts are cheap here. */
@@ -24,8 +25,8 @@ interface Entry {
  */
 export class SchedulingQueue {
   private readonly entries = new Map<string, Entry>();
-  /** Active pods by priority, in order of activation. No set is empty. */
-  private readonly active = new Map<number, Set<Entry>>();
+  /** Active pods by priority and namespace, in order of activation. No set is empty. */
+  private readonly active = new Map<number, FairSet<Entry>>();
   /** When each pod in backoff or unschedulable becomes active. */
   private readonly waiting = new Map<Entry, number>();
   /** The pods that wait for a cluster event, including those whose rejection is still being reported. */
@@ -67,10 +68,10 @@ export class SchedulingQueue {
     this.entries.delete(key);
   }
 
-  /** Pops the highest-priority active pod; among equals, the one that has waited longest. */
+  /** Pops the highest-priority active pod. Among equals, namespaces are served round-robin. */
   pop(now: number): Pod | undefined {
     if (now >= this.earliest) this.activateDue(now);
-    const [entry] = this.active.get(Math.max(...this.active.keys())) ?? [];
+    const entry = this.active.get(Math.max(...this.active.keys()))?.shift();
     if (entry === undefined) return undefined;
     this.unlink(entry);
     entry.queue = "inFlight";
@@ -144,7 +145,9 @@ export class SchedulingQueue {
   private makeActive(entry: Entry): void {
     this.unlink(entry);
     entry.queue = "active";
-    this.active.set(entry.priority, (this.active.get(entry.priority) ?? new Set<Entry>()).add(entry));
+    const peers = this.active.get(entry.priority) ?? new FairSet<Entry>({ members: Infinity });
+    peers.add(entry, entry.pod.metadata.namespace ?? "");
+    this.active.set(entry.priority, peers);
   }
 
   private wait(entry: Entry, queue: QueueName, readyAt: number): void {
@@ -157,7 +160,8 @@ export class SchedulingQueue {
     this.waiting.delete(entry);
     this.rejected.delete(entry);
     const peers = this.active.get(entry.priority);
-    if (peers?.delete(entry) && peers.size === 0) this.active.delete(entry.priority);
+    peers?.delete(entry);
+    if (peers?.size === 0) this.active.delete(entry.priority);
   }
 }
 

@@ -1,5 +1,6 @@
 import { Worker } from "node:worker_threads";
 import { TriremeError } from "@trireme/base";
+import { Shares } from "@trireme/overload";
 import { type User, flowOf } from "../request/user.ts";
 import type { YamlDocument } from "./read-documents.ts";
 
@@ -19,54 +20,23 @@ type Result = { readonly json: string } | { readonly problem: string };
  */
 export class YamlThread {
   private worker: Worker | undefined;
-  /** Callbacks that start waiting tasks, by user in round-robin order. */
-  private readonly waiting = new Map<string, (() => void)[]>();
-  private isBusy = false;
+  private readonly turns = new Shares({ total: 1, waiting: MAX_WAITING_PER_USER });
   private idle: NodeJS.Timeout | undefined;
 
   /** Parses all documents. Throws BadRequest for invalid YAML, or TooManyRequests if the user's queue is full. */
   async parse(text: string, user: User): Promise<YamlDocument[]> {
-    if (this.isBusy) await this.turn(flowOf(user).key);
-    this.isBusy = true;
-    clearTimeout(this.idle);
-    try {
-      const result = await this.send(text);
-      if ("problem" in result) throw new TriremeError("BadRequest", `the body is not valid YAML: ${result.problem}`);
-      return JSON.parse(result.json) as YamlDocument[];
-    } finally {
-      this.startNext();
-    }
-  }
-
-  private turn(flow: string): Promise<void> {
-    const queue = this.waiting.get(flow) ?? [];
-    if (queue.length >= MAX_WAITING_PER_USER) {
-      const message = `more than ${MAX_WAITING_PER_USER} YAML bodies of this user are waiting to be parsed; try again later or send JSON`;
-      throw new TriremeError("TooManyRequests", message, { details: { retryAfterSeconds: 1 } });
-    }
-    this.waiting.set(flow, queue);
-    return new Promise((resolve) => queue.push(resolve));
-  }
-
-  private startNext(): void {
-    const [next] = this.waiting;
-    if (next === undefined) {
-      this.isBusy = false;
-      this.idle = setTimeout(() => this.stop(), IDLE_MS).unref();
-      return;
-    }
-    const [flow, queue] = next;
-    this.waiting.delete(flow);
-    const start = queue.shift()!;
-    if (queue.length > 0) this.waiting.set(flow, queue);
-    start();
+    const result = await this.turns.run(flowOf(user).key, () => this.send(text));
+    if ("problem" in result) throw new TriremeError("BadRequest", `the body is not valid YAML: ${result.problem}`);
+    return JSON.parse(result.json) as YamlDocument[];
   }
 
   private send(text: string): Promise<Result> {
+    clearTimeout(this.idle);
     const worker = (this.worker ??= start());
     return new Promise((resolve, reject) => {
       const settle = (): void => {
         clearTimeout(timer);
+        this.idle = setTimeout(() => this.stop(), IDLE_MS).unref();
         worker.off("message", onMessage);
         worker.off("error", onError);
       };

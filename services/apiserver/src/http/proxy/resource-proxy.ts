@@ -3,6 +3,7 @@ import type { ConnectionOptions } from "node:tls";
 import type { KubeObject, Node, Pod, Service } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { REPOSITORIES_PATH } from "@trireme/extensions";
+import { Shares } from "@trireme/overload";
 import type { Agents } from "../../egress/agents.ts";
 import { type DialTarget, type Dialer, secure } from "../../egress/dialer.ts";
 import type { Endpoints } from "../../egress/endpoints.ts";
@@ -19,8 +20,7 @@ export const AGENT_HTTPS_PORT = 10_250;
  * Limits on proxied connections from one apiserver to one node, in total and per user. An agent accepts four times the
  * total.
  */
-const MAX_PER_NODE = 512;
-const MAX_PER_USER = 128;
+const MAX_PER_NODE = { total: 512, perGroup: 128 };
 
 interface Located {
   readonly targets: readonly DialTarget[];
@@ -33,7 +33,7 @@ export class ResourceProxy {
   private readonly endpoints: Endpoints;
   private readonly dialer: Dialer;
   private readonly agents: Pick<Agents, "tlsOf">;
-  private readonly connections = new Map<string, number>();
+  private readonly connections = new Map<string, Shares>();
 
   constructor(
     operations: Pick<ResourceOperations, "connect" | "get">,
@@ -96,24 +96,18 @@ export class ResourceProxy {
 
   /** Acquires a connection slot and returns its release function. Throws TooManyRequests. */
   private admit(node: string, user: string): () => void {
-    const { connections } = this;
-    const limits = [
-      [node, MAX_PER_NODE],
-      [`${node} ${user}`, MAX_PER_USER],
-    ] as const;
-    for (const [key, limit] of limits) {
-      if ((connections.get(key) ?? 0) < limit) continue;
+    const shares = this.connections.get(node) ?? new Shares(MAX_PER_NODE);
+    const release = shares.tryAcquire(user);
+    if (release === undefined) {
       throw new TriremeError("TooManyRequests", `too many proxied requests to node "${node}", please try again later`, {
         details: { retryAfterSeconds: 1 },
       });
     }
-    const count = (key: string, change: number): void => {
-      const next = (connections.get(key) ?? 0) + change;
-      if (next === 0) connections.delete(key);
-      else connections.set(key, next);
+    this.connections.set(node, shares);
+    return () => {
+      release();
+      if (shares.used === 0) this.connections.delete(node);
     };
-    for (const [key] of limits) count(key, 1);
-    return () => limits.forEach(([key]) => count(key, -1));
   }
 }
 

@@ -1,12 +1,12 @@
 import { type Node, findCondition } from "@trireme/api";
-import { Semaphore, errorFrom, hasCode } from "@trireme/base";
+import { Semaphore, errorFrom, hasCode, untilAborted } from "@trireme/base";
 import { AGENT_RECORDS_PATH, type NodeQuery } from "@trireme/history";
+import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import type { PostToAgent } from "../images/agent-requests.ts";
 
 /** With responses of about 2 MiB, these bound a server's memory and its connections to each agent. Other queries wait. */
-const MAX_QUERIES = 12;
-const MAX_QUERIES_PER_USER = 3;
+const MAX_QUERIES = { total: 12, perGroup: 3 };
 const NODES_PER_QUERY = 8;
 /** Timeout of one node, which ends its search a second earlier. */
 const NODE_TIMEOUT_MS = 4000;
@@ -30,8 +30,7 @@ export interface FanOutRequest {
 export class FanOut {
   private readonly post: PostToAgent;
   private readonly log: Logger;
-  private readonly queries = new Semaphore(MAX_QUERIES);
-  private readonly flows = new Map<string, Semaphore>();
+  private readonly queries = new Shares(MAX_QUERIES);
 
   constructor(post: PostToAgent, log: Logger) {
     this.post = post;
@@ -39,14 +38,8 @@ export class FanOut {
   }
 
   /** Passes each response to `merge`, which throws if it is malformed. Returns the problems, each with its node. */
-  async run(request: FanOutRequest, merge: (response: unknown, node: string) => void): Promise<string[]> {
-    const own = this.flows.get(request.flow) ?? new Semaphore(MAX_QUERIES_PER_USER);
-    this.flows.set(request.flow, own);
-    try {
-      return await own.run(() => this.queries.run(() => this.callAll(request, merge)));
-    } finally {
-      if (own.isIdle && this.flows.get(request.flow) === own) this.flows.delete(request.flow);
-    }
+  run(request: FanOutRequest, merge: (response: unknown, node: string) => void): Promise<string[]> {
+    return this.queries.run(request.flow, () => this.callAll(request, merge), request.signal);
   }
 
   private async callAll(request: FanOutRequest, merge: (response: unknown, node: string) => void): Promise<string[]> {
@@ -59,6 +52,7 @@ export class FanOut {
       if (deadline.aborted) return ["the query timed out before this node was called"];
       const timeout = AbortSignal.any([signal, AbortSignal.timeout(NODE_TIMEOUT_MS)]);
       try {
+        // Connecting to an agent and the TLS handshake have longer timeouts of their own.
         const response = await untilAborted(this.post(node, AGENT_RECORDS_PATH + path, body, timeout), timeout);
         merge(response, node.metadata.name);
         const { problems } = response as { readonly problems: readonly string[] };
@@ -80,13 +74,4 @@ export class FanOut {
 /** Whether the node's heartbeats have stopped. A node that reports itself as not ready can still respond. */
 function isUnreachable({ status }: Node): boolean {
   return findCondition(status, "Ready", "Unknown") !== undefined;
-}
-
-/** Rejects when `signal` aborts, since connecting to an agent and the TLS handshake have longer timeouts of their own. */
-function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason);
-    signal.addEventListener("abort", abort, { once: true });
-    void promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
-  });
 }
