@@ -23,9 +23,12 @@ function create({ nodes, runsOn }: Cluster) {
       resource === "nodes"
         ? Object.keys(nodes).map((name) => ({ metadata: { name }, status }))
         : [{ spec: { nodeName: runsOn, containers: [{ image: "db:1" }] } }],
-    cachedOrFresh: async () => ({ object: { imagePullSecrets: [{ name: "login" }], type: "kubernetes.io/dockercfg" } }),
+    cachedOrFresh: async () => ({
+      object: { metadata: { uid: "u" }, imagePullSecrets: [{ name: "login" }], type: "kubernetes.io/dockercfg" },
+    }),
   };
-  const post = async ({ metadata: { name } }: Node, _: string, body: string) => {
+  const post = async ({ metadata: { name } }: Node, path: string, body: string) => {
+    expect(path).toContain("namespace=shop&uid=u");
     const { policy, secrets } = JSON.parse(body) as NodeInspectRequest;
     const local = nodes[name]!;
     sent.push(`${name} ${policy}${secrets.length > 0 ? " with secrets" : ""}`);

@@ -1,4 +1,5 @@
 import {
+  NAMESPACES,
   NODES,
   type Node,
   PODS,
@@ -25,6 +26,7 @@ import {
   projectOfImage,
   referenceOf,
 } from "@trireme/extensions";
+import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { PostToAgent } from "./agent-requests.ts";
@@ -69,8 +71,7 @@ interface Answer<T> {
 /** Inspects, receives and pins the images of namespaces, through the agents. */
 export class ProjectImages {
   private readonly parts: ProjectImagesParts;
-  /** The number of running replications, by namespace. */
-  private readonly replications = new Map<string, number>();
+  private readonly replications = new Shares({ total: Infinity, perGroup: MAX_REPLICATIONS });
 
   constructor(parts: ProjectImagesParts) {
     this.parts = parts;
@@ -187,10 +188,9 @@ export class ProjectImages {
     await list.add(name, digest);
     await post(source, path, "", signal);
     let installed = 1;
-    const running = this.replications.get(namespace) ?? 0;
-    if (running >= MAX_REPLICATIONS) return installed;
     const queue = this.readyNodes().filter(({ metadata }) => metadata.name !== source.metadata.name);
-    this.replications.set(namespace, running + 1);
+    const release = this.replications.tryAcquire(namespace);
+    if (release === undefined) return installed;
     const copy = async (): Promise<void> => {
       for (let node = queue.shift(); node !== undefined; node = queue.shift()) {
         try {
@@ -201,11 +201,7 @@ export class ProjectImages {
         }
       }
     };
-    const done = Promise.all(Array.from({ length: PARALLEL_COPIES }, copy)).then(() => {
-      const left = this.replications.get(namespace)! - 1;
-      if (left === 0) this.replications.delete(namespace);
-      else this.replications.set(namespace, left);
-    });
+    const done = Promise.all(Array.from({ length: PARALLEL_COPIES }, copy)).then(release);
     const timeout = Promise.withResolvers<void>();
     await Promise.race([done, timeout.promise]).finally(clock.after(REPLICATION_WAIT_MS, timeout.resolve));
     return installed;
@@ -226,14 +222,16 @@ export class ProjectImages {
     throw failure;
   }
 
-  private send<T>(
+  private async send<T>(
     node: Node,
     { namespace, signal }: ProjectRequest,
     operation: string,
     body: Buffer | string,
     query: Readonly<Record<string, string>> = {},
   ): Promise<T> {
-    const parameters = new URLSearchParams({ ...query, namespace }).toString();
+    const at = { resource: NAMESPACES as Resource, namespace: undefined, name: namespace };
+    const uid = (await this.parts.objects.cachedOrFresh(at))?.object.metadata.uid;
+    const parameters = new URLSearchParams({ ...query, namespace, ...(uid && { uid }) }).toString();
     return this.parts.post(node, `${PROJECT_IMAGES_PATH}${operation}?${parameters}`, body, signal);
   }
 

@@ -48,7 +48,7 @@ export class ImageHandler {
   }
 
   /**
-   * Handles a request that an apiserver makes for the user of a namespace, whose name is the parameter `namespace`.
+   * Handles a request that an apiserver makes for the user of a namespace, with the parameters `namespace` and `uid`.
    *
    * - `POST inspect` with a {@link NodeInspectRequest}.
    * - `POST begin?lease=DIGEST` with a list of digests and sizes: returns the offset of each blob that must be sent.
@@ -70,16 +70,18 @@ export class ImageHandler {
     }
     const { searchParams: query } = new URL(request.url ?? "/", "https://node");
     const namespace = query.get("namespace") ?? "";
+    // There is no uid before the namespace exists, or from an older apiserver.
+    const uid = query.get("uid") ?? namespace;
     const body = await readBody(request);
     switch (path) {
       case "inspect":
         return inspector.inspect(namespace, JSON.parse(body.toString()) as NodeInspectRequest);
       case "begin":
-        return projects.begin(namespace, digestOf(query, "lease"), parseBlobs(body));
+        return projects.begin(namespace, uid, digestOf(query, "lease"), parseBlobs(body));
       case "upload":
-        return { offset: await projects.append(namespace, digestOf(query, "digest"), numberOf(query, "offset"), body) };
+        return { offset: await projects.append(uid, digestOf(query, "digest"), numberOf(query, "offset"), body) };
       case "commit":
-        await projects.commit(namespace, digestOf(query, "digest"));
+        await projects.commit(uid, digestOf(query, "digest"));
         return {};
       default:
         throw new TriremeError("NotFound", `no such path: ${path}`);

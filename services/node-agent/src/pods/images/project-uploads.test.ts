@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { gzipSync, zstdCompressSync } from "node:zlib";
 import { ManualClock } from "@trireme/base";
+import { projectImageName } from "@trireme/extensions";
 import { beforeEach, expect, it } from "vitest";
 import { ProjectUploads, type ProjectUploadsOptions } from "./project-uploads.ts";
 
@@ -13,6 +14,7 @@ const manifestOf = (fields = {}): Buffer =>
   Buffer.from(JSON.stringify({ config: blobOf(config), layers: [blobOf(layer)], ...fields }));
 
 let clock: ManualClock;
+let listed: [name: string, digest: string][];
 let uploads: ProjectUploads;
 
 beforeEach(() => {
@@ -34,13 +36,14 @@ beforeEach(() => {
     label: (digest: string, labels: object) => Object.assign(blobs.get(digest)!.labels, labels),
     read: (digest: string) => [blobs.get(digest)!.content],
   };
+  listed = [];
   clock = new ManualClock();
-  uploads = new ProjectUploads({ store, images: { entries: () => [] }, clock } as unknown as ProjectUploadsOptions);
+  uploads = new ProjectUploads({ store, images: { entries: () => listed }, clock } as unknown as ProjectUploadsOptions);
 });
 
-async function send(namespace: string, ...contents: Buffer[]): Promise<void> {
-  await uploads.begin(namespace, "lease", contents.map(blobOf));
-  for (const content of contents) await uploads.append(namespace, digestOf(content), 0, content);
+async function send(uid: string, ...contents: Buffer[]): Promise<void> {
+  await uploads.begin("shop", uid, "lease", contents.map(blobOf));
+  for (const content of contents) await uploads.append(uid, digestOf(content), 0, content);
 }
 
 it("accepts a manifest only once the namespace has sent each of its blobs", async () => {
@@ -51,6 +54,18 @@ it("accepts a manifest only once the namespace has sent each of its blobs", asyn
   await expect(uploads.commit("other", digestOf(manifest))).rejects.toThrow(`has not received ${digestOf(layer)}`);
   await send("other", layer);
   await uploads.commit("other", digestOf(manifest));
+});
+
+it("requires the blobs again from the next namespace of the same name", async () => {
+  await send("old", layer);
+  expect(await uploads.begin("shop", "old", "lease", [blobOf(layer)])).toEqual({});
+  expect(await uploads.begin("shop", "new", "lease", [blobOf(layer)])).toEqual({ [digestOf(layer)]: 0 });
+});
+
+it("requires no blob of an image that the namespace has", async () => {
+  await send("earlier", config, layer, manifestOf());
+  listed = [[projectImageName("shop", "app:1"), digestOf(manifestOf())]];
+  expect(await uploads.begin("shop", "uid", "lease", [blobOf(layer)])).toEqual({});
 });
 
 it("rejects an index, which could refer to any image", async () => {
@@ -95,17 +110,17 @@ it.each([
 it("resumes an upload, and accepts only announced bytes", async () => {
   const digest = digestOf(layer);
   await expect(uploads.append("shop", digest, 0, layer)).rejects.toThrow("has not received");
-  await uploads.begin("shop", "lease", [blobOf(layer)]);
+  await uploads.begin("shop", "shop", "lease", [blobOf(layer)]);
   await uploads.append("shop", digest, 0, layer.subarray(0, 3));
-  expect(await uploads.begin("shop", "lease", [blobOf(layer)])).toEqual({ [digest]: 3 });
+  expect(await uploads.begin("shop", "shop", "lease", [blobOf(layer)])).toEqual({ [digest]: 3 });
   await expect(uploads.append("shop", digest, 3, layer)).rejects.toThrow("exceeds its announced size");
   await uploads.append("shop", digest, 3, layer.subarray(3));
-  expect(await uploads.begin("shop", "lease", [blobOf(layer)])).toEqual({});
+  expect(await uploads.begin("shop", "shop", "lease", [blobOf(layer)])).toEqual({});
 });
 
 it("counts unfinished pushes against the quota of their namespace for a day", async () => {
-  const begin = (namespace: string, content: Buffer) =>
-    uploads.begin(namespace, "lease", [{ digest: digestOf(content), size: 15 * 2 ** 30 }]);
+  const begin = (uid: string, content: Buffer) =>
+    uploads.begin("shop", uid, "lease", [{ digest: digestOf(content), size: 15 * 2 ** 30 }]);
   await begin("shop", config);
   await expect(begin("shop", layer)).rejects.toThrow("exceeded quota");
   await begin("other", layer);
@@ -114,9 +129,9 @@ it("counts unfinished pushes against the quota of their namespace for a day", as
 });
 
 it("limits the leases of a namespace", async () => {
-  for (let i = 0; i < 1000; i++) await uploads.begin("shop", `lease-${i}`, []);
-  await expect(uploads.begin("shop", "another", [])).rejects.toThrow("1000 pushes unfinished");
-  await uploads.begin("shop", "lease-0", []);
+  for (let i = 0; i < 1000; i++) await uploads.begin("shop", "shop", `lease-${i}`, []);
+  await expect(uploads.begin("shop", "shop", "another", [])).rejects.toThrow("1000 pushes unfinished");
+  await uploads.begin("shop", "shop", "lease-0", []);
   clock.advance(25 * 60 * 60 * 1000);
-  await uploads.begin("shop", "another", []);
+  await uploads.begin("shop", "shop", "another", []);
 });

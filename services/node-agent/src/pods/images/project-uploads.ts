@@ -4,7 +4,7 @@ import type { ContentStore } from "@trireme/cri";
 import { projectOfImage } from "@trireme/extensions";
 import { BlobUploads } from "./blob-uploads.ts";
 import { type Blob, readManifest } from "./manifest.ts";
-import { type PushedImages, SHARED, ownedBy } from "./pushed-images.ts";
+import { type PushedImages, SHARED } from "./pushed-images.ts";
 import { verifyImage } from "./verify-image.ts";
 
 /** Maximum size of the distinct blobs of a namespace's images and unfinished pushes, in GiB. */
@@ -40,7 +40,7 @@ export interface ProjectUploadsOptions {
 
 /**
  * Receives the images of namespaces. A namespace must send each blob once, even if the node has it: the digest of a
- * layer must not be enough to obtain it.
+ * layer must not be enough to obtain it. Blobs belong to the `uid` of the namespace, since its name can be reused.
  */
 export class ProjectUploads {
   private readonly options: ProjectUploadsOptions;
@@ -53,12 +53,14 @@ export class ProjectUploads {
   }
 
   /** Announces the blobs of an image. Returns the offset of each that must be sent. Throws Forbidden above the limits. */
-  async begin(namespace: string, lease: string, blobs: readonly Blob[]): Promise<Record<string, number>> {
+  async begin(namespace: string, uid: string, lease: string, blobs: readonly Blob[]): Promise<Record<string, number>> {
     const { clock, store } = this.options;
     const stored = await this.storedBlobs(namespace);
+    // The namespace may have pushed its images to another node, or before its creation.
+    for (const { digest } of blobs) if (stored.get(digest)) await store.label(digest, { [ownerLabel(uid)]: "true" });
     const missing: Blob[] = [];
-    for (const blob of blobs) if (!(await this.owns(namespace, blob.digest))) missing.push(blob);
-    const { leases, pending, uploads } = this.projectOf(namespace);
+    for (const blob of blobs) if (!(await this.owns(uid, blob.digest))) missing.push(blob);
+    const { leases, pending, uploads } = this.projectOf(uid);
     if (!leases.has(lease) && leases.size >= MAX_LEASES) {
       const reason = `namespace "${namespace}" has left ${MAX_LEASES} pushes unfinished within a day; try again later`;
       throw new TriremeError("Forbidden", `exceeded quota: ${reason}`);
@@ -93,9 +95,9 @@ export class ProjectUploads {
   }
 
   /** Appends a part of an announced blob, and returns the offset at which to continue. */
-  async append(namespace: string, digest: string, offset: number, data: Buffer): Promise<number> {
+  async append(uid: string, digest: string, offset: number, data: Buffer): Promise<number> {
     const { store } = this.options;
-    const { pending, uploads } = this.projects.get(namespace) ?? {};
+    const { pending, uploads } = this.projects.get(uid) ?? {};
     const upload = pending?.get(digest);
     if (upload === undefined || uploads === undefined) throw interrupted(digest);
     if (upload.isWriting) throw new TriremeError("TooManyRequests", `another part of ${digest} is being written`);
@@ -115,7 +117,7 @@ export class ProjectUploads {
         throw new TriremeError("BadRequest", `the content does not match the digest ${digest}`);
       }
       if ((await store.info(digest)) === undefined) throw interrupted(digest);
-      await store.label(digest, ownedBy(namespace));
+      await store.label(digest, { [ownerLabel(uid)]: "true" });
       return size;
     } finally {
       upload.isWriting = false;
@@ -126,35 +128,35 @@ export class ProjectUploads {
    * Shares an image's blobs with other nodes. Throws unless the namespace has sent all of them. Reading large layers may
    * outlast the request, so a repeated request joins the running one.
    */
-  async commit(namespace: string, digest: string): Promise<void> {
-    const running = this.commits.get(namespace) ?? {
+  async commit(uid: string, digest: string): Promise<void> {
+    const running = this.commits.get(uid) ?? {
       digest,
-      done: this.verify(namespace, digest).finally(() => this.commits.delete(namespace)),
+      done: this.verify(uid, digest).finally(() => this.commits.delete(uid)),
     };
     if (running.digest !== digest) throw new TriremeError("TooManyRequests", "another image is being verified");
-    this.commits.set(namespace, running);
+    this.commits.set(uid, running);
     await running.done;
-    this.projects.get(namespace)?.leases.delete(digest);
+    this.projects.get(uid)?.leases.delete(digest);
   }
 
   stop(): void {
     for (const { uploads } of this.projects.values()) uploads.stop();
   }
 
-  private async verify(namespace: string, digest: string): Promise<void> {
+  private async verify(uid: string, digest: string): Promise<void> {
     const { store } = this.options;
-    if (!(await this.owns(namespace, digest))) throw interrupted(digest);
+    if (!(await this.owns(uid, digest))) throw interrupted(digest);
     const { manifest } = await readManifest(store, digest);
     if (manifest.layers.length > MAX_PENDING) throw new TriremeError("Invalid", "the image has too many layers");
     const digests = [digest, ...[manifest.config, ...manifest.layers].map((blob) => blob.digest)];
-    for (const one of digests) if (!(await this.owns(namespace, one))) throw interrupted(one);
+    for (const one of digests) if (!(await this.owns(uid, one))) throw interrupted(one);
     await verifyImage(store, digest, manifest);
     for (const one of digests) await store.label(one, SHARED);
   }
 
-  private async owns(namespace: string, digest: string): Promise<boolean> {
+  private async owns(uid: string, digest: string): Promise<boolean> {
     const labels = (await this.options.store.info(digest))?.labels ?? {};
-    return Object.keys(ownedBy(namespace)).every((label) => label in labels);
+    return ownerLabel(uid) in labels;
   }
 
   /** Returns the sizes of the blobs of the namespace's images on this node, by digest. */
@@ -162,7 +164,7 @@ export class ProjectUploads {
     const { images, store } = this.options;
     const sizes = new Map<string, number>();
     for (const [name, digest] of images.entries()) {
-      if (projectOfImage(name) !== namespace || sizes.has(digest) || !(await this.owns(namespace, digest))) continue;
+      if (projectOfImage(name) !== namespace || sizes.has(digest) || !(await store.info(digest))) continue;
       const { manifest, size } = await readManifest(store, digest);
       sizes.set(digest, size);
       for (const blob of [manifest.config, ...manifest.layers]) {
@@ -174,22 +176,25 @@ export class ProjectUploads {
   }
 
   /** Returns the uploads of a namespace, after removing the expired ones of all. */
-  private projectOf(namespace: string): Project {
+  private projectOf(uid: string): Project {
     const { clock, store } = this.options;
     for (const [name, { leases, pending }] of this.projects) {
       for (const [digest, { expiresAt }] of pending) if (expiresAt < clock.monotonic()) pending.delete(digest);
       for (const [lease, expiresAt] of leases) if (expiresAt < clock.monotonic()) leases.delete(lease);
       if (pending.size + leases.size === 0) this.projects.delete(name);
     }
-    const project = this.projects.get(namespace) ?? {
-      uploads: new BlobUploads(store, clock, `project-${namespace}`),
+    const project = this.projects.get(uid) ?? {
+      uploads: new BlobUploads(store, clock, `project-${uid}`),
       pending: new Map(),
       leases: new Map(),
     };
-    this.projects.set(namespace, project);
+    this.projects.set(uid, project);
     return project;
   }
 }
+
+/** Returns the label of the blobs that a namespace may use in its images. */
+const ownerLabel = (uid: string): string => `trireme.io/project.${uid}`;
 
 function unsent(): Pick<Upload, "hash" | "offset" | "isWriting"> {
   return { hash: createHash("sha256"), offset: 0, isWriting: false };

@@ -1,6 +1,7 @@
-import { type Clock, Semaphore, TriremeError, errorFrom, sleep } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, sleep } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
 import { PUSHED_IMAGES_CONFIGMAP, projectOfImage, pushedImages, referenceOf } from "@trireme/extensions";
+import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { LiveConfig } from "../../cluster/live-config.ts";
 import type { ConfigWatcher } from "../../cluster/config-watch.ts";
@@ -13,11 +14,6 @@ import type { Peers } from "./peers.ts";
  */
 const PUSHED = "trireme.io/pushed";
 export const SHARED = { [PUSHED]: "true" };
-
-/** Returns the label of the blobs that a namespace may use in its images. */
-export function ownedBy(namespace: string): Record<string, string> {
-  return { [`trireme.io/project.${namespace}`]: "true" };
-}
 
 /** Interval between sweeps for images that are no longer listed. */
 const CLEANUP_MS = 60_000;
@@ -61,7 +57,7 @@ export class PushedImages {
   /** In-flight copies, keyed by image name and digest. */
   private readonly copies = new Map<string, Promise<string>>();
   /** Serializes copies, because images share layers and containerd allows only one writer per blob. */
-  private readonly semaphore = new Semaphore(1);
+  private readonly turns = new Shares({ total: 1 });
   private cancel: (() => void) | undefined;
   private cancelReplication: (() => void) | undefined;
   /** The last list of which this node had all images. */
@@ -123,7 +119,8 @@ export class PushedImages {
     }
     const key = `${name}@${digest}`;
     const running =
-      this.copies.get(key) ?? this.semaphore.run(() => this.copy(name, digest)).finally(() => this.copies.delete(key));
+      this.copies.get(key) ??
+      this.turns.run(projectOfImage(name) ?? "", () => this.copy(name, digest)).finally(() => this.copies.delete(key));
     this.copies.set(key, running);
     return { id: await running, copied: true };
   }
@@ -184,10 +181,8 @@ export class PushedImages {
     const { manifest, size } = await readManifest(store, digest);
     const blobs = [manifest.config, ...manifest.layers];
     for (const blob of blobs) await this.fetch(blob.digest, blob.size, digest);
-    const project = projectOfImage(name);
-    const labels = { ...SHARED, ...(project !== undefined && ownedBy(project)) };
-    for (const blob of blobs) await store.label(blob.digest, labels);
-    await store.label(digest, { ...labels, ...referenceLabels(manifest) });
+    for (const blob of blobs) await store.label(blob.digest, SHARED);
+    await store.label(digest, { ...SHARED, ...referenceLabels(manifest) });
     await store.tag(name, { mediaType: manifest.mediaType, digest, size: BigInt(size) }, SHARED);
     const id = manifest.config.digest;
     await this.until(`the runtime lists ${name}`, async () => (await cri.imageStatus(name))?.id === id || undefined);
