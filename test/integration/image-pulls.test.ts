@@ -3,10 +3,10 @@
 import { spawn } from "node:child_process";
 import type { Pod } from "@trireme/api";
 import { createCri } from "@trireme/cri";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { Agent, podOf } from "./agent-process.ts";
 import { type NodeHost, createNodeHost } from "./node-host.ts";
-import { PrivateRegistry } from "./registry.ts";
+import { PrivateRegistry, StalledRegistry } from "./registry.ts";
 
 const MIB = 1024 * 1024;
 const POD_CIDR = "10.244.201.0/24";
@@ -104,6 +104,23 @@ describe("images of a private registry", () => {
     );
     agent.send({ op: "put", pod: mirrored });
     await agent.podReady("mirrored");
+  });
+
+  it("pulls while a registry stalls the pulls of another namespace, and cancels those with their pods", async () => {
+    const stalled = await StalledRegistry.start("172.30.202.254");
+    onTestFinished(() => stalled.stop());
+    const value = `http://${stalled.address}\n${registry.address}\n${registry.ca}`;
+    agent.send({ op: "setting", key: "images.registries", value });
+    const pods = [1, 2, 3, 4]
+      .map((i) => podOf(`stalled${i}`, { image: `${stalled.address}/app:${i}` }))
+      .map((pod) => ({ ...pod, metadata: { ...pod.metadata, namespace: "greedy" } }));
+    for (const pod of pods) agent.send({ op: "put", pod });
+    await expect.poll(() => stalled.pulls, { timeout: 60_000 }).toBe(3);
+    start("beside", ["right"], "Always");
+    await agent.podReady("beside");
+    expect(stalled.pulls).toBe(3);
+    for (const pod of pods) agent.send({ op: "remove", pod });
+    await expect.poll(() => stalled.pulls, { timeout: 60_000 }).toBe(0);
   });
 
   it("denies the image on the node to pods without credentials, also after a restart of the agent", async () => {

@@ -1,7 +1,10 @@
 // A private image registry with TLS, for tests: Debian's docker-registry.
 import { type ChildProcess, spawn } from "node:child_process";
+import { hash } from "node:crypto";
+import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { connect } from "node:net";
+import { createServer } from "node:http";
+import { type AddressInfo, connect } from "node:net";
 import { join } from "node:path";
 import { createCa, issue } from "@trireme/pki";
 import type { NodeHost } from "./node-host.ts";
@@ -96,6 +99,42 @@ export class PrivateRegistry {
     this.process.kill("SIGKILL");
     await this.ended;
     rmSync(this.dir, { recursive: true, force: true });
+  }
+}
+
+/** A registry without TLS that sends each manifest at one byte per second. */
+export class StalledRegistry {
+  /** The number of downloads in progress. */
+  pulls = 0;
+  private readonly server = createServer(({ method, url = "" }, response) => {
+    response.writeHead(200, {
+      "content-type": "application/vnd.oci.image.manifest.v1+json",
+      "content-length": 100_000,
+      "docker-content-digest": `sha256:${hash("sha256", url)}`,
+    });
+    if (method === "HEAD") return void response.end();
+    this.pulls += 1;
+    const timer = setInterval(() => response.write(" "), 1000);
+    response.once("close", () => {
+      this.pulls -= 1;
+      clearInterval(timer);
+    });
+  });
+
+  static async start(ip: string): Promise<StalledRegistry> {
+    const registry = new StalledRegistry();
+    await once(registry.server.listen(0, ip), "listening");
+    return registry;
+  }
+
+  /** Host and port. */
+  get address(): string {
+    const { address, port } = this.server.address() as AddressInfo;
+    return `${address}:${port}`;
+  }
+
+  stop(): void {
+    this.server.close().closeAllConnections();
   }
 }
 

@@ -316,7 +316,9 @@ export class Kubelet {
   private createRunner(): PodRunner {
     const { api, clock, config, cri, drainer, events, log, metrics, permit, policies, ports } = this.options;
     const { cgroups, host, index, live, settings } = this;
-    const parallel = config.parallelStarts || Math.min(MAX_STARTS, STARTS_PER_CPU * availableParallelism());
+    const perGroup = config.parallelStarts || Math.min(MAX_STARTS, STARTS_PER_CPU * availableParallelism());
+    // The spare slot serves other namespaces while the runtime calls of one hang.
+    const parallel = { perGroup, total: perGroup + 1 };
     const volumes = new PodVolumes({ host, volumes: this.volumes, live, archive: this.archive });
     const hooks = new LifecycleHooks({ cri, index, events, clock, log });
     const links = new ServiceLinks(api.services, this.volumes);
@@ -351,7 +353,7 @@ export class Kubelet {
         clock,
       }),
       // A pod with a slot occupies either a sandbox creation or a container start, which are limited separately.
-      starts: new StartQueue({ initial: Math.ceil(parallel / STARTS_PER_CPU), max: 2 * parallel }, clock),
+      starts: new StartQueue({ initial: Math.ceil(perGroup / STARTS_PER_CPU), max: 2 * perGroup }, clock),
       drainer,
       statuses: api.statuses,
       events,

@@ -2,16 +2,16 @@ import { X509Certificate } from "node:crypto";
 import { Server, ServerCredentials, ServerInterceptingCall, status } from "@grpc/grpc-js";
 import type { ServerInterceptor, ServerWritableStream, ServiceError } from "@grpc/grpc-js";
 import type { ErrorCode } from "@trireme/base";
-import { errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom } from "@trireme/base";
 import type { LogsRequest, LogsResponse } from "@trireme/proto/trireme/node/v1/node";
 import { NodeServiceService } from "@trireme/proto/trireme/node/v1/node";
-import { dropResetCalls } from "@trireme/overload";
+import { Shares, dropResetCalls } from "@trireme/overload";
 import { type TlsFiles, TlsListener } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { PodLogs } from "../../runtime/logs/pod-logs.ts";
 import type { PodStreams } from "../streams/pod-streams.ts";
 import { type DialCall, type DialedPods, serveDial } from "../streams/dial.ts";
-import { type TunnelCall, serveTunnel } from "../streams/tunnel.ts";
+import { type StreamSource, type TunnelCall, serveTunnel } from "../streams/tunnel.ts";
 
 /** Organization required in client certificates. The apiserver has already authorized the end user. */
 const CALLERS = "system:apiservers";
@@ -21,12 +21,13 @@ const STATUS: Partial<Record<ErrorCode, number>> = {
   Invalid: status.FAILED_PRECONDITION,
   Conflict: status.FAILED_PRECONDITION,
   Forbidden: status.PERMISSION_DENIED,
+  TooManyRequests: status.RESOURCE_EXHAUSTED,
   Timeout: status.DEADLINE_EXCEEDED,
   ServiceUnavailable: status.UNAVAILABLE,
 };
 
 /** Maximum number of concurrent tunnels. Each needs a connection to the runtime and a few hundred kilobytes. */
-const MAX_TUNNELS = 256;
+const MAX_TUNNELS = { total: 512, perGroup: 128 };
 
 /** Maximum number of concurrent connections to pods. Each apiserver opens at most a quarter of them for users. */
 const MAX_CONNECTIONS = 2048;
@@ -49,7 +50,7 @@ export class GrpcServer {
   private readonly options: GrpcServerOptions;
   private readonly server = new Server({ interceptors: [onlyApiservers], ...KEEPALIVE });
   private readonly listener: TlsListener;
-  private tunnels = 0;
+  private readonly tunnels = new Shares(MAX_TUNNELS);
   private connections = 0;
 
   constructor(options: GrpcServerOptions) {
@@ -89,11 +90,16 @@ export class GrpcServer {
   }
 
   private tunnel(call: TunnelCall): void {
-    if (this.tunnels >= MAX_TUNNELS) return exhausted(call, `${MAX_TUNNELS} streams into pods`);
-    this.tunnels += 1;
-    void serveTunnel(call, this.options.streams)
+    let release: (() => void) | undefined;
+    const open: StreamSource["open"] = (request, signal) => {
+      release = this.tunnels.tryAcquire(request.namespace);
+      if (release !== undefined) return this.options.streams.open(request, signal);
+      const limit = `${MAX_TUNNELS.perGroup} streams into the pods of a namespace, or ${MAX_TUNNELS.total} in total`;
+      throw new TriremeError("TooManyRequests", `the node has reached its limit of ${limit}, please try again later`);
+    };
+    void serveTunnel(call, { open })
       .catch((thrown: unknown) => call.emit("error", serviceErrorOf(thrown)))
-      .finally(() => (this.tunnels -= 1));
+      .finally(() => release?.());
   }
 
   private dial(call: DialCall): void {
@@ -105,7 +111,7 @@ export class GrpcServer {
   }
 }
 
-function exhausted(call: TunnelCall | DialCall, limit: string): void {
+function exhausted(call: DialCall, limit: string): void {
   const details = `the node has reached its limit of ${limit}, please try again later`;
   call.emit("error", { code: status.RESOURCE_EXHAUSTED, details } satisfies Partial<ServiceError>);
 }

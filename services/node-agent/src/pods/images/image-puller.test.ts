@@ -44,9 +44,12 @@ describe("ImagePuller", () => {
           return id === undefined ? undefined : { ...image, uid: undefined, spec: undefined };
         },
         listDownloads: async () => [{ offset: 3n << 20n, total: 10n << 20n }],
-        pullImage: (name, credentials) => {
+        pullImage: (name, credentials, signal) => {
           calls.push(credentials === undefined ? name : `${name} as ${credentials.username}`);
-          return new Promise((resolve, reject) => running.set(name, { resolve, reject }));
+          return new Promise((resolve, reject) => {
+            running.set(name, { resolve, reject });
+            signal?.addEventListener("abort", () => reject(signal.reason));
+          });
         },
       },
       secrets: async () => undefined,
@@ -66,7 +69,7 @@ describe("ImagePuller", () => {
   });
   afterEach(() => rmSync(dir, { recursive: true }));
 
-  const ensure = (image: string, failures = 0, policy = "IfNotPresent"): Promise<ImageFact> =>
+  const ensure = (image: string, failures = 0, policy = "IfNotPresent"): Promise<ImageFact | undefined> =>
     puller.ensure(pod, { type: "pullImage", image, policy, failures }, []);
 
   it("backs off from 10 s to 5 minutes", async () => {
@@ -118,7 +121,7 @@ describe("ImagePuller", () => {
       running.get(image)!.resolve(`id-${image}`);
       await settle();
     }
-    expect((await Promise.all(results)).map((fact) => fact.state)).toEqual(results.map(() => "present"));
+    expect((await Promise.all(results)).map((fact) => fact?.state)).toEqual(results.map(() => "present"));
     expect(events.at(-1)).toBe(
       'Pulled: Successfully pulled image "d:1" in 3.0s (34.0s including waiting). Image size: 1234 bytes.',
     );
@@ -126,6 +129,46 @@ describe("ImagePuller", () => {
     clock.advance(3_600_000);
     await settle();
     expect(events).toHaveLength(length);
+  });
+
+  /** Starts a pull for a pod, and returns a function that ends the pod. */
+  async function pullIn(namespace: string, image: string): Promise<() => Promise<void>> {
+    const abort = new AbortController();
+    const step = { type: "pullImage", image, policy: "Always", failures: 0 } as const;
+    const result = puller.ensure({ ...pod, metadata: { name: "p", namespace } }, step, [], abort.signal);
+    await settle();
+    return async () => {
+      abort.abort();
+      expect(await result).toBeUndefined();
+      await settle();
+    };
+  }
+
+  it("pulls an image for which another namespace waits behind stalled pulls", async () => {
+    for (const image of ["a:1", "b:1", "c:1", "d:1", "e:1"]) await pullIn("greedy", image);
+    await pullIn("ns", "e:1");
+    expect(calls).toEqual(["a:1", "b:1", "c:1", "e:1"]);
+  });
+
+  it("cancels a running or waiting pull with its last pod", async () => {
+    const ends = [];
+    for (const image of ["a:1", "a:1", "b:1", "c:1", "d:1", "e:1"]) ends.push(await pullIn("ns", image));
+    await ends[0]!();
+    await ends[4]!();
+    expect(calls).toEqual(["a:1", "b:1", "c:1"]);
+    await ends[1]!();
+    expect(calls.slice(3)).toEqual(["e:1"]);
+    expect(events.join()).not.toContain("Failed");
+  });
+
+  it("denies an image that a cancelled pull has stored, but not a preloaded one", async () => {
+    local.set("loaded:1", "id-loaded");
+    for (const end of [await pullIn("other", "loaded:1"), await pullIn("other", "secret:1")]) await end();
+    local.set("secret:1", "id-secret");
+    clock.advance(10_000);
+    await settle();
+    expect(await ensure("loaded:1", 0, "Never")).toMatchObject({ state: "present" });
+    expect(await ensure("secret:1", 0, "Never")).toMatchObject({ reason: "ErrImageNeverPull" });
   });
 
   it.each(["IfNotPresent", "Always", "Never"])("provides a pushed image without a registry (%s)", async (policy) => {

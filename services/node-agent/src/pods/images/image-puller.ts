@@ -1,7 +1,8 @@
 import type { Pod, Secret } from "@trireme/api";
-import { type Clock, Semaphore, type TriremeError, backoffDelay, errorFrom, hasCode } from "@trireme/base";
+import { type Clock, type TriremeError, backoffDelay, errorFrom, hasCode, untilAborted } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { isImageName, projectImageName, projectOfImage } from "@trireme/extensions";
+import { Shares } from "@trireme/overload";
 import type { ContainerFact, ImageFact } from "../../model/facts.ts";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import type { StepOf } from "../../model/step.ts";
@@ -14,8 +15,10 @@ import { type SecretReader, podCredentials } from "./pull-secrets.ts";
 
 /** Backoff between two pulls of one image, as in kubelet: 10 s doubling to 5 minutes. */
 const PULL_BACKOFF = { baseMs: 10_000, maxMs: 300_000 };
-/** Maximum number of concurrent image pulls. More would only compete for bandwidth. */
-const MAX_PULLS = 3;
+/** Maximum number of concurrent image pulls. A tenant's registry can stall those of its namespace. */
+const MAX_PULLS = { total: 8, perGroup: 3, waiting: 1000 };
+/** How long the runtime may still store the image of a cancelled pull. */
+const CANCEL_MS = 10_000;
 
 type FailedImage = Extract<ImageFact, { state: "failed" }>;
 type Failure = Pick<FailedImage, "reason" | "message">;
@@ -25,6 +28,15 @@ interface Pulled {
   readonly id: string;
   readonly startedAt: number;
 }
+
+interface SharedPull {
+  readonly done: Promise<Pulled>;
+  readonly abort: AbortController;
+  /** The pull is cancelled when the last one leaves. */
+  waiters: number;
+}
+
+type Caller = Pick<ImagePullerOptions, "events" | "secrets"> & { readonly signal?: AbortSignal | undefined };
 
 /** An image on this node. `isAccessible` means that the pod may use it without image pull secrets. */
 interface LocalImage {
@@ -54,12 +66,12 @@ export interface ImagePullerOptions {
 
 /**
  * Ensures that pods' images are present and emits the related events. Concurrent requests for the same image and
- * credentials share one pull.
+ * credentials share one pull, but only within a namespace: the queue of another one may be stalled.
  */
 export class ImagePuller {
   private readonly options: ImagePullerOptions;
-  private readonly semaphore = new Semaphore(MAX_PULLS);
-  private readonly pulls = new Map<string, Promise<Pulled>>();
+  private readonly slots = new Shares(MAX_PULLS);
+  private readonly pulls = new Map<string, SharedPull>();
   /** Images whose pull has started. */
   private readonly active = new Set<string>();
 
@@ -69,12 +81,18 @@ export class ImagePuller {
 
   /**
    * Ensures that the image is present, pulling it if the pull policy requires. `containers` lists all instances of the
-   * pod's containers.
+   * pod's containers. `signal` cancels the pull, unless another pod needs it; the result is then undefined.
    */
-  async ensure(pod: Pod, step: StepOf<"pullImage">, containers: readonly ContainerFact[]): Promise<ImageFact> {
-    const { clock, events } = this.options;
+  async ensure(
+    pod: Pod,
+    step: StepOf<"pullImage">,
+    containers: readonly ContainerFact[],
+    signal?: AbortSignal,
+  ): Promise<ImageFact | undefined> {
+    const { clock, events, secrets } = this.options;
     const { failures } = step;
-    const found = await this.find(pod, step, containers);
+    const found = await this.find(pod, step, containers, { events, secrets, signal });
+    if (signal?.aborted) return undefined;
     if (typeof found === "string") return { state: "present", ref: found };
     const { reason, message } = found;
     const isPull = reason === "ErrImagePull";
@@ -102,7 +120,7 @@ export class ImagePuller {
     pod: Pod,
     { image, policy }: Pick<StepOf<"pullImage">, "image" | "policy">,
     containers: readonly ContainerFact[],
-    { events, secrets }: Pick<ImagePullerOptions, "events" | "secrets"> = this.options,
+    { events, secrets, signal }: Caller,
   ): Promise<string | Failure> {
     const { clock, cri, pushed, records } = this.options;
     if (!isImageName(image)) {
@@ -145,7 +163,7 @@ export class ImagePuller {
         isWaiting: () => !this.active.has(image),
         report: (message) => events.normal(pod, "Pulling", message),
       });
-      const { id, startedAt } = await this.pull(image, credentials).finally(stopReports);
+      const { id, startedAt } = await this.pull(namespace, image, credentials, signal).finally(stopReports);
       const now = clock.monotonic();
       const took = `${seconds(now - Math.max(requestedAt, startedAt))} (${seconds(now - requestedAt)} including waiting)`;
       const size = (await cri.imageStatus(id))?.size ?? 0n;
@@ -205,20 +223,33 @@ export class ImagePuller {
     return this.options.records.isAccessible(id, image, secrets);
   }
 
-  private pull(image: string, credentials: readonly PullCredential[]): Promise<Pulled> {
-    const key = [image, ...credentials.map(({ secret }) => `${secret.uid}/${secret.hash}`)].join(" ");
-    const running = this.pulls.get(key);
-    if (running !== undefined) return running;
-    const started = this.semaphore.run(() => this.pullNow(image, credentials)).finally(() => this.pulls.delete(key));
-    this.pulls.set(key, started);
-    return started;
+  private pull(
+    namespace: string,
+    image: string,
+    credentials: readonly PullCredential[],
+    signal?: AbortSignal,
+  ): Promise<Pulled> {
+    signal?.throwIfAborted();
+    const key = [namespace, image, ...credentials.map(({ secret }) => `${secret.uid}/${secret.hash}`)].join(" ");
+    if (!this.pulls.has(key)) {
+      const abort = new AbortController();
+      const done = this.slots.run(namespace, () => this.pullNow(image, credentials, abort.signal), abort.signal);
+      this.pulls.set(key, { done, abort, waiters: 0 });
+    }
+    const pull = this.pulls.get(key)!;
+    pull.waiters += 1;
+    return untilAborted(pull.done, signal).finally(() => {
+      if (--pull.waiters > 0) return;
+      this.pulls.delete(key);
+      pull.abort.abort();
+    });
   }
 
-  private async pullNow(image: string, credentials: readonly PullCredential[]): Promise<Pulled> {
+  private async pullNow(image: string, credentials: readonly PullCredential[], signal: AbortSignal): Promise<Pulled> {
     const startedAt = this.options.clock.monotonic();
     this.active.add(image);
     try {
-      return { id: await this.tryAll(image, credentials), startedAt };
+      return { id: await this.tryAll(image, credentials, signal), startedAt };
     } finally {
       this.active.delete(image);
     }
@@ -228,21 +259,26 @@ export class ImagePuller {
    * Pulls with the first credentials that the registry accepts: the pod's, then the node's. A pod without credentials
    * also tries an anonymous pull, so that an expired token of the node does not block public images.
    */
-  private async tryAll(image: string, credentials: readonly PullCredential[]): Promise<string> {
-    const { cri, nodeCredentials, records } = this.options;
+  private async tryAll(image: string, credentials: readonly PullCredential[], signal: AbortSignal): Promise<string> {
+    const { clock, cri, nodeCredentials, records } = this.options;
     const attempts: readonly Partial<PullCredential>[] = [
       ...credentials,
       ...nodeCredentials(image).map((own) => ({ credentials: own })),
       ...(credentials.length === 0 ? [{}] : []),
     ];
+    const before = await cri.imageStatus(image);
     records.begin(image);
     let failure: TriremeError | undefined;
     for (const attempt of attempts) {
       try {
-        const id = await cri.pullImage(image, attempt.credentials);
+        const id = await cri.pullImage(image, attempt.credentials, signal);
         records.succeeded(image, id, attempt.secret);
         return id;
       } catch (error) {
+        if (signal.aborted) {
+          clock.after(CANCEL_MS, () => void this.recordCancelled(image, before?.id));
+          throw error;
+        }
         // The error of an attempt with credentials is the more precise one.
         if (failure === undefined || attempt.credentials !== undefined) failure = errorFrom(error);
         if (hasCode(failure, "Timeout") || hasCode(failure, "ServiceUnavailable")) break;
@@ -250,6 +286,16 @@ export class ImagePuller {
     }
     records.failed(image);
     throw failure!;
+  }
+
+  /** Keeps the intent of a cancelled pull that may have completed. Otherwise its image would count as preloaded. */
+  private async recordCancelled(image: string, previousId: string | undefined): Promise<void> {
+    const { cri, records } = this.options;
+    try {
+      if ((await cri.imageStatus(image))?.id === previousId) records.failed(image);
+    } catch {
+      // The next successful pull removes the intent.
+    }
   }
 
   private async messageOf(

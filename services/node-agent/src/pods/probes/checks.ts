@@ -36,6 +36,7 @@ export function requestOnce(
   port: number,
   timeoutMs: number,
   userAgent: string,
+  signal?: AbortSignal,
 ): Promise<ResponseHead> {
   const secure = action.scheme === "HTTPS";
   const headers: Record<string, string> = { "user-agent": userAgent, accept: "*/*", connection: "close" };
@@ -48,7 +49,7 @@ export function requestOnce(
   const path = action.path?.startsWith("/") ? action.path : `/${action.path ?? ""}`;
   const url = `${secure ? "https" : "http"}://${atPort(host, port)}${path}`;
   return new Promise((resolve, reject) => {
-    const options = { host, port, path, headers, agent: false as const };
+    const options = { host, port, path, headers, signal, agent: false as const };
     const fail = (reason: string): void => {
       clearTimeout(timer);
       request.destroy();
@@ -91,13 +92,14 @@ export async function httpCheck(
   host: string,
   port: number,
   timeoutMs: number,
+  signal?: AbortSignal,
 ): Promise<CheckResult> {
   const until = performance.now() + timeoutMs;
   let at = { action, host, port };
   for (let redirects = 0; ; redirects++) {
     const left = Math.max(1, until - performance.now());
     const userAgent = `kube-probe/1.${KUBERNETES_MINOR}`;
-    const { status, headers, body } = await requestOnce(at.action, at.host, at.port, left, userAgent);
+    const { status, headers, body } = await requestOnce(at.action, at.host, at.port, left, userAgent, signal);
     const next = isRedirect(status) ? redirected(at, headers.location) : undefined;
     if (next === undefined) {
       if (isRedirect(status))
@@ -160,6 +162,8 @@ export async function check(
     readonly containerId: string;
     readonly ip: string;
     readonly ports?: readonly number[];
+    /** Closes an HTTP or gRPC connection, which would otherwise outlast the container by the timeout of its probe. */
+    readonly signal?: AbortSignal;
   },
 ): Promise<CheckResult> {
   const timeoutSeconds = probe.timeoutSeconds ?? 1;
@@ -167,7 +171,7 @@ export async function check(
   try {
     if (probe.httpGet !== undefined) {
       const port = portOf(probe.httpGet.port, where.container);
-      return await httpCheck(probe.httpGet, probe.httpGet.host || where.ip, port, timeoutMs);
+      return await httpCheck(probe.httpGet, probe.httpGet.host || where.ip, port, timeoutMs, where.signal);
     }
     if (probe.tcpSocket !== undefined) {
       const port = portOf(probe.tcpSocket.port, where.container);
@@ -177,7 +181,7 @@ export async function check(
       return results.find(({ ok }) => ok) ?? results[0]!;
     }
     if (probe.grpc !== undefined) {
-      return await grpcCheck(atPort(where.ip, probe.grpc.port), probe.grpc.service ?? "", timeoutMs);
+      return await grpcCheck(atPort(where.ip, probe.grpc.port), probe.grpc.service ?? "", timeoutMs, where.signal);
     }
     if (probe.exec !== undefined) {
       const result = await where.cri.execSync(where.containerId, probe.exec.command ?? [], timeoutSeconds);

@@ -55,7 +55,7 @@ export class ContainerProbes {
   private recentFailures: PostMortem["probeFailures"] = [];
   private actor: PodActor;
   private reported = "";
-  private stopped = false;
+  private readonly stopping = new AbortController();
   private isTerminating = false;
 
   constructor(dependencies: ProbeDependencies, target: ProbeTarget, actor: PodActor) {
@@ -88,7 +88,7 @@ export class ContainerProbes {
   }
 
   stop(): void {
-    this.stopped = true;
+    this.stopping.abort();
     for (const cancel of this.timers.values()) cancel();
   }
 
@@ -127,11 +127,12 @@ export class ContainerProbes {
   private async check(kind: ProbeKind, probe: Probe, state: ProbeState): Promise<void> {
     const { clock, cri, events, pauses } = this.dependencies;
     const { pod, container, running, ip } = this.target;
+    const { signal } = this.stopping;
     const ports = portsIn(pod.metadata.annotations?.[PROBE_PORTS + container.name]);
     const result = await pauses.probe(this.uid, () =>
-      check(probe, { cri, container, containerId: running.id, ip, ports }),
+      check(probe, { cri, container, containerId: running.id, ip, ports, signal }),
     );
-    if (this.stopped || (this.isTerminating && kind !== "readiness")) return;
+    if (signal.aborted || (this.isTerminating && kind !== "readiness")) return;
     this.count(kind, result.ok);
     const name = `${kind[0]!.toUpperCase()}${kind.slice(1)} probe`;
     // A terminating container is expected to fail its probe.

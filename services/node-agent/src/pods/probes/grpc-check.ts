@@ -4,16 +4,25 @@ import type { HealthCheckResponse } from "@trireme/proto/grpc/health/v1/health";
 import type { CheckResult } from "../../model/lifecycle/probe-state.ts";
 
 /** Runs a gRPC probe without TLS, as kubelet does. `address` has the form `host:port`. */
-export function grpcCheck(address: string, service: string, timeoutMs: number): Promise<CheckResult> {
+export function grpcCheck(
+  address: string,
+  service: string,
+  timeoutMs: number,
+  signal?: AbortSignal,
+): Promise<CheckResult> {
   const client = new HealthClient(address, credentials.createInsecure(), {
     "grpc.enable_http_proxy": 0,
     // Open a new connection for each check.
     "grpc.use_local_subchannel_pool": 1,
   });
   return new Promise<CheckResult>((resolve) => {
-    client.check({ service }, new Metadata(), { deadline: Date.now() + timeoutMs }, (error, response) =>
-      resolve(error === null ? resultOf(response) : failureOf(error, address, service, timeoutMs)),
-    );
+    signal?.throwIfAborted();
+    const cancel = (): void => call.cancel();
+    signal?.addEventListener("abort", cancel);
+    const call = client.check({ service }, new Metadata(), { deadline: Date.now() + timeoutMs }, (error, response) => {
+      signal?.removeEventListener("abort", cancel);
+      resolve(error === null ? resultOf(response) : failureOf(error, address, service, timeoutMs));
+    });
   }).finally(() => client.close());
 }
 

@@ -1,3 +1,7 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { createServer as createHttp2Server } from "node:http2";
+import type { AddressInfo, Server } from "node:net";
 import type { Pod } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
@@ -69,4 +73,24 @@ it("runs only the readiness probe of a deleted pod, without events", async () =>
   for (let i = 0; i < 10; i++) await Promise.resolve();
   expect(prober.tallies()).toMatchObject([{ kind: "readiness", failed: 1 }]);
   expect(events).toEqual([]);
+});
+
+it.each<[string, () => Server]>([
+  ["httpGet", createServer],
+  ["grpc", createHttp2Server],
+])("ends a hanging %s probe with its pod", async (handler, create) => {
+  const server = create().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const readinessProbe = { [handler]: { port: (server.address() as AddressInfo).port }, timeoutSeconds: 86_400 };
+  const clock = new ManualClock(0);
+  const events = { normal: () => undefined, warning: () => undefined };
+  const prober = new Prober({ cri: {} as Cri, events, clock, pauses: new PodPauses("/none", []) });
+  prober.sync({ ...pod, spec: { containers: [{ name: "c", readinessProbe }] } }, [running], "127.0.0.1", {
+    send: () => true,
+  });
+  clock.advance(0);
+  const [, response] = await once(server, "request");
+  prober.remove("u");
+  await once(response, "close");
+  server.close();
 });

@@ -2,9 +2,10 @@ import { readFileSync } from "node:fs";
 import { release } from "node:os";
 import { join } from "node:path";
 import { type Container, type EphemeralContainer, type Pod, ULIMITS, formatUlimits, parseUlimits } from "@trireme/api";
-import { type Clock, Semaphore, TriremeError } from "@trireme/base";
+import { type Clock, TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { ClusterSettings } from "@trireme/extensions";
+import { type ShareBounds, Shares } from "@trireme/overload";
 import type { LogFiles } from "../../runtime/logs/log-files.ts";
 import { findContainer } from "../../model/containers.ts";
 import { containerConfig } from "../../model/spec/cri-config.ts";
@@ -44,7 +45,7 @@ export interface ContainerRunnerOptions {
   readonly permit?: ((pod: Pod) => Promise<void>) | undefined;
   readonly settings: { readonly current: ClusterSettings };
   /** Maximum number of concurrent container starts. */
-  readonly parallel: number;
+  readonly parallel: ShareBounds;
   readonly events: PodEvents;
   readonly clock: Clock;
 }
@@ -52,11 +53,11 @@ export interface ContainerRunnerOptions {
 /** Creates, starts, stops and removes containers. */
 export class ContainerRunner {
   private readonly options: ContainerRunnerOptions;
-  private readonly starts: Semaphore;
+  private readonly starts: Shares;
 
   constructor(options: ContainerRunnerOptions) {
     this.options = options;
-    this.starts = new Semaphore(options.parallel);
+    this.starts = new Shares(options.parallel);
   }
 
   async start(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<ContainerFact> {
@@ -74,7 +75,7 @@ export class ContainerRunner {
     if (pod.spec.hostNetwork !== true) await ports.bind(sandbox);
     await policies.enforced(pod, sandbox.ip);
     await this.options.permit?.(pod);
-    await this.starts.run(() => cri.startContainer(id));
+    await this.starts.run(facts.runtime.namespace, () => cri.startContainer(id));
     events.normal(pod, "Started", `Started container ${step.name}`);
     const started = await index.readContainer(id, sandboxId);
     if (started === undefined)
@@ -141,7 +142,7 @@ export class ContainerRunner {
       ...targetOf(container, facts),
     });
     const sandbox = host.sandboxConfig(pod, step.sandboxAttempt);
-    const id = await this.starts.run(() => cri.createContainer(sandboxId, created, sandbox));
+    const id = await this.starts.run(facts.runtime.namespace, () => cri.createContainer(sandboxId, created, sandbox));
     events.normal(pod, "Created", `Created container: ${container.name}`);
     return id;
   }

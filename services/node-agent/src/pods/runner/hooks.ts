@@ -31,13 +31,14 @@ export class LifecycleHooks {
   }
 
   /** Runs the postStart hook. Returns false if it failed, in which case the container must be killed. */
-  async postStart(pod: Pod, running: ContainerFact, podIP: string): Promise<boolean> {
+  async postStart(pod: Pod, running: ContainerFact, podIP: string, signal: AbortSignal): Promise<boolean> {
     const { events, log } = this.options;
     const container = findContainer(pod, running.name)!;
     try {
-      await this.run(container, container.lifecycle!.postStart!, running.id, podIP, POST_START_SECONDS);
+      await this.run(container, container.lifecycle!.postStart!, running.id, podIP, POST_START_SECONDS, signal);
       return true;
     } catch (error) {
+      if (signal.aborted) return false;
       log.warn("postStart hook failed", { pod: pod.metadata.name, container: container.name, err: error });
       events.warning(pod, "FailedPostStartHook", "PostStartHook failed");
       return false;
@@ -73,6 +74,7 @@ export class LifecycleHooks {
     containerId: string,
     podIP: string,
     timeoutSeconds: number,
+    signal?: AbortSignal,
   ): Promise<void> {
     const timeoutMs = timeoutSeconds * 1000;
     if (exec !== undefined) {
@@ -84,13 +86,20 @@ export class LifecycleHooks {
     }
     if (httpGet !== undefined) {
       const port = portOf(httpGet.port, container);
-      await requestOnce(httpGet, httpGet.host || podIP, port, timeoutMs, `kube-lifecycle/1.${KUBERNETES_MINOR}`);
+      await requestOnce(
+        httpGet,
+        httpGet.host || podIP,
+        port,
+        timeoutMs,
+        `kube-lifecycle/1.${KUBERNETES_MINOR}`,
+        signal,
+      );
     } else if (tcpSocket !== undefined) {
       const port = portOf(tcpSocket.port, container);
       const { ok, message } = await tcpCheck(tcpSocket.host || podIP, port, timeoutMs);
       if (!ok) throw new TriremeError("InternalError", message);
     } else if (pause !== undefined) {
-      await sleep(Math.min(pause.seconds * 1000, timeoutMs));
+      await sleep(Math.min(pause.seconds * 1000, timeoutMs), signal);
     }
   }
 }

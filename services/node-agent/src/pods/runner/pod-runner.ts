@@ -41,6 +41,8 @@ const BEFORE_FIRST_CONTAINER: ReadonlySet<Step["type"]> = new Set(["prepare", "c
 /** Executes pod steps and reports each result to the pod's actor. */
 export class PodRunner {
   private readonly options: PodRunnerOptions;
+  /** Cancels the pulls and postStart hooks of a pod, by its UID. */
+  private readonly lifetimes = new Map<string, AbortController>();
 
   constructor(options: PodRunnerOptions) {
     this.options = options;
@@ -50,6 +52,10 @@ export class PodRunner {
   async run(step: Step, facts: PodFacts, actor: PodActor): Promise<void> {
     const { clock, metrics, starts } = this.options;
     const started = clock.monotonic();
+    if (facts.endingSince !== 0 || facts.ended !== undefined) {
+      this.lifetimes.get(facts.runtime.uid)?.abort();
+      this.lifetimes.delete(facts.runtime.uid);
+    }
     try {
       const result = await this.execute(step, facts, actor);
       if (BEFORE_FIRST_CONTAINER.has(step.type)) starts.renew(facts.runtime.uid);
@@ -78,13 +84,14 @@ export class PodRunner {
       case "startContainer":
         return { container: await containers.start(pod, facts, step) };
       case "pullImage": {
-        const fact = await this.options.images.ensure(pod, step, facts.runtime.containers);
-        actor.send({ type: "image", image: step.image, fact, at: clock.now() });
+        const fact = await this.options.images.ensure(pod, step, facts.runtime.containers, this.lifetime(facts));
+        if (fact !== undefined) actor.send({ type: "image", image: step.image, fact, at: clock.now() });
         return undefined;
       }
       case "postStart": {
         const { id } = step.container;
-        const ok = await this.options.hooks.postStart(pod, step.container, facts.runtime.sandboxes[0]?.ip ?? "");
+        const ip = facts.runtime.sandboxes[0]?.ip ?? "";
+        const ok = await this.options.hooks.postStart(pod, step.container, ip, this.lifetime(facts));
         actor.send({ type: "hook", containerId: id, ok, at: clock.now() });
         return undefined;
       }
@@ -104,10 +111,10 @@ export class PodRunner {
         await containers.remove(step.id);
         return {};
       case "stopSandbox":
-        await sandboxes.stop(step.id);
+        await sandboxes.stop(step.id, facts.runtime.namespace);
         return {};
       case "removeSandbox":
-        await sandboxes.remove(step.id);
+        await sandboxes.remove(step.id, facts.runtime.namespace);
         return {};
       case "finalize":
         await this.options.statuses.remove(pod);
@@ -127,12 +134,17 @@ export class PodRunner {
     }
   }
 
+  private lifetime({ runtime: { uid } }: PodFacts): AbortSignal {
+    if (!this.lifetimes.has(uid)) this.lifetimes.set(uid, new AbortController());
+    return this.lifetimes.get(uid)!.signal;
+  }
+
   private async prepare({ pod, runtime }: PodFacts): Promise<StepResult> {
     const { admission, starts, volumes } = this.options;
     const isNew = runtime.sandboxes.length === 0;
     const ended = await admission.admit(pod!, !isNew);
     if (ended !== undefined) return { ended };
-    if (isNew) await starts.acquire(runtime.uid);
+    if (isNew) await starts.acquire(runtime.uid, runtime.namespace);
     await volumes.prepare(pod!);
     return {};
   }

@@ -1,7 +1,8 @@
 import type { Pod } from "@trireme/api";
-import { type Clock, Semaphore, TriremeError } from "@trireme/base";
+import { type Clock, TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { runTool, writeIfChanged } from "@trireme/machine";
+import { type ShareBounds, Shares } from "@trireme/overload";
 import type { SandboxFact } from "../../model/facts.ts";
 import type { PodCgroups } from "../../runtime/pod-cgroups.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
@@ -19,20 +20,20 @@ export interface SandboxRunnerOptions {
   readonly volumes: PodVolumes;
   readonly runtimes: RuntimeHandlers;
   /** Concurrency limit, applied separately to sandbox creation and removal. */
-  readonly parallel: number;
+  readonly parallel: ShareBounds;
   readonly clock: Clock;
 }
 
 /** Creates and removes pod sandboxes. */
 export class SandboxRunner {
   private readonly options: SandboxRunnerOptions;
-  private readonly creations: Semaphore;
-  private readonly removals: Semaphore;
+  private readonly creations: Shares;
+  private readonly removals: Shares;
 
   constructor(options: SandboxRunnerOptions) {
     this.options = options;
-    this.creations = new Semaphore(options.parallel);
-    this.removals = new Semaphore(options.parallel);
+    this.creations = new Shares(options.parallel);
+    this.removals = new Shares(options.parallel);
   }
 
   async create(pod: Pod, attempt: number): Promise<SandboxFact> {
@@ -45,7 +46,9 @@ export class SandboxRunner {
     // Create the cgroup before the sandbox, so that its limits apply from the first process.
     cgroups.ensure(pod);
     writeIfChanged(host.seccompFile, SANDBOX_SECCOMP);
-    const id = await this.creations.run(() => cri.runPodSandbox(host.sandboxConfig(pod, attempt), handler));
+    const id = await this.creations.run(pod.metadata.namespace ?? "", () =>
+      cri.runPodSandbox(host.sandboxConfig(pod, attempt), handler),
+    );
     index.add(id, { uid: pod.metadata.uid ?? "", sandboxId: id });
     const ip = pod.spec.hostNetwork ? host.node.address : ((await cri.podSandboxStatus(id)).network?.ip ?? "");
     await volumes.writeHosts(pod, ip);
@@ -58,11 +61,11 @@ export class SandboxRunner {
     return { id, attempt, ready: true, ip, createdAt: clock.now() };
   }
 
-  async stop(id: string): Promise<void> {
-    await this.removals.run(() => this.options.cri.stopPodSandbox(id));
+  async stop(id: string, namespace: string): Promise<void> {
+    await this.removals.run(namespace, () => this.options.cri.stopPodSandbox(id));
   }
 
-  async remove(id: string): Promise<void> {
-    await this.removals.run(() => this.options.cri.removePodSandbox(id));
+  async remove(id: string, namespace: string): Promise<void> {
+    await this.removals.run(namespace, () => this.options.cri.removePodSandbox(id));
   }
 }

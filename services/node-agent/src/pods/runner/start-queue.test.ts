@@ -6,8 +6,8 @@ function setUp() {
   const clock = new ManualClock();
   const queue = new StartQueue({ initial: 1, max: 3 }, clock);
   let started = "";
-  const add = (uids: string): void => {
-    for (const uid of uids) void queue.acquire(uid).then(() => (started += uid));
+  const add = (uids: string, namespace = "ns"): void => {
+    for (const uid of uids) void queue.acquire(uid, namespace).then(() => (started += uid));
   };
   return { clock, queue, add, started: () => Promise.resolve().then(() => started) };
 }
@@ -37,6 +37,14 @@ describe("StartQueue", () => {
     queue.renew("a");
     queue.release("a");
     expect(await started()).toBe("abc");
+  });
+
+  it("serves namespaces round-robin", async () => {
+    const { queue, add, started } = setUp();
+    add("abcd");
+    add("x", "other");
+    queue.release("a");
+    expect(await started()).toBe("abx");
   });
 
   it("resets the window when it is idle", async () => {

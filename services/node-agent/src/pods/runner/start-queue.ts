@@ -1,18 +1,19 @@
 import type { Clock } from "@trireme/base";
+import { FairSet } from "@trireme/overload";
 
 /** A slot expires unless it is renewed in this time, so that a slow volume or pull does not block other pods. */
 const MAX_HOLD_MS = 1000;
 
 /**
- * Starts the pods of a burst in order. If all of them progressed concurrently, the first would be ready almost as late
- * as the last. As in TCP's slow start (RFC 5681), the window grows by one for each released slot, and is reset once
- * the queue is idle.
+ * Starts the pods of a burst in order, round-robin by namespace. If all of them progressed concurrently, the first
+ * would be ready almost as late as the last. As in TCP's slow start (RFC 5681), the window grows by one for each
+ * released slot, and is reset once the queue is idle.
  */
 export class StartQueue {
   private readonly limits: { readonly initial: number; readonly max: number };
   private readonly clock: Clock;
   /** At most one entry for each pod of the node. */
-  private readonly waiting: { readonly uid: string; readonly resolve: () => void }[] = [];
+  private readonly waiting = new FairSet<{ readonly uid: string; readonly resolve: () => void }>({ members: Infinity });
   /** Cancels the timeout of a slot, by pod UID. */
   private readonly holders = new Map<string, () => void>();
   private released = 0;
@@ -23,9 +24,9 @@ export class StartQueue {
   }
 
   /** Resolves once the pod has a slot. */
-  acquire(uid: string): Promise<void> {
+  acquire(uid: string, namespace: string): Promise<void> {
     return new Promise((resolve) => {
-      this.waiting.push({ uid, resolve });
+      this.waiting.add({ uid, resolve }, namespace);
       this.dispatch();
     });
   }

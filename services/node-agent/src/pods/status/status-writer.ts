@@ -1,8 +1,9 @@
 import type { Pod, PodStatus } from "@trireme/api";
 import { PODS } from "@trireme/api";
-import { type Clock, Semaphore, backoffDelay, sleepOn } from "@trireme/base";
+import { type Clock, backoffDelay, sleepOn } from "@trireme/base";
 import { errorFrom, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { AGENT_CONDITIONS } from "../../model/lifecycle/pod-status.ts";
 import { maxDelayMs } from "./urgency.ts";
@@ -57,7 +58,7 @@ export interface StatusWriterOptions {
 export class StatusWriter implements StatusSink {
   private readonly options: StatusWriterOptions;
   private readonly slots = new Map<string, Slot>();
-  private readonly writes = new Semaphore(MAX_WRITES);
+  private readonly writes = new Shares({ total: MAX_WRITES });
   /** Number of pods with an unwritten status. */
   private queued = 0;
 
@@ -122,7 +123,7 @@ export class StatusWriter implements StatusSink {
         await this.delay(slot);
         const status = slot.wanted;
         if (status === undefined) break;
-        if (await this.writes.run(() => this.write(slot, slot.wanted ?? status))) {
+        if (await this.writes.run(slot.pod.metadata.namespace ?? "", () => this.write(slot, slot.wanted ?? status))) {
           slot.failures = 0;
           continue;
         }

@@ -29,6 +29,7 @@ import {
   snapshotsOf,
 } from "@trireme/extensions";
 import { runTool } from "@trireme/machine";
+import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf, makeLocalPath } from "../volumes/claims.ts";
 import type { SavedSnapshot, SnapshotStore } from "../repositories/snapshot-store.ts";
@@ -53,7 +54,7 @@ const CHECKS_BEFORE_EVENT = 30;
 /** Maximum number of snapshots listed in a volume's annotation. Unlisted snapshots remain in the repository. */
 const MAX_LISTED = 200;
 /** Concurrent backups of groups. Each runs one restic, and no project can occupy them all. */
-const MAX_RUNNING = { node: 4, namespace: 2 };
+const MAX_RUNNING = { total: 4, perGroup: 2 };
 const TIMEOUT_MS = 24 * 3600_000;
 /** Scheduled backups that keep succeeding have one event in this period. */
 const EVENT_MS = 3600_000;
@@ -90,6 +91,7 @@ export class VolumeBackups {
   /** Volumes updated by this agent, cached until the informer observes the update. */
   private readonly written = new Map<string, PersistentVolume>();
   private readonly running = new Set<readonly PersistentVolume[]>();
+  private readonly slots = new Shares(MAX_RUNNING);
   private readonly stopping = new AbortController();
   private readonly subscriptions: (() => void)[] = [];
   private cancel: (() => void) | undefined;
@@ -152,12 +154,15 @@ export class VolumeBackups {
     // For a request, the controller mounts a driver volume that no pod uses.
     const saved = own.filter((one) => !isDriverVolume(one) || isRequested(one) || this.usersOf([one]).length > 0);
     for (const volume of this.due(saved)) {
-      if (this.running.size >= MAX_RUNNING.node) break;
+      if (this.running.size >= MAX_RUNNING.total) break;
       if ((this.retries.get(volume.metadata.name)?.notBefore ?? 0) > now) continue;
       const group = groupOf(volume, saved, pods.list());
-      if (!this.mayStart(group)) continue;
+      if (!group.every((one) => mayBackUp(one) && !this.isSaving(one.metadata.name))) continue;
+      const release = this.slots.tryAcquire(volume.spec.claimRef?.namespace ?? "");
+      if (release === undefined) continue;
       this.running.add(group);
       void this.attempt(group).finally(() => {
+        release();
         this.running.delete(group);
         this.wake(0);
       });
@@ -174,14 +179,6 @@ export class VolumeBackups {
     const schedule = typeof parsed === "string" ? undefined : parsed;
     const rank = (volume: PersistentVolume): number => (isRequested(volume) ? -1 : (snapshotsOf(volume)[0]?.at ?? 0));
     return saved.filter((one) => dueTask(one, node, schedule, clock.now())).toSorted((a, b) => rank(a) - rank(b));
-  }
-
-  private mayStart(group: readonly PersistentVolume[]): boolean {
-    const namespace = group[0]?.spec.claimRef?.namespace;
-    const own = [...this.running].filter(([first]) => first?.spec.claimRef?.namespace === namespace);
-    return (
-      own.length < MAX_RUNNING.namespace && group.every((one) => mayBackUp(one) && !this.isSaving(one.metadata.name))
-    );
   }
 
   /** Removes the staging copies of all other volumes. */

@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
-import { Semaphore, errorFrom, sleep } from "@trireme/base";
+import { errorFrom, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import {
@@ -13,6 +13,7 @@ import {
   phaseReportOf,
   replacementOf,
 } from "@trireme/extensions";
+import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "../volumes/claims.ts";
 import { expire, setAside, takesRoomIn, volumesWithWorkspaces } from "./kept-folders.ts";
@@ -26,7 +27,7 @@ const RETRY_FOR_MS = 30_000;
 /** How long a switch is retried. Giving up leaves the volume blocked. */
 const SWITCH_RETRY_FOR_MS = 600_000;
 /** Concurrent transfers whose pods are still running. Each takes the memory of one restic. */
-const MAX_TRANSFERS = 3;
+const MAX_TRANSFERS = { total: 3, perGroup: 2 };
 const MAX_MESSAGE = 1000;
 
 export interface ReplacerOptions extends PhaseOptions {
@@ -50,7 +51,7 @@ const keyOf = (of: Replacement | undefined): string => `${of?.volumes[0]} ${of?.
 export class Replacer {
   private readonly options: ReplacerOptions;
   private readonly jobs = new Map<string, Job>();
-  private readonly transfers = new Semaphore(MAX_TRANSFERS);
+  private readonly transfers = new Shares(MAX_TRANSFERS);
   private unsubscribe: (() => void) | undefined;
   private cancel: (() => void) | undefined;
   private stopped = false;
@@ -122,13 +123,15 @@ export class Replacer {
     const { id, phase, volumes } = replacement;
     while (volumes.some(isSaving) && !signal.aborted) await sleep(RETRY_MS);
     const deadline = clock.monotonic() + (phase === "Switching" ? SWITCH_RETRY_FOR_MS : RETRY_FOR_MS);
+    const namespace = members[0]?.spec.claimRef?.namespace ?? "";
     const run = (): ReturnType<Phase["run"]> => {
       signal.throwIfAborted();
       return new Phase(this.options, replacement, members, signal).run();
     };
     for (;;) {
       try {
-        const result = await (phase === "Sending" || phase === "Preparing" ? this.transfers.run(run) : run());
+        const isTransfer = phase === "Sending" || phase === "Preparing";
+        const result = await (isTransfer ? this.transfers.run(namespace, run, signal) : run());
         log.info("replacement phase completed", { volume: volumes[0], id, phase });
         return { ...result, id, phase };
       } catch (thrown) {
