@@ -10,7 +10,7 @@ const SCRAPER = { CN: "prometheus", O: "scrapers" };
 
 /** Returns a fake socket. It presents a client certificate only if `subject` is given. */
 function socketOf(subject?: object, authorized = true, remoteAddress = "10.0.0.1"): TLSSocket {
-  const certificate = subject === undefined ? {} : { subject };
+  const certificate = subject === undefined ? {} : { subject, raw: Buffer.from("DER") };
   const socket = {
     remoteAddress,
     getPeerCertificate: () => certificate,
@@ -56,7 +56,7 @@ describe("delegatedAuthorizer", () => {
     expect(await outcomeOf(socketOf({ CN: ["prometheus"], O: ["a", "b"] }))).toBe("allowed");
     const spec = { user: "prometheus", groups: ["a", "b", "system:authenticated"] };
     const nonResourceAttributes = { verb: "get", path: "/metrics" };
-    expect(reviews).toEqual([{ kind: "SubjectAccessReview", spec: { ...spec, nonResourceAttributes } }]);
+    expect(reviews).toMatchObject([{ kind: "SubjectAccessReview", spec: { ...spec, nonResourceAttributes } }]);
     api = allows(false);
     expect(await outcomeOf(socketOf(SCRAPER))).toBe("Forbidden");
   });
@@ -93,9 +93,13 @@ describe("delegatedAuthorizer", () => {
     expect(reviews).toEqual([]);
   });
 
-  it("allows system:masters without a review", async () => {
+  it("allows system:masters while no apiserver is reachable, unless it was revoked before", async () => {
     api = unreachable;
-    expect([await outcomeOf(socketOf(ADMIN)), reviews]).toEqual(["allowed", []]);
+    expect(await outcomeOf(socketOf(ADMIN))).toBe("allowed");
+    [api, now] = [allows(false), 5001];
+    expect(await outcomeOf(socketOf(ADMIN))).toBe("Forbidden");
+    [api, now] = [unreachable, 1e7];
+    expect(await outcomeOf(socketOf(ADMIN), undefined, "/pods")).toBe("Forbidden");
   });
 
   it("authenticates tokens with a TokenReview", async () => {

@@ -4,7 +4,7 @@ import { BoundedMap, TriremeError } from "@trireme/base";
 import type { MetricsAuthorizer } from "@trireme/telemetry";
 import type { ApiClient } from "./types.ts";
 
-/** Cache TTLs for allow and deny decisions, as in the kubelet. They bound how long an RBAC change takes to apply. */
+/** Cache TTLs for allow and deny decisions, as in the kubelet. Administrators always get the shorter one. */
 const ALLOWED_MS = 30_000;
 const REFUSED_MS = 5_000;
 
@@ -16,18 +16,21 @@ const MAX_CACHED = 256;
 
 /**
  * Maximum reviews per second per source, for callers without a cached allow decision. A review costs several requests,
- * and a client can send a new token each time. The source is the user name for certificate authentication, or the
- * client address for token authentication.
+ * and a client can send a new token each time. The source is the certificate or, for a token, the client address.
  */
 const MAX_UNKNOWN_PER_SECOND = 10;
 
 /** Timeout for a review. Shorter than a typical scrape timeout. */
 const REVIEW_MS = 4_000;
 
-/**
- * Members of these groups may read everything. Apiservers forward requests that they have authorized (`nodes/proxy`).
- */
-const TRUSTED = ["system:masters", "system:apiservers"];
+/** Apiservers forward requests that they have authorized (`nodes/proxy`). */
+const SERVERS = "system:apiservers";
+
+/** While no apiserver is reachable, a certificate of this group is accepted unless its last review was negative. */
+const MASTERS = "system:masters";
+
+/** The extra of a SubjectAccessReview with the caller's certificate (DER in base64). A revoked one is denied. */
+export const CERTIFICATE_EXTRA = "trireme.io/client-certificate";
 
 interface User {
   readonly username: string;
@@ -84,18 +87,20 @@ export function delegatedAuthorizer(client: ApiClient, now: () => number, node?:
 
   return async ({ socket, authorization, path }) => {
     const caller = callerOf(socket, authorization);
-    if (typeof caller !== "string" && caller.groups?.some((group) => TRUSTED.includes(group))) return;
-    const id =
-      typeof caller === "string" ? createHash("sha256").update(caller).digest("base64") : JSON.stringify(caller);
-    const key = `${id} ${path}`;
+    const groups = typeof caller === "string" ? [] : (caller.groups ?? []);
+    if (groups.includes(SERVERS)) return;
+    const isMaster = groups.includes(MASTERS);
+    const id = createHash("sha256").update(JSON.stringify(caller)).digest("base64");
+    // An administrator may get all paths, or is revoked.
+    const key = isMaster ? id : `${id} ${path}`;
     const known = allowed.get(key) ?? rejected.get(key);
     const age = known === undefined ? Infinity : now() - known.at;
     let decision = known;
-    if (known === undefined || age > (known.error === undefined ? ALLOWED_MS : REFUSED_MS)) {
+    if (known === undefined || age > (known.error === undefined && !isMaster ? ALLOWED_MS : REFUSED_MS)) {
       try {
-        if (!allowed.has(key))
-          limitReviews(typeof caller === "string" ? `${socket.remoteAddress}` : `user ${caller.username}`);
-        decision = { error: await reviewAccess(caller, path), at: now() };
+        if (!allowed.has(key)) limitReviews(typeof caller === "string" ? `${socket.remoteAddress}` : id);
+        const reviewed = reviewAccess(caller, path);
+        decision = { error: await (isMaster ? reviewed.catch(() => rejected.get(key)?.error) : reviewed), at: now() };
         for (const decisions of [allowed, rejected]) decisions.delete(key);
         const decisions = decision.error === undefined ? allowed : rejected;
         decisions.set(key, decision);
@@ -136,7 +141,8 @@ function callerOf(socket: TLSSocket, authorization: string | undefined): User | 
     if (username === undefined || username === "") {
       throw new TriremeError("Unauthorized", "Unauthorized: the subject of the client certificate has no common name");
     }
-    return { username, groups: [...(O === undefined ? [] : [O].flat()), "system:authenticated"] };
+    const extra = { [CERTIFICATE_EXTRA]: [certificate.raw.toString("base64")] };
+    return { username, groups: [...(O === undefined ? [] : [O].flat()), "system:authenticated"], extra };
   }
   const token = /^Bearer +(\S+) *$/i.exec(authorization ?? "")?.[1];
   if (token !== undefined) return token;

@@ -10,7 +10,7 @@
  */
 export { checkServer } from "./client-tls.ts";
 export { type ClientOptions, createApiClient } from "./client.ts";
-export { delegatedAuthorizer } from "./delegated-authorizer.ts";
+export { CERTIFICATE_EXTRA, delegatedAuthorizer } from "./delegated-authorizer.ts";
 export {
   type DiscoveredResource,
   EMPTY_RESOURCES_PATH,

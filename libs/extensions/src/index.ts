@@ -110,4 +110,5 @@ export * from "./volumes/replacement.ts";
 export * from "./volumes/repositories.ts";
 export * from "./volumes/snapshots.ts";
 export * from "./volumes/volume-task.ts";
+export * from "./credentials.ts";
 export * from "./web.ts";

@@ -12,6 +12,9 @@ export const LOGIN_CODES_PATH = "/trireme/v1/login-codes";
  */
 export const SESSIONS_PATH = "/trireme/v1/sessions";
 
+/** POST ends the session that sends it. Other credentials stay valid. */
+export const LOGOUT_PATH = "/trireme/v1/logout";
+
 /** Public. GET returns {@link LoginOptions}. */
 export const LOGIN_OPTIONS_PATH = "/trireme/v1/login-options";
 

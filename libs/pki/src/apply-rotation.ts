@@ -4,13 +4,11 @@ import { join } from "node:path";
 import { createCa, rekey } from "./ca.ts";
 import { readCa, writeChanged, writeKeyPair } from "./files.ts";
 import { deriveNodeAuthority, ensureNodeAuthority } from "./node-authority.ts";
-import { CLIENT_CERTIFICATE, isAdministrator } from "./renew.ts";
+import { isAdministrator, rekeyKubeconfig } from "./renew.ts";
 import { AUTHORITY_FILES, type Rotation, bundleOf, readRotation, rotationFileOf } from "./rotation.ts";
 import { sharedFolderOf } from "./shared-folder.ts";
 
 const AUTHORITY_DATA = /(?<=certificate-authority-data"?: ?"?)[A-Za-z0-9+/=]+/g;
-/** A client certificate and its key, which both this project and kubectl write in this order. */
-const CLIENT_PAIR = new RegExp(`(${CLIENT_CERTIFICATE.source})([",\\s]+client-key-data"?: ?"?)[A-Za-z0-9+/=]+`, "g");
 
 /** Creates the CAs that replace those of a server. Writes nothing. */
 export async function createRotation(pkiDir: string): Promise<Rotation> {
@@ -69,13 +67,9 @@ export function leavesIn(dir: string): string[] {
 /** Replaces the cluster's CA and the administrator's key pair in a kubeconfig, and keeps the rest. */
 async function rotateKubeconfig(text: string, rotation: Rotation): Promise<string> {
   const decode = (data: string): string => Buffer.from(data, "base64").toString();
-  let result = text.replace(AUTHORITY_DATA, (data) =>
+  const result = text.replace(AUTHORITY_DATA, (data) =>
     decode(data).includes(rotation.old.ca) ? btoa(bundleOf(rotation, "ca")) : data,
   );
-  for (const [pair, data = "", between] of rotation.phase === "trust" ? [] : text.matchAll(CLIENT_PAIR)) {
-    if (!isAdministrator(decode(data), rotation.old.ca)) continue;
-    const { cert, key } = await rekey(decode(data), rotation.next.ca);
-    result = result.replace(pair, `${btoa(cert)}${between}${btoa(key)}`);
-  }
-  return result;
+  if (rotation.phase === "trust") return result;
+  return rekeyKubeconfig(result, rotation.next.ca, (cert) => isAdministrator(cert, rotation.old.ca));
 }

@@ -48,7 +48,7 @@ const CA_DAYS = 3650;
 /** One year, which limits the exposure from a leaked key. Renewal is automatic. */
 const LEAF_DAYS = 365;
 /** Certificates are backdated to tolerate clock skew. */
-const BACKDATE_MS = 10 * 60_000;
+export const BACKDATE_MS = 10 * 60_000;
 const DAY_MS = 24 * 60 * 60_000;
 /** A CA cannot be renewed like a leaf certificate, so it must stay valid if the clock is set back. */
 const CA_BACKDATE_MS = 2 * 365 * DAY_MS;

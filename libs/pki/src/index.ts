@@ -15,6 +15,7 @@
  * ```
  */
 export {
+  BACKDATE_MS,
   type Ca,
   type CertRequest,
   type KeyPair,

@@ -4,7 +4,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { type Ca, createCa, issue } from "./ca.ts";
 import { renewKubeconfig } from "./renew.ts";
 
-it("renews only this cluster's administrator in a kubeconfig that kubectl has rewritten", async () => {
+it("renews only this cluster's administrator, with a new key, in a kubeconfig that kubectl has rewritten", async () => {
   const dir = mkdtempSync(`${tmpdir()}/kubeconfig-`);
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const [path, ca] = [`${dir}/config`, await createCa("ca")];
@@ -16,12 +16,13 @@ it("renews only this cluster's administrator in a kubeconfig that kubectl has re
     await expired("admin", await createCa("ca")),
     "AA",
   ];
-  const lines = users.map((data) => `    client-certificate-data: ${data}`);
+  const lines = users.flatMap((data) => [`    client-certificate-data: ${data}`, "    client-key-data: AA"]);
   writeFileSync(path, lines.join("\n"));
   expect(await renewKubeconfig(path, ca, Date.now())).toBe(true);
   const kept = readFileSync(path, "utf8")
     .split("\n")
     .map((line, index) => line === lines[index]);
-  expect(kept).toEqual([false, true, true, true]);
+  expect(kept).toEqual([false, false, true, true, true, true, true, true]);
   expect(await renewKubeconfig(path, ca, Date.now())).toBe(false);
+  expect(await renewKubeconfig(path, ca, Date.now(), true)).toBe(true);
 });

@@ -1,6 +1,6 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
-import { type Ca, hasAuthorityKeyId, resign, validityOf } from "./ca.ts";
+import { type Ca, hasAuthorityKeyId, rekey, validityOf } from "./ca.ts";
 import { decideRenewal } from "./decide-renewal.ts";
 import { writePrivateFile } from "./files.ts";
 
@@ -13,21 +13,33 @@ export function needsRenewal(cert: string, ca: Ca, nowMs: number): boolean {
   return decideRenewal([validityOf(cert)], [], nowMs).certificates || !hasAuthorityKeyId(cert);
 }
 
-/** Matches the embedded client certificates of a kubeconfig, as JSON or as the YAML that kubectl rewrites it to. */
-export const CLIENT_CERTIFICATE = /(?<=client-certificate-data"?: ?"?)[A-Za-z0-9+/=]+/g;
+/** Matches a client certificate and its key in a kubeconfig, as JSON or as the YAML that kubectl rewrites it to. */
+const CLIENT_PAIR =
+  /(?<=client-certificate-data"?: ?"?)([A-Za-z0-9+/=]+)([",\s]+client-key-data"?: ?"?)[A-Za-z0-9+/=]+/g;
 
-/** Renews the administrator's certificate in a kubeconfig if it is due, and keeps the rest. Returns whether it did. */
-export async function renewKubeconfig(path: string, ca: Ca, nowMs: number): Promise<boolean> {
+/**
+ * Renews the administrator's certificate in a kubeconfig if it is due, and keeps the rest. Returns whether it did. The
+ * key is replaced too, since it may have been revoked.
+ */
+export async function renewKubeconfig(path: string, ca: Ca, nowMs: number, force = false): Promise<boolean> {
   if (!existsSync(path)) return false;
   const before = readFileSync(path, "utf8");
-  let after = before;
-  for (const data of before.match(CLIENT_CERTIFICATE) ?? []) {
-    const cert = Buffer.from(data, "base64").toString();
-    if (!isAdministrator(cert, ca.cert) || !needsRenewal(cert, ca, nowMs)) continue;
-    after = after.replace(data, Buffer.from(await resign(cert, ca)).toString("base64"));
-  }
+  const isDue = (cert: string): boolean => isAdministrator(cert, ca.cert) && (force || needsRenewal(cert, ca, nowMs));
+  const after = await rekeyKubeconfig(before, ca, isDue);
   if (after !== before) writePrivateFile(path, after);
   return after !== before;
+}
+
+/** Replaces the selected key pairs of a kubeconfig by new ones of `ca`. `selects` must verify the certificate. */
+export async function rekeyKubeconfig(text: string, ca: Ca, selects: (cert: string) => boolean): Promise<string> {
+  let result = text;
+  for (const [pair, data = "", between] of text.matchAll(CLIENT_PAIR)) {
+    const old = Buffer.from(data, "base64").toString();
+    if (!selects(old)) continue;
+    const { cert, key } = await rekey(old, ca);
+    result = result.replace(pair, `${btoa(cert)}${between}${btoa(key)}`);
+  }
+  return result;
 }
 
 /** Whether `cert` is the administrator's certificate of the CA with the certificate `ca`. */

@@ -64,6 +64,7 @@ import { withAppliedOnce } from "./storage/applied-once.ts";
 import { withStoreErrors } from "./storage/store-errors.ts";
 import { auditRoutes } from "./trust/audit-routes.ts";
 import { AuthorityRotation } from "./trust/authority-rotation.ts";
+import { credentialRoutes } from "./trust/credential-routes.ts";
 import { JoinHandler } from "./trust/join/join-handler.ts";
 import { readOwnHost } from "./trust/join/record-host.ts";
 import { reservedIn } from "./trust/join/reserved.ts";
@@ -190,7 +191,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
   const usage = new UsageCache(clock);
   const servers = createServers(context, usage);
   const tasks = createTasks(context, usage);
-  // Watches are authorized only when they start, so terminate the watches of nodes whose credentials were revoked.
+  // The watches of components are authorized only when they start, so terminate those of removed nodes.
   subscribeHosts(cache, () => pipeline.endWatches((user) => revocationReason(cache, user) !== undefined));
   if (deps.onServers !== undefined) subscribeServers(cache, reads, deps.onServers, log);
   const renewal = startable(() => startCertificateRenewal(config.pkiDir, clock, log));
@@ -340,6 +341,7 @@ function createRoutes(
     ...tokenKeyRoutes(authorize, tokenKeys, new TokenKeyRotator(tokenKeys, tokenKeyPeers(servers), log)),
     ...context.authorities.routes(core.pipeline, connections, context.certificate),
     ...auditRoutes(authorize, audit, servers),
+    ...credentialRoutes(authorize, { ...core, peers: servers, clock }),
     ...historyRoutes(context.history, core),
     ...imageRoutes(access, images),
     ...recordRoutes({ ...core, access, post: createPostToAgent(core), clock, log }),

@@ -9,6 +9,7 @@ import { followServerConfig } from "./admission/server-config.ts";
 import { settingsOf } from "./admission/settings.ts";
 import { withWebhooks } from "./admission/webhooks/webhook-admission.ts";
 import { Authorizer } from "./auth/authorizer.ts";
+import { CredentialRecords } from "./auth/credential-records.ts";
 import { OidcAuthenticator } from "./auth/oidc/oidc-authenticator.ts";
 import type { SigningKeys } from "./auth/tokens/signing-keys.ts";
 import { TokenAuthority } from "./auth/tokens/token-authority.ts";
@@ -32,6 +33,7 @@ import { Registry } from "./registry/registry.ts";
 import { LiveCatalog } from "./storage/catalog.ts";
 import { ConsistentReads } from "./storage/consistent-reads.ts";
 import { Conversions } from "./storage/conversions.ts";
+import { CREDENTIALS } from "./storage/keys.ts";
 import { WatchCache } from "./storage/watch-cache.ts";
 import { allServersRead, cachedHosts } from "./auth/node/host-records.ts";
 
@@ -58,6 +60,7 @@ export interface Core {
   readonly endpoints: Endpoints;
   readonly webhooks: WebhookTransport;
   readonly authorizer: Authorizer;
+  readonly credentials: CredentialRecords;
   readonly tokens: TokenAuthority;
   readonly oidc: OidcAuthenticator;
   readonly pipeline: RequestPipeline;
@@ -66,7 +69,7 @@ export interface Core {
 }
 
 export function createCore({ config, store, tokenKeys, rootCa, clock, log }: CoreOptions): Core {
-  const cache = new WatchCache({ store, resources: RESOURCES, clock, log });
+  const cache = new WatchCache({ store, resources: [...RESOURCES, CREDENTIALS], clock, log });
   const reads = new ConsistentReads(store, cache);
   const objects = new ObjectStore(store, cache, (format) => allServersRead(cachedHosts(cache), format));
   const agents = new Agents(objects, config.pkiDir, log);
@@ -83,7 +86,8 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
     log.error("ignoring invalid cluster setting", { key, errors });
   const auditPolicy = followServerConfig("audit.policy", settings, onInvalid);
   const oidc = new OidcAuthenticator(followServerConfig("authentication.config", settings, onInvalid), clock, log);
-  const tokens = new TokenAuthority(tokenKeys, objects, reads, clock, oidc);
+  const credentials = new CredentialRecords({ store, cache, clock, log });
+  const tokens = new TokenAuthority(tokenKeys, objects, reads, credentials, clock, oidc);
   const plugins = createAdmission({
     authorizer,
     catalog: () => catalog.current,
@@ -122,6 +126,7 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
     endpoints,
     webhooks,
     authorizer,
+    credentials,
     tokens,
     oidc,
     pipeline,

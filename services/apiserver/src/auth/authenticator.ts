@@ -1,15 +1,19 @@
 import type { TLSSocket } from "node:tls";
 import { type Clock, TriremeError, hasCode } from "@trireme/base";
-import { USERS_NAMESPACE, projectOfUser } from "@trireme/extensions";
+import { projectOfUser } from "@trireme/extensions";
 import type { ConnectionGuard } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
-import { ANONYMOUS, type User, accountNamespace, flowOf } from "../request/user.ts";
-import { expiryOf, userOfConnection } from "./client-certificate.ts";
+import type { Caller } from "../request/request.ts";
+import { ANONYMOUS, type User, flowOf, isComponent } from "../request/user.ts";
+import { certificateOf } from "./client-certificate.ts";
 import type { Credential } from "./tokens/claims.ts";
 import type { TokenAuthority } from "./tokens/token-authority.ts";
 
-/** Interval at which the open requests of a project's user are authenticated again. */
+/** Interval at which long-running requests are authenticated and authorized again. */
 const RECHECK_MS = 1000;
+
+/** The rollbacks of earlier releases have left RoleBindings for users with this prefix. */
+const FORMER_PROJECT_USER = "trireme:project:";
 
 /** Authenticates requests by the connection's client certificate or, without one, by a bearer token. */
 export class Authenticator {
@@ -41,7 +45,7 @@ export class Authenticator {
   async userOf(socket: TLSSocket, authorization: string | undefined, allowsStale = false): Promise<User> {
     try {
       const user = await this.authenticate(socket, authorization, allowsStale);
-      if (projectOfUser(user.name) !== undefined) {
+      if (projectOfUser(user.name) !== undefined || user.name.startsWith(FORMER_PROJECT_USER)) {
         throw new TriremeError("Unauthorized", `Unauthorized: "${user.name}" is reserved for the project controller`);
       }
       if (user === ANONYMOUS) this.connections.touch(socket);
@@ -53,25 +57,38 @@ export class Authenticator {
     }
   }
 
-  /** Describes the credential that {@link userOf} has accepted. */
-  credentialOf(socket: TLSSocket, authorization: string | undefined): Credential {
-    const expiresAt = expiryOf(socket);
-    return expiresAt === undefined ? this.tokens.credentialOf(bearerToken(authorization) ?? "") : { expiresAt };
+  /** Describes the credential that {@link userOf} has accepted for `user`. */
+  credentialOf(socket: TLSSocket, authorization: string | undefined, user: User): Credential {
+    return certificateOf(socket) ?? this.tokens.credentialOf(bearerToken(authorization) ?? "", user);
   }
 
   /**
-   * Calls `abort` once the user of a project has been removed or has expired, so that watches and streams end too.
-   * Returns a function that cancels this. As in Kubernetes, the requests of other users are authenticated only once.
+   * Calls `abort` once a long-running request has lost its credential, or a permission that it has used. Returns a
+   * function that cancels this. Components are exempt: they have most of the watches, and fixed permissions.
    */
-  onRevoked(user: User, authorization: string | undefined, abort: () => void): () => void {
-    const token = accountNamespace(user.name) === USERS_NAMESPACE ? bearerToken(authorization) : undefined;
-    if (token === undefined) return () => {};
-    const check = (): void => {
-      if (this.tokens.isRevoked(token)) abort();
-      else cancel = this.clock.after(RECHECK_MS, check);
+  onRevoked(
+    { user, actor = user, permissions = [] }: Caller,
+    credential: () => Credential,
+    abort: () => void,
+  ): () => void {
+    if (isComponent(actor)) return () => {};
+    let isCancelled = false;
+    const isValid = async (): Promise<boolean> => {
+      for (const decide of permissions) if (!(await decide()).allowed) return false;
+      return (await this.tokens.problemOf(credential(), true)) === undefined;
     };
-    let cancel = this.clock.after(RECHECK_MS, check);
-    return () => cancel();
+    const check = async (): Promise<void> => {
+      // The store is read only to confirm a loss that the cache shows, so an error counts as one.
+      const continues = await isValid().catch(() => false);
+      if (isCancelled) return;
+      if (continues) cancel = this.clock.after(RECHECK_MS, () => void check());
+      else abort();
+    };
+    let cancel = this.clock.after(RECHECK_MS, () => void check());
+    return () => {
+      isCancelled = true;
+      cancel();
+    };
   }
 
   private async authenticate(
@@ -79,11 +96,15 @@ export class Authenticator {
     authorization: string | undefined,
     allowsStale: boolean,
   ): Promise<User> {
-    const user = userOfConnection(socket);
-    const expiresAt = expiryOf(socket);
-    if (expiresAt !== undefined) this.onCertificate((expiresAt - this.clock.now()) / 1000);
-    const token = user === ANONYMOUS ? bearerToken(authorization) : undefined;
-    if (token === undefined) return user;
+    const certificate = certificateOf(socket);
+    if (certificate !== undefined) {
+      this.onCertificate((certificate.expiresAt - this.clock.now()) / 1000);
+      const problem = certificate.key && (await this.tokens.admit(certificate, allowsStale));
+      if (problem) throw new TriremeError("Unauthorized", `Unauthorized: invalid client certificate (${problem})`);
+      return certificate.user;
+    }
+    const token = bearerToken(authorization);
+    if (token === undefined) return ANONYMOUS;
     const found = await this.tokens.authenticate(token, undefined, allowsStale);
     if (found.user !== undefined) return found.user;
     // Do not return the reason to the client: it could help an attacker forge a token.

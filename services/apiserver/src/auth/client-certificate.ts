@@ -1,29 +1,30 @@
+import { X509Certificate, hash } from "node:crypto";
 import type { PeerCertificate, TLSSocket } from "node:tls";
 import { TriremeError } from "@trireme/base";
-import { NODE_AUTHORITY, isOfNodeAuthority } from "@trireme/pki";
-import { ANONYMOUS, AUTHENTICATED, AUTHORITY, HOST_ID, type User } from "../request/user.ts";
+import { ROOT_GROUP } from "@trireme/extensions";
+import { BACKDATE_MS, NODE_AUTHORITY, isOfNodeAuthority } from "@trireme/pki";
+import { AUTHENTICATED, AUTHORITY, HOST_ID, type User, isComponent } from "../request/user.ts";
+import { MASTERS } from "./authorizer.ts";
+import type { Credential } from "./tokens/claims.ts";
 
 /** Per-connection cache. A connection's client certificate never changes, so it is parsed only once. */
-const users = new WeakMap<TLSSocket, User>();
-const expiries = new WeakMap<TLSSocket, number>();
+const credentials = new WeakMap<TLSSocket, Credential | undefined>();
 
-/** Returns when the connection's client certificate expires, in milliseconds since the epoch. */
-export function expiryOf(socket: TLSSocket): number | undefined {
-  return expiries.get(socket);
-}
+/** For signed CSRs. As in Kubernetes, whose clients expect no more than this beyond the requested lifetime. */
+export const REQUEST_BACKDATE_MS = 5 * 60_000;
 
 /**
- * Returns the user of a TLS connection. Throws Unauthorized for an invalid certificate instead of ignoring it, so that
- * a misconfigured kubeconfig produces a clear error.
+ * Returns the client certificate of a TLS connection, if it has one. Throws Unauthorized for an invalid certificate
+ * instead of ignoring it, so that a misconfigured kubeconfig produces a clear error.
  */
-export function userOfConnection(socket: TLSSocket): User {
-  const cached = users.get(socket);
-  if (cached !== undefined) return cached;
+export function certificateOf(socket: TLSSocket): Credential | undefined {
+  if (!credentials.has(socket)) credentials.set(socket, readCertificate(socket));
+  return credentials.get(socket);
+}
+
+function readCertificate(socket: TLSSocket): Credential | undefined {
   const certificate = socket.getPeerCertificate();
-  if (Object.keys(certificate ?? {}).length === 0) {
-    users.set(socket, ANONYMOUS);
-    return ANONYMOUS;
-  }
+  if (Object.keys(certificate ?? {}).length === 0) return undefined;
   if (!socket.authorized) {
     const problem = String(socket.authorizationError ?? "unknown reason");
     throw new TriremeError(
@@ -31,10 +32,19 @@ export function userOfConnection(socket: TLSSocket): User {
       `Unauthorized: invalid client certificate (${problem}); use one that is signed by this cluster's CA`,
     );
   }
+  return credentialOfCertificate(certificate);
+}
+
+/** Describes a verified certificate. Throws Unauthorized. */
+export function credentialOfCertificate(certificate: PeerCertificate): Credential {
   const user = userOfCertificate(certificate);
-  users.set(socket, user);
-  expiries.set(socket, Date.parse(certificate.valid_to));
-  return user;
+  const expiresAt = Date.parse(certificate.valid_to);
+  if (isComponent(user) || user.groups.includes(ROOT_GROUP)) return { user, expiresAt };
+  const publicKey = new X509Certificate(certificate.raw).publicKey.export({ type: "spki", format: "der" });
+  // `tri` issues the certificates of administrators, and the signer of CSRs all others.
+  const issuedAt =
+    Date.parse(certificate.valid_from) + (user.groups.includes(MASTERS) ? BACKDATE_MS : REQUEST_BACKDATE_MS);
+  return { user, expiresAt, issuedAt, key: hash("sha256", publicKey).slice(0, 20) };
 }
 
 /** Users and groups for which the node CA may issue certificates. */

@@ -55,7 +55,7 @@ export function passwordRoute(parts: PasswordParts): Route {
     const needed = isOwn
       ? { verb: "list", resource: "persistentvolumes" }
       : { verb: "get", resource: "secrets", ...KEY };
-    await pipeline.access.authorizeAttributes(user, { group: "", ...needed });
+    await pipeline.access.authorizeAttributes({ user }, { group: "", ...needed });
   };
   return get(REPOSITORY_PASSWORD_PATH, authorize, async ({ query, response }) => {
     sendJson(response, 200, { password: await passwordOf(parts, query.get("path") ?? "") });

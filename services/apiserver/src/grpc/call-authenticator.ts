@@ -1,3 +1,4 @@
+import type { TLSSocket } from "node:tls";
 import type { Metadata } from "@grpc/grpc-js";
 import { type Clock, TriremeError } from "@trireme/base";
 import type { ConnectionGuard, InFlightLimits, RequestPacer } from "@trireme/overload";
@@ -57,8 +58,7 @@ export class CallAuthenticator {
    */
   async authenticate(call: CallMetadata, shed: () => void): Promise<Caller> {
     const text = (key: string): string | undefined => call.metadata.get(key)[0]?.toString();
-    const socket = this.listener.socketOf(call.getPeer());
-    if (socket === undefined) throw new TriremeError("Cancelled", "the connection is closed");
+    const socket = this.socketOf(call);
     const origin = { uri: call.path, sourceIp: socket.remoteAddress, userAgent: text("user-agent") };
     const refusal = new RequestAudit(this.parts.audit, origin, "post");
     const audit: NonNullable<Caller["audit"]> = (verb, target, query) => {
@@ -75,7 +75,7 @@ export class CallAuthenticator {
       await this.parts.pacer.start(flowOf(user), shed);
       if (user === ANONYMOUS) throw unauthenticated();
       const fence = parseFence(text("trireme-fence"));
-      const caller = { user, fence, command: commandIn(text), userAgent: origin.userAgent, audit };
+      const caller = { user, fence, command: commandIn(text), userAgent: origin.userAgent, audit, permissions: [] };
       const names = Object.keys(call.metadata.getMap());
       const impersonated = requestedUser((name) => call.metadata.get(name).map(String), names);
       refusal.impersonated = impersonated;
@@ -87,7 +87,16 @@ export class CallAuthenticator {
   }
 
   /** See {@link Authenticator.onRevoked}. */
-  onRevoked(metadata: Metadata, { user, actor = user }: Caller, abort: () => void): () => void {
-    return this.parts.authenticator.onRevoked(actor, metadata.get("authorization")[0]?.toString(), abort);
+  onRevoked(call: CallMetadata, caller: Caller, abort: () => void): () => void {
+    const { authenticator } = this.parts;
+    const [socket, authorization] = [this.socketOf(call), call.metadata.get("authorization")[0]?.toString()];
+    const credential = () => authenticator.credentialOf(socket, authorization, caller.actor ?? caller.user);
+    return authenticator.onRevoked(caller, credential, abort);
+  }
+
+  private socketOf(call: CallMetadata): TLSSocket {
+    const socket = this.listener.socketOf(call.getPeer());
+    if (socket === undefined) throw new TriremeError("Cancelled", "the connection is closed");
+    return socket;
   }
 }

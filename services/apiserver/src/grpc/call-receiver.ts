@@ -57,13 +57,13 @@ export class CallReceiver {
   }
 
   /** Interceptor applied to every call. */
-  readonly interceptor: ServerInterceptor = ({ path, requestStream }, call) => {
+  readonly interceptor: ServerInterceptor = (method, call) => {
     const stream = streamOf(call);
     stream.once("finish", () => resetHalfClosed(stream));
     stream.setTimeout(STALL_TIMEOUT_MS, () => stream.writableLength > 0 && reset(stream));
-    const listener = path.startsWith(HEALTH_SERVICE)
+    const listener = method.path.startsWith(HEALTH_SERVICE)
       ? this.receiveHealth(stream)
-      : this.receive(path, call, stream, requestStream);
+      : this.receive(method, call, stream);
     return new ServerInterceptingCall(call, { start: (next) => next(listener) });
   };
 
@@ -75,10 +75,9 @@ export class CallReceiver {
   }
 
   private receive(
-    path: string,
+    { path, requestStream, responseStream }: Parameters<ServerInterceptor>[0],
     call: ServerInterceptingCallInterface,
     stream: ServerHttp2Stream,
-    isConversation: boolean,
   ): ServerListener {
     const { authenticator, limits, onRejected } = this.parts;
     const held: (() => void)[] = [];
@@ -100,11 +99,12 @@ export class CallReceiver {
     return {
       onReceiveMetadata: (metadata, next) => {
         const begin = async (): Promise<void> => {
-          const caller = await authenticator.authenticate({ path, metadata, getPeer: () => call.getPeer() }, goAway);
-          hold(authenticator.onRevoked(metadata, caller, () => reset(stream)));
+          const described = { path, metadata, getPeer: () => call.getPeer() };
+          const caller = await authenticator.authenticate(described, goAway);
+          if (responseStream) hold(authenticator.onRevoked(described, caller, () => reset(stream)));
           this.received.set(metadata, { caller, hold, reset: () => reset(stream) });
           // Handlers of bidirectional streams read the messages themselves.
-          if (!isConversation) arrived = this.expectMessage(stream, caller, hold, refuse, limits);
+          if (!requestStream) arrived = this.expectMessage(stream, caller, hold, refuse, limits);
           next(metadata);
         };
         begin().catch(refuse);

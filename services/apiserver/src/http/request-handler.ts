@@ -154,13 +154,13 @@ export class RequestHandler {
     const target = targetOfRequest(method, request.url ?? "/");
     const authorization = headerOf(request, "authorization") ?? (upgrade && authorizationIn(request.headers));
     const { authenticator, routes } = this.parts;
-    const user = await authenticator.userOf(socket, authorization, routes.find(method, target.path)?.allowsStale);
+    const route = routes.find(method, target.path);
+    const user = await authenticator.userOf(socket, authorization, route?.allowsStale ?? route?.authorize === "public");
     audit.user = user;
     if (user !== ANONYMOUS) resources.limitTime(REQUEST_TIMEOUT_MS);
-    resources.add(authenticator.onRevoked(user, authorization, () => (upgrade?.socket ?? response).destroy()));
     const fence = parseFence(headerOf(request, "trireme-fence"));
     const command = commandIn((name) => headerOf(request, name));
-    const caller: Caller = { user, fence, command, userAgent: headerOf(request, "user-agent") };
+    const caller: Caller = { user, fence, command, userAgent: headerOf(request, "user-agent"), permissions: [] };
     let received: Promise<Buffer> | undefined;
     const receive = async (): Promise<Buffer> => {
       // A request that was closed during authorization emits no `close` again, and its body may be incomplete.
@@ -170,7 +170,7 @@ export class RequestHandler {
         : this.receive(request, user, resources);
     };
     const body = (): Promise<Buffer> => (received ??= receive());
-    const credential = () => authenticator.credentialOf(socket, authorization);
+    const credential = () => authenticator.credentialOf(socket, authorization, user);
     return { request, response, method, ...target, caller, credential, audit, body, signal, upgrade };
   }
 
@@ -244,7 +244,7 @@ export class RequestHandler {
     }
     const isLong = route?.timeoutMs === Infinity;
     resources.add(limits.admit(flowOf(user), isLong ? "longRunning" : "readOnly"));
-    if (isLong) resources.limitTime(undefined);
+    if (isLong) this.keepOpen(exchange, resources);
     await this.serveRoute(route, exchange);
   }
 
@@ -254,7 +254,7 @@ export class RequestHandler {
     exchange.audit.received(...auditedPath(exchange.method, exchange.request.url ?? "/"));
     await aggregated.authorize(exchange);
     resources.add(limits.admit(flowOf(caller.actor ?? caller.user), "longRunning"));
-    if (isTrue(query, "watch") || exchange.upgrade !== undefined) resources.limitTime(undefined);
+    if (isTrue(query, "watch") || exchange.upgrade !== undefined) this.keepOpen(exchange, resources);
     await aggregated.serve(exchange, api);
   }
 
@@ -292,10 +292,18 @@ export class RequestHandler {
       takeSeats(1);
       await handler.receive(exchange, info, verb);
     }
-    if (isLong) resources.limitTime(undefined);
+    if (isLong) this.keepOpen(exchange, resources);
     if (verb === "create" && isBatch(exchange, info))
       measured.codes = await createBatch(this.parts, exchange, targetOf(info), takeSeats);
     else await handler.serve(exchange, info, verb);
+  }
+
+  /** Lifts the timeout of a long-running request, which instead ends with its credential or permission. */
+  private keepOpen({ caller, credential, response, upgrade }: Exchange, resources: RequestResources): void {
+    resources.limitTime(undefined);
+    resources.add(
+      this.parts.authenticator.onRevoked(caller, credential, () => (upgrade?.socket ?? response).destroy()),
+    );
   }
 
   private fail(request: Request, response: Response, thrown: unknown, signal: AbortSignal): void {

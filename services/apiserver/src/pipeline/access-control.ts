@@ -28,22 +28,22 @@ export class AccessControl {
     if (isCreateOnly(target.resource) && !target.resource.verbs.includes(verb)) {
       throw new TriremeError("MethodNotAllowed", "the server does not allow this method on the requested resource");
     }
-    const check = await this.prepare(caller.user, verb, target, fieldSelector);
-    check();
+    await this.authorizeAttributes(caller, attributesOf(verb, target, fieldSelector));
     // WebSocket clients open streams with GET. Also require `create`, so that read access does not grant exec.
     if (isStreamKind(target.subresource) && verb !== "create") await this.authorize(caller, "create", target);
   }
 
   /** Authorizes a request ahead of time. Returns a function that throws Forbidden if the request was denied. */
-  async prepare(user: User, verb: string, target: Target, fieldSelector?: string): Promise<() => void> {
-    const attributes = attributesOf(verb, target, fieldSelector);
+  async prepare(user: User, verb: string, target: Target): Promise<() => void> {
+    const attributes = attributesOf(verb, target);
     const decision = await this.decide(user, attributes);
     return () => refuse(user, attributes, decision);
   }
 
   /** Throws Forbidden unless the user has a permission. */
-  async authorizeAttributes(user: User, attributes: Attributes): Promise<void> {
+  async authorizeAttributes({ user, permissions }: Caller, attributes: Attributes): Promise<void> {
     refuse(user, attributes, await this.decide(user, attributes));
+    permissions?.push(() => this.decide(user, attributes));
   }
 
   /** Throws Forbidden unless the user may use an HTTP method on a non-resource path. */
@@ -63,7 +63,7 @@ export class AccessControl {
   /** Returns a Caller that acts as `user`. Throws Forbidden unless the caller may impersonate that user. */
   async impersonate(caller: Caller, user: User): Promise<Caller> {
     for (const wanted of impersonationRights(user)) {
-      await this.authorizeAttributes(caller.user, wanted);
+      await this.authorizeAttributes(caller, wanted);
     }
     return { ...caller, user: impersonated(user), actor: caller.actor ?? caller.user };
   }

@@ -1,3 +1,4 @@
+import { X509Certificate } from "node:crypto";
 import {
   type KubeObject,
   type LocalSubjectAccessReview,
@@ -15,7 +16,10 @@ import {
   invalidObject,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { CERTIFICATE_EXTRA } from "@trireme/client";
 import type { Authorizer, RulesOfUser } from "../auth/authorizer.ts";
+import { credentialOfCertificate } from "../auth/client-certificate.ts";
+import type { Credential } from "../auth/tokens/claims.ts";
 import type { Attributes } from "../request/policy.ts";
 import { AUTHENTICATED, type User } from "../request/user.ts";
 import { adoptPath } from "../registry/metadata.ts";
@@ -65,8 +69,12 @@ async function statusOf(
       const { spec } = review as SelfSubjectAccessReview;
       return accessStatus(access, resource, user, spec ?? {});
     }
-    case "subjectaccessreviews":
+    case "subjectaccessreviews": {
+      const certificate = certificateIn(resource, review as SubjectAccessReview);
+      const reason = certificate && (await tokens.problemOf(certificate));
+      if (reason !== undefined) return { allowed: false, reason };
       return accessStatus(access, resource, subjectOf(resource, review as SubjectAccessReview), specOf(review));
+    }
     default: {
       const { spec } = review as LocalSubjectAccessReview;
       const requested = spec?.resourceAttributes?.namespace;
@@ -96,6 +104,17 @@ function subjectOf(resource: Resource, { spec }: SubjectAccessReview): User {
   if (user === "" && groups.length === 0)
     throw wrong(resource, "spec.user", "at least one of user or group must be specified");
   return { name: user, groups, ...(uid === undefined ? {} : { uid }) };
+}
+
+/** Returns the certificate that an agent has verified and passes on for a check of its revocation. */
+function certificateIn(resource: Resource, { spec }: SubjectAccessReview): Credential | undefined {
+  const data = spec?.extra?.[CERTIFICATE_EXTRA]?.[0];
+  if (data === undefined) return undefined;
+  try {
+    return credentialOfCertificate(new X509Certificate(Buffer.from(data, "base64")).toLegacyObject());
+  } catch {
+    throw wrong(resource, `spec.extra[${CERTIFICATE_EXTRA}]`, "must be a client certificate in DER and base64");
+  }
 }
 
 async function accessStatus(

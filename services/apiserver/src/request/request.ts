@@ -17,6 +17,8 @@ export interface Caller {
   /** Used to derive the field manager if the request does not specify one. */
   readonly userAgent?: string | undefined;
   readonly command?: ClientCommand | undefined;
+  /** Collects the authorizations of the request, so that a long-running one can repeat them. */
+  readonly permissions?: (() => Promise<{ readonly allowed: boolean }>)[];
   /** Begins the audit of one operation. Set for gRPC calls, which may consist of several. */
   readonly audit?: (verb: string, target: Target, query?: URLSearchParams) => OperationAudit;
 }

@@ -5,6 +5,9 @@ export const REGISTRY_PREFIX = "/registry/";
 
 export type GroupResource = Pick<Resource, "group" | "resource">;
 
+/** The keys of `auth/credential-records.ts`. They are cached like a resource, but not served. */
+export const CREDENTIALS: GroupResource = { group: "trireme", resource: "credentials" };
+
 /** The parts of a key such as `/registry/apps/deployments/default/web`. */
 export interface ParsedKey {
   readonly resourceId: string;

@@ -15,7 +15,15 @@ import { type KeyValue, type StoreClient, type Watch, type WatchEvent, prefixEnd
 import type { Logger } from "@trireme/telemetry";
 import { type Author, authorsOf } from "./authors.ts";
 import { decodeObject, uncompressedBytes } from "./codec.ts";
-import { type ParsedKey, REGISTRY_PREFIX, type RangeKind, isCustomId, parseKey, resourceId } from "./keys.ts";
+import {
+  type GroupResource,
+  type ParsedKey,
+  REGISTRY_PREFIX,
+  type RangeKind,
+  isCustomId,
+  parseKey,
+  resourceId,
+} from "./keys.ts";
 import { ResourceCache } from "./resource-cache.ts";
 import { type StoredEvent, StoredObject } from "../request/stored-object.ts";
 
@@ -73,7 +81,7 @@ interface Waiter {
 
 export interface WatchCacheOptions {
   readonly store: StoreClient;
-  readonly resources: readonly Resource[];
+  readonly resources: readonly GroupResource[];
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -88,7 +96,7 @@ export class WatchCache {
   private readonly store: StoreClient;
   private readonly clock: Clock;
   private readonly log: Logger;
-  private readonly resources: readonly Resource[];
+  private readonly resources: readonly GroupResource[];
   private caches = new Map<string, ResourceCache>();
   private claimed = new Map<string, Set<string>>();
   private readonly listeners = new Map<string, Set<CacheListener>>();

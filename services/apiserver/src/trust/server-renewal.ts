@@ -23,8 +23,8 @@ const FIRST_CHECK_MS = 5_000;
 const ROUTE_CERTIFICATE = "peer";
 
 /**
- * Renews the certificates of this server's components (store, peers, NATS, API) and of its `admin.kubeconfig`, for the
- * same keys and subjects. The processes reload the files themselves. Returns a function that stops the renewal.
+ * Renews the certificates of this server's components (store, peers, NATS, API) for the same keys and subjects, and
+ * its `admin.kubeconfig`. The processes reload the files themselves. Returns a function that stops the renewal.
  */
 export function startCertificateRenewal(pkiDir: string, clock: Clock, log: Logger): () => void {
   let stopped = false;

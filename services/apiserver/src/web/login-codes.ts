@@ -2,7 +2,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { type Clock, TriremeError } from "@trireme/base";
 import { type StoreClient, prefixEnd } from "@trireme/store-client";
 import { MASTERS } from "../auth/authorizer.ts";
-import type { SessionGrant } from "../auth/tokens/claims.ts";
+import type { Credential } from "../auth/tokens/claims.ts";
 import { flowOf } from "../request/user.ts";
 
 /** A code is stored under its hash, so that neither the store nor a backup can be used to log in. */
@@ -26,7 +26,7 @@ const MAX_SWEPT = 100;
 
 interface CodeRecord {
   readonly expiresAt: number;
-  readonly grant: SessionGrant;
+  readonly grant: Credential;
 }
 
 /** Single-use login codes. They are in the store, so that each is redeemed at most once in the whole cluster. */
@@ -41,7 +41,7 @@ export class LoginCodes {
   }
 
   /** Stores a grant under a new code, and deletes expired ones. Throws TooManyRequests. */
-  create(grant: SessionGrant, signal: AbortSignal): Promise<{ code: string; expiresAt: number }> {
+  create(grant: Credential, signal: AbortSignal): Promise<{ code: string; expiresAt: number }> {
     // One at a time, so that concurrent requests exceed the limits by at most one code per server.
     const created = this.last.then(() => this.add(grant, signal));
     this.last = created.catch(() => undefined);
@@ -49,7 +49,7 @@ export class LoginCodes {
   }
 
   /** Deletes a code and returns its grant. Returns undefined if the code is unknown, used or expired. */
-  async redeem(code: string): Promise<SessionGrant | undefined> {
+  async redeem(code: string): Promise<Credential | undefined> {
     if (!CODE.test(code)) return undefined;
     const key = keyOf(code);
     // Read first, so that a wrong code causes no write.
@@ -63,7 +63,7 @@ export class LoginCodes {
     return succeeded && this.clock.now() < expiresAt ? grant : undefined;
   }
 
-  private async add(grant: SessionGrant, signal: AbortSignal): Promise<{ code: string; expiresAt: number }> {
+  private async add(grant: Credential, signal: AbortSignal): Promise<{ code: string; expiresAt: number }> {
     signal.throwIfAborted();
     const { user } = grant;
     const now = this.clock.now();

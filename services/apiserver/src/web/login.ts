@@ -1,11 +1,19 @@
 import { type Clock, TriremeError } from "@trireme/base";
-import { LOGIN_CODES_PATH, LOGIN_OPTIONS_PATH, type LoginCode, SESSIONS_PATH, type Session } from "@trireme/extensions";
+import {
+  LOGIN_CODES_PATH,
+  LOGIN_OPTIONS_PATH,
+  LOGOUT_PATH,
+  type LoginCode,
+  SESSIONS_PATH,
+  type Session,
+} from "@trireme/extensions";
 import { FairSet } from "@trireme/overload";
+import type { CredentialRecords } from "../auth/credential-records.ts";
 import type { OidcAuthenticator } from "../auth/oidc/oidc-authenticator.ts";
 import type { TokenAuthority } from "../auth/tokens/token-authority.ts";
 import { parseBody } from "../http/body.ts";
 import { type Exchange, headerOf, sendJson } from "../http/exchange.ts";
-import { type Route, get, post } from "../http/routes.ts";
+import { type Route, anyUser, get, post } from "../http/routes.ts";
 import { isTrue } from "../request/query.ts";
 import { type User, accountNamespace } from "../request/user.ts";
 import type { LoginCodes } from "./login-codes.ts";
@@ -26,6 +34,7 @@ const MACHINE_GROUPS: ReadonlySet<string> = new Set(["system:apiservers", "syste
 
 interface LoginParts {
   readonly codes: LoginCodes;
+  readonly credentials: CredentialRecords;
   readonly tokens: TokenAuthority;
   readonly oidc: OidcAuthenticator;
   readonly fingerprints: () => Promise<LoginCode["fingerprints"]>;
@@ -36,13 +45,14 @@ interface LoginParts {
 type Fields = Readonly<Record<string, unknown>>;
 
 /** The routes by which a browser obtains a bearer token. */
-export function loginRoutes({ codes, tokens, oidc, fingerprints, certificate, clock }: LoginParts): Route[] {
+export function loginRoutes(parts: LoginParts): Route[] {
+  const { codes, credentials, tokens, oidc, fingerprints, certificate, clock } = parts;
   const exchanges = new FairSet<AbortController>({ members: MAX_EXCHANGES });
 
-  const createCode = async ({ caller, credential, query, response, signal }: Exchange): Promise<void> => {
-    const { expiresAt, subject } = credential();
+  const createCode = async ({ credential, query, response, signal }: Exchange): Promise<void> => {
+    const { expiresAt, issuedAt = clock.now(), ...origin } = credential();
     // A session that requests a code passes on its own expiry, so it cannot extend itself.
-    const grant = { user: caller.user, subject, expiresAt: Math.min(expiresAt, clock.now() + SESSION_LIFE_MS) };
+    const grant = { ...origin, issuedAt, expiresAt: Math.min(expiresAt, clock.now() + SESSION_LIFE_MS) };
     const code = await codes.create(grant, signal);
     const loopback = isTrue(query, "loopback") ? await certificate.ensure() : undefined;
     sendJson(response, 200, { ...code, fingerprints: await fingerprints(), loopback } satisfies LoginCode, NO_STORE);
@@ -53,7 +63,7 @@ export function loginRoutes({ codes, tokens, oidc, fingerprints, certificate, cl
     if (grant === undefined || (await tokens.problemOf(grant)) !== undefined) {
       throw new TriremeError("Unauthorized", "the login link has been used or has expired; run `tri ui` for a new one");
     }
-    return { token: tokens.issueSession(grant), user: grant.user };
+    return { token: await tokens.issueSession(grant), user: grant.user };
   };
 
   const redeemAtIssuer = async (fields: Fields, exchange: Exchange): Promise<{ token: string; user: User }> => {
@@ -78,8 +88,13 @@ export function loginRoutes({ codes, tokens, oidc, fingerprints, certificate, cl
       ? redeemCode(fields)
       : redeemAtIssuer(fields, exchange));
     exchange.audit.user = user;
-    const { expiresAt } = tokens.credentialOf(token);
+    const { expiresAt } = tokens.credentialOf(token, user);
     sendJson(exchange.response, 200, { token, expiresAt } satisfies Session, NO_STORE);
+  };
+
+  const logOut = async ({ credential, response }: Exchange): Promise<void> => {
+    if (credential().session !== undefined) await credentials.revoke(credential());
+    sendJson(response, 200, {});
   };
 
   const options = get(LOGIN_OPTIONS_PATH, "public", async ({ response }) =>
@@ -88,6 +103,7 @@ export function loginRoutes({ codes, tokens, oidc, fingerprints, certificate, cl
   return [
     post(LOGIN_CODES_PATH, authorizeLogin, createCode),
     post(SESSIONS_PATH, "public", createSession),
+    post(LOGOUT_PATH, anyUser, logOut),
     { ...options, timeoutMs: OPTIONS_TIMEOUT_MS },
   ];
 }

@@ -6,6 +6,7 @@ import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest } fr
 import type { InFlightLimits, RequestPacer } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { objectRefOf } from "../audit/request-audit.ts";
+import type { Authenticator } from "../auth/authenticator.ts";
 import type { Credential } from "../auth/tokens/claims.ts";
 import type { TokenAuthority } from "../auth/tokens/token-authority.ts";
 import { type Exchange, write } from "../http/exchange.ts";
@@ -27,6 +28,7 @@ const MAX_REQUEST_BYTES = 16 * 1024;
 const PING_EVERY_MS = 5000;
 
 export interface WatchSocketParts {
+  readonly authenticator: Authenticator;
   readonly catalog: LiveCatalog;
   readonly resources: ResourceHandler;
   readonly tokens: TokenAuthority;
@@ -128,8 +130,14 @@ export class WatchSocket {
 
   /** Runs a watch and returns its last message. Never rejects. */
   private async serve(request: Start, signal: AbortSignal): Promise<WatchMessage> {
-    const { catalog, limits, log, resources, tokens } = this.parts;
+    const { authenticator, catalog, limits, log, resources, tokens } = this.parts;
     const audit = this.exchange.audit.nested(request.path, "watch");
+    const caller = { ...this.exchange.caller, permissions: [] };
+    const stopChecks = authenticator.onRevoked(
+      caller,
+      () => this.credential,
+      () => this.close(),
+    );
     let release: (() => void) | undefined;
     try {
       release = limits.admit(flowOf(this.user), "longRunning");
@@ -140,7 +148,7 @@ export class WatchSocket {
       const info = await resolveRequest(path, catalog);
       if (info === undefined || info.subresource !== undefined) throw noSuchPath();
       audit.received("watch", objectRefOf(info));
-      const exchange = { ...this.exchange, method: "GET", path, query, audit, signal };
+      const exchange = { ...this.exchange, caller, method: "GET", path, query, audit, signal };
       await resources.receive(exchange, info, "watch");
       await resources.watch(exchange, info, formatOf(request), (batches) =>
         this.sendEvents(request.id, batches, signal),
@@ -155,6 +163,7 @@ export class WatchSocket {
       }
       return failure(request.id, thrown);
     } finally {
+      stopChecks();
       release?.();
     }
   }
@@ -189,18 +198,11 @@ export class WatchSocket {
   }
 
   private schedulePing(): void {
-    const { clock, tokens } = this.parts;
     const ping = async (): Promise<void> => {
-      // Without a quorum a missing object cannot be confirmed. The client then authenticates again.
-      const problem = await tokens
-        .problemOf(this.credential, true)
-        .catch((thrown: unknown) => errorFrom(thrown).message);
-      if (problem !== undefined) return this.close();
       await this.sendMessage({ id: 0, type: "PING" });
       if (!this.isClosed) this.schedulePing();
     };
-    const delayMs = Math.max(0, Math.min(PING_EVERY_MS, this.credential.expiresAt - clock.now()));
-    this.cancelPing = clock.after(delayMs, () => void ping());
+    this.cancelPing = this.parts.clock.after(PING_EVERY_MS, () => void ping());
   }
 }
 

@@ -178,7 +178,7 @@ describe("a login code", () => {
   });
 });
 
-it("exchanges the code of an OIDC issuer for its ID token", async () => {
+it("exchanges the code of an OIDC issuer for its ID token, which ends with a revocation or the issuer", async () => {
   const ca = await createCa("issuer CA");
   const { publicKey, privateKey } = await generateKeyPair("ES256");
   const keys = [await exportJWK(publicKey)];
@@ -189,7 +189,7 @@ it("exchanges the code of an OIDC issuer for its ID token", async () => {
         const form = new URLSearchParams(body);
         if (request.url === "/token" && form.get("code_verifier") !== "right") response.statusCode = 400;
         const claims = { iss: url, aud: form.get("code") === "foreign" ? "other" : "tri", sub: "carol", exp: 4e9 };
-        const token = await new SignJWT(claims).setProtectedHeader({ alg: "ES256" }).sign(privateKey);
+        const token = await new SignJWT(claims).setIssuedAt().setProtectedHeader({ alg: "ES256" }).sign(privateKey);
         const endpoints = { jwks_uri: url, authorization_endpoint: `${url}/auth`, token_endpoint: `${url}/token` };
         response.end(JSON.stringify({ issuer: url, ...endpoints, keys, id_token: token }));
       });
@@ -201,11 +201,13 @@ it("exchanges the code of an OIDC issuer for its ID token", async () => {
   const claimMappings = { username: { claim: "sub", prefix: "oidc:" } };
   const jwt = [{ issuer: { url, audiences: ["tri"], certificateAuthority: ca.cert }, claimMappings }];
   const config = JSON.stringify({ apiVersion: "apiserver.config.k8s.io/v1", kind: "AuthenticationConfiguration", jwt });
-  await send(`/api/v1/namespaces/kube-system/configmaps/${extensions.SETTINGS_CONFIGMAP.name}`, {
-    method: "PATCH",
-    headers: { "content-type": "application/merge-patch+json" },
-    body: { data: { "authentication.config": config } },
-  });
+  const configure = (value: string) =>
+    send(`/api/v1/namespaces/kube-system/configmaps/${extensions.SETTINGS_CONFIGMAP.name}`, {
+      method: "PATCH",
+      headers: { "content-type": "application/merge-patch+json" },
+      body: { data: { "authentication.config": value } },
+    });
+  await configure(config);
   const issuers = [{ url, clientId: "tri", authorizationEndpoint: `${url}/auth` }];
   await vi.waitFor(
     async () => expect((await send(extensions.LOGIN_OPTIONS_PATH, { as: "" })).json).toEqual({ issuers }),
@@ -218,6 +220,16 @@ it("exchanges the code of an OIDC issuer for its ID token", async () => {
   for (const change of [{ codeVerifier: "wrong" }, { code: "foreign" }, { issuer: "https://elsewhere" }]) {
     expect((await exchange(change)).status).toBe(401);
   }
+
+  const derived = await logIn(bearer(session.token));
+  expect((await send(extensions.CREDENTIALS_PATH)).text).toContain('"kind":"oidc","user":"oidc:carol"');
+  await post(`${extensions.REVOCATIONS_PATH}?user=oidc:carol`);
+  expect([await whoIs(session.token), await whoIs(derived.token)]).toEqual([401, 401]);
+  const later = await logIn(bearer((await exchange({})).json["token"] as string));
+  const client = await openSocket(later.token);
+  await configure("");
+  await client.closed;
+  expect(await whoIs(later.token)).toBe(401);
 });
 
 describe("a socket of watches", () => {
@@ -261,6 +273,14 @@ describe("a socket of watches", () => {
     await second.closed;
     const seats = /^apiserver_longrunning_requests\S* 0$/m;
     await vi.waitFor(async () => expect((await send("/metrics")).text).toMatch(seats), WAIT);
+  });
+
+  it("closes when a watch loses its permission", async () => {
+    const client = await openSocket(await addUser("gina"));
+    client.request({ id: 1, path: "/api/v1/namespaces/shop/serviceaccounts" });
+    await client.expect(1, [{ type: "ADDED" }]);
+    await send("/apis/rbac.authorization.k8s.io/v1/namespaces/shop/rolebindings/gina", { method: "DELETE" });
+    await client.closed;
   });
 
   it("closes when its token expires", async () => {

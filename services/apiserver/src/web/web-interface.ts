@@ -1,6 +1,7 @@
 import { TriremeError } from "@trireme/base";
 import { WATCHES_PATH } from "@trireme/extensions";
 import type { StoreClient } from "@trireme/store-client";
+import type { CredentialRecords } from "../auth/credential-records.ts";
 import type { OidcAuthenticator } from "../auth/oidc/oidc-authenticator.ts";
 import { type Route, anyUser, get } from "../http/routes.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
@@ -15,6 +16,7 @@ import { WatchSocket, type WatchSocketParts } from "./watch-socket.ts";
 interface WebParts extends WatchSocketParts, Omit<ClusterStatusParts, "connectOwnMember"> {
   readonly store: StoreClient;
   readonly pipeline: RequestPipeline;
+  readonly credentials: CredentialRecords;
   readonly oidc: OidcAuthenticator;
   readonly connectOwnMember?: ClusterStatusParts["connectOwnMember"];
   readonly uiDir?: string;

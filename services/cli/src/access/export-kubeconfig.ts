@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { isIP, isIPv6 } from "node:net";
 import { PORTS, kubeconfigOf, readHostFile } from "@trireme/machine";
-import { issue, readCa, readRotation, readTrusted, sharedFolderOf } from "@trireme/pki";
+import { issue, readCa, readRotation, readTrusted, renewKubeconfig, sharedFolderOf } from "@trireme/pki";
 import { requireReadableDataDir } from "../doctor/root.ts";
 import { cliError } from "../errors/problem.ts";
 
@@ -37,4 +37,15 @@ export async function exportKubeconfig(dir: string, server: string | undefined):
   const { cert, key } = await issue({ ca, cn: "admin", o: "system:masters", client: true });
   const trusted = readTrusted(`${dir}/pki`, "ca");
   return kubeconfigOf(file.cluster, url, { ca: Buffer.from(trusted), cert: Buffer.from(cert), key: Buffer.from(key) });
+}
+
+/** Replaces the key and the certificate in the `admin.kubeconfig` of the server in `dir`. */
+export async function renewOnServer(dir: string): Promise<void> {
+  requireReadableDataDir(dir);
+  const path = `${dir}/admin.kubeconfig`;
+  if (await renewKubeconfig(path, readCa(sharedFolderOf(`${dir}/pki`), "ca"), Date.now(), true)) return;
+  throw cliError("invalid-kubeconfig", "the file has no administrator's certificate of this cluster", {
+    place: path,
+    fix: `write a new one: (umask 077; tri kubeconfig --export > ${path})`,
+  });
 }

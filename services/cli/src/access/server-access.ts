@@ -1,4 +1,5 @@
 import { TriremeError } from "@trireme/base";
+import { ROOT_GROUP } from "@trireme/extensions";
 import { PORTS, knownServers, readHostFile } from "@trireme/machine";
 import { issue, readCa, readTrusted, sharedFolderOf } from "@trireme/pki";
 import { requireReadableDataDir } from "../doctor/root.ts";
@@ -16,7 +17,8 @@ export async function serverAccess(dataDir: string): Promise<Access> {
   if (file === undefined)
     throw new TriremeError("NotFound", `${dataDir}/host.json is missing: no server has joined here`);
   const ca = readCa(sharedFolderOf(`${dataDir}/pki`), "ca");
-  const pair = await issue({ ca, cn: "admin", o: "system:masters", client: true, days: COMMAND_CERTIFICATE_DAYS });
+  const o = ["system:masters", ROOT_GROUP];
+  const pair = await issue({ ca, cn: "admin", o, client: true, days: COMMAND_CERTIFICATE_DAYS });
   const known = knownServers(dataDir, file);
   const own = known.filter((server) => server.name === file.name);
   const servers = [...own, ...known.filter((server) => server.name !== file.name)];

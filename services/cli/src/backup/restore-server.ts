@@ -16,9 +16,11 @@ import type { Unpacked } from "./unpack.ts";
 /**
  * Store keys that are not restored. Dropping the leader election Leases and fences lets new leaders be elected
  * immediately and keeps old fencing tokens invalid. The server records and the server list are dropped because the old
- * servers have not joined the restored cluster.
+ * servers have not joined the restored cluster. Sessions and login codes may have been ended since the backup.
  */
 const EXCLUDED_KEYS = [
+  "/logins/",
+  "/registry/trireme/credentials/session/",
   "/registry/fences/",
   "/registry/coordination.k8s.io/leases/kube-system/trireme-",
   `/registry/core/configmaps/kube-system/${hostRecordName("{member}")}`,

@@ -18,6 +18,7 @@ const refuse = (message: string, fix: string) => (): never => {
 const RULES: Readonly<Record<string, Rule>> = {
   "tri status": () => ({}),
   "tri doctor": (_, { role }) => (role === undefined ? {} : undefined),
+  "tri kubeconfig": (_, { renew }) => (renew === undefined ? undefined : { changesCluster: true }),
   "tri host *": () => ({}),
   "tri host add": () => ({ changesCluster: true }),
   "tri host exec": () => ({ isInteractive: true }),

@@ -93,7 +93,7 @@ export const CLUSTER_ERRORS = {
     fix: "ask the administrator for new credentials, or use the file that `tri kubeconfig` names on a server",
     details:
       "The server could not authenticate the request. The token or certificate has expired, was revoked, or " +
-      "belongs to another cluster.",
+      "belongs to another cluster. After `tri user revoke admin`, `tri kubeconfig --renew` issues a new certificate.",
   },
   forbidden: {
     code: "Forbidden",

@@ -38,6 +38,16 @@ export async function createIdentities(plan: ClusterPlan): Promise<void> {
   await createClusterIdentities(plan, `${holder.dir}/pki`);
 }
 
+/** Replaces the administrator's keys and certificates, of the cluster and of its servers. */
+export async function renewAdministrator(plan: ClusterPlan): Promise<void> {
+  const holder = serverWithKeys(plan);
+  if (holder === undefined) throw new TriremeError("NotFound", `no server of cluster "${plan.name}" has the CA's key`);
+  const ca = readCa(sharedFolderOf(`${holder.dir}/pki`), "ca");
+  for (const { dir } of plan.servers) await renewKubeconfig(`${dir}/admin.kubeconfig`, ca, Date.now(), true);
+  for (const path of [`${plan.dir}/pki/admin.crt`, kubeconfigPath(plan)]) rmSync(path, { force: true });
+  await createClusterIdentities(plan, `${holder.dir}/pki`);
+}
+
 /** Returns a server with the newest CA. A server that was lost before a rotation still has the old one. */
 function serverWithKeys(plan: ClusterPlan): HostPlan | undefined {
   const createdMs = ({ dir }: HostPlan): number => validityOf(readTrusted(`${dir}/pki`, "ca")).fromMs;

@@ -1,8 +1,9 @@
 import { Link, useNavigate, useSearch } from "@tanstack/react-router";
-import { CLUSTER_PATH } from "@trireme/extensions";
+import { CLUSTER_PATH, LOGOUT_PATH } from "@trireme/extensions";
 import { type ReactNode, useEffect, useState } from "react";
 import { useCan, useScopeQuery, useUser } from "../api/access.ts";
 import { stale } from "../api/collection.ts";
+import { request } from "../api/http.ts";
 import { logOut } from "../api/session.ts";
 import { useStore } from "../api/store.ts";
 import { connection } from "../api/watches.ts";
@@ -107,7 +108,13 @@ function Sidebar({ live }: { live: Status }) {
         >
           <Icon name="theme" />
         </button>
-        <button type="button" className="icon-button" aria-label="Log out" title="Log out" onClick={() => logOut()}>
+        <button
+          type="button"
+          className="icon-button"
+          aria-label="Log out"
+          title="Log out"
+          onClick={() => void endSession()}
+        >
           <Icon name="logout" />
         </button>
       </div>
@@ -137,4 +144,10 @@ export function Crash({ error }: { error: unknown }) {
       <Problems error={error} />
     </Page>
   );
+}
+
+/** The token leaves the browser even if no server responds. */
+async function endSession(): Promise<void> {
+  await Promise.allSettled([request(LOGOUT_PATH, { method: "POST", timeoutMs: 3000 })]);
+  logOut();
 }

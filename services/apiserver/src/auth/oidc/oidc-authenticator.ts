@@ -41,6 +41,10 @@ export class OidcAuthenticator {
     }
   }
 
+  hasIssuer(url: string): boolean {
+    return this.configured()?.some(({ issuer }) => issuer.url === url) === true;
+  }
+
   /** Returns the issuers at which a browser can log in. The client ID is the first audience. */
   async loginOptions(): Promise<LoginOptions> {
     const issuers = (this.configured() ?? []).map(async (authenticator) => {

@@ -20,17 +20,23 @@ export interface TokenSubject extends Partial<Readonly<Record<BoundKind, Referen
   readonly serviceaccount: Reference;
 }
 
-/** The limits of a certificate or token. */
+/**
+ * A certificate, token or session, with everything that its validity depends on. A session inherits the fields of the
+ * credential that has requested it, and so ends with it. Times are milliseconds since the epoch.
+ */
 export interface Credential {
-  /** Milliseconds since the epoch. */
+  readonly user: User;
   readonly expiresAt: number;
+  /** Unset if revocations do not apply: to components, root on a server, and tokens of ServiceAccounts. */
+  readonly issuedAt?: number | undefined;
   /** The objects that must exist, if the credential is that of a ServiceAccount. */
   readonly subject?: TokenSubject | undefined;
-}
-
-/** The content of a session token: a user, and the limits of the credential with which it logged in. */
-export interface SessionGrant extends Credential {
-  readonly user: User;
+  /** The ID of a certificate's public key. */
+  readonly key?: string | undefined;
+  /** The URL of the OIDC issuer, which must be configured. */
+  readonly issuer?: string | undefined;
+  /** The ID of the session, which must have a record. */
+  readonly session?: string | undefined;
 }
 
 /** {@link User.extra} key for the ID of a token. */

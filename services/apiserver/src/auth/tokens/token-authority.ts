@@ -1,4 +1,4 @@
-import { randomUUID } from "node:crypto";
+import { randomBytes, randomUUID } from "node:crypto";
 import { type KubeObject, NODES, PODS, type Resource, SECRETS, SERVICEACCOUNTS } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import { USERS_NAMESPACE } from "@trireme/extensions";
@@ -6,13 +6,13 @@ import { decodeJwt } from "jose";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
 import type { User } from "../../request/user.ts";
+import type { CredentialRecords } from "../credential-records.ts";
 import type { OidcAuthenticator } from "../oidc/oidc-authenticator.ts";
 import {
   type BoundKind,
   CREDENTIAL_ID,
   type Credential,
   type Reference,
-  type SessionGrant,
   type TokenSubject,
   claimsProblem,
   newClaims,
@@ -44,13 +44,22 @@ export class TokenAuthority {
   readonly keys: SigningKeys;
   private readonly objects: ObjectStore;
   private readonly reads: ConsistentReads;
+  private readonly records: CredentialRecords;
   private readonly clock: Clock;
   private readonly oidc: OidcAuthenticator | undefined;
 
-  constructor(keys: SigningKeys, objects: ObjectStore, reads: ConsistentReads, clock: Clock, oidc?: OidcAuthenticator) {
+  constructor(
+    keys: SigningKeys,
+    objects: ObjectStore,
+    reads: ConsistentReads,
+    records: CredentialRecords,
+    clock: Clock,
+    oidc?: OidcAuthenticator,
+  ) {
     this.keys = keys;
     this.objects = objects;
     this.reads = reads;
+    this.records = records;
     this.clock = clock;
     this.oidc = oidc;
   }
@@ -66,11 +75,17 @@ export class TokenAuthority {
     return { token: signToken(this.keys.signing, claims), expiresAtMs: claims.exp * 1000 };
   }
 
-  /** Issues the token of a browser's session. It is valid for the API only. */
-  issueSession(grant: SessionGrant): string {
-    const user = { ...grant.user, extra: { ...grant.user.extra, [CREDENTIAL_ID]: [`JTI=${randomUUID()}`] } };
+  /**
+   * Issues the token of a browser's session. It is valid for the API only. A session that has requested the token
+   * shares its ID with it, so that one revocation ends both.
+   */
+  async issueSession(grant: Credential): Promise<string> {
+    const { subject, issuedAt, key, issuer, session = randomBytes(8).toString("hex") } = grant;
+    if (grant.session === undefined) await this.records.add({ ...grant, session });
+    const user = { ...grant.user, extra: { ...grant.user.extra, [CREDENTIAL_ID]: [`JTI=${session}`] } };
     const exp = Math.floor(grant.expiresAt / 1000);
-    return signToken(this.keys.signing, { iss: SESSION_ISSUER, exp, user, "kubernetes.io": grant.subject });
+    const origin = { issuedAt, key, issuer, session };
+    return signToken(this.keys.signing, { iss: SESSION_ISSUER, exp, user, "kubernetes.io": subject, origin });
   }
 
   /**
@@ -87,7 +102,7 @@ export class TokenAuthority {
       return reason === undefined ? { user: session.user, audiences: API_AUDIENCES } : { user: undefined, reason };
     }
     const claims = payload === undefined ? undefined : parseClaims(payload);
-    if (claims === undefined) return this.authenticateExternal(token, audiences);
+    if (claims === undefined) return this.authenticateExternal(token, audiences, allowsStale);
     const problem = claimsProblem(claims, { issuer: ISSUER, audiences, nowMs: this.clock.now() });
     if (problem !== undefined) return { user: undefined, reason: problem };
     const missing = await this.missingReference(claims["kubernetes.io"], allowsStale);
@@ -95,32 +110,38 @@ export class TokenAuthority {
     return { user: userOfClaims(claims), audiences: claims.aud.filter((one) => audiences.includes(one)) };
   }
 
-  /** Describes a token that {@link authenticate} has accepted. */
-  credentialOf(token: string): Credential {
-    return ownCredentialOf(verifiedClaims(this.keys.verifying, token)) ?? { expiresAt: decodeJwt(token).exp! * 1000 };
+  /** Describes a token that {@link authenticate} has accepted for `user`. */
+  credentialOf(token: string, user: User): Credential {
+    return ownCredentialOf(verifiedClaims(this.keys.verifying, token), user) ?? externalCredentialOf(token, user);
   }
 
   /** Returns why a credential that was once valid no longer is, or undefined. */
-  async problemOf({ expiresAt, subject }: Credential, allowsStale = false): Promise<string | undefined> {
-    if (expiresAt <= this.clock.now()) return "the token has expired";
+  async problemOf(credential: Credential, allowsStale = false): Promise<string | undefined> {
+    const { expiresAt, subject, issuer } = credential;
+    if (expiresAt <= this.clock.now()) return "the credential has expired";
+    if (issuer !== undefined && this.oidc?.hasIssuer(issuer) !== true) return "its issuer has been removed";
+    if (await this.records.isRevoked(credential, allowsStale)) return "the credential has been revoked";
     return subject && this.missingReference(subject, allowsStale);
   }
 
-  /** Whether a token that was once valid has expired or lost its ServiceAccount. Reads only the cache. */
-  isRevoked(token: string): boolean {
-    const credential = ownCredentialOf(verifiedClaims(this.keys.verifying, token));
-    if (credential === undefined || credential.expiresAt <= this.clock.now()) return true;
-    if (credential.subject === undefined) return false;
-    const { namespace, serviceaccount } = credential.subject;
-    const at = { resource: SERVICEACCOUNTS as Resource, namespace, name: serviceaccount.name };
-    return this.objects.cached(at)?.object.metadata.uid !== serviceaccount.uid;
+  /** Like {@link problemOf}, for a certificate or ID token that is being used. Records it if it is valid. */
+  async admit(credential: Credential, allowsStale: boolean): Promise<string | undefined> {
+    const problem = await this.problemOf(credential, allowsStale);
+    if (problem === undefined) this.records.observe(credential);
+    return problem;
   }
 
   /** An ID token is valid for the API only, so a TokenReview for another audience rejects it. */
-  private async authenticateExternal(token: string, audiences: readonly string[]): Promise<Authentication> {
+  private async authenticateExternal(
+    token: string,
+    audiences: readonly string[],
+    allowsStale: boolean,
+  ): Promise<Authentication> {
     const found = audiences.includes(ISSUER) ? await this.oidc?.authenticate(token) : undefined;
-    if (typeof found === "object") return { user: found, audiences: API_AUDIENCES };
-    return { user: undefined, reason: found ?? "the token was not issued by this cluster" };
+    if (typeof found !== "object")
+      return { user: undefined, reason: found ?? "the token was not issued by this cluster" };
+    const reason = await this.admit(externalCredentialOf(token, found), allowsStale);
+    return reason === undefined ? { user: found, audiences: API_AUDIENCES } : { user: undefined, reason };
   }
 
   private async missingReference(subject: TokenSubject, allowsStale: boolean): Promise<string | undefined> {
@@ -166,15 +187,22 @@ export class TokenAuthority {
 type Payload = Readonly<Record<string, unknown>> | undefined;
 
 /** Reads the verified claims of a session token. Only `issueSession` signs claims with this issuer. */
-function sessionOf(payload: Payload): SessionGrant | undefined {
+function sessionOf(payload: Payload): Credential | undefined {
   if (payload?.["iss"] !== SESSION_ISSUER) return undefined;
-  const claims = payload as { exp: number; user: User; "kubernetes.io"?: TokenSubject };
-  return { user: claims.user, expiresAt: claims.exp * 1000, subject: claims["kubernetes.io"] };
+  const claims = payload as { exp: number; user: User; "kubernetes.io"?: TokenSubject; origin?: Partial<Credential> };
+  // Sessions of earlier releases have no origin. A revocation of their user ends them.
+  const origin = { issuedAt: 0, ...claims.origin };
+  return { ...origin, user: claims.user, expiresAt: claims.exp * 1000, subject: claims["kubernetes.io"] };
 }
 
-function ownCredentialOf(payload: Payload): Credential | undefined {
+function ownCredentialOf(payload: Payload, user: User): Credential | undefined {
   const claims = parseClaims(payload ?? {});
-  return claims === undefined ? sessionOf(payload) : { expiresAt: claims.exp * 1000, subject: claims["kubernetes.io"] };
+  return claims ? { user, expiresAt: claims.exp * 1000, subject: claims["kubernetes.io"] } : sessionOf(payload);
+}
+
+function externalCredentialOf(token: string, user: User): Credential {
+  const { exp, iat = 0, iss } = decodeJwt(token);
+  return { user, expiresAt: exp! * 1000, issuedAt: iat * 1000, issuer: iss };
 }
 
 /** Maps each supported `boundObjectRef` kind to its claim name and resource. */

@@ -60,7 +60,7 @@ export class AggregatedApis {
     const { access } = this.parts;
     const attributes = attributesOfPath(method, path, query);
     if (attributes === undefined) return access.authorizePath(caller.user, method, path);
-    return access.authorizeAttributes(caller.user, attributes);
+    return access.authorizeAttributes(caller, attributes);
   }
 
   /** Forwards an authorized request. Throws ServiceUnavailable if the server does not respond. */

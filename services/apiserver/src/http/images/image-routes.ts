@@ -20,7 +20,7 @@ export function imageRoutes(access: Pick<AccessControl, "authorizeAttributes">, 
     post(
       `${IMAGE_API_PATH}/${operation}`,
       (exchange) =>
-        access.authorizeAttributes(exchange.caller.user, {
+        access.authorizeAttributes(exchange.caller, {
           ...IMAGES_RESOURCE,
           verb,
           namespace: namespaceOf(exchange),

@@ -86,7 +86,7 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
   return kinds.map((kind) =>
     get(
       kind.path,
-      ({ caller, query }) => access.authorizeAttributes(caller.user, kind.permission(kind.parse(query))),
+      ({ caller, query }) => access.authorizeAttributes(caller, kind.permission(kind.parse(query))),
       (exchange) => serve(kind, exchange),
     ),
   );

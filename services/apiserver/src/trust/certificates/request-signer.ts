@@ -7,6 +7,7 @@ import {
 import { type Clock, errorFrom, hasCode } from "@trireme/base";
 import { parseRequest, readCa, sharedFolderOf, sign } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
+import { REQUEST_BACKDATE_MS } from "../../auth/client-certificate.ts";
 import { cachedHosts } from "../../auth/node/host-records.ts";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { APISERVER } from "../../request/user.ts";
@@ -15,8 +16,6 @@ import { usesNodeAuthority } from "../join/decide.ts";
 import { type Signing, decideSigning, isObsolete, needsSigning } from "./decide.ts";
 
 const RESOURCE = CERTIFICATESIGNINGREQUESTS as Resource;
-/** As in Kubernetes, whose clients expect no more than this beyond the requested lifetime. */
-const BACKDATE_MS = 5 * 60_000;
 const CALLER = { user: APISERVER, userAgent: "trireme-signer" };
 const SWEEP_EVERY_MS = 10 * 60_000;
 
@@ -109,7 +108,7 @@ export class RequestSigner {
     const isNode = authority === "node-ca";
     const file = isNode && !usesNodeAuthority(cachedHosts(this.options.cache)) ? "ca" : authority;
     const ca = readCa(sharedFolderOf(this.options.pkiDir), file);
-    const certificate = await sign({ ...subject, ca, backdateMs: BACKDATE_MS }, publicKey);
+    const certificate = await sign({ ...subject, ca, backdateMs: REQUEST_BACKDATE_MS }, publicKey);
     return { certificate: Buffer.from(certificate).toString("base64") };
   }
 

@@ -28,6 +28,10 @@ import { installPrograms } from "../../setup/install.ts";
 import { cgroupOption, setUp, startMachine } from "../machines/machine.ts";
 import { withServers } from "./backup.ts";
 
+const REVIVED = `Users and certificates that were ended after the backup are valid again.
+Check \`tri user list\`, and repeat \`tri user remove\` and \`tri user revoke\`.
+`;
+
 const RESTORE_HELP = `
 From a repository, it needs only the recovery key, and for S3 AWS_ACCESS_KEY_ID and
 AWS_SECRET_ACCESS_KEY. It starts this machine as a server and node, removes the machines that do not
@@ -106,6 +110,7 @@ async function restoreCluster(
       await up({ cluster }, progress);
       if (root !== undefined) await finish(adminAccess(plan), { root, server, hosts: plan.nodes });
       process.stdout.write(`cluster ${cluster} is restored ${sourceOf(backup.manifest)}\n`);
+      process.stderr.write(REVIVED);
     });
   });
 }
@@ -157,6 +162,7 @@ async function restoreState({ file, secret, root }: Source, server: Machine, for
     const host = { ...server, externalAddress, tlsSans, withNode };
     await restoreServer(host, backup.manifest.cluster, backup, findPrograms());
     process.stdout.write(`server ${name} is restored to ${dir} ${sourceOf(backup.manifest)}\n`);
+    process.stderr.write(REVIVED);
   });
 }
 

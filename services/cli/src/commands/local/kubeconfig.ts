@@ -2,9 +2,10 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { loadKubeconfig } from "@trireme/client";
 import { Command, Option } from "commander";
-import { exportKubeconfig } from "../../access/export-kubeconfig.ts";
+import { exportKubeconfig, renewOnServer } from "../../access/export-kubeconfig.ts";
 import { mergeIntoFiles } from "../../access/merge-kubeconfig.ts";
 import { kubeconfigPath } from "../../local/cluster-plan.ts";
+import { renewAdministrator } from "../../local/identities.ts";
 import { STATE_ROOT, findCluster, readCluster } from "../../local/state.ts";
 import { isServer, kubeconfigFiles } from "../options/access-options.ts";
 import {
@@ -16,6 +17,7 @@ import {
 } from "../options/cluster-option.ts";
 
 interface KubeconfigOptions extends ClusterOption, DataDirOption {
+  readonly renew?: boolean;
   readonly merge?: boolean;
   readonly useContext?: boolean;
   readonly kubeconfig?: string;
@@ -26,11 +28,18 @@ interface KubeconfigOptions extends ClusterOption, DataDirOption {
 export function kubeconfigCommand(): Command {
   const command = new Command("kubeconfig")
     .description("print the path of the administrator's kubeconfig, or merge it into yours")
+    .addOption(
+      new Option("--renew", "replace its key and certificate, as after `tri user revoke admin`").conflicts([
+        "merge",
+        "kubeconfig",
+      ]),
+    )
     .option("--merge", "add a context to your kubeconfig; under sudo, to that of the calling user")
     .addOption(new Option("--use-context", "merge, and replace the current context").implies({ merge: true }))
     .option("--kubeconfig <file>", "the file to merge into (default: from KUBECONFIG, or ~/.kube/config)")
     .addOption(
       new Option("--export", "on a server: print a kubeconfig for another machine").conflicts([
+        "renew",
         "merge",
         "useContext",
         "kubeconfig",
@@ -49,6 +58,10 @@ export function kubeconfigCommand(): Command {
     const isOwnServer =
       cluster === "local" && isServer(dataDir) && (hasCustomDataDir(options) || !findCluster(cluster));
     const source = isOwnServer ? `${dataDir}/admin.kubeconfig` : kubeconfigPath(readCluster(cluster));
+    if (options.renew) {
+      await (isOwnServer ? renewOnServer(dataDir) : renewAdministrator(readCluster(cluster)));
+      return void process.stdout.write("The kubeconfig has a new key. Replace its copies with --merge or --export.\n");
+    }
     process.stdout.write(`${options.merge ? await merge(source, options) : source}\n`);
   });
 }

@@ -17,6 +17,7 @@ import {
   listUsers,
   removeUser,
 } from "../../users/accounts.ts";
+import { printCredentials, revokeCredentials } from "../../users/credentials.ts";
 import { readEndpoint, userKubeconfig } from "../../users/kubeconfig.ts";
 import { enforceBaseline } from "../../users/pod-security.ts";
 import { isProjectBinding } from "../../users/project-identity.ts";
@@ -64,19 +65,31 @@ export function userCommand(): Command {
     );
   const list = new Command("list")
     .alias("ls")
-    .description("list the users, with their projects, roles and expiry")
+    .description("list the users of projects, and the certificates, sessions and OIDC users in use")
     .addOption(project())
-    .action((options: UserOptions) => asAdministrator(options, (access) => printUsers(access, options)));
+    .action((options: UserOptions) =>
+      asAdministrator(options, async (access) => {
+        await printUsers(access, options);
+        if (options.project === undefined) await printCredentials(access.client);
+      }),
+    );
   const remove = new Command("remove")
     .alias("rm")
     .description("revoke a user's kubeconfig at once; without --project, in all projects")
     .argument("<name>", "name of the user")
     .addOption(project())
     .action((name: string, options: UserOptions) =>
-      asAdministrator(options, (access) => revoke(access, name, options)),
+      asAdministrator(options, (access) => removeUsers(access, name, options)),
     );
-  const command = new Command("user").description("add, list and remove the users of projects");
-  for (const one of [add, list, remove]) command.addCommand(withAccess(one));
+  const revoke = new Command("revoke")
+    .description("end a certificate or session, or all certificates, sessions and OIDC tokens of a name")
+    .argument("<name-or-id>", "as in `tri user list`; admin ends all kubeconfigs of administrators")
+    .option("--force", "revoke a name that has no credential in use")
+    .action((target: string, options: AccessOptions & { readonly force?: boolean }) =>
+      asAdministrator(options, ({ client }) => revokeCredentials(client, target, options.force ?? false)),
+    );
+  const command = new Command("user").description("add, list and remove users, and revoke credentials");
+  for (const one of [add, list, remove, revoke]) command.addCommand(withAccess(one));
   return command;
 }
 
@@ -120,7 +133,8 @@ async function addUser(access: Access, name: string, options: AddOptions): Promi
 
 async function printUsers({ client }: Access, { project }: UserOptions): Promise<void> {
   const users = (await listUsers(client)).filter((one) => one.project === (project ?? one.project));
-  if (users.length === 0) return printNote("No users found; `tri user add NAME --project PROJECT` adds one.");
+  if (users.length === 0)
+    return printNote("No users of projects found; `tri user add NAME --project PROJECT` adds one.");
   const bindings = await listBindings(client, project);
   const rows = users.map((user) => {
     const binding = bindings.find((one) => isBindingOf(user, one));
@@ -130,13 +144,13 @@ async function printUsers({ client }: Access, { project }: UserOptions): Promise
   process.stdout.write(formatRows([["NAME", "PROJECT", "ROLE", "EXPIRES", "STATE"], ...rows]));
 }
 
-async function revoke({ client }: Access, name: string, { project }: UserOptions): Promise<void> {
+async function removeUsers({ client }: Access, name: string, { project }: UserOptions): Promise<void> {
   const users = await listUsers(client);
   const removed = users.filter((one) => one.name === name && one.project === (project ?? one.project));
   if (removed.length === 0) {
     throw cliError("not-found", `there is no user "${name}"${project === undefined ? "" : ` in project ${project}`}`, {
       place: `user ${name}`,
-      fix: "see `tri user list`",
+      fix: "see `tri user list`; `tri user revoke` ends certificates, sessions and OIDC tokens",
     });
   }
   for (const user of removed) {

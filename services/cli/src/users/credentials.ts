@@ -1,0 +1,50 @@
+/** Certificates, sessions and ID tokens: the credentials that do not belong to a user of a project. */
+import { formatTime } from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import { CREDENTIALS_PATH, type ListedCredential, REVOCATIONS_PATH, type Revocation } from "@trireme/extensions";
+import { cliError } from "../errors/problem.ts";
+import { parseResponse } from "../local/api.ts";
+import { formatRows, printLine, printNote } from "../objects/output.ts";
+
+/** Each server has a certificate of this user, also if it has never been used. */
+const ADMIN = "admin";
+
+async function listCredentials(client: ApiClient): Promise<readonly ListedCredential[]> {
+  const response = await client.raw("GET", CREDENTIALS_PATH);
+  if (response.status !== 404) return parseResponse<{ items: ListedCredential[] }>(response).items;
+  throw cliError("unavailable", "the server's release cannot list or revoke certificates and sessions", {
+    fix: "upgrade all servers",
+  });
+}
+
+export async function printCredentials(client: ApiClient): Promise<void> {
+  const rows = (await listCredentials(client)).map(({ user, kind, id = "-", firstUsedAt, expiresAt }) => [
+    ...[user, kind, id],
+    ...[formatTime(firstUsedAt), formatTime(expiresAt)],
+  ]);
+  if (rows.length === 0) return;
+  process.stdout.write(`\n${formatRows([["NAME", "CREDENTIAL", "ID", "FIRST USED", "EXPIRES"], ...rows])}`);
+}
+
+/** Revokes the credential with an ID, or all of a user. Throws unless all servers confirm it. */
+export async function revokeCredentials(client: ApiClient, target: string, force: boolean): Promise<void> {
+  const listed = await listCredentials(client);
+  const single = listed.find(({ id }) => id === target);
+  const ended = single === undefined ? listed.filter(({ user }) => user === target) : [single];
+  if (ended.length === 0 && target !== ADMIN && !force) {
+    throw cliError("not-found", `no credential in use has the name or ID "${target}"`, {
+      fix: "see `tri user list`; for a project's user run `tri user remove`; --force revokes a name's unused credentials",
+    });
+  }
+  const query = new URLSearchParams(single === undefined ? { user: target } : { id: target });
+  const { problems } = parseResponse<Revocation>(await client.raw("POST", `${REVOCATIONS_PATH}?${query.toString()}`));
+  printLine(single ? `${single.kind} ${target} revoked` : `all credentials of ${target} revoked`);
+  if (target === ADMIN) printNote("Run `tri kubeconfig --renew` on each server, or for the local cluster.");
+  if (ended.some(({ kind }) => kind === "oidc")) {
+    printNote("The user can obtain new tokens until you disable it at the identity provider.");
+  }
+  if (problems.length === 0) return;
+  throw cliError("unavailable", `not all servers have confirmed the revocation: ${problems.join("; ")}`, {
+    fix: "it is stored, and each server enforces it once it runs this release and reaches the others",
+  });
+}
