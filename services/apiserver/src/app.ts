@@ -255,6 +255,7 @@ function createServers(context: Context, usage: UsageCache) {
     server: config.name,
     dir: config.auditDir,
     policy: core.auditPolicy,
+    cache,
     ...createAuditMetrics(registry),
     clock,
     log,

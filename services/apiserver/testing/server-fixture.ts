@@ -1,5 +1,5 @@
 /** Test fixture: an apiserver with HTTP and gRPC servers, its own certificates and an in-memory store. */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, globSync, readFileSync, rmSync } from "node:fs";
 import { type RequestOptions, request as httpsRequest } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -36,6 +36,8 @@ export interface ServerFixture {
   readonly ports: ListeningPorts;
   /** Issues an additional certificate. With `foreign`, it is signed by an untrusted CA. */
   identity(file: string, name: { cn: string; san: string; foreign?: boolean }): Promise<void>;
+  /** Returns the content of all files of the audit log. */
+  auditFiles(): string;
   stop(): Promise<void>;
 }
 
@@ -82,6 +84,10 @@ export async function startServer(bus?: Bus, store = createMemoryStore()): Promi
     ports,
     identity: (file, { cn, san, foreign }) =>
       identity(dir, foreign === true ? foreignCa : ca, file, cn, "system:nodes", san),
+    auditFiles: () =>
+      globSync(`${dir}/audit/*.log`)
+        .map((path) => readFileSync(path, "utf8"))
+        .join(""),
     async stop() {
       await server.stop();
       rmSync(dir, { recursive: true });

@@ -9,6 +9,7 @@ import {
   createHostProof,
   createSigningKey,
   readCa,
+  readKeyPair,
   resign,
   sharedFolderOf,
   validityOf,
@@ -143,3 +144,29 @@ it.each([
   },
   400_000,
 );
+
+it("ends the administrators' certificates with their streams, and gives root a new one", async () => {
+  const onServer = `--data-dir=${DIR}/hosts/server1`;
+  const { nodes } = JSON.parse(await machines.tri("status", "-o", "json")) as ClusterStatus;
+  const { cert, key } = readKeyPair(`${DIR}/pki`, "admin");
+  const stolen = { ca: readFileSync(`${DIR}/pki/node-ca.crt`), cert: Buffer.from(cert), key: Buffer.from(key) };
+  const atAgent = async (): Promise<number> =>
+    (await apiRequest(`https://${nodes[0]!.address}:10250`, stolen, { method: "GET", path: "/pods" })).status;
+  expect(await atAgent()).toBe(200);
+  let hasEnded = false;
+  void kubectl("exec", "app", "--", "sh", "-c", "touch /data/open; sleep 900").catch(() => (hasEnded = true));
+  await eventually("the exec is open", () => kubectl("exec", "app", "--", "ls", "/data/open"));
+  expect(await machines.tri("user", "list")).toMatch(/^admin +certificate +\w{20} /m);
+
+  await machines.tri("user", "revoke", "admin");
+  await within(20_000, "the exec has ended, and the agent refuses", async () => {
+    expect([hasEnded, await atAgent()]).toEqual([true, 403]);
+  });
+  const asRoot = () => kubectl(`--kubeconfig=${DIR}/hosts/server1/admin.kubeconfig`, "get", "--raw", "/api");
+  await expect(asRoot()).rejects.toThrow("logged in");
+  await must(`${ROOT}/tri`, ["kubeconfig", "--renew", "--cluster=local", onServer]);
+  await asRoot();
+  await machines.tri("kubeconfig", "--renew");
+  await kubectl("get", "nodes");
+  expect(await machines.tri("audit", "revocations")).toContain("revocations/admin");
+}, 200_000);

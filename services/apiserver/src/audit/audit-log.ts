@@ -1,52 +1,49 @@
 import type { AuditPolicy } from "@trireme/api-machinery";
 import type { Clock } from "@trireme/base";
 import { type AuditEvent, type AuditQuery, type AuditSearchResult, matchesAuditQuery } from "@trireme/extensions";
-import type { Logger } from "@trireme/telemetry";
-import { ANONYMOUS } from "../request/user.ts";
 import { LogFiles } from "./log-files.ts";
 import type { AuditSink } from "./request-audit.ts";
+import { shareOf } from "./shares.ts";
+import { AuditWebhook, type WebhookParts } from "./webhook.ts";
 
 const MIB = 1024 * 1024;
 
-/** Maximum size of the events that a search returns from one set of files. */
+const MAX_LOG_BYTES = 128 * MIB;
+
+/** Maximum size of the events that a search returns from one server. */
 export const MAX_SEARCH_CHARACTERS = 8 * MIB;
 
-export interface AuditLogParts {
+export interface AuditLogParts extends WebhookParts {
   readonly server: string;
-  /** Without a directory, events are discarded. */
+  /** Without a directory, no files are written. */
   readonly dir: string | undefined;
   readonly policy: () => AuditPolicy;
   readonly onEvent: () => void;
-  readonly onDropped: () => void;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
-/** This server's audit log. Unauthenticated requests have their own files, so that a flood cannot rotate out others. */
+/** This server's audit log: its files, and the webhook. */
 export class AuditLog implements AuditSink {
   readonly server: string;
   readonly clock: Clock;
   readonly policy: () => AuditPolicy;
   private readonly onEvent: () => void;
-  private readonly files: { readonly main: LogFiles; readonly unauthenticated: LogFiles } | undefined;
+  private readonly files: LogFiles | undefined;
+  private readonly webhook: AuditWebhook;
 
   constructor({ server, dir, policy, onEvent, ...parts }: AuditLogParts) {
     this.server = server;
     this.clock = parts.clock;
     this.policy = policy;
     this.onEvent = onEvent;
-    if (dir === undefined) return;
-    this.files = {
-      main: new LogFiles({ ...parts, dir, name: "audit.log", files: 10, fileBytes: 10 * MIB }),
-      unauthenticated: new LogFiles({ ...parts, dir, name: "unauthenticated.log", files: 2, fileBytes: 5 * MIB }),
-    };
+    this.files = dir === undefined ? undefined : new LogFiles({ ...parts, dir, maxBytes: MAX_LOG_BYTES });
+    this.webhook = new AuditWebhook(parts);
   }
 
   write(event: AuditEvent): void {
-    // A join is anonymous, but succeeds only with a valid token.
-    const isJoin = event.verb === "post" && (event.responseStatus?.code ?? Infinity) < 300;
-    const isUnauthenticated = event.user.username === ANONYMOUS.name && !isJoin;
-    this.files?.[isUnauthenticated ? "unauthenticated" : "main"].append(JSON.stringify(event));
+    const text = JSON.stringify(event);
+    const line = { text, share: shareOf(event), bytes: Buffer.byteLength(text), time: this.clock.now() };
+    this.files?.queue.add(line);
+    this.webhook.add(line);
     this.onEvent();
   }
 
@@ -54,15 +51,14 @@ export class AuditLog implements AuditSink {
     if (this.files === undefined) {
       return { events: [], truncated: false, problems: [`${this.server} has no audit log: --audit-dir is not set`] };
     }
-    const results = Object.values(this.files).map(async (files) => ({
-      ...(await searchFiles(files, query, signal)),
-      problems: files.problems().map((problem) => `${this.server} ${problem}`),
-    }));
-    return mergeResults(await Promise.all(results), query.limit);
+    const { events, truncated } = await searchFiles(this.files, query, signal);
+    const since = truncated ? Date.parse(events[0]!.stageTimestamp) : (query.since ?? 0);
+    const problems = [...this.files.problems(since), ...this.webhook.problems(since)];
+    return { events, truncated, problems: problems.map((problem) => `${this.server} ${problem}`) };
   }
 
   async close(): Promise<void> {
-    await Promise.all(Object.values(this.files ?? {}).map((files) => files.close()));
+    await Promise.all([this.files?.queue.close(), this.webhook.close()]);
   }
 }
 
@@ -83,33 +79,38 @@ async function searchFiles(
   query: AuditQuery,
   signal: AbortSignal,
 ): Promise<Omit<AuditSearchResult, "problems">> {
-  let newer: string[] = [];
+  /** Newest first. */
+  const found: { event: AuditEvent; time: number; characters: number }[] = [];
+  /** The time of the newest match that was left out. */
+  let omitted = -Infinity;
   let characters = 0;
-  let truncated = false;
-  for await (const lines of files.read()) {
-    const found: string[] = [];
-    for await (const line of lines) {
-      signal.throwIfAborted();
-      if (!matches(line, query)) continue;
-      found.push(line);
+  for (const file of await files.list()) {
+    if (file.time < (query.since ?? 0) || file.time <= omitted) break;
+    signal.throwIfAborted();
+    for (const line of (await file.read()).toReversed()) {
+      const event = parseLine(line);
+      if (event === undefined || !matchesAuditQuery(event, query)) continue;
+      const time = Date.parse(event.stageTimestamp);
+      if (time <= omitted) continue;
+      found.push({ event, time, characters: line.length });
       characters += line.length;
-      while (found.length + newer.length > query.limit || characters > MAX_SEARCH_CHARACTERS) {
-        characters -= found.shift()!.length;
-        truncated = true;
-      }
     }
-    newer = [...found, ...newer];
-    if (truncated) break;
+    found.sort((a, b) => b.time - a.time);
+    while (found.length > query.limit || characters > MAX_SEARCH_CHARACTERS) {
+      const oldest = found.pop()!;
+      characters -= oldest.characters;
+      omitted = oldest.time;
+    }
   }
-  return { events: newer.map((line) => JSON.parse(line) as AuditEvent), truncated };
+  return { events: found.map(({ event }) => event).toReversed(), truncated: omitted > -Infinity };
 }
 
-function matches(line: string, query: AuditQuery): boolean {
+function parseLine(line: string): AuditEvent | undefined {
   try {
-    return matchesAuditQuery(JSON.parse(line) as AuditEvent, query);
+    return JSON.parse(line) as AuditEvent;
   } catch (thrown) {
     // The line is being written, or a power failure has left it incomplete.
-    if (thrown instanceof SyntaxError) return false;
+    if (thrown instanceof SyntaxError) return undefined;
     throw thrown;
   }
 }

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { credentials } from "@grpc/grpc-js";
-import { AUDIT_PATH, type AuditSearchResult } from "@trireme/extensions";
+import { AUDIT_PATH, type AuditSearchResult, IMAGE_API_PATH } from "@trireme/extensions";
 import { readKeyPair } from "@trireme/pki";
 import { ApplyRequest, ManifestServiceClient } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -79,6 +79,31 @@ it("logs the objects of a gRPC call, and an unauthenticated call", async () => {
   expect(await eventsOf("refused=true&verb=post")).toMatchObject([{ requestURI, responseStatus: { code: 401 } }]);
 });
 
+it("limits the text that a refused caller chooses", async () => {
+  const long = "x".repeat(2000);
+  const headers = { "impersonate-user": "large", "impersonate-group": `${"g".repeat(200)}, `.repeat(20) };
+  await send(`/apis/${long}/${long}/${long}/p/exec?command=${long}`, { as: "node", headers });
+  const [event] = await eventsOf("user=large");
+  expect(event?.annotations).toMatchObject({ "audit.k8s.io/truncated": "true" });
+  expect(JSON.stringify(event).length).toBeLessThan(4096);
+});
+
+it("logs the push of an image in its namespace", async () => {
+  await send(`${IMAGE_API_PATH}/commit?namespace=shop&name=web:1`, { method: "POST" });
+  const objectRef = { resource: "images", name: "web:1", subresource: "commit" };
+  expect(await eventsOf("namespace=shop")).toMatchObject([{ verb: "create", objectRef }]);
+});
+
+it("reports an invalid webhook, whose Secret nodes cannot read", async () => {
+  const [secrets, name] = ["/api/v1/namespaces/kube-system/secrets", "trireme-audit-webhook"];
+  await send(secrets, { method: "POST", body: { metadata: { name }, stringData: { url: "http://127.0.0.1:1" } } });
+  expect((await send(`${secrets}/${name}`, { as: "node" })).status).toBe(403);
+  const problems = async () => (await search("limit=1")).problems.filter((one) => one.startsWith("s1"));
+  await expect.poll(problems, { timeout: 20_000 }).toEqual([expect.stringContaining("must begin with https://")]);
+  await send(`${secrets}/${name}`, { method: "DELETE" });
+  expect(await problems()).toEqual([]);
+});
+
 it("can be searched by administrators only", async () => {
   expect((await send(AUDIT_PATH, { as: "scheduler" })).status).toBe(403);
   expect((await send(`${AUDIT_PATH}/local`)).status).toBe(403);
@@ -111,7 +136,7 @@ it("logs bodies at the level RequestResponse, but no Secret or token", async () 
   const data = { key: "visible" };
   expect(await eventsOf("name=plain")).toMatchObject([{ requestObject: { data }, responseObject: { data } }]);
   expect(await eventsOf("resource=secrets&name=g&verb=patch")).not.toEqual([]);
-  const written = readFileSync(join(server.dir, "audit/audit.log"), "utf8");
+  const written = server.auditFiles();
   for (const secret of ["hidden", btoa("hidden"), token]) expect(written).not.toContain(secret);
 });
 

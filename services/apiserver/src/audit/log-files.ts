@@ -1,141 +1,166 @@
-import { type FileHandle, mkdir, open, rename, stat } from "node:fs/promises";
+import { randomBytes } from "node:crypto";
+import { type FileHandle, mkdir, open, readFile, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { type Clock, errorFrom } from "@trireme/base";
+import { formatTime } from "@trireme/api";
+import { type Clock, Semaphore } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
+import { type Line, LineQueue } from "./line-queue.ts";
+import { type Charged, ShareTree } from "./shares.ts";
 
-/** Lines are written in batches at this interval. A killed process loses at most the last batch. */
 const FLUSH_MS = 200;
 
-/** Delay after a failed write, as on a full disk. */
-const RETRY_MS = 5000;
+/** A share starts a new file at this size. */
+const FILE_BYTES = 256 * 1024;
 
-/** Memory for lines that are not written yet: about 5,000 events. Further lines are dropped. */
-const MAX_QUEUED_BYTES = 4 * 1024 * 1024;
+/** Each file is charged this much in addition to its content, which bounds their number. */
+const OVERHEAD_BYTES = 16 * 1024;
+
+/** Older files are deleted first, whatever their share, and their deletion is not reported as a loss. */
+const RETENTION_MS = 30 * 24 * 60 * 60_000;
+
+const MAX_OPEN_FILES = 16;
+
+/** Has a line `SHARE TIME` with the newest lost event of each share. */
+const LOSSES_FILE = "losses";
+const MAX_LOSSES = 20;
+
+/** Matches `SHARE.ID.log`, and the files of earlier releases, which form one share. */
+const FILE_NAME = /^(?:((?:[^.]+\.){2}[^.]+)\.\w+\.log|(?:audit|unauthenticated)\.log(?:\.\d)?)$/;
+const FORMER_SHARE = "former.all.all";
 
 export interface LogFilesOptions {
   readonly dir: string;
-  /** Name of the newest file. Older ones have the suffixes `.1`, `.2` and so on. */
-  readonly name: string;
-  readonly files: number;
-  readonly fileBytes: number;
+  readonly maxBytes: number;
   readonly onDropped: () => void;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-/** A rotated log of lines. Appending never blocks or throws. */
+interface LogFile extends Charged {
+  readonly name: string;
+  /** The time of its newest line. */
+  readonly time: number;
+}
+
+/** A series of files for each share. At the limit of bytes, the largest share loses its oldest file. */
 export class LogFiles {
+  readonly queue: LineQueue;
   private readonly options: LogFilesOptions;
-  private readonly queue: string[] = [];
-  private queuedBytes = 0;
-  private dropped = 0;
-  private failure: string | undefined;
-  private writing: Promise<void> = Promise.resolve();
-  private cancelFlush: (() => void) | undefined;
-  private isClosed = false;
+  private readonly files = new ShareTree<LogFile>();
+  /** The newest file of each share. */
+  private readonly current = new Map<string, LogFile>();
+  private readonly losses = new Map<string, number>();
+  private savedLosses = "";
+  private isLoaded = false;
 
   constructor(options: LogFilesOptions) {
     this.options = options;
+    const onDropped = (line: Line): void => {
+      this.recordLoss(line);
+      options.onDropped();
+    };
+    this.queue = new LineQueue({ ...options, flushMs: FLUSH_MS, deliver: (lines) => this.write(lines), onDropped });
   }
 
-  append(line: string): void {
-    const bytes = Buffer.byteLength(line) + 1;
-    if (this.queuedBytes + bytes > MAX_QUEUED_BYTES) {
-      if (this.dropped++ === 0) this.options.log.error("audit queue is full, dropping events");
-      return this.options.onDropped();
-    }
-    this.queue.push(line);
-    this.queuedBytes += bytes;
-    this.flushAfter(FLUSH_MS);
-  }
-
-  /** Returns the reasons why the files lack lines. */
-  problems(): string[] {
+  /** Returns the reasons why the files lack lines since a time. */
+  problems(since: number): string[] {
+    const { failure } = this.queue;
+    const from = Math.max(since, this.options.clock.now() - RETENTION_MS);
+    const lost = [...this.losses].filter(([, time]) => time >= from);
     return [
-      ...(this.failure === undefined ? [] : [`cannot write its audit log: ${this.failure}`]),
-      ...(this.dropped === 0 ? [] : [`has dropped ${this.dropped} audit events since its start`]),
+      ...(failure === undefined ? [] : [`cannot write its audit log: ${failure}`]),
+      ...lost.map(([share, time]) => `had no room for the events of ${share} before ${formatTime(time + 1000)}`),
     ];
   }
 
-  /** Writes the queued lines. Never rejects: after a failure the lines stay queued. */
-  flush(): Promise<void> {
-    return this.exclusively(() => this.writeQueue());
+  /** Returns the files, the one with the newest line first. The last line of a file may be incomplete. */
+  async list(): Promise<{ readonly time: number; read(): Promise<string[]> }[]> {
+    await this.queue.flush();
+    const files = [...this.files.items].toSorted((a, b) => a.time - b.time).toReversed();
+    return files.map(({ name, time }) => ({ time, read: () => this.linesOf(name) }));
   }
 
-  close(): Promise<void> {
-    this.isClosed = true;
-    this.cancelFlush?.();
-    return this.flush();
+  private async write(lines: readonly Line[]): Promise<void> {
+    await mkdir(this.options.dir, { recursive: true, mode: 0o700 });
+    if (!this.isLoaded) await this.load();
+    const slots = new Semaphore(MAX_OPEN_FILES);
+    const batches = [...Map.groupBy(lines, ({ share }) => share).values()];
+    const results = await Promise.allSettled(batches.map((batch) => slots.run(() => this.append(batch))));
+    await this.evict();
+    for (const result of results) if (result.status === "rejected") throw result.reason;
   }
 
-  /** Yields the lines of each file, newest file first. The last line of a file may be incomplete. */
-  async *read(): AsyncGenerator<AsyncIterable<string>> {
-    const handles: FileHandle[] = [];
-    try {
-      // Open all files between two writes, so that a rotation cannot skip or repeat one.
-      await this.exclusively(async () => {
-        await this.writeQueue();
-        for (let age = 0; age < this.options.files; age++) {
-          const handle = await unlessMissing(open(this.pathOf(age)));
-          if (handle !== undefined) handles.push(handle);
-        }
-      });
-      for (const handle of handles) yield handle.readLines();
-    } finally {
-      await Promise.all(handles.map((handle) => handle.close()));
+  /** Appends lines of one share. */
+  private async append(lines: readonly Line[]): Promise<void> {
+    const { share, time } = lines.at(-1)!;
+    let file = this.current.get(share);
+    if (file === undefined || file.bytes >= FILE_BYTES) {
+      file = { share, time, name: `${share}.${randomBytes(6).toString("hex")}.log`, bytes: OVERHEAD_BYTES };
+      // Before the write, so that each retry does not leave another empty file.
+      this.track(file);
     }
+    const batch = Buffer.from(lines.map(({ text }) => `${text}\n`).join(""));
+    const handle = await open(this.pathOf(file.name), "a+", 0o600);
+    await appendLines(handle, batch).finally(() => handle.close());
+    this.queue.acknowledge(lines);
+    this.files.delete(file);
+    this.track({ ...file, time: Math.max(time, file.time), bytes: file.bytes + batch.length });
   }
 
-  private exclusively(run: () => Promise<void>): Promise<void> {
-    const done = this.writing.then(run);
-    // The caller receives the error through `done`.
-    this.writing = done.catch(() => undefined);
-    return done;
-  }
-
-  private flushAfter(ms: number): void {
-    if (this.isClosed) return;
-    this.cancelFlush ??= this.options.clock.after(ms, () => void this.flushAndRepeat());
-  }
-
-  private async flushAndRepeat(): Promise<void> {
-    await this.flush();
-    this.cancelFlush = undefined;
-    if (this.queue.length > 0) this.flushAfter(this.failure === undefined ? FLUSH_MS : RETRY_MS);
-  }
-
-  private async writeQueue(): Promise<void> {
-    const { log } = this.options;
-    const count = this.queue.length;
-    if (count === 0) return;
-    const batch = Buffer.from(`${this.queue.join("\n")}\n`);
-    try {
-      await this.write(batch);
-    } catch (err) {
-      if (this.failure === undefined) log.error("failed to write audit log, retrying", { err });
-      this.failure = errorFrom(err).message;
-      return;
+  private async evict(): Promise<void> {
+    const { clock, maxBytes } = this.options;
+    while (this.files.bytes > maxBytes) {
+      const [oldest] = this.files.items;
+      const isExpired = oldest!.time < clock.now() - RETENTION_MS;
+      const file = isExpired ? oldest! : this.files.victim();
+      if (!isExpired) this.recordLoss(file);
+      await rm(this.pathOf(file.name), { force: true });
+      this.files.delete(file);
+      if (this.current.get(file.share) === file) this.current.delete(file.share);
     }
-    if (this.failure !== undefined) log.info("resumed writing audit log", { dropped: this.dropped });
-    this.failure = undefined;
-    this.queue.splice(0, count);
-    this.queuedBytes -= batch.length;
+    const losses = [...this.losses].map(([share, time]) => `${share} ${time}\n`).join("");
+    if (losses === this.savedLosses) return;
+    const path = this.pathOf(LOSSES_FILE);
+    await writeFile(`${path}.new`, losses, { mode: 0o600 });
+    await rename(`${path}.new`, path);
+    this.savedLosses = losses;
   }
 
-  private async write(batch: Buffer): Promise<void> {
-    const { dir, files, fileBytes } = this.options;
-    await mkdir(dir, { recursive: true, mode: 0o700 });
-    const size = (await unlessMissing(stat(this.pathOf(0))))?.size ?? 0;
-    if (size > 0 && size + batch.length > fileBytes) {
-      for (let age = files - 1; age > 0; age--) await unlessMissing(rename(this.pathOf(age - 1), this.pathOf(age)));
+  private async load(): Promise<void> {
+    const found: LogFile[] = [];
+    for (const name of await readdir(this.options.dir)) {
+      const match = FILE_NAME.exec(name);
+      if (match === null) continue;
+      const { size, mtimeMs } = await stat(this.pathOf(name));
+      found.push({ name, share: match[1] ?? FORMER_SHARE, bytes: size + OVERHEAD_BYTES, time: Math.ceil(mtimeMs) });
     }
-    const file = await open(this.pathOf(0), "a+", 0o600);
-    await appendLines(file, batch).finally(() => file.close());
+    for (const line of await this.linesOf(LOSSES_FILE)) {
+      const [share = "", time] = line.split(" ");
+      if (Number(time) > 0) this.recordLoss({ share, time: Number(time) });
+    }
+    for (const file of found.toSorted((a, b) => a.time - b.time)) this.track(file);
+    this.isLoaded = true;
   }
 
-  private pathOf(age: number): string {
-    const { dir, name } = this.options;
-    return join(dir, age === 0 ? name : `${name}.${age}`);
+  private track(file: LogFile): void {
+    this.files.add(file);
+    this.current.set(file.share, file);
+  }
+
+  /** Beyond {@link MAX_LOSSES} shares, losses are recorded without a name. */
+  private recordLoss({ share, time }: Pick<Line, "share" | "time">): void {
+    const expired = this.options.clock.now() - RETENTION_MS;
+    for (const [other, lostAt] of this.losses) if (lostAt < expired) this.losses.delete(other);
+    const key = this.losses.has(share) || this.losses.size < MAX_LOSSES ? share : "others";
+    this.losses.set(key, Math.max(time, this.losses.get(key) ?? 0));
+  }
+
+  private async linesOf(name: string): Promise<string[]> {
+    return (await unlessMissing(readFile(this.pathOf(name), "utf8")))?.split("\n").filter(Boolean) ?? [];
+  }
+
+  private pathOf(name: string): string {
+    return join(this.options.dir, name);
   }
 }
 

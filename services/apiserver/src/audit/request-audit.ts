@@ -10,13 +10,21 @@ import { ANONYMOUS, type User } from "../request/user.ts";
 const MAX_BODY_CHARACTERS = 32 * 1024;
 const MAX_BODY_DEPTH = 100;
 
-/** Limits for text that the client chooses. A name has at most 253 characters; the URI contains the command of an exec. */
+/** Limits for text that the client chooses. A name has at most 253 characters. */
 const MAX_NAME_CHARACTERS = 256;
-const MAX_URI_CHARACTERS = 16 * 1024;
-const MAX_IMPERSONATED_GROUPS = 32;
+const MAX_URI_CHARACTERS = 1024;
+
+/** The URI of an exec contains its command. */
+const MAX_EXEC_URI_CHARACTERS = 16 * 1024;
+
+/** Limits for the impersonated groups of a request that is served, and of any other. */
+const MAX_GROUPS = 32;
+const MAX_REFUSED_GROUPS = 2;
 
 /** Matches query parameters whose names suggest a credential. */
 const CREDENTIAL_PARAMETER = /([?&][^=&]{0,64}(?:token|password|secret)[^=&]{0,64}=)[^&]*/gi;
+
+const TRUNCATED = "audit.k8s.io/truncated";
 
 const CONFIDENTIAL_KINDS: ReadonlySet<unknown> = new Set(["Secret", "SecretList", "List", "TokenReview"]);
 
@@ -115,21 +123,26 @@ export class RequestAudit implements OperationAudit {
     const bounded = (body: unknown): unknown => {
       const logged = rule.omitManagedFields ? withoutManagedFields(body) : body;
       if (logged === undefined || isLoggable(logged)) return logged;
-      annotations["audit.k8s.io/truncated"] = "true";
+      annotations[TRUNCATED] = "true";
       return undefined;
     };
     // The query of a proxied request belongs to the application, and may contain its credentials.
     const uri = objectRef?.subresource === "proxy" ? path : origin.uri.replaceAll(CREDENTIAL_PARAMETER, "$1REDACTED");
+    // Only a request that has succeeded is known to be authorized.
+    const isServed = (responseStatus?.code ?? Infinity) < 400;
+    const maxUri = isServed && objectRef?.subresource === "exec" ? MAX_EXEC_URI_CHARACTERS : MAX_URI_CHARACTERS;
+    const maxGroups = isServed ? MAX_GROUPS : MAX_REFUSED_GROUPS;
+    if (uri.length > maxUri || (this.impersonated?.groups.length ?? 0) > maxGroups) annotations[TRUNCATED] = "true";
     sink.write({
       kind: "Event",
       apiVersion: "audit.k8s.io/v1",
       level,
       auditID: (this.id ??= randomUUID()),
       stage,
-      requestURI: uri.slice(0, MAX_URI_CHARACTERS),
-      verb,
+      requestURI: uri.slice(0, maxUri),
+      verb: clip(verb)!,
       user: userInfo(user),
-      impersonatedUser: this.impersonated && impersonatedInfo(this.impersonated),
+      impersonatedUser: this.impersonated && impersonatedInfo(this.impersonated, maxGroups),
       sourceIPs: origin.sourceIp === undefined ? [] : [origin.sourceIp],
       userAgent: clip(origin.userAgent),
       objectRef: objectRef && this.named(objectRef),
@@ -145,7 +158,8 @@ export class RequestAudit implements OperationAudit {
   /** The path of a create has no name, so it is taken from the bodies. */
   private named(ref: AuditObjectRef): AuditObjectRef {
     const name = ref.name ?? nameOf(this.bodies.response) ?? nameOf(this.bodies.request);
-    return { ...ref, namespace: clip(ref.namespace), name: clip(name), subresource: clip(ref.subresource) };
+    const fields = Object.entries({ ...ref, name }).map(([key, text]) => [key, clip(text)]);
+    return Object.fromEntries(fields) as AuditObjectRef;
   }
 }
 
@@ -158,8 +172,8 @@ function userInfo({ name, uid, groups, extra }: User): AuditUser {
   return { username: name, uid, groups, extra };
 }
 
-function impersonatedInfo({ name, groups }: User): AuditUser {
-  return { username: clip(name)!, groups: groups.slice(0, MAX_IMPERSONATED_GROUPS).map((group) => clip(group)!) };
+function impersonatedInfo({ name, groups }: User, maxGroups: number): AuditUser {
+  return { username: clip(name)!, groups: groups.slice(0, maxGroups).map((group) => clip(group)!) };
 }
 
 function clip(text: string | undefined): string | undefined {

@@ -162,7 +162,7 @@ describe("the history", () => {
     expect((await send(`${RECORDS_PATH}?until=1000000`)).status).toBe(403);
     expect((await send(HISTORY_PATH, { as: "" })).status).toBe(401);
     await expect
-      .poll(() => readFileSync(join(server.dir, "audit/audit.log"), "utf8"))
+      .poll(() => server.auditFiles())
       .toMatch(
         /history\/change[^\n]*"verb":"get"[^\n]*"getter"[^\n]*"resource":"secrets","namespace":"vault","name":"a"/,
       );

@@ -103,5 +103,5 @@ it("admits and audits each object", async () => {
       .split("\n")
       .map((line) => JSON.parse(line) as object),
   ).toMatchObject([{ kind: "Lease" }, { reason: "Forbidden" }]);
-  await expect.poll(() => read("audit/audit.log").toString()).toMatch(/"name":"node2".*"code":403/);
+  await expect.poll(() => server.auditFiles()).toMatch(/"name":"node2".*"code":403/);
 });

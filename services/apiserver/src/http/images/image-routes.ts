@@ -19,12 +19,12 @@ export function imageRoutes(access: Pick<AccessControl, "authorizeAttributes">, 
   ): Route =>
     post(
       `${IMAGE_API_PATH}/${operation}`,
-      (exchange) =>
-        access.authorizeAttributes(exchange.caller, {
-          ...IMAGES_RESOURCE,
-          verb,
-          namespace: namespaceOf(exchange),
-        }),
+      (exchange) => {
+        const { group: apiGroup, resource } = IMAGES_RESOURCE;
+        const [namespace, name] = [namespaceOf(exchange), exchange.query.get("name") ?? undefined];
+        exchange.audit.received(verb, { apiGroup, resource, namespace, name, subresource: operation });
+        return access.authorizeAttributes(exchange.caller, { ...IMAGES_RESOURCE, verb, namespace });
+      },
       async (exchange) => {
         const result = await handle({ namespace: namespaceOf(exchange), signal: exchange.signal }, exchange);
         sendJson(exchange.response, 200, result ?? {});
