@@ -134,7 +134,7 @@ const revokedUser = (name: string): string => `revoked-user/${name.toWellFormed(
 const revokedKey = (key: string): string => `revoked-key/${key}`;
 
 function put(path: string, entry: Omit<Entry, "metadata">) {
-  return { put: { key: PREFIX + path, value: encodeObject({ metadata: {}, ...entry }) } };
+  return { put: { key: PREFIX + path, value: encodeObject({ metadata: { name: path }, ...entry }) } };
 }
 
 function remove(path: string) {
