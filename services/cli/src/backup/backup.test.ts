@@ -18,12 +18,13 @@ import { afterAll, describe, expect, it } from "vitest";
 import { type ArchiveFile, type Manifest, PART_BYTES, backupFiles, packFiles, unpackFiles } from "./archive.ts";
 import { CHUNK_BYTES, decrypt, encrypt } from "./cipher.ts";
 import { type BackupSource, createBackup } from "./create.ts";
-import { createRecoveryKey, parsePublic, parseSecret } from "./recovery-key.ts";
+import { replaceRecoveryKey, syncRecoveryKey } from "./recovery-files.ts";
+import { createRecoveryKey, parsePublic, parseSecret, serverFilesOf } from "./recovery-key.ts";
 import { type Unpacked, unpackBackup } from "./unpack.ts";
 
 const made = createRecoveryKey();
 const secret = parseSecret(made.identity);
-const pub = parsePublic(made.file, "recovery.pub");
+const pub = parsePublic(atob(serverFilesOf(made)["recovery.pub"]!), "recovery.pub");
 /** The header with its two stanzas, and the nonce. */
 const HEAD = 226;
 const SEALED = CHUNK_BYTES + 16;
@@ -48,9 +49,9 @@ const sealed = (plain: Uint8Array, cuts?: number[]): Promise<Buffer> => buffer(e
 const opened = (file: Uint8Array, cuts?: number[]): Promise<Buffer> =>
   buffer(decrypt(pieces(file, cuts), file.length, secret));
 
-function unpacked(file: Uint8Array, by = secret): Promise<Unpacked> {
+function unpacked(file: Uint8Array, by = secret, allowUnverified = true): Promise<Unpacked> {
   writeFileSync(join(dir, "input"), file);
-  return unpackBackup(join(dir, "input"), by, join(dir, "staging"));
+  return unpackBackup({ file: join(dir, "input"), secret: by, allowUnverified }, join(dir, "staging"));
 }
 
 const archived = (files: readonly ArchiveFile[]): Promise<Buffer> =>
@@ -263,7 +264,7 @@ describe("a backup file", () => {
     const snapshot = randomBytes(2 * PART_BYTES + 100);
     const path = join(dir, "standard");
     const report = await createBackup(path, [source(pieces(snapshot, [5]))], parsePublic(OLD_PUBLIC, "old"), about);
-    expect(report).toEqual({ revision: 7, bytes: statSync(path).size });
+    expect(report).toEqual({ revision: 7, bytes: statSync(path).size, hasProof: false });
     writeFileSync(join(dir, "key"), `${parseSecret(OLD_KEY).identity}\n`);
     const script = "age -d -i key standard | tar x; cat store/* >snapshot";
     execFileSync("bash", ["-eo", "pipefail", "-c", script], { cwd: dir });
@@ -275,6 +276,34 @@ describe("a backup file", () => {
     const restored = await unpacked(readFileSync(path), parseSecret(OLD_KEY));
     expect(restored).toMatchObject({ manifest, shared: { "ca.crt": btoa("a certificate\n") } });
     expect(readFileSync(restored.storeFile).equals(snapshot)).toBe(true);
+  });
+
+  it("is verified with the recovery key alone, also from a server that received the key from the cluster", async () => {
+    const [creator, receiver] = [join(dir, "creator"), join(dir, "receiver")];
+    for (const one of [creator, receiver]) mkdirSync(join(one, "shared"), { recursive: true });
+    writeFileSync(join(creator, "shared/ca.key"), "not for the Secret");
+    let typed = "";
+    await replaceRecoveryKey([creator], async ({ identity }) => void (typed = identity));
+    let stored = { data: {} };
+    const secrets = { get: async () => stored, patch: (_: string, patch: { body: never }) => (stored = patch.body) };
+    for (const one of [creator, receiver]) {
+      const key = await syncRecoveryKey({ resource: () => secrets } as never, [one]);
+      const write = (path: string, to = key!) =>
+        createBackup(path, [{ ...source(pieces(plain)), pkiDir: one }], to, about);
+      expect(await write(`${one}.backup`)).toMatchObject({ hasProof: true });
+      expect(await unpacked(readFileSync(`${one}.backup`), parseSecret(typed), false)).toMatchObject({ manifest });
+      expect(await write(`${one}.other`, pub)).toMatchObject({ hasProof: false });
+    }
+    expect(Object.keys(stored.data)).toEqual(["recovery.proof", "recovery.pub"]);
+  });
+
+  it.each([
+    ["no proof", []],
+    ["the proof of another key", [entry("shared/recovery.proof", createRecoveryKey().proof)]],
+    ["a guessed proof", [entry("shared/recovery.proof", `${pub.id} ${"0".repeat(64)}\n`)]],
+  ])("is rejected if it is made with the public key and %s", async (_, proof) => {
+    const forged = await archived([first, ...proof, entry("store/000000")]);
+    await expect(unpacked(forged, secret, false)).rejects.toThrow("may be forged");
   });
 
   it("is made from the next server if a snapshot breaks off", async () => {
@@ -299,6 +328,11 @@ describe("a backup of release 0.2.0", () => {
     expect(restored.manifest).toEqual(manifest);
     expect(restored.shared).toEqual({ "ca.crt": btoa("a certificate\n"), "recovery.pub": btoa(OLD_PUBLIC) });
     expect(readFileSync(restored.storeFile, "utf8")).toBe(`head ${"store ".repeat(11_000)}`);
+  });
+
+  it("needs --allow-unverified", async () => {
+    const problems = [{ fix: expect.stringContaining("--allow-unverified") }];
+    await expect(unpacked(OLD_FILE, old, false)).rejects.toMatchObject({ problems });
   });
 
   it("is rejected if it is truncated or changed, or the key is wrong", async () => {

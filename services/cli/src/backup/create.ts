@@ -5,7 +5,7 @@ import { readSharedFolder } from "@trireme/pki";
 import { cliError } from "../errors/problem.ts";
 import { type Manifest, backupFiles, packFiles } from "./archive.ts";
 import { encrypt } from "./cipher.ts";
-import type { RecoveryPublic } from "./recovery-key.ts";
+import { type RecoveryPublic, hasProofFor } from "./recovery-key.ts";
 import type { SnapshotStream } from "./store-snapshot.ts";
 
 /** Maximum attempts per server. A concurrent key rotation, which takes about a second, forces a retry. */
@@ -23,6 +23,7 @@ export interface BackupSource {
 export interface BackupReport {
   readonly revision: number;
   readonly bytes: number;
+  readonly hasProof: boolean;
 }
 
 /**
@@ -63,9 +64,10 @@ async function fromSource(
     try {
       const shared = readSharedFolder(source.pkiDir);
       const written = await source.withSnapshot(async ({ revision, pieces }) => {
-        const files = backupFiles({ format: 1, ...about, revision }, { ...shared, ...source.pending }, pieces);
+        const keys = { ...shared, ...source.pending };
+        const files = backupFiles({ format: 1, ...about, revision }, keys, pieces);
         await writeFile(handle, encrypt(packFiles(files), to));
-        return { revision, bytes: (await handle.stat()).size };
+        return { revision, bytes: (await handle.stat()).size, hasProof: hasProofFor(to, keys) };
       });
       // A concurrent key rotation could encrypt Secrets in the snapshot with a key that is not in the backup.
       if (JSON.stringify(readSharedFolder(source.pkiDir)) !== JSON.stringify(shared)) continue;

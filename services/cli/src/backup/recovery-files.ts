@@ -2,21 +2,23 @@ import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { SECRETS, type Secret } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { sharedFolderOf, writePrivateFile } from "@trireme/pki";
+import { readSharedFolder, sharedFolderOf, writePrivateFile, writeSharedFolder } from "@trireme/pki";
 import { ignoreNotFound } from "../access/access.ts";
 import {
+  PROOF_FILE,
   RECOVERY_FILE,
   type RecoveryPrivate,
   type RecoveryPublic,
+  type SharedFiles,
   createRecoveryKey,
-  formatPublic,
   parsePublic,
   parseSecret,
+  serverFilesOf,
 } from "./recovery-key.ts";
 
 /**
- * The public half of the recovery key, so that each server can save the cluster's state. Its writers can obtain the
- * servers' keys, so it is a Secret like the join tokens, which give the same access.
+ * The public half and the proof of the recovery key, so that each server can save the cluster's state. Its writers can
+ * obtain the servers' keys, so it is a Secret like the join tokens, which give the same access.
  */
 const RECOVERY_SECRET = { namespace: "kube-system", name: "trireme-recovery" } as const;
 
@@ -36,22 +38,24 @@ export function readSecret(file: string, option: string): RecoveryPrivate {
   return parseSecret(readFileSync(file === "-" ? 0 : file, "utf8"));
 }
 
-/** Stores the public half of a new recovery key on the servers. The key takes effect only if `deliver` succeeds. */
+/** Stores the files of a new recovery key on the servers. The key takes effect only if `deliver` succeeds. */
 export async function replaceRecoveryKey(
   pkiDirs: readonly string[],
-  deliver: (key: RecoveryPrivate & { readonly file: string }) => Promise<void>,
+  deliver: (key: RecoveryPrivate) => Promise<void>,
 ): Promise<void> {
   const folders = pkiDirs.filter((dir) => existsSync(sharedFolderOf(dir)));
   if (folders.length === 0) throw new TriremeError("NotFound", `no server keys in ${pkiDirs.join(", ")}`);
   const key = createRecoveryKey();
-  const staged = (dir: string): string => `${dir}/${RECOVERY_FILE}.${process.pid}`;
+  const files = Object.entries(serverFilesOf(key)).flatMap(([name, base64]) =>
+    folders.map((dir) => ({ staged: `${dir}/${name}.${process.pid}`, path: `${sharedFolderOf(dir)}/${name}`, base64 })),
+  );
   try {
     // Stage the files first, so that a full disk is detected before the key is shown.
-    for (const dir of folders) writePrivateFile(staged(dir), key.file);
+    for (const { staged, base64 } of files) writePrivateFile(staged, atob(base64));
     await deliver(key);
-    for (const dir of folders) renameSync(staged(dir), recoveryFileOf(dir));
+    for (const { staged, path } of files) renameSync(staged, path);
   } finally {
-    for (const dir of folders) rmSync(staged(dir), { force: true });
+    for (const { staged } of files) rmSync(staged, { force: true });
   }
 }
 
@@ -65,23 +69,26 @@ export async function syncRecoveryKey(
   checkOwn?: (key: RecoveryPublic) => Promise<void>,
 ): Promise<RecoveryPublic | undefined> {
   const { namespace, name } = RECOVERY_SECRET;
-  const stored = (await ignoreNotFound(client.resource<Secret>(SECRETS, namespace).get(name)))?.data?.[RECOVERY_FILE];
-  if (stored === undefined) {
+  const stored = (await ignoreNotFound(client.resource<Secret>(SECRETS, namespace).get(name)))?.data;
+  if (stored?.[RECOVERY_FILE] === undefined) {
     const own = readRecoveryPublic(pkiDirs);
     if (own === undefined) return undefined;
     await checkOwn?.(own);
-    await publishRecoveryKey(client, own);
+    await publishRecoveryKey(client, readSharedFolder(pkiDirs.find((dir) => existsSync(recoveryFileOf(dir)))!));
     return own;
   }
-  const key = parsePublic(Buffer.from(stored, "base64").toString(), `Secret ${namespace}/${name}`);
+  const key = parsePublic(atob(stored[RECOVERY_FILE]), `Secret ${namespace}/${name}`);
   for (const dir of pkiDirs.filter((one) => existsSync(sharedFolderOf(one))))
-    writePrivateFile(recoveryFileOf(dir), formatPublic(key));
+    writeSharedFolder(dir, recoveryFilesIn(stored));
   return key;
 }
 
-export async function publishRecoveryKey(client: ApiClient, key: RecoveryPublic): Promise<void> {
-  const data = { [RECOVERY_FILE]: Buffer.from(formatPublic(key)).toString("base64") };
-  const body = { apiVersion: "v1", kind: "Secret", metadata: RECOVERY_SECRET, data };
+function recoveryFilesIn(files: SharedFiles): SharedFiles {
+  return Object.fromEntries(Object.entries(files).filter(([name]) => name === RECOVERY_FILE || name === PROOF_FILE));
+}
+
+export async function publishRecoveryKey(client: ApiClient, files: SharedFiles): Promise<void> {
+  const body = { apiVersion: "v1", kind: "Secret", metadata: RECOVERY_SECRET, data: recoveryFilesIn(files) };
   const secrets = client.resource<Secret>(SECRETS, RECOVERY_SECRET.namespace);
   await secrets.patch(RECOVERY_SECRET.name, { type: "apply", body, fieldManager: "tri", force: true });
 }

@@ -1,4 +1,4 @@
-import { type KeyObject, createHash, createPrivateKey, createPublicKey, randomBytes } from "node:crypto";
+import { type KeyObject, createHash, createHmac, createPrivateKey, createPublicKey, randomBytes } from "node:crypto";
 import { base32crockford, bech32 } from "@scure/base";
 import { TriremeError } from "@trireme/base";
 
@@ -14,6 +14,15 @@ const KEY_DIGITS = 52;
 
 /** Name of the public key file. */
 export const RECOVERY_FILE = "recovery.pub";
+
+/**
+ * Name of the file with a secret that is derived from the private key. Like all shared files, it is in each backup. age
+ * prevents reading or changing a file without the private key, so a backup that contains it was written by a server.
+ */
+export const PROOF_FILE = "recovery.proof";
+
+/** Files that all servers share, in base64 by name. */
+export type SharedFiles = Readonly<Record<string, string>>;
 
 /** DER prefix of a raw X25519 private key (RFC 8410). */
 const PRIVATE_DER = Buffer.from("302e020100300506032b656e04220420", "hex");
@@ -31,6 +40,8 @@ export interface RecoveryPrivate {
   /** The key in age's encoding. */
   readonly identity: string;
   readonly key: KeyObject;
+  /** The content of {@link PROOF_FILE}. */
+  readonly proof: string;
   readonly public: RecoveryPublic;
 }
 
@@ -63,14 +74,19 @@ const ENCODINGS = [
   },
 ];
 
-/** Creates a key pair. Returns it with the contents of the public key file, which release 0.2.0 also reads. */
-export function createRecoveryKey(): RecoveryPrivate & { readonly file: string } {
-  const secret = privateKeyFrom(randomBytes(KEY_BYTES));
-  return { ...secret, file: formatPublic(secret.public) };
+export function createRecoveryKey(): RecoveryPrivate {
+  return privateKeyFrom(randomBytes(KEY_BYTES));
 }
 
-export function formatPublic({ id, raw }: RecoveryPublic): string {
-  return `trireme-recovery-x25519 ${id} ${raw.toString("base64")}\n`;
+/** Returns the files that servers store of a key. Release 0.2.0 also reads that of the public key. */
+export function serverFilesOf({ public: { id, raw }, proof }: RecoveryPrivate): SharedFiles {
+  const publicText = `trireme-recovery-x25519 ${id} ${raw.toString("base64")}\n`;
+  return { [PROOF_FILE]: btoa(proof), [RECOVERY_FILE]: btoa(publicText) };
+}
+
+/** An older release creates a key without a proof, and leaves that of the previous key. */
+export function hasProofFor({ id }: RecoveryPublic, files: SharedFiles): boolean {
+  return atob(files[PROOF_FILE] ?? "").startsWith(id);
 }
 
 /** Parses a typed private key: ignores case, spaces, dashes and comment lines, and accepts similar letters. */
@@ -114,7 +130,9 @@ export function checkKeyId(id: string, secret: RecoveryPrivate): void {
 function privateKeyFrom(raw: Uint8Array): RecoveryPrivate {
   const key = createPrivateKey({ key: Buffer.concat([PRIVATE_DER, raw]), format: "der", type: "pkcs8" });
   const publicRaw = createPublicKey(key).export({ type: "spki", format: "der" }).subarray(-KEY_BYTES);
-  return { identity: bech32.encodeFromBytes(AGE_PREFIX, raw).toUpperCase(), key, public: publicKeyFrom(publicRaw) };
+  const publicKey = publicKeyFrom(publicRaw);
+  const proof = `${publicKey.id} ${createHmac("sha256", raw).update("trireme backup proof").digest("hex")}\n`;
+  return { identity: bech32.encodeFromBytes(AGE_PREFIX, raw).toUpperCase(), key, proof, public: publicKey };
 }
 
 function publicKeyFrom(raw: Buffer): RecoveryPublic {

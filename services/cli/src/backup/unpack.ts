@@ -1,7 +1,9 @@
+import { hash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { type FileHandle, open, rm } from "node:fs/promises";
 import { TriremeError } from "@trireme/base";
 import { mkdirPrivate } from "@trireme/pki";
+import { cliError } from "../errors/problem.ts";
 import {
   type ArchiveFile,
   MANIFEST_FILE,
@@ -13,7 +15,7 @@ import {
 } from "./archive.ts";
 import { AGE_MAGIC, decrypt } from "./cipher.ts";
 import { LEGACY_MAGIC, readLegacyBackup } from "./legacy-format.ts";
-import type { RecoveryPrivate } from "./recovery-key.ts";
+import { PROOF_FILE, type RecoveryPrivate } from "./recovery-key.ts";
 
 /** Size limit for shared files. These are keys and certificates, normally a few kilobytes each. */
 const MAX_SHARED_BYTES = 1024 * 1024;
@@ -30,11 +32,18 @@ export interface Unpacked {
   readonly storeFile: string;
 }
 
+export interface BackupFile {
+  readonly file: string;
+  readonly secret: RecoveryPrivate;
+  /** Accepts a backup without the proof that a server wrote it. */
+  readonly allowUnverified: boolean;
+}
+
 /**
- * Decrypts a backup to the directory `staging`, which the caller has to delete. A wrong key or a damaged file is
- * detected before the restore changes anything.
+ * Decrypts a backup to the directory `staging`, which the caller has to delete. A wrong key, or a damaged or forged
+ * file, is detected before the restore changes anything.
  */
-export async function unpackBackup(file: string, secret: RecoveryPrivate, staging: string): Promise<Unpacked> {
+export async function unpackBackup({ file, secret, allowUnverified }: BackupFile, staging: string): Promise<Unpacked> {
   if (!existsSync(file)) throw new TriremeError("NotFound", `no such file: ${file}`);
   await rm(staging, { recursive: true, force: true });
   mkdirPrivate(staging);
@@ -52,6 +61,7 @@ export async function unpackBackup(file: string, secret: RecoveryPrivate, stagin
       manifest = JSON.parse(content.toString()) as Manifest;
       if (manifest.format !== 1) throw unsupported(`format ${String(manifest.format)} is not supported, expected 1`);
     } else if (name === partName(parts)) {
+      if (parts === 0 && !allowUnverified) checkProof(atob(shared[PROOF_FILE] ?? ""), secret);
       await store.appendFile(content);
       parts += 1;
     } else if (sharedName !== undefined) {
@@ -66,6 +76,14 @@ export async function unpackBackup(file: string, secret: RecoveryPrivate, stagin
   if (manifest === undefined || parts === 0) throw notABackup();
   await store.sync();
   return { manifest, storeFile, shared };
+}
+
+/** Compares hashes, so that the duration reveals nothing about the proof. */
+function checkProof(found: string, { proof }: RecoveryPrivate): void {
+  if (hash("sha256", found) === hash("sha256", proof)) return;
+  throw cliError("invalid-backup", "the backup has no proof that a server of the cluster wrote it, and may be forged", {
+    fix: "use another copy; if an older release created the recovery key and you trust this copy, add --allow-unverified",
+  });
 }
 
 async function readFiles(input: FileHandle, secret: RecoveryPrivate): Promise<AsyncIterable<ArchiveFile>> {

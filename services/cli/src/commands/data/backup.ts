@@ -14,7 +14,7 @@ import {
   replaceRecoveryKey,
   syncRecoveryKey,
 } from "../../backup/recovery-files.ts";
-import { RECOVERY_FILE, type RecoveryPrivate, type RecoveryPublic } from "../../backup/recovery-key.ts";
+import { type RecoveryPrivate, type RecoveryPublic, serverFilesOf } from "../../backup/recovery-key.ts";
 import {
   backupsDisabled,
   describeSettings,
@@ -39,8 +39,8 @@ import { backupWarnings } from "../../volumes/backup-notice.ts";
 
 const BACKUP_HELP = `
 The file contains a snapshot of the store and all keys of the servers, encrypted to the recovery
-key. The first backup creates that key and prints its private half once; the servers store only the
-public half. Write it down and keep it separate from the backups: both together give full access to
+key. The first backup creates that key and prints its private half once; the servers do not store
+that half. Write it down and keep it separate from the backups: both together give full access to
 the cluster, and a backup cannot be restored without it. The file is a tar archive in the age
 format: \`age -d -i KEY FILE | tar x\` opens it.
 
@@ -93,8 +93,7 @@ export function backupCommand(): Command {
     const known = readRecoveryPublic(pkiDirs);
     if (known !== undefined) return writer(servers, known)(to, to);
     await replaceRecoveryKey(pkiDirs, async (key) => {
-      const pending = { [RECOVERY_FILE]: Buffer.from(key.file).toString("base64") };
-      const report = await writeBackup(servers, key.public, { file: to, place: to }, pending);
+      const report = await writeBackup(servers, key.public, { file: to, place: to }, serverFilesOf(key));
       await showKey(key, report).catch((thrown: unknown) => {
         // Delete the backup: it cannot be restored without the key.
         rmSync(to);
@@ -205,7 +204,7 @@ function inCluster(
 }
 
 function createSharedKey(client: Access["client"], pkiDirs: readonly string[]): Promise<void> {
-  return replaceRecoveryKey(pkiDirs, (key) => showKey(key).then(() => publishRecoveryKey(client, key.public)));
+  return replaceRecoveryKey(pkiDirs, (key) => showKey(key).then(() => publishRecoveryKey(client, serverFilesOf(key))));
 }
 
 async function backUpToRepository(client: Access["client"], servers: Servers): Promise<void> {
@@ -239,7 +238,7 @@ async function writeBackup(
     const pkiDir = `${dir}/pki`;
     return { pkiDir, pending, withSnapshot: (use) => withSnapshot(`${address}:${PORTS.storeClient}`, pkiDir, use) };
   });
-  const { revision, bytes } = await withPlace(file, () =>
+  const { revision, bytes, hasProof } = await withPlace(file, () =>
     createBackup(file, fromMembers, key, about).catch(async (thrown: unknown) => {
       if (!hasCode(thrown, "ServiceUnavailable")) throw thrown;
       const host = await newestServer(hosts, findPrograms());
@@ -247,6 +246,12 @@ async function writeBackup(
       return createBackup(file, [{ pkiDir: `${host.dir}/pki`, pending, withSnapshot: fromFiles(host) }], key, about);
     }),
   );
+  if (!hasProof) {
+    createProgress().note(
+      `warning: a restore cannot verify this backup, because recovery key ${key.id} is from an older release. ` +
+        "Run `tri backup recovery-key --new`",
+    );
+  }
   return `backup of cluster ${cluster} at revision ${revision}: ${place} (${bytes} bytes, recovery key ${key.id})\n`;
 }
 

@@ -8,11 +8,10 @@ import type { Access } from "../../access/access.ts";
 import { serverAccess } from "../../access/server-access.ts";
 import type { Manifest } from "../../backup/archive.ts";
 import { readSecret } from "../../backup/recovery-files.ts";
-import type { RecoveryPrivate } from "../../backup/recovery-key.ts";
 import { checkServersStopped, restoreServers } from "../../backup/restore-local.ts";
 import { checkReplaceable, deleteServerData, restoreServer } from "../../backup/restore-server.ts";
 import { withStateFile } from "../../backup/to-repository.ts";
-import { type Unpacked, unpackBackup } from "../../backup/unpack.ts";
+import { type BackupFile, type Unpacked, unpackBackup } from "../../backup/unpack.ts";
 import { checkFirstStart } from "../../doctor/preflight.ts";
 import { adminAccess } from "../../local/api.ts";
 import { choosePlan } from "../../local/choose-plan.ts";
@@ -52,11 +51,10 @@ interface RestoreOptions {
   readonly name?: string;
   readonly address?: string;
   readonly force: boolean;
+  readonly allowUnverified: boolean;
 }
 
-interface Source {
-  readonly file: string;
-  readonly secret: RecoveryPrivate;
+interface Source extends BackupFile {
   /** The repository that the file is from. */
   readonly root?: string;
 }
@@ -70,26 +68,29 @@ export function restoreCommand(): Command {
       .option("--name <name>", "the server's name (default for a repository: its host name)")
       .option("--address <ip>", "the server's address (default for a repository: that of its default route)")
       .option("--force", "replace the data of existing servers", false)
+      .option("--allow-unverified", "accept a backup without proof of its origin, such as an older one", false)
       .addOption(cgroupOption().hideHelp())
       .addHelpText("after", RESTORE_HELP),
   ).action(async (given: string, options: RestoreOptions) => {
     const secret = readSecret(options.recoveryKeyFile, "--recovery-key-file");
+    const { allowUnverified } = options;
     const isNamed = options.name !== undefined || options.address !== undefined;
     const isS3 = given.startsWith("s3:");
     if (!isS3 && !statSync(given, { throwIfNoEntry: false })?.isDirectory())
-      return (isNamed ? restoreFile : restoreCluster)({ file: given, secret }, options);
+      return (isNamed ? restoreFile : restoreCluster)({ file: given, secret, allowUnverified }, options);
     const root = isS3 ? given.replace(/\/+$/, "") : resolve(given);
     await installPrograms(["restic", "rclone", "rsync"], createProgress());
     await withStateFile(root, secret.public, async (file) => {
-      const wasLocal = await withUnpacked(file, secret, `${file}.d`, async ({ manifest }) => "shape" in manifest.facts);
+      const source = { file, secret, allowUnverified, root };
+      const wasLocal = await withUnpacked(source, `${file}.d`, async ({ manifest }) => "shape" in manifest.facts);
       const isLocal = !isNamed && (options.cluster !== undefined || wasLocal);
-      await (isLocal ? restoreCluster : restoreMachine)({ file, secret, root }, options);
+      await (isLocal ? restoreCluster : restoreMachine)(source, options);
     });
   });
 }
 
 async function restoreCluster(
-  { file, secret, root }: Source,
+  { root, ...source }: Source,
   { cluster = "local", force }: RestoreOptions,
 ): Promise<void> {
   requireControl(cluster);
@@ -98,7 +99,7 @@ async function restoreCluster(
     const found = findCluster(cluster);
     const isResumed = root !== undefined && !force && found?.servers.some(({ dir }) => isUnfinished(dir));
     if (found !== undefined && !force && !isResumed) checkServersStopped(found);
-    await withUnpacked(file, secret, `${STATE_ROOT}/.restoring-${cluster}`, async (backup) => {
+    await withUnpacked(source, `${STATE_ROOT}/.restoring-${cluster}`, async (backup) => {
       const plan = found ?? (await choosePlan({ cluster, ...shapeOf(backup.manifest) }));
       if (!isResumed) await progress.step("restore servers", () => restoreServers(plan, backup, findPrograms()));
       const server = plan.servers[0]!;
@@ -139,11 +140,11 @@ async function restoreFile(source: Source, { name, address, dataDir: dir, force 
   process.stdout.write(`start it: tri server --data-dir ${dir} --name ${name} --address ${address}\n`);
 }
 
-async function restoreState({ file, secret, root }: Source, server: Machine, force: boolean): Promise<void> {
+async function restoreState({ root, ...source }: Source, server: Machine, force: boolean): Promise<void> {
   const { dir, name } = server;
   const existing = readHostFile(dir);
   checkReplaceable(dir, existing, force);
-  await withUnpacked(file, secret, `${dir}.restoring`, async (backup) => {
+  await withUnpacked(source, `${dir}.restoring`, async (backup) => {
     if (existing !== undefined || existsSync(`${dir}/${UNFINISHED}`)) {
       // The processes of the node also receive new certificates. Its containers keep running.
       await stopProcesses(dir, ["agent", "dns", "control", "store", "nats"]);
@@ -170,14 +171,9 @@ async function finish(access: Access, cluster: RestoredCluster): Promise<void> {
   rmSync(`${cluster.server.dir}/${UNFINISHED}`);
 }
 
-async function withUnpacked<T>(
-  file: string,
-  secret: RecoveryPrivate,
-  staging: string,
-  use: (backup: Unpacked) => Promise<T>,
-): Promise<T> {
+async function withUnpacked<T>(source: BackupFile, staging: string, use: (backup: Unpacked) => Promise<T>): Promise<T> {
   try {
-    return await use(await unpackBackup(file, secret, staging));
+    return await use(await unpackBackup(source, staging));
   } finally {
     rmSync(staging, { recursive: true, force: true });
   }
