@@ -129,7 +129,9 @@ describe("the .deb", () => {
   it("stops everything when apt removes it, and keeps the data for the next installation", async () => {
     await machine.ok("apt-get purge -y trireme");
     expect((await machine.ok(SNAPSHOT)).replace("/var/lib/trireme\n", "")).toBe(before.state);
-    await machine.ok(`sh ${await upload(machine, next, "install.sh")} && tri server --install`);
+    await machine.ok(
+      `sh ${await upload(machine, next, "install.sh")} ${await upload(machine, next, ".deb")} && tri server --install`,
+    );
     expect(await serves(8080)).toMatch(/^web-/);
   });
 

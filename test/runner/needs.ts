@@ -17,6 +17,7 @@ const hasEngine = process.env.DOCKER_HOST !== undefined || existsSync("/var/run/
  * suite that is one script. Only the longest matching key applies.
  */
 export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
+  "deploy/release/install.test.ts": ["ssh"],
   "libs/bus/src/bus.test.ts": ["nats-server"],
   "libs/bus/src/permissions.test.ts": ["nats-server"],
   "libs/cri/src/descriptor.test.ts": ["containerd"],

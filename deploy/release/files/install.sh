@@ -2,11 +2,15 @@
 # Installs a Trireme release and the programs that it needs. It starts nothing, removes no package, and can be repeated.
 set -eu
 
-USAGE="usage: sh install.sh [--check] [FILE]
+TRUSTED_KEYS=/etc/trireme/release-keys.pub
+
+USAGE="usage: sh install.sh [--check] [--key=KEYS] [FILE]
 
   FILE      trireme-VERSION-linux-ARCH.tar.gz or trireme_VERSION_ARCH.deb
             (default: the unpacked archive that contains this script, or the release file next to it)
-  --check   change nothing; fail with the reason if the installation is not possible"
+  --check   change nothing; fail with the reason if the installation is not possible
+  --key     require a signature by one of the public ssh keys in the file KEYS, also of later releases
+            (default: $TRUSTED_KEYS, if it exists)"
 
 VERSION=@VERSION@
 # Debian packages, each with the programs of which one shows that it is installed.
@@ -76,14 +80,56 @@ check_packages() {
   [ -z "$removed" ] || fail "apt would remove $removed to install $missing" "install these programs in another way, or remove $removed"
 }
 
-# Sets `kind` and the fields of the release in `file`.
-read_release() {
+# Replaces `file` by a private copy, which no other user can swap after the check.
+verify_signature() {
+  has ssh-keygen || fail "ssh-keygen, which verifies signatures, is not installed" "install openssh-client"
+  [ -f "$keys" ] || fail "$keys does not exist" "name a file with public ssh keys"
+  [ -f "$file" ] || fail "a folder cannot be verified with $keys" "name the archive or the .deb"
+  sums=${file%/*}/SHA256SUMS
+  for one in "$sums" "$sums.sig"; do
+    [ -f "$one" ] || fail "$keys requires a signed release, but $one does not exist" "copy it from a signed release"
+  done
+  copies=$(mktemp -d)
+  trap 'rm -rf "$copies"' EXIT
+  cp "$file" "$sums" "$sums.sig" "$copies"
+  file=$copies/${file##*/}
+  sed -n 's/^[a-z]/trireme &/p' "$keys" >"$copies/signers"
+  ssh-keygen -Y verify -f "$copies/signers" -I trireme -n trireme-release -s "$copies/SHA256SUMS.sig" <"$copies/SHA256SUMS" >/dev/null ||
+    fail "$sums is not signed by a key in $keys" "get the release again from its publisher"
+}
+
+verify_release() {
   [ -e "$file" ] || fail "$file does not exist" "name a release file"
   file=$(readlink -f "$file")
+  named=$file
+  [ -z "$keys" ] || verify_signature
   sum=$(grep -s "  ${file##*/}\$" "${file%/*}/SHA256SUMS" || true)
-  if [ -n "$sum" ] && [ "${sum%% *}  -" != "$(sha256sum <"$file")" ]; then
-    fail "the checksum of $file differs from that in SHA256SUMS" "copy both files again"
+  if [ -z "$sum" ]; then
+    [ -z "$keys" ] || fail "the signed SHA256SUMS does not list $named" "use the files of one release, with their original names"
+    echo "warning: $named is not verified, because no SHA256SUMS next to it lists it" >&2
+  elif [ "${sum%% *}  -" != "$(sha256sum <"$file")" ]; then
+    fail "the checksum of $named differs from that in SHA256SUMS" "copy both files again"
+  elif [ -z "$keys" ] && [ -e "${file%/*}/SHA256SUMS.sig" ]; then
+    echo "warning: the signature of $named is not verified; copy its publisher's key to $TRUSTED_KEYS" >&2
   fi
+}
+
+# For `tri upgrade`: verifies an archive, and only then runs its own script, which lists the packages of its release.
+# A .deb names them itself.
+hand_over() {
+  verify_release
+  script=$(tar -xzOf "$file" --occurrence trireme/install.sh 2>/dev/null) || script=$(cat "$0")
+  sh -c "$script" install.sh "$file"
+}
+
+keep_keys() {
+  [ "${keys:-$TRUSTED_KEYS}" != $TRUSTED_KEYS ] || return 0
+  mkdir -p ${TRUSTED_KEYS%/*}
+  cut -d' ' -f2- "$copies/signers" >$TRUSTED_KEYS
+}
+
+# Sets `kind` and the fields of the release in `file`.
+read_release() {
   if [ -d "$file" ]; then
     kind=folder
     release=$(cat "$file/release.json" 2>/dev/null || true)
@@ -185,6 +231,8 @@ link_files() {
 
 default_file() {
   here=$(dirname "$0")
+  [ -n "$(find -H "$here" -maxdepth 0 ! -perm /022 \( -uid 0 -o -uid "${SUDO_UID:-0}" \))" ] ||
+    fail "other users can write to $here, so a release there may be theirs" "name the release: sh $0 FILE"
   if [ -e "$here/release.json" ]; then
     echo "$here"
   elif has_apt && [ ! -e $TARGET ] && [ -e "$here/trireme_${VERSION}_$arch.deb" ]; then
@@ -195,19 +243,27 @@ default_file() {
 }
 
 main() {
-  only_check= file=
+  only_check= is_upgrade= file= keys=
+  [ ! -e $TRUSTED_KEYS ] || keys=$TRUSTED_KEYS
   for argument in "$@"; do
     case $argument in
       --check) only_check=1 ;;
+      --key=?*) keys=${argument#*=} ;;
+      --upgrade) is_upgrade=1 ;;
       -h | --help) echo "$USAGE" && return ;;
       -*) echo "$USAGE" >&2 && exit 2 ;;
       *) file=$argument ;;
     esac
   done
+  if [ -n "$is_upgrade" ]; then
+    hand_over
+    return
+  fi
   check_machine
   check_packages
   if [ -z "$only_check$file" ]; then file=$(default_file); fi
   if [ -n "$file" ]; then
+    verify_release
     read_release
     check_installed
   fi
@@ -215,6 +271,7 @@ main() {
     echo "Trireme can be installed on this machine${missing:+; apt will add: $missing}"
     return
   fi
+  keep_keys
   if [ -n "$missing" ]; then
     # One unreachable source is no reason to stop: the installation reports what it cannot download.
     apt-get update -q </dev/null || echo "warning: apt-get update failed" >&2

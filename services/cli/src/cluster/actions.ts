@@ -53,9 +53,12 @@ export function upgradeRelease(remote: Remote, file: ReleaseFile): Promise<void>
   return consume(remote, file, `tri upgrade "$file"`);
 }
 
-function consume(remote: Remote, { name, sha256 }: ReleaseFile, script: string): Promise<void> {
+function consume(remote: Remote, { name, sha256, sums, signature }: ReleaseFile, script: string): Promise<void> {
+  const stage = (file: string, text: string | undefined): string =>
+    `${text === undefined ? "rm -f " : `printf %s ${quote(text)} >`}${STAGING_DIR}/${file}\n`;
+  const staged = stage("SHA256SUMS", sums ?? `${sha256}  ${name}\n`) + stage("SHA256SUMS.sig", signature);
   const done = `${CREATE_DATA_DIR}\necho ${sha256} >${INSTALLED_FILE}\nrm -rf ${STAGING_DIR}`;
-  return change(remote, `file=${quote(`${STAGING_DIR}/${name}`)}\n${script}\n${done}`);
+  return change(remote, `${staged}file=${quote(`${STAGING_DIR}/${name}`)}\n${script}\n${done}`);
 }
 
 /** Starts the machine's service, and waits until it is ready. */

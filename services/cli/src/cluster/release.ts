@@ -18,6 +18,9 @@ export interface ReleaseFile {
   readonly kind: "deb" | "archive";
   readonly arch: string;
   readonly sha256: string;
+  /** The text of SHA256SUMS and of its signature, which the machine verifies. */
+  readonly sums: string | undefined;
+  readonly signature: string | undefined;
 }
 
 export interface Release {
@@ -76,12 +79,12 @@ async function readRelease(path: string, architectures: readonly string[], note:
     throw cliError("invalid-release", message, { place: path });
   }
   const read = (name: string) => (existsSync(join(dir, name)) ? readFileSync(join(dir, name), "utf8") : undefined);
-  const sums = read("SHA256SUMS")?.split(/\r?\n/);
+  const [sums, signature] = [read("SHA256SUMS"), read("SHA256SUMS.sig")];
   const verify = async (name: string): Promise<string> => {
     const hash = createHash("sha256");
     await pipeline(createReadStream(join(dir, name)), hash);
     const sha256 = hash.digest("hex");
-    const listed = sums?.find((line) => line.slice(sha256.length + 2) === name);
+    const listed = sums?.split(/\r?\n/).find((line) => line.slice(sha256.length + 2) === name);
     if (listed === undefined) note(`warning: ${name} is not verified, because no SHA256SUMS next to it lists it`);
     else if (!listed.startsWith(sha256))
       throw cliError("invalid-release", "the checksum differs from that in SHA256SUMS", { place: join(dir, name) });
@@ -91,7 +94,7 @@ async function readRelease(path: string, architectures: readonly string[], note:
     .filter((one) => one.version === version && architectures.includes(one.arch))
     .map(async ({ name, arch }): Promise<ReleaseFile> => {
       const kind = name.endsWith(".deb") ? "deb" : "archive";
-      return { path: join(dir, name), name, kind, arch, sha256: await verify(name) };
+      return { path: join(dir, name), name, kind, arch, sha256: await verify(name), sums, signature };
     });
   const installer = read("install.sh");
   if (installer !== undefined) await verify("install.sh");

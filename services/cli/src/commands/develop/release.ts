@@ -1,4 +1,5 @@
 import { spawnSync } from "node:child_process";
+import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { VERSION } from "@trireme/base";
 import { Command, InvalidArgumentError, Option } from "commander";
@@ -9,6 +10,13 @@ import { createProgress } from "../../progress.ts";
 import { installPrograms } from "../../setup/install.ts";
 
 const ARCHITECTURES = ["amd64", "arm64"];
+
+interface ReleaseOptions {
+  readonly arch?: string[];
+  readonly out?: string;
+  readonly sign?: string;
+  readonly as: string;
+}
 
 function versionOption(): Option {
   return new Option("--as <version>", "the version of the files, for tests of upgrades")
@@ -25,15 +33,28 @@ export function releaseCommand(): Command {
     .description("build archives, .deb packages, the npm client, install.sh, checksums and the bill of materials")
     .addOption(new Option("--arch <arch...>", "architectures (default: all)").choices(ARCHITECTURES))
     .option("--out <dir>", "the folder for the files (default: .build/release)")
+    .option("--sign <key>", "sign SHA256SUMS with this ssh key: a private one, or a public one of ssh-agent")
     .addOption(versionOption())
-    .action(async ({ arch = ARCHITECTURES, out, as }: { arch?: string[]; out?: string; as: string }) => {
+    .action(async ({ arch = ARCHITECTURES, out, sign, as }: ReleaseOptions) => {
       await installPrograms(["busybox", "git"], createProgress());
       const dir = resolve(out ?? join(repoRoot(), ".build/release"));
       const builder = join(repoRoot(), "deploy/release/build.ts");
       const args = [builder, dir, as, ...ARCHITECTURES.filter((one) => arch.includes(one))];
-      if (spawnSync(process.execPath, args, { stdio: "inherit" }).status === 0) return;
-      throw cliError("setup-failed", "failed to build the release; see above", { place: builder });
+      rmSync(join(dir, "SHA256SUMS.sig"), { force: true });
+      if (spawnSync(process.execPath, args, { stdio: "inherit" }).status !== 0)
+        throw cliError("setup-failed", "failed to build the release; see above", { place: builder });
+      if (sign !== undefined) signRelease(dir, sign);
     });
+}
+
+/** Writes SHA256SUMS.sig, which install.sh verifies. */
+export function signRelease(dir: string, key: string): void {
+  const args = ["-q", "-Y", "sign", "-n", "trireme-release", "-f", key, join(dir, "SHA256SUMS")];
+  if (spawnSync("ssh-keygen", args, { stdio: "inherit" }).status === 0) return;
+  throw cliError("setup-failed", "failed to sign the release", {
+    place: key,
+    fix: "install openssh-client, and name a key from `ssh-keygen -t ed25519`",
+  });
 }
 
 export function manCommand(createProgram: () => Promise<Command>): Command {

@@ -28,6 +28,7 @@ import { ensureBuilt } from "../../setup/checkout.ts";
 const HELP = `
 With FILE, an archive or a .deb, that release is installed first. Processes that are older than the
 installed release or the checkout are then restarted one at a time. Containers keep running.
+If /etc/trireme/release-keys.pub exists, the release must be signed by one of its keys.
 
 On separate machines, run it on each server, one after the other, then on each node; tri cluster
 upgrade does that for you. With --cluster, or if --data-dir contains no host, the local cluster is
@@ -55,7 +56,7 @@ export function upgradeCommand(): Command {
     else requireControl(cluster);
     if (isMachine ? isNode(readHostFile(dataDir)!) : findCluster(cluster)?.nodes.length) ensureBuilt("images");
     if (file !== undefined) {
-      const tri = await progress.step(`install ${file}`, () => installRelease(file));
+      const tri = await progress.step(`install ${file}`, () => installRelease(file, progress.note));
       process.stdout.write(`Trireme ${installedRelease()!.version} is installed\n`);
       const local = findCluster(cluster);
       const isRunning = isMachine ? readLivePid(`${dataDir}/run/supervisor.pid`) : local && keeperPid(local);

@@ -1,0 +1,72 @@
+/**
+ * Goal: nothing of a release runs or is installed before it is verified. Method: the real script, with its paths in a
+ * temporary folder and without the checks of the machine, and a release of empty programs.
+ */
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { beforeEach, expect, it } from "vitest";
+import { signRelease } from "../../services/cli/src/commands/develop/release.ts";
+
+const FILE = "trireme-1.0.0-linux-amd64.tar.gz";
+const SCRIPT = readFileSync(`${import.meta.dirname}/files/install.sh`, "utf8")
+  .replace("@VERSION@", "1.0.0")
+  .replace("@SERVICES@", "disable_new_services() { :; }")
+  .replaceAll(/@[A-Z]+@/g, "dash:sh")
+  .replace(/^main "/m, 'check_machine() { arch=amd64; }; keep_packages() { :; }; sync() { :; }; main "');
+
+let dir: string;
+const sh = (script: string) => spawnSync("sh", ["-ec", script], { cwd: dir, encoding: "utf8" });
+
+beforeEach(() => {
+  dir = mkdtempSync(`${tmpdir()}/trireme-install-`);
+  writeFileSync(`${dir}/install.sh`, SCRIPT.replaceAll(/\/etc\/trireme|\/usr\/local|\/usr\/lib\/trireme/g, `${dir}$&`));
+  const built = sh(`mkdir -p trireme/.build trireme/share
+    printf '"version": "1.0.0"\n"arch": "amd64"\n' >trireme/release.json
+    echo 'touch ran' >trireme/install.sh
+    install /dev/null trireme/node
+    tar -czf ${FILE} trireme
+    sha256sum ${FILE} >SHA256SUMS
+    for name in key other; do ssh-keygen -q -t ed25519 -N '' -f $name; done`);
+  expect(built.stderr).toBe("");
+  signRelease(dir, `${dir}/key`);
+  return () => rmSync(dir, { recursive: true });
+});
+
+it("installs a signed release, and keeps the keys for upgrades", () => {
+  const installed = sh(`cat other.pub key.pub >keys; SUDO_UID=$(id -u) sh install.sh --key=keys`);
+  expect(installed).toMatchObject({ stdout: "Trireme 1.0.0 is installed\n", stderr: "" });
+  const upgraded = sh(`cmp keys etc/trireme/release-keys.pub; sh install.sh --upgrade ${FILE}; ls ran`);
+  expect(upgraded).toMatchObject({ status: 0, stderr: "" });
+});
+
+const resign = (key: string, namespace: string) => `rm *.sig; ssh-keygen -Y sign -f ${key} -n ${namespace} SHA256SUMS`;
+
+it.each([
+  ["a changed file", `echo >>${FILE}`, "differs from that in SHA256SUMS"],
+  ["changed checksums", `echo >>${FILE}; sha256sum ${FILE} >SHA256SUMS`, "is not signed by"],
+  ["another signer", resign("other", "trireme-release"), "is not signed by"],
+  ["a signature for another purpose", resign("key", "git"), "is not signed by"],
+  ["no signature", "rm *.sig", "requires a signed release"],
+  ["no checksums", "rm SHA256SUMS", "requires a signed release"],
+  ["an unlisted file", `mv ${FILE} other.tar.gz`, "does not list"],
+  ["a folder", `rm ${FILE}; mv trireme ${FILE}`, "a folder cannot be verified"],
+])("rejects %s", (_, change, cause) => {
+  expect(sh(`install -D key.pub etc/trireme/release-keys.pub; ${change}`).status).toBe(0);
+  for (const mode of ["", "--upgrade"]) {
+    expect(sh(`sh install.sh ${mode} *.tar.gz`)).toMatchObject({ status: 1, stderr: expect.stringContaining(cause) });
+  }
+  expect(["ran", "usr"].filter((name) => existsSync(`${dir}/${name}`))).toEqual([]);
+});
+
+it("warns of a signature or file that it does not verify", () => {
+  expect(sh(`sh install.sh --check ${FILE}`).stderr).toMatch(/^warning: the signature of .* is not verified/);
+  expect(sh(`rm SHA256SUMS; sh install.sh --check ${FILE}`).stderr).toMatch(/^warning: .* no SHA256SUMS/);
+});
+
+it("chooses no release from a shared folder", () => {
+  const done = sh(
+    "cp -R trireme/release.json trireme/node trireme/.build trireme/share .; chmod 1777 .; sh install.sh",
+  );
+  expect(done).toMatchObject({ status: 1, stderr: expect.stringContaining("other users can write") });
+});
