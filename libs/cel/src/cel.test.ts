@@ -157,6 +157,20 @@ it.each([
   expect(compile(source, environment)).toContain(error);
 });
 
+it.each([
+  ["chains of operators", `${"(".repeat(100)}1${`${"+1".repeat(200)})`.repeat(100)}`, "recursion limit"],
+  ["chains of fields", `${"(".repeat(100)}self.any${`${".a".repeat(200)})`.repeat(100)}`, "recursion limit"],
+  ["types that double", `[1]${".map(x, {x: x})".repeat(40)} == 1`, "too complex"],
+  ["types that grow", `[1]${".map(x, [[x]])".repeat(200)} == 1`, "too complex"],
+])("rejects nested %s", (_, source, error) => {
+  expect(compile(source, environment)).toContain(error);
+});
+
+it("flattens a deep list in linear time", () => {
+  const deep = `[dyn(lists.range(300000))]${".map(x, dyn([[[[[x]]]]]))".repeat(200)}`;
+  expect(inLinearTime(() => run(`${deep}.flatten(9999).size()`))).toBe(300_000n);
+});
+
 describe("the budget", () => {
   const BUDGET = 1_000_000;
   const list = Array.from({ length: 2000 }, (_, index) => index);

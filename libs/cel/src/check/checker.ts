@@ -45,6 +45,13 @@ const LITERAL_TYPES: ReadonlyMap<string, Type> = new Map([
   ["null_type", NULL],
 ]);
 
+/** Bounds the recursion of all later steps. The parser's limits for nesting and for chains multiply. */
+const MAX_HEIGHT = 500;
+/** Bounds the work on one type, which each `.map(x, {x: x})` doubles. Schemas declare smaller ones. */
+const MAX_TYPE_PARTS = 256;
+/** No function or type has more parts in its name. */
+const MAX_NAME_PARTS = 8;
+
 /** Type checker for CEL expressions. Throws a {@link SourceError} on the first error. */
 export class Checker implements ExpressionChecker {
   /** Declared variables that the expression references. */
@@ -52,6 +59,7 @@ export class Checker implements ExpressionChecker {
   private readonly functions: FunctionTable;
   /** Whether list and map literals may mix element types, which is allowed in `format` arguments. */
   private allowsMixed = false;
+  private depth = 0;
   private readonly scopes: ReadonlyMap<string, Type>[];
 
   constructor(variables: ReadonlyMap<string, Type>, functions: FunctionTable) {
@@ -60,6 +68,15 @@ export class Checker implements ExpressionChecker {
   }
 
   check(expression: Expression): Node {
+    const { at } = expression;
+    if (++this.depth > MAX_HEIGHT) throw new SourceError(`expression recursion limit exceeded: ${MAX_HEIGHT}`, at);
+    const node = this.nodeOf(expression);
+    if (countParts(node.type) > MAX_TYPE_PARTS) throw new SourceError("the type of the expression is too complex", at);
+    this.depth--;
+    return node;
+  }
+
+  private nodeOf(expression: Expression): Node {
     switch (expression.kind) {
       case "literal": {
         const { value } = expression;
@@ -269,9 +286,13 @@ function fieldOf(type: Type, name: string, at: number): { readonly key: string; 
 }
 
 /** Returns the qualified name for a select chain such as `a.b.c`, or undefined for any other expression. */
-function qualifiedName(expression: Expression): string | undefined {
+function qualifiedName(expression: Expression, parts = 1): string | undefined {
   if (expression.kind === "identifier") return expression.name;
-  if (expression.kind !== "select" || expression.isOptional) return undefined;
-  const start = qualifiedName(expression.operand);
+  if (expression.kind !== "select" || expression.isOptional || parts === MAX_NAME_PARTS) return undefined;
+  const start = qualifiedName(expression.operand, parts + 1);
   return start === undefined ? undefined : `${start}.${expression.field}`;
+}
+
+function countParts({ of = [] }: Type): number {
+  return of.reduce((sum, inner) => sum + countParts(inner), 1);
 }

@@ -62,10 +62,14 @@ function distinct(list: List, spend: Spend): List {
   });
 }
 
-function flatten(list: List, depth: number, spend: Spend): List {
+function flatten(list: List, depth: number, spend: Spend, flat: List[number][] = []): List {
   if (depth < 0) throw new EvaluationError("level must be non-negative");
   spend(list.length);
-  return depth === 0 ? list : list.flatMap((item) => (Array.isArray(item) ? flatten(item, depth - 1, spend) : [item]));
+  for (const item of list) {
+    if (depth > 0 && Array.isArray(item)) flatten(item, depth - 1, spend, flat);
+    else flat.push(item);
+  }
+  return flat;
 }
 
 function slice(list: List, start: bigint, end: bigint): List {
