@@ -24,6 +24,8 @@ export interface Decoded<T> {
 
 /** Maximum nesting depth, to bound recursion. Far deeper than any built-in kind. */
 const MAX_DEPTH = 100;
+/** Duplicate keys with longer paths are not reported. A lookup copies the path, for each value below a long key. */
+const MAX_REPEATED_PATH = 1000;
 /**
  * Maximum number of nested objects, list items and map entries per object, to bound processing time. A realistic object
  * reaches the store's 1.4 MB size limit first.
@@ -176,7 +178,8 @@ class Decoder {
   }
 
   private checkRepeated(path: string): void {
-    if (this.repeated.size === 0 || !this.repeated.has(path) || this.ignored.length >= MAX_PROBLEMS) return;
+    if (this.repeated.size === 0 || path.length > MAX_REPEATED_PATH) return;
+    if (!this.repeated.has(path) || this.ignored.length >= MAX_PROBLEMS) return;
     this.ignored.push(`duplicate field ${JSON.stringify(shorten(path))}`);
   }
 

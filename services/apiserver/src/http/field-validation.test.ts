@@ -1,3 +1,4 @@
+import { CONTROLLERREVISIONS, decodeStrict } from "@trireme/api";
 import { inLinearTime } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Answer, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
@@ -116,4 +117,12 @@ it("finds repeated keys of JSON in linear time", () => {
   expect([...repeatedJsonKeys(text)]).toEqual(['a"b[1].x', "c.", 'a"b']);
   const backslashes = JSON.stringify({ a: "\\".repeat(1_000_000), b: '\\"'.repeat(500_000) });
   expect(inLinearTime(() => repeatedJsonKeys(backslashes)).size).toBe(0);
+  const belowLongKey = `{"${"k".repeat(1_000_000)}":{${'"a":1,'.repeat(300_000)}"a":1}}`;
+  expect(inLinearTime(() => repeatedJsonKeys(belowLongKey)).size).toBe(1);
+});
+
+it("decodes many values below a long key in linear time", () => {
+  const entries = Array.from({ length: 20_000 }, (_, i) => `"a${100_000 + i}":1`).join();
+  const text = `{"data":{"${"k".repeat(2_500_000)}":{"a100000":1,${entries}}}}`;
+  inLinearTime(() => decodeStrict(CONTROLLERREVISIONS, JSON.parse(text), "Warn", { fields: repeatedJsonKeys(text) }));
 });

@@ -6,6 +6,9 @@ const MAX_NESTING = 1000;
 /** Maximum number of duplicate keys reported, as in Kubernetes. */
 const MAX_REPEATED = 100;
 
+/** Bounds the characters of all paths that are built. One key may repeat many times, below keys of any length. */
+const MAX_PATH_CHARACTERS = 100_000;
+
 /** An object or array that is currently being scanned. */
 interface Frame {
   /** Keys seen so far in this object. Undefined for arrays. */
@@ -22,6 +25,7 @@ export function repeatedJsonKeys(text: string): ReadonlySet<string> {
   const open: Frame[] = [];
   const repeated = new Set<string>();
   let isKeyNext = false;
+  let characters = 0;
   for (let at = 0; at < text.length; at++) {
     switch (text.charCodeAt(at)) {
       case QUOTE: {
@@ -31,7 +35,11 @@ export function repeatedJsonKeys(text: string): ReadonlySet<string> {
         isKeyNext = false;
         const frame = open.at(-1)!;
         frame.at = keyIn(text, start, at);
-        if (frame.keys!.has(frame.at) && repeated.size < MAX_REPEATED) repeated.add(pathOf(open));
+        if (frame.keys!.has(frame.at) && repeated.size < MAX_REPEATED && characters < MAX_PATH_CHARACTERS) {
+          const path = pathOf(open);
+          characters += open.length + path.length;
+          repeated.add(path);
+        }
         frame.keys!.add(frame.at);
         break;
       }
