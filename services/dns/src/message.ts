@@ -26,6 +26,8 @@ const EDNS_BYTES = 1232;
 
 /** Parses a query. Returns undefined for invalid messages. */
 export function parseQuery(bytes: Buffer): Query | undefined {
+  // Chains of compression pointers make decoding quadratic. A real query has one name, of at most 255 bytes.
+  if (bytes.length > EDNS_BYTES) return undefined;
   let packet: DecodedPacket;
   try {
     packet = decode(bytes);

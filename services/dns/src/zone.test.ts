@@ -215,3 +215,10 @@ it("resolves aliases in their namespace, but not in place of a Service", () => {
     { type: "nxdomain" },
   ]);
 });
+
+it("does not decode a large query, whose names can be long chains of pointers", () => {
+  const query = Buffer.alloc(65_000);
+  query.writeUInt16BE(10_000, 4);
+  for (let at = 12; at < query.length; at += 2) query.writeUInt16BE(0xc000 | Math.min(at - 2, 0x3ffe), at);
+  expect(parseQuery(query)).toBeUndefined();
+});
