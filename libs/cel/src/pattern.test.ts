@@ -35,3 +35,8 @@ it.each(["", "../relative", "example.com", "https://a:b:c/", "https://a b/", "ht
     expect(parseUrl(text)).toBeUndefined();
   },
 );
+
+it("replaces matches with their groups", () => {
+  const pattern = compilePattern("(a)(?P<second>b)?");
+  expect(typeof pattern !== "string" && pattern.replace("-ab-a-", "${second}$1${1}0$7${x}$$")).toBe("-baa0$-aa0$-");
+});

@@ -1,4 +1,4 @@
-import { BoundedMap } from "@trireme/base";
+import { BoundedMap, ownValue } from "@trireme/base";
 import { RE2JS, RE2JSException } from "re2js";
 
 /** Maximum pattern length before and after expanding repetitions. Compiling takes about 2 µs per character. */
@@ -34,6 +34,22 @@ export class Pattern {
   /** Returns whether the pattern matches any part of the text. */
   test(text: string): boolean {
     return this.compiled.test(text);
+  }
+
+  /** Replaces each match. The template can contain `$1`, `${1}`, `${name}` and `$$`. Unknown groups are empty. */
+  replace(text: string, template: string): string {
+    const matcher = this.compiled.matcher(text);
+    const expand = (_: string, braced?: string, number?: string): string => {
+      const name = braced ?? number;
+      if (name === undefined) return "$";
+      const index = ownValue(this.compiled.namedGroups(), name) ?? Number(name);
+      return (index <= matcher.groupCount() && matcher.group(index)) || "";
+    };
+    let [replaced, end] = ["", 0];
+    for (; matcher.find(); end = matcher.end()) {
+      replaced += text.slice(end, matcher.start()) + template.replaceAll(/\$(?:\{(\w+)\}|(\d+)|\$)/g, expand);
+    }
+    return replaced + text.slice(end);
   }
 
   /** Yields each match in the text. */

@@ -7,6 +7,10 @@ export interface Interpolation {
   readonly unset: Map<string, Place>;
 }
 
+const MAX_NESTING = 100;
+/** Bounds the characters that variables add to a text. In an env file, each line can double a value. */
+const MAX_GROWTH = 2 ** 21;
+
 const NAME = /^[A-Za-z_]\w*/;
 const EXPRESSION = /^([A-Za-z_]\w*)(?:(:?)([-+?])(.*))?$/s;
 
@@ -29,13 +33,15 @@ export function interpolate(text: string, place: Place, context: Interpolation):
       out += "$";
       if (rest.startsWith("$")) rest = rest.slice(1);
     }
+    if (out.length > text.length + MAX_GROWTH)
+      throw new ComposeError("variable", place, "variables expand to more than 2 MiB", "put large values into files");
   }
   return out + rest;
 }
 
 function closingBrace(text: string): number | undefined {
   let depth = 0;
-  for (let at = 0; at < text.length; at++) {
+  for (let at = 0; at < text.length && depth <= MAX_NESTING; at++) {
     if (text[at] === "{") depth++;
     if (text[at] === "}" && --depth === 0) return at;
   }

@@ -105,7 +105,7 @@ it.each([
   ["user: ${A:?why}", 11, "variable A is missing a value: why", ".env"],
   ["user: ${A", 11, "invalid interpolation", "$$"],
   ["user: *a", 11, "unknown anchor", "&a"],
-  ["x-a: &a [*a]", 13, "too many values", "recursive"],
+  ["x-a: &a [*a]", 13, "nested deeper", "recursive"],
   ["depends_on: [wep]", 18, 'undefined service "wep"', '"web"'],
   ["depends_on: [web]", 18, "cycle: web -> web", "remove"],
   ["extends: web", 14, "extends itself", "remove"],

@@ -14,7 +14,7 @@ import { type Scope, Value } from "../value.ts";
 
 /** Bounds the expansion of aliases, which can be recursive or exponentially large. */
 const MAX_VALUES = 200_000;
-const MAX_PATH_LENGTH = 1000;
+const MAX_DEPTH = 100;
 
 type Substitute = (text: string, place: Place) => string;
 
@@ -26,22 +26,26 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
     return { file, line, column: col };
   };
   let count = 0;
+  /** The node of each alias. Resolving one searches the whole document. */
+  const anchored = new Map<unknown, unknown>();
 
-  function valueOf(document: Document, written: unknown, path: string, keyPlace?: Place): Value {
-    const node = isAlias(written) ? written.resolve(document) : written;
+  function valueOf(document: Document, written: unknown, path: string, depth: number, keyPlace?: Place): Value {
+    if (isAlias(written) && !anchored.has(written)) anchored.set(written, written.resolve(document));
+    const node = isAlias(written) ? anchored.get(written) : written;
     const source = isNode(node) ? node : written;
     const place = isNode(source) ? placeAt(source.range?.[0]) : (keyPlace ?? placeAt());
     if (isAlias(source)) {
       throw new ComposeError("syntax", place, `unknown anchor "${source.source}"`, `define &${source.source} above`);
     }
-    if (++count > MAX_VALUES || path.length > MAX_PATH_LENGTH) {
+    if (++count > MAX_VALUES) {
       throw new ComposeError("syntax", place, "aliases expand to too many values", "remove recursive aliases");
     }
+    if (depth > MAX_DEPTH) throw tooDeep(place);
     const origin = { scope, path, place, keyPlace: keyPlace ?? place, tag: isNode(node) ? node.tag : undefined };
-    if (isMap(node)) return new Value(fieldsOf(document, node, path), origin);
+    if (isMap(node)) return new Value(fieldsOf(document, node, path, depth + 1), origin);
     if (isSeq(node))
       return new Value(
-        node.items.map((item, at) => valueOf(document, item, `${path}[${at}]`)),
+        node.items.map((item, at) => valueOf(document, item, `${path}[${at}]`, depth + 1)),
         origin,
       );
     if (!isScalar(node) || node.value === null) return new Value(null, origin);
@@ -49,17 +53,17 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
     return new Value(substitute(String(typeof node.value === "number" ? node.source : node.value), place), origin);
   }
 
-  function fieldsOf(document: Document, map: YAMLMap, path: string): Map<string, Value> {
+  function fieldsOf(document: Document, map: YAMLMap, path: string, depth: number): Map<string, Value> {
     const fields = new Map<string, Value>();
     for (const { key, value } of map.items) {
       const name = String(key);
       if (name !== "<<") {
         const place = placeAt((isNode(key) ? key : map).range?.[0]);
-        fields.set(name, valueOf(document, value, path === "" ? name : `${path}.${name}`, place));
+        fields.set(name, valueOf(document, value, path === "" ? name : `${path}.${name}`, depth, place));
         continue;
       }
       for (const source of isSeq(value) ? value.items : [value]) {
-        const merged = valueOf(document, source, path);
+        const merged = valueOf(document, source, path, depth);
         if (merged.type !== "mapping") merged.fail("only mappings can be merged with <<", "use KEY: value", "syntax");
         for (const [other, field] of merged.fields) if (!fields.has(other)) fields.set(other, field);
       }
@@ -67,9 +71,18 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
     return fields;
   }
 
-  const documents = parseAllDocuments(text, { lineCounter, prettyErrors: false }).map((document) => {
+  function parseDocuments(): Document[] {
+    try {
+      return parseAllDocuments(text, { lineCounter, prettyErrors: false });
+    } catch (thrown) {
+      // The library has no limit for its recursion.
+      throw thrown instanceof RangeError ? tooDeep(placeAt()) : thrown;
+    }
+  }
+
+  const documents = parseDocuments().map((document) => {
     const [error] = document.errors;
-    if (error === undefined) return valueOf(document, document.contents, "");
+    if (error === undefined) return valueOf(document, document.contents, "", 0);
     const place = placeAt(error.pos[0]);
     if (error.code === "TAB_AS_INDENT")
       throw new ComposeError("tab", place, "tab in indentation", "indent with spaces");
@@ -77,4 +90,8 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
     throw new ComposeError("syntax", place, error.message, 'check the indentation, and quote text that contains ": "');
   });
   return documents.filter(({ type }) => type !== "null");
+}
+
+function tooDeep(place: Place): ComposeError {
+  return new ComposeError("syntax", place, `nested deeper than ${MAX_DEPTH} levels`, "remove recursive aliases");
 }

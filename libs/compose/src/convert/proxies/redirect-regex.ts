@@ -1,3 +1,4 @@
+import { compilePattern } from "@trireme/cel";
 import { type Match, type Route, coversPath, withOptions, withoutSlash } from "./route.ts";
 
 /** Bounds the expansion of alternatives. */
@@ -16,13 +17,12 @@ export function redirectByRegex(
   replacement: string,
   isPermanent: boolean,
 ): Route[] | undefined {
-  const pattern = compile(regex);
-  if (pattern === undefined) return undefined;
-  const template = replacement.replaceAll(/\$\{(\d)\}/g, "$$0$1").replaceAll(/\$\{(\w+)\}/g, "$$<$1>");
+  const pattern = compilePattern(regex);
+  if (typeof pattern === "string") return undefined;
   const host = route.host.replace("*", "tri0") || "tri0.invalid";
   const targetOf = (uri: string): string | undefined => {
     const url = `${route.scheme}://${host}${uri}`;
-    return pattern.test(url) ? url.replace(pattern, template) : undefined;
+    return pattern.test(url) ? pattern.replace(url, replacement) : undefined;
   };
   /** Returns the value of the annotation: undefined if no sample matches, and null if there is no such value. */
   const locationOf = ({ path, type }: Match): string | null | undefined => {
@@ -58,15 +58,6 @@ export function redirectByRegex(
   // An expression for another host or scheme has no effect on this route.
   const isUnderstood = routes.length > 0 || !/[[\]{}]|\\[dw]/.test(pathPart(regex));
   return isUnderstood ? [...routes, route] : undefined;
-}
-
-function compile(regex: string): RegExp | undefined {
-  try {
-    return new RegExp(regex.replace("(?i)", "").replaceAll("(?P<", "(?<"), regex.includes("(?i)") ? "gi" : "g");
-  } catch (error) {
-    if (error instanceof SyntaxError) return undefined;
-    throw error;
-  }
 }
 
 function pathPart(regex: string): string {

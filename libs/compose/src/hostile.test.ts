@@ -1,0 +1,28 @@
+/** Goal: a file from a stranger is converted or rejected with a reason. Method: findings of `tri test fuzz`, and bombs. */
+import { inLinearTime } from "@trireme/testkit";
+import { expect, it } from "vitest";
+import { projectOf } from "../testing/project.ts";
+import { redirectByRegex } from "./convert/proxies/redirect-regex.ts";
+import type { Route } from "./convert/proxies/route.ts";
+import { convert } from "./index.ts";
+
+const doubling = Array.from({ length: 99 }, (_, i) => `x-${i + 1}: &a${i + 1} [*a${i}, *a${i}]`).join("\n");
+
+it.each([
+  ["a mapping that merges itself", "x-a: &a {<<: *a}", "nested deeper"],
+  ["a recursive alias with an empty key", '&a {"": *a}', "nested deeper"],
+  ["deep lists", `x-a:\n${"- ".repeat(20_000)}a\nb: 1`, "nested deeper"],
+  ["aliases that double", `x-0: &a0 [1]\n${doubling}`, "too many values"],
+  ["deep defaults", `x-a: ${"${A:-".repeat(9000)}${"}".repeat(9000)}`, "invalid interpolation"],
+])("rejects %s", (_, text, message) => {
+  expect(() => inLinearTime(() => convert(projectOf(text), { target: "trireme" }))).toThrow(message);
+});
+
+it("rejects variables that double", () => {
+  expect(() => projectOf("", { ".env": `A=a\n${"A=$A$A\n".repeat(40)}` })).toThrow("expand to more than");
+});
+
+it("does not backtrack in the expression of a redirect", () => {
+  const route = { scheme: "https", host: "shop.example.com", path: "/", type: "prefix" } as Route;
+  expect(inLinearTime(() => redirectByRegex(route, "(.*)*!", "/a", false))).toEqual([route]);
+});
