@@ -27,7 +27,9 @@ export async function indexTar(archive: FileHandle): Promise<ReadonlyMap<string,
     if (type === "link") links.set(path, normalize(linkname ?? ""));
     else if (type === "symlink") links.set(path, join(path, "..", linkname ?? ""));
     else if (type === "file") files.set(path, { offset: byteOffset, size });
-    content.on("end", () => next()).resume();
+    // The stream of a folder never ends if its header has a size.
+    if (type === "directory") next();
+    else content.on("end", () => next()).resume();
   });
   try {
     const input = archive.createReadStream({ start: 0, autoClose: false, highWaterMark: READ_BYTES });
