@@ -58,6 +58,7 @@ export const SUITES: readonly Suite[] = [
   vitestSuite("machines", "the release on Debian 13 with systemd, in containers and a virtual machine"),
   scriptSuite("differential", "random projects and commands, compared with docker compose: --seed N, --seeds N"),
   scriptSuite("soak", "writes, rollouts and faults for an hour, to find leaks; in no tier: --minutes N, --seed N"),
+  scriptSuite("fuzz", "mutated requests, packets and files; in no tier: [TARGET...] [--minutes N]"),
   scriptSuite(
     "conformance",
     "Kubernetes' e2e.test; in no tier: PATH [--focus RE] [--skip RE] [--jobs N] [--images FILE]",

@@ -57,7 +57,7 @@ it("resumes with the files whose last run did not pass", () => {
 });
 
 it("declares needs only for tests that exist", () => {
-  const all = [...full, "conformance", "soak"];
+  const all = [...full, "conformance", "fuzz", "soak"];
   expect(Object.keys(NEEDS).filter((key) => !all.some((item) => item.startsWith(key)))).toEqual([]);
 });
 

@@ -49,8 +49,8 @@ const SHORT: Stages<Command> = [
 const IN_CONTAINERS = testFiles("machines").filter((file) => !file.includes("/virtual-"));
 
 /**
- * `tri test full`: every test but `soak`, which runs for an hour, `conformance`, which needs Kubernetes' programs, and
- * `machines/virtual-laptop`, which repeats `e2e/operations/as-typed` under emulation in a quarter of an hour.
+ * `tri test full`: every test but `soak` and `fuzz`, which take about an hour each, `conformance`, which needs
+ * Kubernetes' programs, and `machines/virtual-laptop`, which repeats `e2e/operations/as-typed` under emulation.
  * A file runs in the first step that selects it. DESIGN.md explains which suites can run at the same time.
  */
 const FULL: Stages<Command> = [
