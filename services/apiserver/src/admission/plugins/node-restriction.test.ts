@@ -46,6 +46,28 @@ describe("a node may write", () => {
     await change({ metadata: { labels: { "example.com/rack": "7", "kubernetes.io/os": "linux" } } });
   });
 
+  it("no label that selects another node", async () => {
+    const labels = { "kubernetes.io/arch": "arm64", tier: "db", "csi.test/zone": "a", "csi.test/node": "n3" };
+    await fixture.create({ ...nodes, metadata: { name: "n3", labels } });
+    for (const [name, topologyKeys] of Object.entries({ n1: ["tier"], n3: ["csi.test/zone", "csi.test/node"] })) {
+      const spec = { drivers: [{ name: "csi.test", nodeID: name, topologyKeys }] };
+      await fixture.create({
+        apiVersion: "storage.k8s.io/v1",
+        kind: "CSINode",
+        metadata: { name },
+        spec,
+      } as KubeObject);
+    }
+    const target = { resource: NODES as Resource, name: "n1" };
+    const set = (wanted: object, more = {}): Promise<unknown> =>
+      fixture.pipeline.patch(asNode, { ...target, ...more }, { type: "merge", body: { metadata: { labels: wanted } } });
+    for (const taken of [{ "kubernetes.io/hostname": "n3" }, { tier: "db" }, { "csi.test/node": "n3" }]) {
+      await expect(set(taken)).rejects.toThrow("selects other nodes");
+      await expect(set(taken, { subresource: "status" })).rejects.toThrow("selects other nodes");
+    }
+    await set({ "kubernetes.io/arch": "arm64", "csi.test/zone": "a", "csi.test/node": "n1" });
+  });
+
   it("its WireGuard key, which other users cannot change", async () => {
     const setKey = (user: typeof admin, key: string): Promise<unknown> => {
       const body = { metadata: { annotations: { [WIREGUARD_KEY]: key } } };

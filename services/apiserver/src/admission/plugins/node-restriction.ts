@@ -1,5 +1,9 @@
 import {
+  CSINODES,
+  type CSINode,
+  HOSTNAME_LABEL,
   type KubeObject,
+  NODES,
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -16,6 +20,7 @@ import {
   actingNode,
   backupNodeOf,
 } from "@trireme/extensions";
+import type { ClusterReads } from "../../registry/admission.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { type User, nodeOf } from "../../request/user.ts";
@@ -50,9 +55,13 @@ export const nodeRestriction: AdmissionPlugin = {
   checkAccess(user, resource, stored) {
     if (nodeOf(user) !== undefined && groupResource(resource) === "pods") restrictNode(user, resource, stored, stored);
   },
-  validate({ user, resource, object, old }) {
+  validate({ user, resource, object, old, cluster }) {
     restrictNode(user, resource, object, old);
-    return [];
+    if (nodeOf(user) === undefined || groupResource(resource) !== "nodes") return [];
+    const taken = changedLabels(object, old).find((key) => isOfOtherNode(cluster, object, key));
+    if (taken === undefined) return [];
+    const reason = `the label ${taken} selects other nodes; only an administrator can change it`;
+    throw forbidden(resource, object.metadata.name, reason);
   },
   validateDeletion: ({ user, resource, object }) => restrictNode(user, resource, undefined, object),
 };
@@ -158,11 +167,26 @@ function nodeRefusal(node: string, next: Node | undefined, current: Node | undef
   return undefined;
 }
 
-function changedLabels(next: Node, current: Node | undefined): string[] {
+function changedLabels(next: KubeObject, current: KubeObject | undefined): string[] {
   const [now, before] = [next.metadata.labels ?? {}, current?.metadata.labels ?? {}];
   return [...new Set([...Object.keys(now), ...Object.keys(before)])]
     .filter((key) => now[key] !== before[key])
     .toSorted();
+}
+
+/**
+ * Whether a label could attract the pods of another node, and with them their Secrets. Nodes share only the labels of
+ * their platform, and the topology keys that a CSI driver has reported on another node.
+ */
+function isOfOtherNode(cluster: ClusterReads, { metadata: { labels, name } }: KubeObject, key: string): boolean {
+  if (key === HOSTNAME_LABEL) return labels?.[key] !== name;
+  if (/^(?:beta\.)?kubernetes\.io\/(?:arch|os)$/.test(key)) return false;
+  const others = (resource: Resource): KubeObject[] =>
+    [...cluster.list(resource)].filter(({ metadata }) => metadata.name !== name);
+  const holders = others(NODES as Resource).filter(({ metadata }) => metadata.labels?.[key] !== undefined);
+  const drivers = (others(CSINODES as Resource) as CSINode[]).flatMap(({ spec }) => spec.drivers ?? []);
+  const isTopology = drivers.some(({ topologyKeys }) => topologyKeys?.includes(key));
+  return holders.some(({ metadata }) => !isTopology || metadata.name === labels?.[key]);
 }
 
 function mayLabel(label: string): boolean {
