@@ -35,7 +35,7 @@ const ISOLATED: Readonly<Record<string, string>> = {
 };
 
 /** External packages without side effects, which pure packages may import. */
-const PURE_PACKAGES = new Set(["@bufbuild/protobuf", "ipaddr.js", "re2js", "yaml"]);
+const PURE_PACKAGES = new Set(["@bufbuild/protobuf", "@noble/hashes", "ipaddr.js", "re2js", "yaml"]);
 
 /** Exceptions that allow one service to import another. */
 const COMPOSITION: Readonly<Record<string, readonly string[]>> = {

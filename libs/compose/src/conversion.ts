@@ -20,6 +20,8 @@ export interface ConvertOptions {
   readonly storage?: Storage | undefined;
   /** Undefined if no cluster was consulted, or if the caller may not list them. */
   readonly classes?: readonly StorageClass[] | undefined;
+  /** The project's key for the checksums of secret data. Undefined if no cluster was consulted. */
+  readonly checksumKey?: string | undefined;
 }
 
 /** The configuration of an image (OCI image specification, `config.md`). */

@@ -66,7 +66,11 @@ export const keptServices = ({ members }: Deployed, file: Conversion): string[] 
 export function fileRequest(
   deployed: Deployed,
   whole: Conversion,
-  { pins, report, spec }: { pins: ReadonlyMap<ServiceImage, Pin>; report: string; spec: ProjectSpec },
+  {
+    pins,
+    spec,
+    ...recorded
+  }: { pins: ReadonlyMap<ServiceImage, Pin>; spec: ProjectSpec } & Pick<ProjectVersion, "checksumKey" | "report">,
 ): ReleaseRequest {
   const { skipServices: skipped = [] } = spec;
   const conversion = withoutSkipped(whole, skipped);
@@ -77,7 +81,7 @@ export function fileRequest(
     ...versionOf(whole, skipped, latest),
     images: ofInactive(latest?.images),
     pins: { ...ofInactive(latest?.pins), ...Object.fromEntries([...pins].map(([{ service }, pin]) => [service, pin])) },
-    report,
+    ...recorded,
   };
   const conflict = spec.removeOrphans ? undefined : undeclaredConflict(deployed.members.map(asMember), conversion);
   const hosts = ingressHostsOf(conversion.objects);

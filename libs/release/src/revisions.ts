@@ -22,6 +22,7 @@ export function isSameVersion(a: ProjectVersion, b: ProjectVersion): boolean {
     // Adopted versions have no list of declared services.
     const { objects, ...rest } = storedForm({
       ...version,
+      checksumKey: undefined,
       declared: a.declared && b.declared && version.declared?.toSorted(),
     });
     return { ...rest, objects: Object.fromEntries(objects.map((one) => [idOf(one), one])) };
@@ -37,6 +38,11 @@ export function changedNames(a: ProjectVersion, b: ProjectVersion): string[] {
   };
   const names = [...onlyIn(a, b), ...onlyIn(b, a)].map((object) => ownerOf(object) ?? object.metadata.name);
   return [...new Set(names)].toSorted();
+}
+
+/** Returns the key for the next version of a project, or undefined if it needs a new one. */
+export function checksumKeyOf(history: readonly Revision[]): string | undefined {
+  return history.map(({ version }) => version.checksumKey).findLast((key) => typeof key === "string");
 }
 
 export function lastGoodRevision<T extends ProjectRevision>(history: readonly T[]): T | undefined {

@@ -18,6 +18,7 @@ import type { Project } from "../load/load.ts";
 import type { Value } from "../value.ts";
 import { type ExistingClaim, type MountPoint, existingClaims } from "./existing.ts";
 import { type Note, Report } from "./report.ts";
+import { checksumConcealer } from "./secret-checksum.ts";
 
 /** A pod template under construction. */
 export interface Draft {
@@ -101,6 +102,8 @@ export class Context {
   readonly storage: ConvertOptions["storage"];
   readonly classes: ConvertOptions["classes"];
   readonly existing: readonly ExistingClaim[];
+  /** Each checksum of data that may be secret must pass through this before it enters an object. */
+  readonly conceal: (sum: string) => string;
   /** By name. */
   readonly claims = new Map<string, Claim>();
   readonly warnings = new Set<string>();
@@ -109,12 +112,14 @@ export class Context {
   readonly services = new Map<string, Service>();
   private readonly added = new Map<string, { readonly object: KubeObject; readonly source: Value }>();
 
-  constructor(project: Project, { classes, images, storage, target }: ConvertOptions) {
+  constructor(project: Project, options: ConvertOptions) {
+    const { classes, images, storage, target } = options;
     this.project = project;
     this.target = target;
     this.images = images;
     this.storage = storage;
     this.classes = classes;
+    this.conceal = checksumConcealer(options);
     this.existing = storage ? existingClaims(storage) : [];
   }
 

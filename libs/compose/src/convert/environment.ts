@@ -9,6 +9,9 @@ const SECRET_NAME =
   /PASS(?:W|PHRASE|$|_)|SECRET|TOKEN|CREDENTIAL|PRIVATE|KEYS?$|(?:^|_)(?:KEY|PWD?|SALT|DSN|AUTH)(?:_|$)/i;
 const SECRET_VALUE = /:\/\/[^/\s:]*:\S+@|password=/i;
 
+export const isSecretVariable = (name: string, value: string): boolean =>
+  (SECRET_NAME.test(name) && !/_(?:FILE|PATH)$/i.test(name)) || SECRET_VALUE.test(value);
+
 /** Prevents Kubernetes from expanding `$(NAME)` and `$$` in a command or a variable. */
 export const literal = (text: string): string => text.replaceAll(/\$(?=[$(])/g, "$$$$");
 
@@ -26,9 +29,8 @@ export function convertEnvironment(context: Context, service: Service): void {
   const env = variablesOf(service.source, "environment").flatMap(([name, written]): EnvVar[] => {
     if (!/^[\w.-]+$/.test(name) || envNameProblems(name).length > 0) return unusual(service, name, written);
     const value = context.isPortable ? withValidHosts(context, service, name, written) : written;
-    const isSecret = (SECRET_NAME.test(name) && !/_(?:FILE|PATH)$/i.test(name)) || SECRET_VALUE.test(value);
     if (value === "") return [{ name }];
-    if (!isSecret || markedNames(value).length > 0) return [{ name, value: literal(value) }];
+    if (!isSecretVariable(name, value) || markedNames(value).length > 0) return [{ name, value: literal(value) }];
     data[name] = toBase64(new TextEncoder().encode(value));
     return [{ name, valueFrom: { secretKeyRef: { name: secret, key: name } } }];
   });

@@ -12,7 +12,7 @@ export function pinToRelease(context: Context, pod: Draft): void {
   for (const object of context.objects()) {
     const { kind, metadata } = object;
     if (sources.includes(`${kind}/${metadata.name}`) && !("immutable" in object)) {
-      const sum = checksum([Reflect.get(object, "data"), Reflect.get(object, "binaryData")]);
+      const sum = context.conceal(checksum([Reflect.get(object, "data"), Reflect.get(object, "binaryData")]));
       metadata.annotations = { ...metadata.annotations, [FILES_CHECKSUM]: sum };
       checksums.push(sum);
     } else if (kind === "Service" && metadata.labels?.[NAME_LABEL] === pod.name) {

@@ -97,7 +97,7 @@ export function addVersion(
   data: Record<string, unknown>,
   annotations: Record<string, string> = {},
 ): string {
-  const name = `${dnsLabel(stem)}-${checksum(data)}`;
+  const name = `${dnsLabel(stem)}-${kind === "Secret" ? context.conceal(checksum(data)) : checksum(data)}`;
   const content = { annotations: { ...annotations, [VERSION_OF]: dnsLabel(stem) }, immutable: true, ...data };
   if (!context.has(kind, name)) context.add(kind, name, { source }, content);
   return name;

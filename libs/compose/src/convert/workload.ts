@@ -14,7 +14,7 @@ import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, annotationsOf, unlessEmpty } from "./context.ts";
 import { awaitedConditions, edgesOf, isReplicated, isScheduled, replicasOf } from "./dependencies.ts";
-import { variablesOf } from "./environment.ts";
+import { isSecretVariable, variablesOf } from "./environment.ts";
 import { ownsData, ownsNode } from "./exclusive.ts";
 import { isDatabase } from "./images.ts";
 import { pinToRelease } from "./old-pods.ts";
@@ -154,7 +154,7 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
     pod.annotations[POD_HOSTNAME] = pod.spec.hostname;
     if (context.isPortable) note("hostname", "adapted", "Kubernetes names the host of a StatefulSet's pod itself");
   }
-  if (pod.inputs.length > 0) pod.annotations[CONFIG_CHECKSUM] = checksum(pod.inputs);
+  if (pod.inputs.length > 0) pod.annotations[CONFIG_CHECKSUM] = context.conceal(checksum(pod.inputs));
   if (pod.spec.initContainers || pod.spec.containers.length > 1)
     pod.annotations["kubectl.kubernetes.io/default-container"] = name;
   const metadata = { labels: { ...context.selector(pod), ...pod.labels }, annotations: unlessEmpty(pod.annotations) };
@@ -209,7 +209,9 @@ function writersOf(context: Context, service: Service, kind: WorkloadKind): "one
 }
 
 function jobDefinition({ container, source }: Service): Record<string, string> {
-  const parts = [source.get("image")?.text, container.command, container.args, variablesOf(source, "environment")];
+  // It must be equal without the project's key, so it omits passwords.
+  const variables = variablesOf(source, "environment").filter(([name, value]) => !isSecretVariable(name, value));
+  const parts = [source.get("image")?.text, container.command, container.args, variables];
   return { [JOB_DEFINITION]: checksum(parts) };
 }
 

@@ -13,6 +13,8 @@ export interface ProjectVersion {
   readonly declared?: readonly string[] | undefined;
   /** The images that were built for a cluster of release 0.2.0, by service. */
   readonly images: Readonly<Record<string, string>>;
+  /** A random key that each version inherits. It conceals the checksums in the objects, and salts the digest. */
+  readonly checksumKey?: string | undefined;
   /** The digest of the report of its keys. */
   readonly report?: string | undefined;
   /** The inspected images, by service. Undefined if the cluster could not inspect images. */

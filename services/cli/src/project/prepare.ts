@@ -1,6 +1,8 @@
+import { randomUUID } from "node:crypto";
 import { imageInfoOf, isPin } from "@trireme/compose";
 import { ingressHostsOf } from "@trireme/extensions";
 import {
+  checksumKeyOf,
   skippedServices,
   undeclaredConflict,
   undeclaredNote,
@@ -71,7 +73,8 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
     kept: skipped,
   });
   const classes = await readClasses(access.client);
-  const whole = source.convert(target, { images: new Map([...kept, ...images]), storage, classes })!;
+  const checksumKey = checksumKeyOf(record.revisions) ?? randomUUID();
+  const whole = source.convert(target, { images: new Map([...kept, ...images]), storage, classes, checksumKey })!;
   const latest = versions.at(-1);
   printReportIfNew(whole, latest?.report, options);
   const conversion = withoutSkipped(whole, skipped);
@@ -84,6 +87,6 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
     conversion,
     isPartial: unselected.length > 0,
     spec: { hosts, origins, skipServices: skipped, removeOrphans: options.removeOrphans === true },
-    version: { ...versionOf(whole, skipped, latest), ...stored, report: reportDigest(whole) },
+    version: { ...versionOf(whole, skipped, latest), ...stored, checksumKey, report: reportDigest(whole) },
   };
 }

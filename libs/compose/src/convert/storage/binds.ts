@@ -168,7 +168,11 @@ class BindMount {
     const { bind, context, mount, service } = this;
     const folder = bind.existing?.folder ?? { path: bind.path, node: context.storage?.machine?.node };
     const isLocal = isHere(context, folder);
-    const sum = isLocal ? this.configurationChecksum(holdsData) : bind.existing?.checksum;
+    const localSum = (): string | undefined => {
+      const plain = this.configurationChecksum(holdsData);
+      return plain && context.conceal(plain);
+    };
+    const sum = isLocal ? localSum() : bind.existing?.checksum;
     const request = this.request(bind);
     // A copy of a file or of configuration has another layout, so the output of `convert` must not find this claim.
     const names = bind.isFile || !holdsData ? request.names.map((name) => dnsLabel(`${name}-host`)) : request.names;
@@ -177,7 +181,7 @@ class BindMount {
     if (claim.folder === undefined) return this.claim();
     if (sum !== undefined) service.pod.inputs.push(sum);
     const subject = bind.isFile ? "file" : "folder";
-    if (!isLocal && sum !== undefined && bind.info !== undefined && sum !== this.configurationChecksum(holdsData)) {
+    if (!isLocal && sum !== undefined && bind.info !== undefined && sum !== localSum()) {
       context.warnings.add(
         `${bind.label} differs from the ${subject} that ${service.key} mounts on the cluster's machine; edit it and apply there, or copy it with --switch-volumes ${service.pod.name}`,
       );
@@ -249,8 +253,29 @@ class BindMount {
     const claim = claimFor(context, { ...request, holdsData: false });
     const description = `${describeClaim(claim)} on one node, which :ro would avoid; an edit replaces its files`;
     const filesVolume = this.store(content, description, SEED_FOLDER);
-    const version = `v-${checksum([dataOf("Secret", content), content.map(({ mode }) => mode)])}`;
-    return { volume: claim, subPath: file ? `${version}/${file}` : version, seed: { filesVolume, owner, version } };
+    const { folder, ...version } = this.versionOf(content);
+    return { volume: claim, subPath: file ? `${folder}/${file}` : folder, seed: { filesVolume, owner, ...version } };
+  }
+
+  /**
+   * The folder of a version keeps the service's writes, so its name must not depend on the project's key, which `down`
+   * deletes. For secret files, that name is therefore in a Secret, and the pod mounts a link.
+   */
+  private versionOf(content: readonly StoredFile[]): Pick<Seed, "link" | "version"> & { folder: string } {
+    const { bind, context } = this;
+    const sum = checksum([dataOf("Secret", content), content.map(({ mode }) => mode)]);
+    const version = `v-${sum}`;
+    if (!this.isSecret(content) || context.conceal(sum) === sum) return { folder: version, version };
+    const data = { data: { version: btoa(version) } };
+    const secret = addVersion(context, "Secret", `${bind.objectName}-version`, bind.uses[0]!.mount, data);
+    const name = `link-${context.conceal(sum)}`;
+    return { folder: name, link: { name, secret } };
+  }
+
+  private isSecret(files: readonly StoredFile[]): boolean {
+    return files.some(
+      ({ mode = 0o644, path }) => (mode & 0o044) === 0 || SECRET_FILE.test(`${this.bind.label}/${path}`),
+    );
   }
 
   /** A claim that is filled once. A path inside another claimed folder is a part of that claim. */
@@ -316,9 +341,7 @@ class BindMount {
   private store(files: readonly StoredFile[], description: string, prefix = ""): string {
     const { bind, context, service } = this;
     for (const { refusal } of files) if (refusal) throw refusal;
-    const isSecret = ({ mode = 0o644, path }: StoredFile): boolean =>
-      (mode & 0o044) === 0 || SECRET_FILE.test(`${bind.label}/${path}`);
-    const kind = files.some(isSecret) ? "Secret" : "ConfigMap";
+    const kind = this.isSecret(files) ? "Secret" : "ConfigMap";
     const stem = baseName(bind.label).replace(/^[.~]*$/, "project");
     const name = addVersion(context, kind, stem, bind.uses[0]!.mount, dataOf(kind, files));
     this.note("adapted", `${description} from a ${kind}`);

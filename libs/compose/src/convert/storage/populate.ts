@@ -18,6 +18,8 @@ export interface Seed {
   readonly owner?: string | undefined;
   /** The folder of the volume that receives the files, if it holds several versions. */
   readonly version?: string;
+  /** Replaces `version`: the Secret that has it under this key, and the name of a link to its folder. */
+  readonly link?: { readonly name: string; readonly secret: string };
   /** Whether a new volume may contain `lost+found`, in which case PostgreSQL and MySQL refuse to initialize it. */
   readonly isFormatted?: boolean;
 }
@@ -91,12 +93,14 @@ export function populateVolumes({ container, name, pod }: Service, all: readonly
     });
   }
   const pathOf = (volume: string): string => `/.compose/volumes/${volume}`;
-  const args = seeds.flatMap(({ filesVolume, imagePath = "", owner = user, version = "", volume }) => [
+  const args = seeds.flatMap(({ filesVolume, imagePath = "", link, owner = user, version = "", volume }, i) => [
     filesVolume ? `${pathOf(filesVolume)}/${SEED_FOLDER}` : literal(imagePath),
     pathOf(volume),
     owner,
-    version,
+    link ? `$(VERSION_${i})` : version,
   ]);
+  const links = seeds.flatMap(({ link, volume }, i) => (link ? { ...link, volume, variable: `VERSION_${i}` } : []));
+  const linking = links.map((one) => `busybox ln -sfn "$${one.variable}" ${pathOf(one.volume)}/${one.name}`);
   const volumes = new Set(seeds.flatMap(({ filesVolume, volume }) => [volume, filesVolume ?? volume]));
   initContainers.push(
     assign<Container>(
@@ -104,8 +108,12 @@ export function populateVolumes({ container, name, pod }: Service, all: readonly
       {
         image: container.image,
         imagePullPolicy: container.imagePullPolicy,
-        command: [`${TOOLS}/busybox`, "sh", "-ec", SCRIPT, `populate-${name}`],
+        command: [`${TOOLS}/busybox`, "sh", "-ec", [SCRIPT, ...linking].join("\n"), `populate-${name}`],
         args,
+        env: links.map((one) => ({
+          name: one.variable,
+          valueFrom: { secretKeyRef: { name: one.secret, key: "version" } },
+        })),
         securityContext: { runAsUser: 0 },
         volumeMounts: [tools, ...[...volumes].map((volume) => ({ name: volume, mountPath: pathOf(volume) }))],
       },

@@ -92,7 +92,9 @@ export function withSkippedServices(
   const objects = revisionObjects(wanted, skipped, good?.objects ?? []);
   const inactive = [...new Set([...wanted.inactive, ...skipped.filter((name) => !proven.includes(name))])];
   const pins = Object.fromEntries(Object.entries(good?.pins ?? {}).filter(([name]) => skipped.includes(name)));
-  return { skipped, version: { ...wanted, objects, inactive, pins: { ...wanted.pins, ...pins } } };
+  // The Secrets of skipped services need a salt also in a version of `spec.objects`.
+  const { checksumKey = good?.checksumKey } = wanted;
+  return { skipped, version: { ...wanted, checksumKey, objects, inactive, pins: { ...wanted.pins, ...pins } } };
 }
 
 export interface Request extends Moment {

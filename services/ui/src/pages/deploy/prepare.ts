@@ -18,7 +18,14 @@ import {
   storedSecretsOf,
 } from "@trireme/compose";
 import { IMAGE_API_PATH, type InspectRequest, type Inspection, type ProjectImageList } from "@trireme/extensions";
-import { type ReleaseRequest, type Revision, WEB_CODEC, fileRequest, keptServices } from "@trireme/release";
+import {
+  type ReleaseRequest,
+  type Revision,
+  WEB_CODEC,
+  checksumKeyOf,
+  fileRequest,
+  keptServices,
+} from "@trireme/release";
 import { can } from "../../api/access.ts";
 import { request } from "../../api/http.ts";
 import { list, readDeployed } from "../../api/release.ts";
@@ -30,6 +37,9 @@ const INSPECT_REQUEST_MS = 70_000;
 /** Maximum duration of an inspection, which may pull the image. */
 const INSPECT_MS = 3_600_000;
 const METADATA_ONLY = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
+
+/** A release must equal the plan that was reviewed, so the first key of a project is derived from this. */
+const KEY_SEED = crypto.randomUUID();
 
 interface PlanOptions {
   /** Whether to keep the present versions of pushed images, as a deployment must. */
@@ -49,7 +59,9 @@ export async function preparePasted(pasted: Pasted, options: PlanOptions): Promi
   const kept = pasted.removeOrphans ? [] : keptServices(deployed, draft);
   const pins = await pinImages(draft, revisions, options);
   const [workloads, policies] = [members.filter(podSpecOf), await list(POLICIES, name)];
+  const checksumKey = checksumKeyOf(revisions) ?? (await WEB_CODEC.sha256(name + KEY_SEED));
   const conversion = convertPasted(project, location.hostname, {
+    checksumKey,
     images: new Map([...pins].map(([{ key }, pin]) => [key, imageInfoOf(pin)])),
     storage: { claims, workloads, policies, kept, switched: kept },
     classes: (await can({ verb: "list", kind: CLASSES })) ? await list(CLASSES, undefined) : undefined,
@@ -57,7 +69,7 @@ export async function preparePasted(pasted: Pasted, options: PlanOptions): Promi
   options.report("Checking the objects");
   const report = (await WEB_CODEC.sha256(canonicalReport(conversion))).slice(0, 16);
   const spec = { cause: "web interface", skipServices: kept, removeOrphans: pasted.removeOrphans === true };
-  return fileRequest(deployed, conversion, { pins, report, spec });
+  return fileRequest(deployed, conversion, { checksumKey, pins, report, spec });
 }
 
 async function readSecrets(namespace: string): Promise<StoredSecret[]> {
