@@ -96,6 +96,7 @@ export {
   findProgram,
   inspectPrograms,
   isOlder,
+  runtimeReleases,
   searchPath,
   versionOf,
 } from "./required-programs.ts";

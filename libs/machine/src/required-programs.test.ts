@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { findCniFolder, findProgram, inspectProgram, searchPath, versionOf } from "./required-programs.ts";
+import { findCniFolder, findProgram, inspectProgram, searchPath, releaseOf, versionOf } from "./required-programs.ts";
 
 let dir: string;
 beforeEach(() => void (dir = mkdtempSync(`${tmpdir()}/programs-`)));
@@ -66,3 +66,10 @@ it.each([
 ])("reads the version of %s", (line, version) => {
   expect(versionOf(line)).toEqual(version);
 });
+
+it.each([
+  ["runc version 1.1.5+ds1\ncommit: 1.1.5+ds1-1+deb12u1\nspec: 1.0.2-dev", "1.1.5+ds1-1+deb12u1"],
+  ["runc version 1.3.3\nspec: 1.2.1", "1.3.3"],
+  ["containerd github.com/containerd/containerd 1.6.20~ds1 1.6.20~ds1-1+deb12u3", "1.6.20~ds1-1+deb12u3"],
+  ["containerd github.com/containerd/containerd/v2 2.1.9+unknown ", "2.1.9+unknown"],
+])("finds the release in %j", (text, release) => expect(releaseOf(text)).toBe(release));

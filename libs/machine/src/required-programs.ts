@@ -20,6 +20,8 @@ export interface InstalledProgram extends RequiredProgram {
   readonly path: string | undefined;
   /** Undefined if it does not print a version, like Debian's CNI plugins. */
   readonly found?: Version | undefined;
+  /** The whole version, or that of Debian's package if the program prints it. */
+  readonly release?: string | undefined;
   /** Why it cannot be used. */
   readonly problem?: string | undefined;
 }
@@ -100,7 +102,10 @@ export function inspectProgram(program: RequiredProgram): InstalledProgram {
   return inspected.get(path)!;
 }
 
-function checkVersion({ version }: RequiredProgram, path: string): Pick<InstalledProgram, "found" | "problem"> {
+function checkVersion(
+  { version }: RequiredProgram,
+  path: string,
+): Pick<InstalledProgram, "found" | "release" | "problem"> {
   if (version === undefined) return {};
   const { status, stdout, stderr, error } = spawnSync(path, [version.option], {
     encoding: "utf8",
@@ -109,7 +114,7 @@ function checkVersion({ version }: RequiredProgram, path: string): Pick<Installe
   const [line = ""] = (error?.message ?? (stdout || stderr)).trim().split("\n");
   if (status !== 0) return { problem: `${path} does not run: ${line || `exit code ${status}`}` };
   const found = versionOf(line);
-  if (found === undefined || !isOlder(found, version.minimum)) return { found };
+  if (found === undefined || !isOlder(found, version.minimum)) return { found, release: releaseOf(stdout) };
   return { found, problem: `${path} is version ${found.join(".")}, older than ${version.minimum.join(".")}` };
 }
 
@@ -117,6 +122,18 @@ function checkVersion({ version }: RequiredProgram, path: string): Pick<Installe
 export function versionOf(text: string): Version | undefined {
   const match = /(\d+)\.(\d+)/.exec(text);
   return match === null ? undefined : [Number(match[1]), Number(match[2])];
+}
+
+/** Returns the version that containerd or runc has printed. Debian's builds have that of the package as their commit. */
+export function releaseOf(text: string): string | undefined {
+  const [first, second] = text.match(/\d+\.\d+\.\d+[\w.+~-]*/g) ?? [];
+  return second?.startsWith(`${first}-`) ? second : first;
+}
+
+/** Returns the releases of containerd and runc, as `NAME=RELEASE,...`. */
+export function runtimeReleases(): string {
+  const programs = REQUIRED_PROGRAMS.filter(({ name }) => name === "containerd" || name === "runc");
+  return programs.map((program) => `${program.name}=${inspectProgram(program).release ?? ""}`).join();
 }
 
 export function isOlder(a: Version, b: Version): boolean {

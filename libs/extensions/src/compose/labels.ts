@@ -91,3 +91,6 @@ export const DEVICES = "devices.trireme.dev/";
  * release 0.2.0.
  */
 export const AGENT_LEVEL = "trireme.dev/agent-level";
+
+/** Node annotation with the programs that the agent found at its start, such as `containerd=2.1.9,runc=1.3.6+ds1-1`. */
+export const RUNTIME_RELEASES = "trireme.dev/runtime-releases";

@@ -16,6 +16,7 @@ import { type MemberFact, checkQuorum } from "./quorum.ts";
 import { type NetworkFact, checkNetwork } from "./network-checks.ts";
 import { type TakenPort, describeIngressPort, describePort } from "./ports.ts";
 import type { Obstacle } from "./privileges.ts";
+import { checkEscapes } from "./escapes.ts";
 import { type System, installAdvice, installCommand } from "./programs.ts";
 import { type CheckResult, fail, ok } from "./result.ts";
 
@@ -196,7 +197,8 @@ function checkCgroups({ cgroupControllers }: Facts): CheckResult {
 
 function checkProgram(program: InstalledProgram, system: System): CheckResult {
   const { name, path, found, problem } = program;
-  if (problem === undefined) return ok(name, found === undefined ? path! : `${path} ${found.join(".")}`);
+  const [escapes] = checkEscapes(name, program.release);
+  if (problem === undefined) return escapes ?? ok(name, found === undefined ? path! : `${path} ${found.join(".")}`);
   return fail(name, problem, installAdvice(program), installCommand(program, system));
 }
 

@@ -3,6 +3,7 @@ import { connect } from "node:tls";
 import { NODES, type Node, isNodeReady } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient, ContextSettings } from "@trireme/client";
+import { checkNodeEscapes } from "./escapes.ts";
 import { type NetworkContext, checkNetwork } from "./network-checks.ts";
 import { checkNodeNetwork } from "./network.ts";
 import { type CheckResult, fail, ok, warn } from "./result.ts";
@@ -31,6 +32,7 @@ export async function checkNodes(
     ...unready.map(({ metadata: { name } }) =>
       fail(`node ${name}`, "not ready", "find the cause", `tri why node/${name}`),
     ),
+    ...checkNodeEscapes(items),
     ...checked.flat(),
     ...(rest.length === 0
       ? []

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { type Clock, KUBERNETES_VERSION } from "@trireme/base";
 import { sleep } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
+import { runtimeReleases } from "@trireme/machine";
 import type { MachineFacts, NodeHealth } from "./node-object.ts";
 
 /** Retry budget for reaching containerd, which may still be starting. */
@@ -31,6 +32,7 @@ export async function readMachine(
     machineId: await textOf("/etc/machine-id"),
     bootId: await textOf("/proc/sys/kernel/random/boot_id"),
     runtimeVersion: `${runtime.runtimeName}://${runtime.runtimeVersion}`,
+    runtimeReleases: runtimeReleases(),
     agentVersion: KUBERNETES_VERSION,
   };
 }

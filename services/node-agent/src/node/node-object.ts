@@ -8,7 +8,7 @@ import {
   findCondition,
   formatTime,
 } from "@trireme/api";
-import { DISK_IS_LOW, AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN } from "@trireme/extensions";
+import { DISK_IS_LOW, AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, RUNTIME_RELEASES } from "@trireme/extensions";
 import type { Compute } from "./allocatable.ts";
 import type { Pressure } from "./eviction/pressure.ts";
 
@@ -31,6 +31,7 @@ export interface MachineFacts {
   readonly machineId: string;
   readonly bootId: string;
   readonly runtimeVersion: string;
+  readonly runtimeReleases: string;
   readonly agentVersion: string;
 }
 
@@ -78,8 +79,13 @@ export function labelsOf(machine: MachineFacts): Record<string, string> {
   };
 }
 
-export function annotationsOf({ localPathRoot, wireguardKey }: MachineFacts): Record<string, string> {
-  return { [LOCAL_PATH_ROOT]: localPathRoot, [WIREGUARD_KEY]: wireguardKey, [AGENT_LEVEL]: "3" };
+export function annotationsOf({ localPathRoot, runtimeReleases, wireguardKey }: MachineFacts): Record<string, string> {
+  return {
+    [LOCAL_PATH_ROOT]: localPathRoot,
+    [WIREGUARD_KEY]: wireguardKey,
+    [AGENT_LEVEL]: "3",
+    [RUNTIME_RELEASES]: runtimeReleases,
+  };
 }
 
 /** Builds the node status, preserving transition times and fields set by other writers in `last`. Pure. */

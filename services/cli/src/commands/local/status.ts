@@ -1,10 +1,21 @@
-import { DEPLOYMENTS, EVENTS, type Event, PODS, PROJECTS, type Pod, type Project } from "@trireme/api";
+import {
+  DEPLOYMENTS,
+  EVENTS,
+  type Event,
+  NODES,
+  type Node,
+  PODS,
+  PROJECTS,
+  type Pod,
+  type Project,
+} from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
 import { isVolumeFailing } from "@trireme/diagnosis";
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
 import { describeApiStatus, readApiStatus } from "../../access/api-status.ts";
 import { plainLine } from "../../colour.ts";
+import { checkNodeEscapes } from "../../doctor/escapes.ts";
 import { formatLosses, readLosses } from "../../forecast/losses.ts";
 import { observeActors } from "../../local/actors.ts";
 import { adminAccess, tryGetText } from "../../local/api.ts";
@@ -75,8 +86,10 @@ async function healthOf(access: Access, machines: Omit<HealthFacts, "workloads">
     .map(({ metadata, status }) =>
       plainLine(`warning: the last release of ${metadata.name} has failed: ${status?.message}`),
     );
+  const nodes = machines.nodes ? (await access.client.resource<Node>(NODES).list()).items : [];
+  const escapes = checkNodeEscapes(nodes).map(({ message }) => plainLine(`warning: ${message}; see \`tri doctor\``));
   const losses = machines.servers && (await readLosses(access.client, machines.servers));
-  return [health, ...failed, ...(await backupWarnings(access.client))].join("\n") + formatLosses(losses);
+  return [health, ...failed, ...escapes, ...(await backupWarnings(access.client))].join("\n") + formatLosses(losses);
 }
 
 async function listFailingMounts({ client }: Access, namespace: string | undefined): Promise<Pod[]> {

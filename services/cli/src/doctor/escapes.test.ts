@@ -1,0 +1,33 @@
+import { RUNTIME_RELEASES } from "@trireme/extensions";
+import { expect, it } from "vitest";
+import { checkEscapes, checkNodeEscapes } from "./escapes.ts";
+
+it.each([
+  ["runc", "1.1.5+ds1-1", "21626 31133 52565 52881"],
+  ["runc", "1.1.5+ds1-1+deb12u1", "31133 52565 52881"],
+  ["runc", "1.1.15+ds1-2+b4", "31133 52565 52881"],
+  ["runc", "1.1.15+ds1-2+deb13u1", "52881"],
+  ["runc", "1.1.15+ds1-2+deb13u10", "52881"],
+  ["runc", "1.2.8", undefined],
+  ["runc", "1.3.2", "31133 52565 52881"],
+  ["runc", "1.3.3+ds1-1", undefined],
+  ["runc", "1.10.0", undefined],
+  ["containerd", "1.6.20~ds1-1+deb12u3", undefined],
+  ["containerd", "2.1.0", "47290 53489 53492"],
+  ["containerd", "2.1.9+unknown", undefined],
+  ["containerd", "2.2.4", "53489 53492"],
+])("%s %s has the escapes %s", (program, release, ids) => {
+  expect(checkEscapes(program, release)[0]?.message.match(/\d{5}/g)?.join(" ")).toBe(ids);
+});
+
+it("warns once for the nodes with the same release, and skips older agents", () => {
+  const annotations = { [RUNTIME_RELEASES]: "containerd=2.1.9,runc=1.3.0" };
+  const nodes = [{ name: "a", annotations }, { name: "b", annotations }, { name: "old" }];
+  expect(checkNodeEscapes(nodes.map((metadata) => ({ metadata })))).toMatchObject([
+    {
+      level: "warn",
+      message: expect.stringContaining("runc 1.3.0 on a, b has"),
+      remedy: expect.stringContaining("1.3.3"),
+    },
+  ]);
+});

@@ -1,0 +1,74 @@
+/** Known ways from a pod or an image to its node, in containerd and runc. Pure. */
+import type { Node } from "@trireme/api";
+import { RUNTIME_RELEASES } from "@trireme/extensions";
+import { type CheckResult, warn } from "./result.ts";
+
+interface Escape {
+  readonly program: string;
+  readonly ids: readonly string[];
+  /** The first affected version, unless all supported ones are affected. */
+  readonly since?: string;
+  /** The first fixed version of each branch, ascending. Later branches have the fix. */
+  readonly fixed: readonly string[];
+  /** The first of Debian's packages of an affected version that has the fix. */
+  readonly backports?: readonly string[];
+}
+
+/** When the table was last compared with the projects' advisories and Debian's changelogs. */
+const TABLE_DATE = "2026-12-30";
+
+/** CVE-2026-53488 of containerd is omitted, because nodes disable the plugin that it needs. */
+const ESCAPES: readonly Escape[] = [
+  { program: "runc", ids: ["CVE-2024-21626"], fixed: ["1.1.12"], backports: ["1.1.5+ds1-1+deb12u1"] },
+  {
+    program: "runc",
+    ids: ["CVE-2025-31133", "CVE-2025-52565"],
+    fixed: ["1.2.8", "1.3.3"],
+    backports: ["1.1.15+ds1-2+deb13u1"],
+  },
+  { program: "runc", ids: ["CVE-2025-52881"], fixed: ["1.2.8", "1.3.3"] },
+  { program: "containerd", ids: ["CVE-2025-47290"], since: "2.1.0", fixed: ["2.1.1"] },
+  {
+    program: "containerd",
+    ids: ["CVE-2026-53489", "CVE-2026-53492"],
+    since: "2.1.0",
+    fixed: ["2.1.9", "2.2.5", "2.3.2"],
+  },
+];
+
+const isBefore = (a: string, b: string): boolean => a.localeCompare(b, "en", { numeric: true }) < 0;
+const withoutLastNumber = (version: string): string => version.replace(/\d+$/, "");
+
+/** Returns the next version with the fix, or undefined if the release is not affected. */
+function fixFor(release: string, { since = "0", fixed, backports = [] }: Escape): string | undefined {
+  const version = /^\d+\.\d+\.\d+/.exec(release)?.[0];
+  if (version === undefined || isBefore(version, since)) return undefined;
+  const includes = (fix: string): boolean => release.startsWith(withoutLastNumber(fix)) && !isBefore(release, fix);
+  return [...fixed, ...backports].some(includes) ? undefined : fixed.find((fix) => isBefore(version, fix));
+}
+
+/** Returns a warning if a release of a program has known escapes. `nodes` are those that have reported it. */
+export function checkEscapes(program: string, release = "", nodes: readonly string[] = []): CheckResult[] {
+  const open = ESCAPES.filter((one) => one.program === program && fixFor(release, one) !== undefined);
+  if (open.length === 0) return [];
+  const place = nodes.length === 0 ? "" : ` on ${nodes.length > 3 ? `${nodes.length} nodes` : nodes.join(", ")}`;
+  const ids = open.flatMap((one) => one.ids).join(", ");
+  const message = `${program} ${release}${place} has known container escapes (${ids}; as of ${TABLE_DATE})`;
+  const remedy = `before you run untrusted images or users, install ${program} ${fixFor(release, open.at(-1)!)} or newer and restart Trireme`;
+  return [warn(program, message, remedy)];
+}
+
+/** Checks the releases that the agents found at their start. */
+export function checkNodeEscapes(nodes: readonly Node[]): CheckResult[] {
+  const reports = nodes.flatMap(({ metadata: { annotations, name } }) =>
+    (annotations?.[RUNTIME_RELEASES]?.split(",", 2) ?? []).map((text) => ({ name, text })),
+  );
+  return [...Map.groupBy(reports, ({ text }) => text)].flatMap(([text, same]) => {
+    const [program = "", release] = text.split("=");
+    return checkEscapes(
+      program,
+      release,
+      same.map(({ name }) => name),
+    );
+  });
+}
