@@ -1,8 +1,8 @@
 // Goal: containerd runs only the plugins that a node needs, so an image cannot reach the others. Method: the installed
 // containerd with a node's configuration, and an image whose labels address the restart monitor.
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { sleep } from "@trireme/base";
-import { processIdOf, writePidFile, writeRunFiles } from "@trireme/machine";
+import { inspectPrograms, isOlder, processIdOf, writePidFile, writeRunFiles } from "@trireme/machine";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Agent, podOf } from "./agent-process.ts";
 import { type NodeHost, busyboxImage, createNodeHost } from "./node-host.ts";
@@ -18,6 +18,11 @@ const ALLOWED = [
   /^grpc.v1.(containers|content|cri|diff|events|images|introspection|leases|namespaces)$/,
   /^grpc.v1.(snapshots|streaming|tasks|transfer|version)$/,
 ];
+
+const hasUserNamespaces = inspectPrograms("node").every(
+  ({ name, found }) =>
+    !(name === "containerd" && isOlder(found!, [2, 0])) && !(name === "runc" && isOlder(found!, [1, 2])),
+);
 
 describe("a node's containerd", () => {
   let host: NodeHost;
@@ -52,6 +57,25 @@ describe("a node's containerd", () => {
     await expect.poll(() => agent.statuses.get("hostile")?.phase).toBe("Succeeded");
     await sleep(MONITOR_MS);
     expect(existsSync(`${program}.ran`)).toBe(false);
+  });
+
+  it(`${hasUserNamespaces ? "runs" : "refuses"} a pod with hostUsers: false`, async () => {
+    // As in a data directory, the pod's root must reach its root file system.
+    chmodSync(host.dir, 0o755);
+    const file = `${host.dir}/out/map`;
+    const container = {
+      command: ["sh", "-c", "cat /proc/self/uid_map >/out/map"],
+      volumeMounts: [{ name: "out", mountPath: "/out" }],
+    };
+    const volumes = [{ name: "out", hostPath: { path: `${host.dir}/out`, type: "DirectoryOrCreate" } }];
+    agent.send({ op: "put", pod: podOf("mapped", container, { hostUsers: false, restartPolicy: "Never", volumes }) });
+    if (!hasUserNamespaces) {
+      await expect.poll(() => JSON.stringify(agent.messages)).toContain("does not support user namespaces");
+      return expect(existsSync(file)).toBe(false);
+    }
+    await expect.poll(() => agent.statuses.get("mapped")?.phase).toBe("Succeeded");
+    expect(readFileSync(file, "utf8")).toMatch(/^ +0 +\d{10} +65536\n$/);
+    expect(statSync(file).uid).toBe(0);
   });
 
   it("is terminated for a restart if it has the configuration of an older release", async () => {

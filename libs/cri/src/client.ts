@@ -97,6 +97,9 @@ function sandboxOperations(call: Call, method: Methods<RuntimeServiceClient>) {
       const response = await call("status", READ_TIMEOUT_MS, method("status"), { verbose: false });
       return response.status ?? { conditions: [] };
     },
+    /** Returns the configured runtimes with their features. Empty before containerd 2.0. */
+    runtimeHandlers: async () =>
+      (await call("status", READ_TIMEOUT_MS, method("status"), { verbose: false })).runtimeHandlers,
     /** `runtimeHandler`: the name of a configured runtime, or "" for the default. */
     runPodSandbox: async (config: DeepPartial<PodSandboxConfig>, runtimeHandler: string) => {
       const request = { config: PodSandboxConfig.fromPartial(config as object), runtimeHandler };

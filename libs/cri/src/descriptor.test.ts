@@ -81,7 +81,7 @@ function subsetFields(): string[] {
   for (const line of readFileSync(path, "utf8").split("\n")) {
     message = /^message (\w+)/.exec(line)?.[1] ?? message;
     const field = /^ {2}((?:repeated )?\w[\w<>, ]* \w+ = \d+);/.exec(line);
-    if (field !== null && message !== "") out.push(`${message}: ${field[1]}`);
+    if (field !== null && message !== "" && !line.endsWith("// Not in 1.6.")) out.push(`${message}: ${field[1]}`);
   }
   return out;
 }

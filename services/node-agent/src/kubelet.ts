@@ -39,6 +39,7 @@ import { PodPauses } from "./runtime/pod-pauses.ts";
 import { PodSet } from "./pods/pod-set.ts";
 import { RuntimeIndex } from "./runtime/runtime-index.ts";
 import { sandboxSeccompFile } from "./runtime/sandbox-seccomp.ts";
+import { UserNamespaces } from "./runtime/user-namespaces.ts";
 import { Prober } from "./pods/probes/prober.ts";
 import { PodArchive } from "./pods/records/pod-archive.ts";
 import { ContainerRunner } from "./pods/runner/containers.ts";
@@ -320,7 +321,7 @@ export class Kubelet {
     const volumes = new PodVolumes({ host, volumes: this.volumes, live, archive: this.archive });
     const hooks = new LifecycleHooks({ cri, index, events, clock, log });
     const links = new ServiceLinks(api.services, this.volumes);
-    const shared = { cri, index, host, volumes, parallel, clock };
+    const shared = { cri, index, host, volumes, parallel, clock, users: new UserNamespaces(cri) };
     return new PodRunner({
       sandboxes: new SandboxRunner({ ...shared, cgroups, runtimes: api.runtimes }),
       containers: new ContainerRunner({

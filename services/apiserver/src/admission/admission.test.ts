@@ -278,9 +278,9 @@ describe("other fields that clients cannot set", () => {
   });
 
   it("warn of unsupported fields", async () => {
-    const { warnings } = await create(pod("p", {}, { hostUsers: false }), "default");
+    const { warnings } = await create(pod("p", {}, { os: { name: "windows" } }), "default");
     expect(warnings).toEqual([
-      "spec.hostUsers: stored, not enforced by this release (nodes do not support user namespaces yet, and the pod will not start)",
+      "spec.os.name: stored, not enforced by this release (no node runs Windows, and the pod will not start)",
     ]);
   });
 });

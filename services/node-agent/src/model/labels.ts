@@ -9,3 +9,5 @@ export const TERMINATION_POLICY = "io.kubernetes.container.terminationMessagePol
 export const IMAGE = "trireme.io/image";
 /** Annotation that records the CrashLoopBackOff step, so that it survives an agent restart. */
 export const CRASH_STEP = "trireme.io/crash-step";
+/** Annotation of a sandbox with a user namespace: the node's id of its root, and the first of its range. */
+export const ROOT_ID = "trireme.io/root-id";

@@ -39,13 +39,14 @@ export class PodHost {
     return join(this.options.logRoot, logDirectoryName(namespace, name, uid));
   }
 
-  sandboxConfig(pod: Pod, attempt: number): DeepPartial<PodSandboxConfig> {
+  sandboxConfig(pod: Pod, attempt: number, rootId: number | undefined): DeepPartial<PodSandboxConfig> {
     const { cgroupParent, clusterDomain, hostDns, nodes, seccompFile } = this.options;
     const { namespace = "default", name, uid = "" } = pod.metadata;
     return sandboxConfig(pod, attempt, {
       cgroupParent: podCgroup(cgroupParent, uid),
       logDirectory: this.logDirectory(namespace, name, uid),
       seccompFile,
+      rootId,
       clusterDomain,
       dns: dnsSettings(pod, dnsServersFor(this.node.address, nodes.list()), clusterDomain, hostDns),
     });

@@ -76,7 +76,6 @@ const KINDS: ReadonlySet<string> = new Set([
 /** Fields of pods and pod templates, relative to the pod's spec. */
 const POD_FIELDS: readonly UnenforcedField[] = [
   field("os.name", "no node runs Windows, and the pod will not start", is("windows")),
-  field("hostUsers", "nodes do not support user namespaces yet, and the pod will not start", is(false)),
   field("securityContext.windowsOptions"),
   ...ofContainers("securityContext.windowsOptions"),
   field("securityContext.seLinuxChangePolicy"),

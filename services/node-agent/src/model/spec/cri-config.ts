@@ -6,7 +6,7 @@ import { type ClusterSettings, POD_HOSTNAME } from "@trireme/extensions";
 import { type BlockDevice, mountsAndDevices } from "./devices.ts";
 import { ProgramSize, expand } from "./expand.ts";
 import { CONTAINER_NAME, CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, RESTART_COUNT } from "../labels.ts";
-import { TERMINATION_POLICY } from "../labels.ts";
+import { ROOT_ID, TERMINATION_POLICY } from "../labels.ts";
 import { limitsOf, overheadOf } from "../limits.ts";
 import { oomScoreOf } from "./oom-score.ts";
 import { portMappingsOf } from "./port-mappings.ts";
@@ -19,6 +19,8 @@ export interface SandboxSettings {
   readonly logDirectory: string;
   readonly seccompFile: string;
   readonly clusterDomain: string;
+  /** The node's id of root in the pod's user namespace, if it has one. */
+  readonly rootId?: number | undefined;
   readonly dns: {
     readonly servers: readonly string[];
     readonly searches: readonly string[];
@@ -75,7 +77,14 @@ function podLabels(pod: Pod): Record<string, string> {
   };
 }
 
-function namespaces(pod: Pod): { network: NamespaceMode; pid: NamespaceMode; ipc: NamespaceMode } {
+/** The number of user and group ids in a user namespace, as in kubelet. */
+export const IDS_PER_POD = 65_536;
+
+const idMappings = (rootId: number | undefined) =>
+  rootId === undefined ? [] : [{ hostId: rootId, containerId: 0, length: IDS_PER_POD }];
+
+function namespaces(pod: Pod, rootId: number | undefined) {
+  const ids = idMappings(rootId);
   const pid = pod.spec.hostPID
     ? NamespaceMode.NODE
     : pod.spec.shareProcessNamespace
@@ -85,6 +94,7 @@ function namespaces(pod: Pod): { network: NamespaceMode; pid: NamespaceMode; ipc
     network: pod.spec.hostNetwork ? NamespaceMode.NODE : NamespaceMode.POD,
     pid,
     ipc: pod.spec.hostIPC ? NamespaceMode.NODE : NamespaceMode.POD,
+    ...(ids.length > 0 && { usernsOptions: { mode: NamespaceMode.POD, uids: ids, gids: ids } }),
   };
 }
 
@@ -92,8 +102,8 @@ function namespaces(pod: Pod): { network: NamespaceMode; pid: NamespaceMode; ipc
  * Returns a container's namespace options. Ephemeral containers join their target's PID namespace unless the pod
  * already shares one.
  */
-function ownNamespaces(pod: Pod, targetId: string | undefined): ReturnType<typeof namespaces> & { targetId?: string } {
-  const shared = namespaces(pod);
+function ownNamespaces(pod: Pod, { rootId, targetId }: InstanceSettings) {
+  const shared = namespaces(pod, rootId);
   if (targetId === undefined || shared.pid !== NamespaceMode.CONTAINER) return shared;
   return { ...shared, pid: NamespaceMode.TARGET, targetId };
 }
@@ -115,13 +125,13 @@ export function sandboxConfig(pod: Pod, attempt: number, settings: SandboxSettin
     dnsConfig: { servers: settings.dns.servers, searches: settings.dns.searches, options: settings.dns.options },
     portMappings: portMappingsOf(pod),
     labels: podLabels(pod),
-    annotations: {},
+    annotations: settings.rootId === undefined ? {} : { [ROOT_ID]: String(settings.rootId) },
     linux: {
       cgroupParent: settings.cgroupParent,
       sysctls: sysctlsOf(pod),
       ...(overhead === undefined ? {} : { overhead }),
       securityContext: {
-        namespaceOptions: namespaces(pod),
+        namespaceOptions: namespaces(pod, settings.rootId),
         privileged,
         // Other runtimes may need system calls that runc does not.
         seccomp: pod.spec.runtimeClassName
@@ -150,6 +160,8 @@ export interface InstanceSettings {
   readonly imageUser?: ImageUser;
   /** The container whose process namespace this one joins. */
   readonly targetId?: string;
+  /** The node's id of root in the pod's user namespace, if it has one. */
+  readonly rootId?: number | undefined;
   readonly env: ReadonlyMap<string, string>;
   readonly mounts: readonly DeepPartial<Mount>[];
   readonly devices?: readonly BlockDevice[];
@@ -171,6 +183,8 @@ export function containerConfig(
   const privileged = own?.privileged ?? false;
   const bare = privileged || own?.procMount === "Unmasked";
   const limits = limitsOf(container);
+  const ids = idMappings(settings.rootId);
+  const mounts = settings.mounts.map((mount) => ({ ...mount, uidMappings: ids, gidMappings: ids }));
   const size = new ProgramSize();
   for (const [name, value] of settings.env) size.add(`environment variable ${name}`, `${name}=${value}`);
   const expanded = (word: string): string => {
@@ -185,7 +199,7 @@ export function containerConfig(
     args: (container.args ?? []).map(expanded),
     workingDir: container.workingDir ?? "",
     envs: [...settings.env].map(([key, value]) => ({ key, value })),
-    ...mountsAndDevices(pod, container, settings.mounts, settings.devices),
+    ...mountsAndDevices(pod, container, mounts, settings.devices),
     labels: { ...podLabels(pod), [CONTAINER_NAME]: container.name },
     annotations: {
       [RESTART_COUNT]: String(settings.attempt),
@@ -205,7 +219,7 @@ export function containerConfig(
           dropCapabilities: (own?.capabilities?.drop ?? []).map(capability),
         },
         privileged,
-        namespaceOptions: ownNamespaces(pod, settings.targetId),
+        namespaceOptions: ownNamespaces(pod, settings),
         ...runAs(pod, container, settings.imageUser),
         readonlyRootfs: own?.readOnlyRootFilesystem ?? false,
         supplementalGroups: supplementalGroups(pod),

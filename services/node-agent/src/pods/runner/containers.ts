@@ -20,6 +20,7 @@ import type { PolicyGate } from "../../traffic/policy/enforcer.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import type { StepOf } from "../../model/step.ts";
 import { grantedLimit, parseNodeLimits, withUlimits } from "../../runtime/ulimits.ts";
+import type { UserNamespaces } from "../../runtime/user-namespaces.ts";
 import type { ConfigSource } from "../../cluster/config-source.ts";
 import type { LifecycleHooks } from "./hooks.ts";
 import type { PodVolumes } from "./pod-volumes.ts";
@@ -33,6 +34,7 @@ export interface ContainerRunnerOptions {
   readonly cri: Cri;
   readonly index: RuntimeIndex;
   readonly host: PodHost;
+  readonly users: UserNamespaces;
   readonly volumes: PodVolumes;
   readonly hooks: LifecycleHooks;
   readonly config: ConfigSource;
@@ -115,7 +117,7 @@ export class ContainerRunner {
   }
 
   private async create(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<string> {
-    const { cri, events, host, settings, volumes } = this.options;
+    const { cri, events, host, settings, users, volumes } = this.options;
     const { attempt, crashStep, imageRef, sandboxId } = step;
     const container = findContainer(pod, step.name)!;
     const podIP = facts.runtime.sandboxes[0]!.ip;
@@ -127,6 +129,7 @@ export class ContainerRunner {
       services: await this.options.links.variablesFor(pod),
       config: (kind, name) => config.get(`${kind}/${name}`),
     });
+    const rootId = await users.rootIdOf(pod, sandboxId);
     const created = containerConfig(pod, container, {
       attempt,
       crashStep,
@@ -138,9 +141,10 @@ export class ContainerRunner {
       memoryBytes: sources.allocatable.memoryBytes,
       seccompDefault: settings.current["pods.seccomp-default"],
       imageUser,
+      rootId,
       ...targetOf(container, facts),
     });
-    const sandbox = host.sandboxConfig(pod, step.sandboxAttempt);
+    const sandbox = host.sandboxConfig(pod, step.sandboxAttempt, rootId);
     const id = await this.starts.run(() => cri.createContainer(sandboxId, created, sandbox));
     events.normal(pod, "Created", `Created container: ${container.name}`);
     return id;

@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { type Clock, Semaphore, TriremeError } from "@trireme/base";
+import { type Clock, Semaphore } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { runTool, writeIfChanged } from "@trireme/machine";
 import type { SandboxFact } from "../../model/facts.ts";
@@ -7,6 +7,7 @@ import type { PodCgroups } from "../../runtime/pod-cgroups.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import { SANDBOX_SECCOMP } from "../../runtime/sandbox-seccomp.ts";
+import type { UserNamespaces } from "../../runtime/user-namespaces.ts";
 import type { RuntimeHandlers } from "./runtime-handlers.ts";
 import type { PodVolumes } from "./pod-volumes.ts";
 import { dockerResolverRules } from "../../runtime/pod-files.ts";
@@ -15,6 +16,7 @@ export interface SandboxRunnerOptions {
   readonly cri: Cri;
   readonly index: RuntimeIndex;
   readonly host: PodHost;
+  readonly users: UserNamespaces;
   readonly cgroups: PodCgroups;
   readonly volumes: PodVolumes;
   readonly runtimes: RuntimeHandlers;
@@ -36,16 +38,15 @@ export class SandboxRunner {
   }
 
   async create(pod: Pod, attempt: number): Promise<SandboxFact> {
-    const { cgroups, clock, cri, host, index, runtimes, volumes } = this.options;
-    if (pod.spec.hostUsers === false) {
-      throw new TriremeError("Invalid", "user namespaces are not supported by this node, remove hostUsers: false");
-    }
+    const { cgroups, clock, cri, host, index, runtimes, users, volumes } = this.options;
     const { runtimeClassName = "" } = pod.spec;
     const handler = runtimeClassName === "" ? "" : await runtimes(runtimeClassName);
     // Create the cgroup before the sandbox, so that its limits apply from the first process.
     cgroups.ensure(pod);
     writeIfChanged(host.seccompFile, SANDBOX_SECCOMP);
-    const id = await this.creations.run(() => cri.runPodSandbox(host.sandboxConfig(pod, attempt), handler));
+    const id = await users.withRange(pod, handler, (rootId) =>
+      this.creations.run(() => cri.runPodSandbox(host.sandboxConfig(pod, attempt, rootId), handler)),
+    );
     index.add(id, { uid: pod.metadata.uid ?? "", sandboxId: id });
     const ip = pod.spec.hostNetwork ? host.node.address : ((await cri.podSandboxStatus(id)).network?.ip ?? "");
     await volumes.writeHosts(pod, ip);

@@ -1,0 +1,39 @@
+import type { Pod } from "@trireme/api";
+import type { Cri } from "@trireme/cri";
+import { expect, it } from "vitest";
+import { ROOT_ID } from "../model/labels.ts";
+import { UserNamespaces } from "./user-namespaces.ts";
+
+const pod: Pod = { metadata: { name: "p", uid: "u" }, spec: { hostUsers: false, containers: [] } };
+
+function runtime(runtimeHandlers: object[]) {
+  const sandboxes: object[] = [{ runtimeHandler: "", annotations: {} }];
+  const cri = {
+    runtimeHandlers: async () => runtimeHandlers,
+    listPodSandbox: async () => [...sandboxes],
+    podSandboxStatus: async (id: string) => sandboxes[Number(id)],
+  } as unknown as Cri;
+  const create = async (rootId?: number) => {
+    sandboxes.push({ runtimeHandler: "", annotations: { [ROOT_ID]: String(rootId) } });
+    return rootId!;
+  };
+  return { startAgent: () => new UserNamespaces(cri), create };
+}
+
+it("assigns distinct ranges, also concurrently and after a restart", async () => {
+  const { create, startAgent } = runtime([{ name: "", features: { userNamespaces: true } }]);
+  const [first, second] = [startAgent(), startAgent()];
+  const ids = await Promise.all([first.withRange(pod, "", create), first.withRange(pod, "", create)]);
+  ids.push(await second.withRange(pod, "", create));
+  expect(ids.map((id) => id - ids[0])).toEqual([0, 65_536, 131_072]);
+  expect(await second.rootIdOf(pod, "1")).toBe(ids[0]);
+  await expect(second.rootIdOf(pod, "0")).rejects.toThrow("has no user namespace");
+});
+
+it.each([[[]], [[{ name: "" }, { name: "other", features: { userNamespaces: true } }]]])(
+  "refuses a pod on the runtimes %j",
+  async (handlers) => {
+    const { create, startAgent } = runtime(handlers);
+    await expect(startAgent().withRange(pod, "", create)).rejects.toThrow("does not support user namespaces");
+  },
+);
