@@ -20,6 +20,7 @@ export * from "./volumes/used-bytes.ts";
 export * from "./volumes/writers.ts";
 export * from "./compose/converted.ts";
 export * from "./compose/depends-on.ts";
+export * from "./compose/grants.ts";
 export * from "./compose/labels.ts";
 export * from "./compose/networks.ts";
 export * from "./compose/projects.ts";

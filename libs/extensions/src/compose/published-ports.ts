@@ -7,6 +7,9 @@ import { type Node, type Service, includesPort, isClusterPort, parseIpv4 } from 
  */
 export const HOST_IP = "trireme.dev/host-ip";
 
+/** Service annotation that admission sets for tenants: only the listed ports, if any, are also served on loopback. */
+export const LOOPBACK_PORTS = "trireme.dev/loopback-ports";
+
 /** Node annotation with the {@link HostSockets} of the machine, as JSON. */
 export const HOST_SOCKETS = "trireme.dev/host-sockets";
 
@@ -77,9 +80,11 @@ export function boundPortsOf({ metadata, spec }: Service): (BoundPort & { readon
 /** Returns the ports that a Service with {@link HOST_IP} requests on loopback. As in Docker, 0.0.0.0 includes 127.0.0.1. */
 export function loopbackPortsOf(service: Service): ReturnType<typeof boundPortsOf> {
   if (!service.metadata.annotations?.[HOST_IP]) return [];
+  const allowed = service.metadata.annotations[LOOPBACK_PORTS]?.split(",");
   return boundPortsOf(service)
     .map((port) => (service.spec.type === "ClusterIP" ? port : { ...port, address: LOOPBACK }))
-    .filter((port) => isLoopback(port.address) && port.protocol !== "sctp" && !isUnavailable(port));
+    .filter((port) => isLoopback(port.address) && port.protocol !== "sctp" && !isUnavailable(port))
+    .filter((port) => allowed?.includes(formatBoundPort(port)) ?? true);
 }
 
 export function overlaps(a: BoundPort, b: BoundPort): boolean {

@@ -6,6 +6,7 @@ import { convertedProjects } from "./plugins/converted.ts";
 import { dependsOn } from "./plugins/depends-on.ts";
 import { deprecations } from "./plugins/deprecations.ts";
 import { deviceAdminAccess } from "./plugins/device-admin-access.ts";
+import { tenantGrants } from "./grants.ts";
 import { hostPorts } from "./plugins/host-ports.ts";
 import { limitRanger } from "./plugins/limit-ranger.ts";
 import { defaultIngressClass } from "./plugins/ingress-class.ts";
@@ -67,6 +68,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     singleWriter,
     defaultIngressClass,
     ingressHosts(authorizer),
+    tenantGrants,
     hostPorts,
     portConflicts,
     priority,

@@ -18,6 +18,7 @@ import {
   removeUser,
 } from "../../users/accounts.ts";
 import { readEndpoint, userKubeconfig } from "../../users/kubeconfig.ts";
+import { limitProject } from "../../users/limits.ts";
 import { enforceBaseline } from "../../users/pod-security.ts";
 import { isProjectBinding } from "../../users/project-identity.ts";
 import { type AccessOptions, asAdministrator, isServer, withAccess } from "../options/access-options.ts";
@@ -42,7 +43,8 @@ Roles:
   admin   also grants access to the project, with RoleBindings
 
 The kubeconfig is printed once and not stored. With edit and admin, the project's pods lose access to
-their nodes (Pod Security "baseline").
+their nodes (Pod Security "baseline"). The project gets a quota, and no further loopback ports,
+external addresses or system priorities.
 
 Example:
   tri user add alice --project shop > alice.kubeconfig`;
@@ -108,7 +110,10 @@ async function addUser(access: Access, name: string, options: AddOptions): Promi
     ...(server !== undefined && { servers: [parseServer(server).url.replace("https://", "")] }),
   };
   if (await createNamespace(client, project, { [PART_OF_LABEL]: project })) printNote(`Created project ${project}.`);
-  if (role !== "view") await enforceBaseline(client, project, options.force ?? false);
+  if (role !== "view") {
+    await enforceBaseline(client, project, options.force ?? false);
+    await limitProject(client, project);
+  }
   for (const expired of previous) await removeUser(client, expired);
   const { user, token } = await createUser(client, { name, project, role }, options.expires);
   process.stdout.write(formatYaml(userKubeconfig(user, token, endpoint)));

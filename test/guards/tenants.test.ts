@@ -1,0 +1,94 @@
+/** Goal: the limits of `tri user add` hold on every path, and take nothing from a project that runs. */
+import { writeFileSync } from "node:fs";
+import {
+  type KubeObject,
+  NAMESPACES,
+  PODS,
+  RESOURCEQUOTAS,
+  type ResourceQuota,
+  SERVICES,
+  type Service,
+} from "@trireme/api";
+import { projectStore } from "@trireme/client";
+import { GRANTS, loopbackPortsOf } from "@trireme/extensions";
+import { writeSpec } from "@trireme/release";
+import { afterAll, beforeEach, expect, it } from "vitest";
+import { run, startCluster } from "./cluster.ts";
+
+const { client, enter, stop } = await startCluster();
+afterAll(stop);
+
+let count = 0;
+let name: string;
+beforeEach(() => enter((name = `shop${++count}`)));
+
+const addUser = (user = "alice") => run(`tri user add ${user} -p ${name}`);
+
+function apply(keys: string): Promise<string> {
+  writeFileSync("compose.yaml", `services: {web: {image: v1, ${keys}}}`);
+  return run("tri apply --detach");
+}
+
+async function loopbackPorts(): Promise<number[]> {
+  const { items } = await client.resource<Service>(SERVICES, name).list();
+  return items.flatMap(loopbackPortsOf).map(({ port }) => port);
+}
+
+it("keeps the ports of an administrator, and adds others on loopback only with a grant", async () => {
+  const ports = "ports: [127.0.0.1:5001:80, 5002:80";
+  await apply(`${ports}]`);
+  expect(await addUser()).toContain("127.0.0.1:5001/TCP, 127.0.0.1:5002/TCP");
+  await client.resource(SERVICES, name).delete("web-loopback");
+  await apply(`${ports}, 5003:80]`);
+  expect(await loopbackPorts()).toEqual([5001, 5002]);
+  expect(await run("tri plan")).toContain("No changes.");
+  await expect(apply(`${ports}, 127.0.0.1:5004:80]`)).rejects.toThrow("no grant for 127.0.0.1:5004/TCP");
+
+  const metadata = { annotations: { [GRANTS]: "127.0.0.1:5003/TCP,127.0.0.1:5004/TCP" } };
+  await client.resource(NAMESPACES).patch(name, { type: "merge", body: { metadata } });
+  await addUser("bob");
+  await apply(`${ports}, 5003:80, 127.0.0.1:5004:80]`);
+  expect(await loopbackPorts()).toEqual([5001, 5004, 5002, 5003]);
+});
+
+const critical = {
+  priorityClassName: "system-node-critical",
+  restartPolicy: "Never",
+  containers: [{ name: "c", image: "v1" }],
+};
+
+it.each([
+  [
+    "192.0.2.9:80/TCP",
+    { apiVersion: "v1", kind: "Service", spec: { externalIPs: ["192.0.2.9"], ports: [{ port: 80 }] } },
+  ],
+  ["system-node-critical", { apiVersion: "batch/v1", kind: "Job", spec: { template: { spec: critical } } }],
+])("releases no object with %s", async (grant, object) => {
+  await addUser();
+  const store = projectStore(client, name);
+  await writeSpec(store, { objects: [{ ...object, metadata: { name: "a" } }] });
+  await expect.poll(async () => JSON.stringify(await store.projects.get(name))).toContain(`no grant for ${grant}`);
+});
+
+it("counts pods without requests, and admits none with a system priority", async () => {
+  await addUser();
+  await apply("");
+  await expect
+    .poll(async () => (await client.resource<ResourceQuota>(RESOURCEQUOTAS, name).get("tri.limits")).status)
+    .toMatchObject({ hard: { pods: "50" }, used: { pods: "1", "count/deployments.apps": "1" } });
+  const pod = { metadata: { name: "a" }, spec: critical };
+  await expect(client.resource<KubeObject>(PODS, name).create(pod)).rejects.toThrow(
+    "no grant for system-node-critical",
+  );
+});
+
+it("gives the same files another digest after down, and the same one before", async () => {
+  const digest = async (): Promise<unknown> => {
+    await apply("environment: {PASSWORD: a}");
+    return (await projectStore(client, name).projects.get(name)).spec.source?.digest;
+  };
+  const first = await digest();
+  expect(await digest()).toBe(first);
+  await run("tri down -f compose.yaml");
+  expect(await digest()).not.toBe(first);
+});
