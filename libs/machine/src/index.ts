@@ -112,6 +112,7 @@ export {
   findProgram,
   inspectPrograms,
   isOlder,
+  runtimeReleases,
   searchPath,
   versionOf,
 } from "./required-programs.ts";
