@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { expect, it } from "vitest";
 import { CLUSTER, ensureCluster } from "../cluster.ts";
-import { must } from "../process.ts";
+import { eventually, must } from "../process.ts";
 import { expectLeastPrivilege } from "./privileges.ts";
 
 const sh = (script: string): Promise<string> => must("sh", ["-c", script]);
@@ -15,7 +15,11 @@ it("runs each process as a user of its own, which can open no other keys, store 
   for (const { name } of servers) {
     expect(await expectLeastPrivilege(sh, `${hosts}/${name}`)).toEqual(["control", "nats", "store"]);
   }
-  for (const { name } of nodes) expect(await expectLeastPrivilege(sh, `${hosts}/${name}`)).toContain("dns");
+  for (const { name } of nodes) {
+    await eventually(`the relay of ${name} serves the example's node port`, async () => {
+      expect(await expectLeastPrivilege(sh, `${hosts}/${name}`)).toEqual(expect.arrayContaining(["dns", "relay"]));
+    });
+  }
 });
 
 it("keeps no mount of a pod or a namespace busy", async () => {

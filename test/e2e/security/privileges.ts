@@ -8,7 +8,7 @@ const ROOT_PROCESSES = ["keeper", "supervisor", "agent", "containerd"];
 const [NET_BIND_SERVICE, SYS_RESOURCE] = [1n << 10n, 1n << 24n];
 const ALLOWED: Readonly<Record<string, bigint>> = {
   store: SYS_RESOURCE,
-  ...Object.fromEntries(["dns", "ingress", "relay", "balancer"].map((name) => [name, NET_BIND_SERVICE])),
+  ...Object.fromEntries(["dns", "ingress", "relay", "udp-relay", "balancer"].map((name) => [name, NET_BIND_SERVICE])),
 };
 
 /** The keys, store files and sockets that a process may open, relative to the data directory. */
@@ -19,6 +19,7 @@ const OWN: Readonly<Record<string, RegExp>> = {
   dns: /^pki\/(dns\.key|nats-creds\/dns\.json)$/,
   ingress: /^ingress\//,
   relay: /^relay\//,
+  "udp-relay": /^$/,
   balancer: /^pki\/balancer\.key$/,
 };
 
@@ -35,13 +36,15 @@ async function readProcesses(sh: Shell): Promise<Record<string, string>[]> {
  */
 export async function expectLeastPrivilege(sh: Shell, dir: string): Promise<string[]> {
   const all = await readProcesses(sh);
-  const pidFiles = [...(await sh(`cd ${dir}/run; grep -H pid *.pid`)).matchAll(/^(\w+)\.pid:\{"pid":(\d+)/gm)];
+  const pidFiles = [...(await sh(`cd ${dir}/run; grep -H pid *.pid`)).matchAll(/^([\w-]+)\.pid:\{"pid":(\d+)/gm)];
   const patterns = "pki/*.key pki/*/* store/wal/* admin.kubeconfig */*.sock */run/*.sock";
   const secrets = (await sh(`cd ${dir}; for f in ${patterns}; do [ ! -e $f ] || echo $f; done`)).trim().split("\n");
   const list = `for f in ${secrets.join(" ")}; do if [ -r ${dir}/$f ] || [ -w ${dir}/$f ]; then echo $f; fi; done`;
   const users = new Map<string, string>();
   for (const [, name = "", pid] of pidFiles.filter(([, one]) => !ROOT_PROCESSES.includes(one!))) {
-    const user = all.find(({ Pid }) => Pid === pid)!.Uid!.split("\t")[0]!;
+    const user = all.find(({ Pid }) => Pid === pid)?.Uid?.split("\t")[0];
+    // A proxy exits with its last port.
+    if (user === undefined) continue;
     expect(["0", "65534", ...users.values()], `the user of ${name}`).not.toContain(user);
     users.set(name, user);
     const ids = [user, user, user, user].join("\t");
@@ -52,7 +55,7 @@ export async function expectLeastPrivilege(sh: Shell, dir: string): Promise<stri
     }
     const asUser = `setpriv --reuid=${user} --regid=${user} --clear-groups sh -c '${list}'`;
     expect(await sh(asUser), `${name}, outside its sandbox`).toBe("");
-    const inside = (await sh(`nsenter --target=${pid} --mount ${asUser}`)).trim().split("\n");
+    const inside = (await sh(`nsenter --target=${pid} --mount ${asUser}`)).split("\n").filter(Boolean);
     expect(inside, name).toEqual(secrets.filter((file) => OWN[name]!.test(file)));
   }
   return [...users.keys()].toSorted();

@@ -14,15 +14,15 @@ afterAll(() => {
   rmSync(dir, { recursive: true });
 });
 
-it("a process is outdated if its command differs, except for arguments that it adds itself", async () => {
+it("a process is outdated if its command differs, unless it holds connections", async () => {
   const pidFile = join(dir, "child.pid");
   writePidFile(pidFile, processIdOf(child.pid!)!);
   const spec = (command: string[], more: Partial<ChildSpec> = {}): ChildSpec => {
     return { name: "child", command, logFile: "", pidFile, ...more };
   };
   // `spawn` returns during the exec, before the kernel shows the arguments.
-  await expect.poll(() => isOutdated(spec(["sleep", "1", "600"]))).toBe(false);
-  expect(isOutdated(spec(["sleep", "600"]))).toBe(true);
-  expect(isOutdated(spec(["sleep", "600"], { addsArguments: true }))).toBe(false);
-  expect(isOutdated(spec(["sleep", "700"], { addsArguments: true }))).toBe(true);
+  await expect.poll(() => isOutdated(spec(["sleep", "600"]))).toBe(true);
+  expect(isOutdated(spec(["sleep", "1", "600"]))).toBe(false);
+  expect(isOutdated(spec(["sleep", "600"], { holdsConnections: true }))).toBe(false);
+  expect(isOutdated(spec(["sleep", "1", "600"], { sandbox: { user: 1, dir } }))).toBe(process.getuid?.() === 0);
 });

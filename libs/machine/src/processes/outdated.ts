@@ -1,5 +1,4 @@
 import { readFileSync, statSync } from "node:fs";
-import { readFile } from "node:fs/promises";
 import { TriremeError, sleep } from "@trireme/base";
 import { signalProcess } from "../cgroups.ts";
 import { isAlive, readLivePid } from "./process-id.ts";
@@ -17,12 +16,11 @@ const POLL_MS = 50;
  * it started. False if the child is not running, since it will start with the current spec.
  */
 export function isOutdated(child: ChildSpec): boolean {
+  if (child.holdsConnections) return false;
   const pid = readLivePid(child.pidFile)?.pid;
   const running = commandOf(pid);
   // The command line is empty during an exec.
   if (running === undefined || running.length === 0) return false;
-  if (child.addsArguments)
-    return running.slice(1 - child.command.length).join("\0") !== child.command.slice(1).join("\0");
   // Compare only the suffix: a wrapper such as `nsenter` execs the rest of its command line.
   const own = running.slice(running.lastIndexOf("--") + 1);
   if (own.join("\0") !== child.command.slice(-own.length).join("\0")) return true;
@@ -62,19 +60,7 @@ export async function restartOutdated(
   return restarted;
 }
 
-async function waitForText({ name, needsFile, needsText }: ChildSpec): Promise<void> {
-  if (needsFile === undefined || needsText === undefined) return;
-  const deadline = performance.now() + RESTART_TIMEOUT_MS;
-  while (!(await readFile(needsFile, "utf8").catch(() => "")).includes(needsText)) {
-    if (performance.now() > deadline) {
-      throw new TriremeError("Timeout", `${name} was not restarted, because ${needsFile} is outdated; see agent.log`);
-    }
-    await sleep(POLL_MS);
-  }
-}
-
 async function restart(child: ChildSpec): Promise<void> {
-  await waitForText(child);
   const started = performance.now();
   const elapsed = (): number => performance.now() - started;
   let stopped: number | undefined;

@@ -89,6 +89,9 @@ const ACCESS: Partial<Record<keyof typeof USERS, Omit<Sandbox, "user" | "dir">>>
     inputs: ["servers.json", "pki/nats-creds/dns.json", "pki/ca.crt", ...pair("dns")],
     capability: "net_bind_service",
   },
+  ingress: { reads: ["ingress"], owns: ["ingress/run"], capability: "net_bind_service" },
+  relay: { reads: ["relay"], owns: ["relay/run"], capability: "net_bind_service" },
+  "udp-relay": { inputs: ["relay/udp.json"], capability: "net_bind_service" },
 };
 
 /** Returns the work that needs root, and that the supervisor of a server therefore does for its control process. */
@@ -204,9 +207,7 @@ function haproxy(host: Machine, name: string): ChildSpec {
   return {
     ...child(host, name, ["haproxy", "-W", "-S", `${dir}/run/master.sock`, "-f", config]),
     needsFile: config,
-    // With the configuration of an earlier agent, haproxy starts only as root.
-    needsText: "TRIREME_UNPRIVILEGED",
-    addsArguments: true,
+    holdsConnections: true,
   };
 }
 

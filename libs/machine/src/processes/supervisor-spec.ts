@@ -10,10 +10,8 @@ export interface ChildSpec {
   readonly holdFile?: string;
   /** The child is started only while this file exists. */
   readonly needsFile?: string;
-  /** An outdated child keeps running until `needsFile` contains this text. */
-  readonly needsText?: string;
-  /** Whether the program re-executes itself with extra leading arguments on a configuration reload. */
-  readonly addsArguments?: true;
+  /** Whether a restart closes the connections of clients. An upgrade then leaves the child running. */
+  readonly holdsConnections?: true;
   /** If the child exits with `code`, the supervisor writes `file` and does not restart the child while it exists. */
   readonly final?: { readonly code: number; readonly file: string };
   /** While this file, the `final` one of another child, exists the child is terminated and not started. */

@@ -45,6 +45,7 @@ export function balancerChild(plan: ClusterPlan, programs: Programs): ChildSpec 
       `--config=${plan.dir}/balancer.json`,
     ],
     needsFile: `${plan.dir}/pki/balancer.crt`,
+    holdsConnections: true,
     env: NODE_ENVIRONMENT,
     logFile: `${plan.dir}/log/balancer.log`,
     pidFile: `${plan.dir}/run/balancer.pid`,

@@ -24,10 +24,7 @@ export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<vo
   await progress.step("upgrade supervisors", async () => {
     await stopKeeper(plan);
     await startProcesses(plan, programs);
-    const { children } = JSON.parse(readFileSync(keeperSpecFile(plan), "utf8")) as SupervisorSpec;
-    // Restarting the load balancer or the uplink would drop connections, so they run until the cluster restarts.
-    const supervisors = children.filter(({ name }) => name !== "balancer" && name !== "uplink");
-    await restartOutdated({ name: "keeper", children: supervisors });
+    await restartOutdated(JSON.parse(readFileSync(keeperSpecFile(plan), "utf8")) as SupervisorSpec);
   });
   // Wait for all servers first: restarting one while another is down could lose quorum.
   await progress.step("all servers ready", () => Promise.all(plan.servers.map((host) => waitReady(host))));

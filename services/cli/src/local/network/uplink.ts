@@ -81,6 +81,7 @@ export function uplinkChild(plan: ClusterPlan): ChildSpec {
       `/run/netns/${plan.fabric.netns}`,
       UPLINK_DEVICE,
     ],
+    holdsConnections: true,
     needsFile: uplinkFile(plan),
     logFile: `${plan.dir}/log/uplink.log`,
     pidFile: `${plan.dir}/run/uplink.pid`,

@@ -1,9 +1,10 @@
 /** How packet filters tell the connections of the ingress proxy from other traffic of its node. */
 import { type Ipv4, type Ipv4Cidr, type Node, formatIpv4, ipv4Bounds } from "@trireme/api";
 import { AGENT_LEVEL } from "@trireme/extensions";
+import { USERS } from "@trireme/machine";
 
-/** Group of haproxy's workers, which identifies their sockets on their own node. Debian assigns no ID in 65000-65533. */
-export const PROXY_GID = 65_084;
+/** Group of haproxy's workers, which identifies their sockets on their own node. */
+export const PROXY_GID = USERS.ingress;
 
 /**
  * Returns the source address of a node's proxy: the gateway of its pods. Unlike the node's address, it is never the
