@@ -20,14 +20,14 @@ import {
   livePods,
   triOk,
 } from "../cluster.ts";
-import { must } from "../process.ts";
+import { eventually, must } from "../process.ts";
 import { apis, core } from "./edit-role.ts";
 
 const [GREEDY, MODEST] = ["shares-greedy", "shares-modest"];
 const PORTS = { [GREEDY]: 8561, [MODEST]: 8562 };
 const HELLO = "trireme.local/hello:1";
 const STARTED = new Date().toISOString();
-const PATIENCE = { timeout: 90_000 };
+const TIMEOUT = { timeout: 90_000 };
 
 const tokens = new Map<string, string>();
 const sockets = new Set<Socket>();
@@ -86,10 +86,10 @@ const curl = (address: string) => inHost(node.netns, "curl", ["-sfm5", `http://$
 async function expectService(name: string): Promise<void> {
   await deploy(MODEST, name, image);
   const pod = await podPath(MODEST, name);
-  await expect.poll(() => statusOf(MODEST, `${pod}:8080/proxy/`), PATIENCE).toBe(200);
+  await expect.poll(() => statusOf(MODEST, `${pod}:8080/proxy/`), TIMEOUT).toBe(200);
   for (const host of [node.address, "[::1]"]) expect(await curl(`${host}:${PORTS[MODEST]}`)).toMatchObject({ code: 0 });
   const entries = () => triOk("audit", "deployments", "-n", MODEST, "--verb=create", "--since", STARTED, "-o", "json");
-  for (const one of [name, "web"]) await expect.poll(entries, PATIENCE).toContain(`"name":"${one}"`);
+  for (const one of [name, "web"]) await expect.poll(entries, TIMEOUT).toContain(`"name":"${one}"`);
 }
 
 function setRegistries(value: string | null): Promise<string> {
@@ -124,7 +124,9 @@ beforeAll(async () => {
     await deploy(tenant, "web", HELLO);
     const spec = { type: "LoadBalancer", selector: { app: "web" }, ports: [{ port, targetPort: 8080 }] };
     await create(tenant, core(tenant, "services"), { metadata: { name: "web" }, spec });
-    await expect.poll(() => curl(`[::1]:${port}`), PATIENCE).toMatchObject({ code: 0 });
+    await eventually("the port is published", async () =>
+      expect(await curl(`[::1]:${port}`)).toMatchObject({ code: 0 }),
+    );
   }
 }, 400_000);
 afterAll(async () => {
@@ -138,7 +140,7 @@ afterAll(async () => {
 
 it("stalled pulls", async () => {
   for (let i = 0; i < 4; i++) await deploy(GREEDY, `stalled${i}`, `${stalled.address}/app:${i}`);
-  await expect.poll(() => stalled.pulls, PATIENCE).toBe(3);
+  await expect.poll(() => stalled.pulls, TIMEOUT).toBe(3);
   await expectService("beside-pulls");
 });
 
@@ -153,7 +155,7 @@ it("streams into pods", async () => {
 it("work for the controllers and the scheduler, and its events", async () => {
   await Promise.all(Array.from({ length: 20 }, (_, i) => deploy(GREEDY, `pending${i}`, HELLO, 25, "none")));
   await expectService("beside-pods");
-  await expect.poll(() => kubectl("-n", MODEST, "get", "events"), PATIENCE).toMatch(/Scheduled +pod\/beside-pods/);
+  await expect.poll(() => kubectl("-n", MODEST, "get", "events"), TIMEOUT).toMatch(/Scheduled +pod\/beside-pods/);
 });
 
 it("3,500 large refused requests", async () => {
