@@ -49,6 +49,8 @@ it("keeps the last write of an output, by the process or by root", () => {
   expect([read("list"), sh("cat list")]).toEqual(["2", "2"]);
   write("list", "3");
   expect([sh("cat list"), read("list")]).toEqual(["3", "3"]);
+  sh("printf 4 >new; touch -d '1 minute ago' new; mv -f new list");
+  expect([sh("cat list"), read("list")]).toEqual(["3", "3"]);
 });
 
 it.each(["ln -s $PWD/secret", "mkfifo", "truncate -s 2M"])("rejects an output made with %s", (command) => {

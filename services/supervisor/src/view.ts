@@ -86,8 +86,14 @@ export function syncView(sandbox: Sandbox, onError: (file: string, thrown: unkno
 /** A copy belongs to the user from its write until it is copied back. Returns whether the copy was changed. */
 function syncFile(original: string, copy: string, user: number): boolean {
   const seen = withFile(copy, (content, descriptor) => {
-    if (fs.fstatSync(descriptor).uid !== user) return content;
-    replaceFile(original, content);
+    const { uid, mtimeMs } = fs.fstatSync(descriptor);
+    if (uid !== user) return content;
+    // While no supervisor ran, a command may have replaced the original. A time in the future is that of a wrong clock.
+    const replacedAt = fs.statSync(original, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+    if (replacedAt <= mtimeMs || replacedAt > Date.now() + 1) {
+      replaceFile(original, content);
+      fs.utimesSync(original, new Date(mtimeMs - 1), new Date(mtimeMs - 1));
+    }
     fs.fchmodSync(descriptor, 0o640);
     fs.fchownSync(descriptor, 0, user);
     return content;

@@ -1,7 +1,8 @@
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
-import { SECRETS, type Secret } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, SECRETS, type Secret } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { readSharedFolder, sharedFolderOf, writePrivateFile, writeSharedFolder } from "@trireme/pki";
 import { ignoreNotFound } from "../access/access.ts";
 import {
@@ -81,6 +82,18 @@ export async function syncRecoveryKey(
   for (const dir of pkiDirs.filter((one) => existsSync(sharedFolderOf(one))))
     writeSharedFolder(dir, recoveryFilesIn(stored));
   return key;
+}
+
+/** Warns of a recovery key without a proof. Reads its Secret, which is audited, only if servers save the state. */
+export async function recoveryKeyWarnings(client: ApiClient): Promise<string[]> {
+  const maps = client.resource<ConfigMap>(CONFIGMAPS, SETTINGS_CONFIGMAP.namespace);
+  if (!(await ignoreNotFound(maps.get(SETTINGS_CONFIGMAP.name)))?.data?.["backup.repository"]) return [];
+  const { namespace, name } = RECOVERY_SECRET;
+  const secret = await ignoreNotFound(client.resource<Secret>(SECRETS, namespace).get(name));
+  if (secret === undefined || secret.data?.[PROOF_FILE] !== undefined) return [];
+  return [
+    "warning: a restore cannot verify backups for the key of an older release; run `tri backup recovery-key --new`",
+  ];
 }
 
 function recoveryFilesIn(files: SharedFiles): SharedFiles {

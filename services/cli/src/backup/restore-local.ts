@@ -48,7 +48,8 @@ async function deleteData(plan: ClusterPlan, host: HostPlan): Promise<void> {
   if (keeperPid(plan) !== undefined) await killHost(host);
   deleteServerData(host.dir);
   for (const name of readdirSync(`${host.dir}/run`)) {
-    if (`${host.dir}/run/${name}` !== holdFileOf(host)) rmSync(`${host.dir}/run/${name}`, { force: true });
+    if (`${host.dir}/run/${name}` !== holdFileOf(host))
+      rmSync(`${host.dir}/run/${name}`, { recursive: true, force: true });
   }
 }
 

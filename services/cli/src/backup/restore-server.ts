@@ -41,7 +41,16 @@ export function checkReplaceable(dir: string, existing: Pick<Machine, "role"> | 
 
 /** Deletes a server's data and identity. Logs are kept, and so are the volumes and images of its node. */
 export function deleteServerData(dir: string): void {
-  for (const name of ["store", "pki", "nats", "admin.kubeconfig", "servers.json", "supervisor.json", "host.json"]) {
+  for (const name of [
+    "store",
+    "pki",
+    "nats",
+    "run/views",
+    "admin.kubeconfig",
+    "servers.json",
+    "supervisor.json",
+    "host.json",
+  ]) {
     rmSync(`${dir}/${name}`, { recursive: true, force: true });
   }
 }

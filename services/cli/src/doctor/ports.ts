@@ -73,7 +73,7 @@ export function identify(argv: readonly string[], cgroups: string, dataDir: stri
   const line = argv.join(" ");
   const bundle = /\/\.build\/([\w-]+)\.mjs/.exec(line)?.[1];
   const name = bundle ?? /([^/\s:]+)(?:[\s:]|$)/.exec(line)?.[1] ?? "unknown";
-  const isOwn = (bundle !== undefined || name === "nats-server") && line.includes(`${dataDir}/`);
+  const isOwn = (bundle !== undefined || name === "nats-server" || name === "haproxy") && line.includes(`${dataDir}/`);
   const cluster = /\/(?:var\/lib|state)\/trireme\/([^/]+)\//.exec(line)?.[1];
   return {
     name,

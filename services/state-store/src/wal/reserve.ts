@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { appendFile, stat, statfs, truncate } from "node:fs/promises";
+import { appendFile, readFile, stat, statfs, truncate } from "node:fs/promises";
 import path from "node:path";
 import { errorFrom } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
@@ -88,8 +88,7 @@ export class Reserve {
   private async grow(): Promise<boolean> {
     const missing = Math.max(0, this.bytes - (await this.size()));
     const { bavail, bfree, bsize } = await statfs(path.dirname(this.file));
-    // Root may also use the file system's reserved blocks.
-    if ((process.getuid?.() === 0 ? bfree : bavail) * bsize < missing + HEADROOM_BYTES) return false;
+    if (((await mayUseReservedBlocks()) ? bfree : bavail) * bsize < missing + HEADROOM_BYTES) return false;
     if (missing === 0) return true;
     // Zeros would take no space on a file system that compresses.
     const chunk = randomBytes(CHUNK_BYTES);
@@ -107,6 +106,14 @@ export class Reserve {
       throw error;
     }
   }
+}
+
+/** Whether this process is root or has CAP_SYS_RESOURCE, which is bit 24. */
+async function mayUseReservedBlocks(): Promise<boolean> {
+  if (process.getuid?.() === 0) return true;
+  return (
+    process.platform === "linux" && /^CapEff:\t\w+[13579bdf]\w{6}$/m.test(await readFile("/proc/self/status", "utf8"))
+  );
 }
 
 /** Whether a file operation failed because the disk or the user's quota is full. */

@@ -15,6 +15,7 @@ import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
 import { describeApiStatus, readApiStatus } from "../../access/api-status.ts";
 import { plainLine } from "../../colour.ts";
+import { recoveryKeyWarnings } from "../../backup/recovery-files.ts";
 import { checkNodeEscapes } from "../../doctor/escapes.ts";
 import { formatLosses, readLosses } from "../../forecast/losses.ts";
 import { observeActors } from "../../local/actors.ts";
@@ -89,7 +90,11 @@ async function healthOf(access: Access, machines: Omit<HealthFacts, "workloads">
   const nodes = machines.nodes ? (await access.client.resource<Node>(NODES).list()).items : [];
   const escapes = checkNodeEscapes(nodes).map(({ message }) => plainLine(`warning: ${message}; see \`tri doctor\``));
   const losses = machines.servers && (await readLosses(access.client, machines.servers));
-  return [health, ...failed, ...escapes, ...(await backupWarnings(access.client))].join("\n") + formatLosses(losses);
+  const ofKey = (await ignoreForbidden(recoveryKeyWarnings(access.client))) ?? [];
+  return (
+    [health, ...failed, ...escapes, ...ofKey, ...(await backupWarnings(access.client))].join("\n") +
+    formatLosses(losses)
+  );
 }
 
 async function listFailingMounts({ client }: Access, namespace: string | undefined): Promise<Pod[]> {
