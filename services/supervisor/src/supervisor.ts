@@ -254,7 +254,10 @@ export class Supervisor {
 
   private rotateLog(path: string): void {
     try {
-      if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) < MAX_LOG_BYTES) return;
+      const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+      if (size < MAX_LOG_BYTES) return;
+      // A child can give its log any size, and the copy would fill the disk.
+      if (size > 2 * MAX_LOG_BYTES) truncateSync(path, 2 * MAX_LOG_BYTES);
       copyFileSync(path, `${path}.1`);
       // The log is open in append mode, so the child's next write goes to the new end of the file.
       truncateSync(path, 0);

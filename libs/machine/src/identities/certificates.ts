@@ -78,7 +78,8 @@ export function certificatesOf(host: Machine, hostId: string, serviceCidr: strin
       client: true,
     }),
     cert("peer", { ca: "peer-ca", cn: host.name, sans: [host.address, host.name], server: true, client: true }),
-    cert("nats", { ca: "ca", cn: `nats:${host.name}`, sans: [NATS_NAME, host.address], server: true, client: true }),
+    // With the server's address, clients of the API would accept it.
+    cert("nats", { ca: "ca", cn: `nats:${host.name}`, sans: [NATS_NAME], server: true, client: true }),
     cert("nats-route", {
       ca: "peer-ca",
       cn: `nats:${host.name}`,

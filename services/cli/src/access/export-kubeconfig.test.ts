@@ -40,7 +40,7 @@ it("exports only names of the API certificate, which keeps its key when they cha
 it("leaves the previous address in no file after a change", async () => {
   const { dir, file, host, read } = await newServer();
   const moved = await changeAddress({ ...host, address: "10.0.0.2" }, file);
-  const certificates = ["apiserver", "store-server", "peer", "nats", "node", "dns"].map(
+  const certificates = ["apiserver", "store-server", "peer", "nats-route", "node", "dns"].map(
     (name) => new X509Certificate(read(`pki/${name}.crt`)).subjectAltName,
   );
   const files = [read("nats/nats.conf"), read("admin.kubeconfig"), JSON.stringify(knownServers(dir, moved))];
