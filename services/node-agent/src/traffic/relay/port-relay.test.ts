@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { chmodSync, chownSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { chmodSync, chownSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -19,6 +19,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Haproxy } from "../ingress/haproxy.ts";
 import { PortRelay } from "./port-relay.ts";
 import { HEALTH_TTL_MS, MAX_NAMESPACE_PORTS, admitPorts, relayFiles } from "./render.ts";
+import { UdpPorts } from "./udp/udp-ports.ts";
 
 const USER = 65_106;
 /** The address of the node and of all Services. */
@@ -158,19 +159,22 @@ it("limits the ports of each namespace", () => {
   });
 });
 
-it("relays UDP, and ends each process with its last port", async () => {
+it("relays UDP, and ends haproxy with its last port", async () => {
   const server = createSocket("udp4", (data, from) => server.send(data, from.port, from.address));
   await once(server.bind(0, TARGET), "listening");
   services = [service("a", server.address().port, "UDP")];
   await Promise.all([runAgent(new Map()), once(haproxy, "exit")]);
-  const udp = spawn(process.execPath, [join(import.meta.dirname, "udp/main.ts"), join(dir, "udp.json")]);
+  const udp = new UdpPorts();
+  const fail = ({ message }: Error): void => expect.unreachable(message);
+  udp.update(JSON.parse(readFileSync(join(dir, "udp.json"), "utf8")), fail);
   const replies: string[] = [];
   const client = createSocket("udp4", (data) => replies.push(String(data)));
-  onTestFinished(() => void (udp.kill(), server.close(), client.close()));
+  onTestFinished(() => void (udp.update([], fail), server.close(), client.close()));
   await vi.waitFor(() => {
     client.send("ping", server.address().port, "127.0.0.1");
     expect(replies).toContain("ping");
   }, WAIT);
   services = [];
-  await Promise.all([runAgent(new Map()), once(udp, "exit")]);
+  await runAgent(new Map());
+  expect(existsSync(join(dir, "udp.json"))).toBe(false);
 });
