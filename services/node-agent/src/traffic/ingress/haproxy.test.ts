@@ -633,11 +633,12 @@ it("changes endpoints without a reload, and backends with one", async () => {
   expect((await send("new.test", "/")).body).toMatch(/^other /);
 });
 
-it("changes maps of a cluster without an ACME account", async () => {
-  const files = filesFor(INGRESSES, ports.app, [], "");
+it("changes maps of a cluster without an ACME account or a redirect to HTTPS", async () => {
+  const ingresses = ["first", "later"].map((name) => ingress(name, `${name}.test`, ["/"], { "ssl-redirect": "false" }));
+  const files = filesFor(ingresses.slice(0, 1), ports.app, [], "");
   await configFiles.replace(files, (path) => haproxy.check(path));
   await haproxy.load(files, true, systemClock);
-  await haproxy.change(filesFor([...INGRESSES, ingress("later", "later.test", ["/"])], ports.app, [], ""));
+  await haproxy.change(filesFor(ingresses, ports.app, [], ""));
   expect((await send("later.test", "/")).status).toBe(200);
 });
 

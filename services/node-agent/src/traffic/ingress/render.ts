@@ -175,6 +175,7 @@ function frontend(proxy: ProxyAddress): string[] {
     `  http-request set-var(txn.site) ${HOST},map_str(hosts.map)`,
     `  http-request set-var(txn.site) "${HOST},regsub('^[^.]*','*'),map_str(hosts.map)" ${unless(SITE)}`,
     `  http-request set-var(txn.site) str(*) ${unless(SITE)}`,
+    `  http-request set-var(txn.tls) ${SITE},map_str(tls.map)`,
     ...lookup("txn.target", "txn.path"),
     `  http-request set-var(txn.target) str(${OTHER_HOSTS}/),map_beg(prefix.map) ${unless(TARGET)} { ${SITE} -m str * }`,
     `  http-request return status 404 content-type text/plain string "${NO_INGRESS_TEXT}" ${unless(TARGET)}`,
@@ -252,7 +253,7 @@ function access({ deniedSources = [], maxBodyBytes = 0, sources }: IngressOption
 
 function redirect({ redirectsAll = false, redirectsTls = true }: IngressOptions): string[] {
   if (!redirectsAll && !redirectsTls) return [];
-  const condition = redirectsAll ? "" : ` { ${SITE},map_str(tls.map) -m found }`;
+  const condition = redirectsAll ? "" : " { var(txn.tls) -m found }";
   return [`  http-request redirect prefix https://%[${HOST}] code 308 if { ${SCHEME} -m str http }${condition}`];
 }
 
