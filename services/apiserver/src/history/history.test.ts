@@ -1,5 +1,3 @@
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { controllerUser } from "@trireme/extensions";
 import { CHANGE_PATH, type Change, HISTORY_PATH, type HistoryPage } from "@trireme/history";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

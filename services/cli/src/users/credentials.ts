@@ -6,7 +6,7 @@ import { cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
 import { formatRows, printLine, printNote } from "../objects/output.ts";
 
-/** Each server has a certificate of this user, also if it has never been used. */
+/** Each server has a certificate of this user, even if it has never been used. */
 const ADMIN = "admin";
 
 async function listCredentials(client: ApiClient): Promise<readonly ListedCredential[]> {
@@ -33,7 +33,7 @@ export async function revokeCredentials(client: ApiClient, target: string, force
   const ended = single === undefined ? listed.filter(({ user }) => user === target) : [single];
   if (ended.length === 0 && target !== ADMIN && !force) {
     throw cliError("not-found", `no credential in use has the name or ID "${target}"`, {
-      fix: "see `tri user list`; for a project's user run `tri user remove`; --force revokes a name's unused credentials",
+      fix: "see `tri user list`; for a project's user run `tri user remove`; --force revokes unused credentials",
     });
   }
   const query = new URLSearchParams(single === undefined ? { user: target } : { id: target });
