@@ -64,7 +64,9 @@ export function addedFields(desired: KubeObject, after: KubeObject): Drift[] {
   // The annotations of these kinds direct traffic.
   if (["Ingress", "Service", "NetworkPolicy"].includes(kind)) {
     const annotations = differences(desired.metadata.annotations, after.metadata.annotations, "annotations");
-    paths.push(...annotations.filter((path) => !/\/(?:last-applied-configuration|converted)$/.test(path)));
+    paths.push(
+      ...annotations.filter((path) => !/\/(?:last-applied-configuration|converted|loopback-ports)$/.test(path)),
+    );
   }
   const fix = `remove it with \`kubectl edit ${singular} ${name} -n ${namespace}\``;
   return paths.map((path) => ({
