@@ -1,6 +1,6 @@
 // Goal: containerd runs only the plugins that a node needs, so an image cannot reach the others. Method: the installed
 // containerd with a node's configuration, and an image whose labels address the restart monitor.
-import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { sleep } from "@trireme/base";
 import { inspectPrograms, isOlder, processIdOf, writePidFile, writeRunFiles } from "@trireme/machine";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -60,8 +60,6 @@ describe("a node's containerd", () => {
   });
 
   it(`${hasUserNamespaces ? "runs" : "refuses"} a pod with hostUsers: false`, async () => {
-    // As in a data directory, the pod's root must reach its root file system.
-    chmodSync(host.dir, 0o755);
     const file = `${host.dir}/out/map`;
     const container = {
       command: ["sh", "-c", "cat /proc/self/uid_map >/out/map"],

@@ -4,7 +4,7 @@ import type { ChildProcess } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createHash } from "node:crypto";
 import { join } from "node:path";
-import { containerdConfig, criSocketOf, findRuntime } from "@trireme/machine";
+import { containerdConfig, criSocketOf, findRuntime, writeUsernsRuntime } from "@trireme/machine";
 import { type TarEntry, packTar } from "../../deploy/images/tar.ts";
 
 const sh = (command: string, ...args: string[]): string =>
@@ -111,6 +111,7 @@ export async function createNodeHost(octet: number, podCidr?: string): Promise<N
   sh("ip", "-n", netns, "route", "add", "default", "via", gateway);
   mkdirSync(join(dir, "cni"));
   const machine = { name: netns, role: "node", address, dir, cgroup: cgroupParent } as const;
+  writeUsernsRuntime(dir);
   writeFileSync(join(dir, "config.toml"), containerdConfig(machine, findRuntime()));
   if (podCidr !== undefined) writeFileSync(join(dir, "cni/10-pods.conflist"), testConflist(dir, podCidr));
   const enter = (command: string, args: readonly string[]): string[] => [`--net=/run/netns/${netns}`, command, ...args];

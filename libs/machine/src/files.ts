@@ -9,6 +9,7 @@ import { withDropIns } from "./processes/containerd-drop-ins.ts";
 import { readLivePid } from "./processes/process-id.ts";
 import { type Programs, childrenBeforeJoin, childrenOf, serversFileOf } from "./processes/processes.ts";
 import type { SupervisorSpec } from "./processes/supervisor-spec.ts";
+import { writeUsernsRuntime } from "./processes/userns-runtime.ts";
 
 /** Reads `host.json`; undefined if this machine has not joined a cluster. */
 export function readHostFile(dir: string): HostFile | undefined {
@@ -58,6 +59,7 @@ export function writeRunFiles(host: Machine, file: HostFile | undefined, program
 
 /** containerd reads its configuration only at start, so a change terminates it. Its containers keep running. */
 function configureContainerd(host: Machine): void {
+  writeUsernsRuntime(host.dir);
   const config = withDropIns(containerdConfig(host, findRuntime()), `${host.dir}/containerd/conf.d`);
   if (!writeIfChanged(`${host.dir}/containerd/config.toml`, config)) return;
   const running = readLivePid(`${host.dir}/run/containerd.pid`);

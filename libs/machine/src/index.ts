@@ -87,6 +87,7 @@ export {
   shutdownFileOf,
   supervisorCommand,
 } from "./processes/processes.ts";
+export { USERNS_HANDLER, writeUsernsRuntime } from "./processes/userns-runtime.ts";
 export { removedReason } from "./processes/removed.ts";
 export type { ChildSpec, ProcessId, SupervisorSpec } from "./processes/supervisor-spec.ts";
 export {

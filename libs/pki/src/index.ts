@@ -32,7 +32,7 @@ export {
   sign,
   validityOf,
 } from "./ca.ts";
-export { mkdirPrivate, readCa, readKeyPair, writeKeyPair, writePrivateFile } from "./files.ts";
+export { mkdirPrivate, readCa, readKeyPair, writeKeyPair, writeChanged, writePrivateFile } from "./files.ts";
 export {
   SEALING_FILE,
   type SealingKey,

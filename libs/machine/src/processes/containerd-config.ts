@@ -2,6 +2,7 @@ import { TriremeError } from "@trireme/base";
 import type { Machine } from "../machine.ts";
 import { REQUIRED_PROGRAMS, type Version, findCniFolder, inspectProgram, isOlder } from "../required-programs.ts";
 import { criSocketOf } from "./processes.ts";
+import { USERNS_HANDLER, usernsRuntimeOf } from "./userns-runtime.ts";
 
 /** The pod sandbox image, built by deploy/images. */
 export const PAUSE_IMAGE = "trireme.local/pause:1";
@@ -95,6 +96,11 @@ function criVersion3(host: Machine, { version, cniFolder }: Runtime): string {
 
 [${runtime}]
 ${runtimeSettings(host, runtime, isFirst ? `bin_dir = "${cniFolder}"` : `bin_dirs = ["${cniFolder}"]`)}
+  [${runtime}.containerd.runtimes.${USERNS_HANDLER}]
+    runtime_type = "io.containerd.runc.v2"
+    [${runtime}.containerd.runtimes.${USERNS_HANDLER}.options]
+      BinaryName = "${usernsRuntimeOf(host.dir)}"
+      Root = "${host.dir}/containerd/state/runc"
 `;
 }
 

@@ -1,7 +1,7 @@
 import type { Pod } from "@trireme/api";
 import { type Clock, Semaphore } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { runTool, writeIfChanged } from "@trireme/machine";
+import { USERNS_HANDLER, runTool, writeIfChanged } from "@trireme/machine";
 import type { SandboxFact } from "../../model/facts.ts";
 import type { PodCgroups } from "../../runtime/pod-cgroups.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
@@ -40,7 +40,8 @@ export class SandboxRunner {
   async create(pod: Pod, attempt: number): Promise<SandboxFact> {
     const { cgroups, clock, cri, host, index, runtimes, users, volumes } = this.options;
     const { runtimeClassName = "" } = pod.spec;
-    const handler = runtimeClassName === "" ? "" : await runtimes(runtimeClassName);
+    const defaultHandler = pod.spec.hostUsers === false ? USERNS_HANDLER : "";
+    const handler = runtimeClassName === "" ? defaultHandler : await runtimes(runtimeClassName);
     // Create the cgroup before the sandbox, so that its limits apply from the first process.
     cgroups.ensure(pod);
     writeIfChanged(host.seccompFile, SANDBOX_SECCOMP);
