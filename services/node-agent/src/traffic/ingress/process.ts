@@ -6,7 +6,7 @@ export const digestOf = (text: string): string => hash("sha256", text).slice(0, 
 export const textOf = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
 
 /** The ID of the user `nobody` and of its group. */
-export const NOBODY = 65_534;
+export const WORKER_ID = 65_534;
 
 /**
  * Renders the start of the global section. If the supervisor starts haproxy as root, as earlier releases do, the workers
@@ -23,7 +23,7 @@ export function processSettings(dir: string, structure: string, gid: number): st
     socket("run/admin.sock"),
     ".else",
     socket("admin.sock"),
-    `  uid ${NOBODY}`,
+    `  uid ${WORKER_ID}`,
     `  gid ${gid}`,
     `  chroot "${dir}/empty"`,
     ".endif",

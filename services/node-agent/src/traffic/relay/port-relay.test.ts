@@ -123,7 +123,7 @@ it("is not reported as another program", async () => {
   expect((await readListeners()).map(({ port }) => port)).not.toContain(ports.health);
 });
 
-it("serves other namespaces and loopback while strangers exhaust the share of one", async () => {
+it("serves other namespaces and loopback while remote clients exhaust the share of one", async () => {
   const held: (Socket | undefined)[] = [];
   while (held.length < 2100) held.push(...(await Promise.all(Array.from({ length: 100 }, () => hold("::1", ports.a)))));
   expect(held.filter(Boolean)).toHaveLength(2048);

@@ -1,7 +1,7 @@
 /** Renders the configuration of the port relay's haproxy. Pure. */
 import { type BoundPort, formatBoundPort } from "@trireme/extensions";
 import { bindAddress } from "../ingress/haproxy.ts";
-import { NOBODY, digestOf, keepAlive, processSettings, textOf } from "../ingress/process.ts";
+import { WORKER_ID, digestOf, keepAlive, processSettings, textOf } from "../ingress/process.ts";
 import { CONFIG_FILE, type ProxyFiles } from "../ingress/render.ts";
 import { shareRules } from "../ingress/shares.ts";
 import type { HealthByPort } from "../proxy/health-checks.ts";
@@ -42,7 +42,7 @@ export function relayFiles(dir: string, ports: readonly RelayPort[], health: Hea
     ...SERVICES_BACKEND,
     ...HEALTH_BACKEND,
   ];
-  const configOf = (structure: string): string => textOf([...processSettings(dir, structure, NOBODY), ...sections]);
+  const configOf = (structure: string): string => textOf([...processSettings(dir, structure, WORKER_ID), ...sections]);
   const structure = digestOf(configOf(""));
   const expiry = Math.floor((now + HEALTH_TTL_MS) / 1000);
   const entries = [...health].map(
