@@ -66,9 +66,10 @@ it("a later snapshot with the id of a backup changes neither its data, time nor 
 });
 
 it("the restore of a cluster writes nothing through a link in a snapshot", async () => {
-  const [outside, entry] = [fs.mkdtempSync(join(work, "outside-")), join(work, "entry")];
+  const [outside, entry] = [fs.mkdtempSync(join(work, "outside-")), join(work, "tree/entry")];
   const place = { root: work, credentials: new Map([["RESTIC_PASSWORD", Buffer.from("secret")]]) };
-  const save = (): Promise<string> => withRepository(place, (repository) => repository.save(work, "entry"));
+  const save = (): Promise<string> => withRepository(place, (repository) => repository.save(work, "tree"));
+  fs.mkdirSync(join(work, "tree"));
   fs.symlinkSync(outside, entry);
   const link = await save();
   fs.unlinkSync(entry);

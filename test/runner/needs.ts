@@ -53,6 +53,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   // With privileges, it also runs with and without nats-server.
   "test/integration/loopback.test.ts": process.getuid?.() === 0 ? ["mount", "nats-server"] : [],
   "test/integration/repositories.test.ts": ["containers", "mount", "openssl", "rclone", "restic"],
+  "test/integration/repositories-links.test.ts": ["containers", "mount", "restic"],
   "test/integration/repositories-forged.test.ts": ["containers", "mount", "rclone", "restic"],
   "test/integration/quotas.test.ts": ["containers", "mkfs.ext4", "mount"],
   "test/integration/state-repository.test.ts": ["containers", "mount", "restic"],

@@ -9,8 +9,8 @@ export interface ConfinedMount {
   /** Default: `source`. Must not be below another mount. */
   readonly target?: string;
   readonly isWritable?: boolean;
-  /** A descriptor of this process. The program does not start if `source` has been replaced by another file. */
-  readonly descriptor?: number | undefined;
+  /** The program starts only if `source` is this descriptor of this process, or the directory that it is started in. */
+  readonly descriptor?: number | "." | undefined;
 }
 
 export interface Confinement {
@@ -59,7 +59,7 @@ export function confined(
     source,
     target,
     isWritable ? "rw" : "ro",
-    descriptor === undefined ? "" : `/proc/${process.pid}/fd/${descriptor}`,
+    typeof descriptor === "number" ? `/proc/${process.pid}/fd/${descriptor}` : (descriptor ?? ""),
   ]);
   // A private copy of the mounts would keep the disks of storage drivers busy after they are unmounted.
   return [

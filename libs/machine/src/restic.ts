@@ -40,10 +40,20 @@ const NETWORK_FILES = [
 ];
 /** The directory in which a confined restic finds the volume. */
 const DATA = "/.data";
+/**
+ * Takes a root, a path below it and a command. Runs the command in that directory, unless a link has led there: every
+ * node can write below the root. Unlike the shell's own `pwd`, the program returns the kernel's answer.
+ */
+const INSIDE = `
+cd -P "$1"; top=$(env pwd -P); cd -P "./$2"; here=$(env pwd -P); expected=\${top%/}/$2
+[ "\${here%/}" = "\${expected%/}" ] ||
+  { echo "the path $1/$2 has a symbolic link: replace it with a directory or a mount" >&2; exit 1; }
+shift 2; exec "$@"`;
 
 /** The files that a command reads or writes, apart from the repository. */
 interface Access {
   readonly mount?: ConfinedMount;
+  /** A confined command runs in `DATA` instead. */
   readonly cwd?: string;
 }
 
@@ -74,7 +84,10 @@ export interface RepositoryOptions {
   /** The backup Secret's data, keyed by restic environment variable name. */
   readonly credentials: ReadonlyMap<string, Uint8Array> | undefined;
   readonly cacheDir: string;
-  /** Hides the machine's other files from restic, which is required for the data of pods. Needs root. */
+  /**
+   * Always hides the machine's other files from restic, which is required for the data of pods. Needs root. By default
+   * they are hidden where that is possible, for a directory and for restores: nodes can write links into both.
+   */
   readonly isConfined?: boolean;
   /** Kills restic. */
   readonly signal?: AbortSignal | undefined;
@@ -91,9 +104,10 @@ export class Repository {
   private readonly location: string;
   private readonly cacheDir: string;
   private readonly options: RepositoryOptions;
+  private canConfine = false;
 
   constructor(options: RepositoryOptions) {
-    const { root, path, credentials, cacheDir, isConfined } = options;
+    const { root, path, credentials, cacheDir } = options;
     if (root === "") throw new TriremeError("Invalid", "the cluster setting backup.repository is not set");
     if (credentials?.has("RESTIC_PASSWORD") !== true) {
       throw new TriremeError("NotFound", "Secret kube-system/trireme-backup has no RESTIC_PASSWORD");
@@ -110,7 +124,6 @@ export class Repository {
       TZ: "UTC",
       RESTIC_CACHE_DIR: this.cacheDir,
       RESTIC_REPOSITORY: this.location,
-      ...(isConfined && { TMPDIR: this.cacheDir }),
       ...Object.fromEntries(known),
     };
   }
@@ -124,7 +137,9 @@ export class Repository {
 
   async create(): Promise<void> {
     await this.checkMounted();
-    if (this.location.startsWith("/")) await mkdir(this.location, { recursive: true, mode: 0o700 });
+    const names = this.location.startsWith("/") ? this.options.path.split("/") : [];
+    for (const [depth, name] of names.entries())
+      await this.runInside(names.slice(0, depth).join("/"), ["mkdir", "-p", "-m", "700", `./${name}`]);
     await this.run(["init", "--quiet"]);
   }
 
@@ -132,7 +147,7 @@ export class Repository {
   async save(parent: string, name: string, options: SaveOptions = {}): Promise<string> {
     const { descriptor, at, tags = [], rereadsAll, mayBeIncomplete } = options;
     const mount = { source: join(parent, name), target: join(DATA, name), descriptor };
-    const access = this.options.isConfined ? { mount, cwd: DATA } : { cwd: parent };
+    const access = { mount, cwd: parent };
     const args = ["backup", "--quiet", "--json", "--host=trireme", ...tags.map((tag) => `--tag=${tag}`), `./${name}`];
     if (at !== undefined) args.push("--time", timeArgument(at));
     if (rereadsAll) args.push("--force");
@@ -215,19 +230,28 @@ export class Repository {
     return unlocked.code === 0 ? this.start(args, access) : unlocked;
   }
 
-  private async confine(args: readonly string[], { mount, cwd = "/" }: Access): Promise<string[]> {
-    const forRepository = this.location.startsWith("/")
-      ? (await this.isDirectory(this.location))
-        ? [{ source: this.location, isWritable: true }]
-        : []
-      : NETWORK_FILES.filter((source) => existsSync(source)).map((source) => ({ source }));
-    const mounts = [
-      ...forRepository,
+  private async confine(args: readonly string[], { mount, cwd }: Access, hasDirectory: boolean): Promise<string[]> {
+    const files = this.location.startsWith("/") ? [] : NETWORK_FILES.filter((source) => existsSync(source));
+    const mounts: ConfinedMount[] = [
+      ...files.map((source) => ({ source })),
+      ...(hasDirectory ? [{ source: this.location, isWritable: true, descriptor: "." as const }] : []),
       { source: this.cacheDir, isWritable: true },
       ...(mount === undefined ? [] : [mount]),
     ];
     await mkdir(this.cacheDir, { recursive: true, mode: 0o700 });
-    return confined("restic", args, { mounts, cwd }).flat();
+    const restic = confined("restic", args, { mounts, cwd: cwd === undefined ? "/" : DATA }).flat();
+    const command = ["env", `TMPDIR=${this.cacheDir}`, ...restic];
+    return hasDirectory ? this.inside(this.options.path, command) : command;
+  }
+
+  /** The trial does not involve the repository, so that a node cannot make it fail. */
+  private async confines([command]: readonly string[]): Promise<boolean> {
+    if (this.options.isConfined) return true;
+    if (process.platform !== "linux" || process.getuid?.() !== 0) return false;
+    if (!this.location.startsWith("/") && command !== "restore") return false;
+    const trial = confined("restic", ["version"], { mounts: [] }).flat();
+    this.canConfine ||= (await this.spawn(trial, STALL_MS.other)).code === 0;
+    return this.canConfine;
   }
 
   private async start(args: readonly string[], access: Access = {}): Promise<Outcome> {
@@ -240,8 +264,20 @@ export class Repository {
     }
     await this.checkMounted();
     const stallMs = args[0] === "snapshots" || args[0] === "cat" ? STALL_MS.reading : STALL_MS.other;
-    if (this.options.isConfined) return this.spawn(await this.confine(args, access), stallMs);
+    const hasDirectory = this.location.startsWith("/") && (await this.isDirectory(this.location));
+    if (await this.confines(args)) return this.spawn(await this.confine(args, access, hasDirectory), stallMs);
+    if (hasDirectory) await this.runInside(this.options.path, ["true"]);
     return this.spawn([restic, ...args], stallMs, access.cwd);
+  }
+
+  private inside(path: string, command: readonly string[]): string[] {
+    return ["sh", "-ec", INSIDE, "sh", this.options.root, path, ...command];
+  }
+
+  private async runInside(path: string, command: readonly string[]): Promise<void> {
+    const { code, errors } = await this.spawn(this.inside(path, command), STALL_MS.other);
+    if (code !== 0)
+      throw new TriremeError("InternalError", `cannot use the repository ${this.location}: ${errors.trim()}`);
   }
 
   /** If the backup volume is not mounted, `restic init` would create the repository on the local disk. */

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { TriremeError } from "@trireme/base";
 import { Repository } from "@trireme/machine";
@@ -29,17 +29,16 @@ export interface RepositoryPlace {
   readonly path?: "cluster" | "images";
   /** The parent of the temporary folder. */
   readonly dir?: string;
-  readonly isConfined?: boolean;
 }
 
 /** Runs `work` with a part of a repository, by default that of the cluster's state, and with a temporary folder. */
 export async function withRepository<T>(
-  { root, credentials, path = "cluster", dir = tmpdir(), isConfined = false }: RepositoryPlace,
+  { root, credentials, path = "cluster", dir = tmpdir() }: RepositoryPlace,
   work: (repository: Repository, folder: string) => Promise<T>,
 ): Promise<T> {
-  const folder = await mkdtemp(join(dir, "trireme-backup-"));
+  const folder = await mkdtemp(resolve(dir, "trireme-backup-"));
   try {
-    return await work(new Repository({ root, path, credentials, isConfined, cacheDir: join(folder, "cache") }), folder);
+    return await work(new Repository({ root, path, credentials, cacheDir: join(folder, "cache") }), folder);
   } catch (cause) {
     if (cause instanceof CliError || !(cause instanceof TriremeError) || !/restic|repository/i.test(cause.message))
       throw cause;
@@ -57,8 +56,7 @@ export function readRepository<T>(
   place: RepositoryPlace,
   work: (repository: Repository, folder: string) => Promise<T>,
 ): Promise<T> {
-  const isConfined = process.getuid?.() === 0;
-  return withRepository({ ...place, isConfined }, (repository, folder) => work(repository, join(folder, "files")));
+  return withRepository(place, (repository, folder) => work(repository, join(folder, "files")));
 }
 
 /** The second password of the part with the cluster's state. That part has only files encrypted to the recovery key. */
@@ -78,10 +76,11 @@ export function saveStateFile(
     const keys = JSON.parse(await repository.run(["key", "list", "--json"])) as { id: string; userName: string }[];
     const user = DERIVED + key.id;
     if (!keys.some(({ userName }) => userName === user)) {
-      await writeFile(join(folder, "password"), passwordOf(key));
-      await repository.run(["key", "add", `--user=${user}`, `--new-password-file=${join(folder, "password")}`]);
+      const source = join(folder, "password");
+      await writeFile(source, passwordOf(key));
+      await repository.run(["key", "add", `--user=${user}`, `--new-password-file=${source}`], { mount: { source } });
     }
-    await repository.save(folder, FILE);
+    await repository.save(folder, FILE, { rereadsAll: true });
     // Restic tries at most 20 keys.
     for (const { id } of keys.filter(({ userName }) => userName.startsWith(DERIVED) && userName !== user))
       await repository.run(["key", "remove", id]);

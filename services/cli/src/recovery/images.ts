@@ -48,7 +48,7 @@ export async function saveImages(
       await mkdir(join(folder, BLOBS));
       await download(client, nodes, { digest, size: MAX_MANIFEST_BYTES }, folder);
       for (const blob of await partsOf(folder, digest)) await download(client, nodes, blob, folder);
-      await repository.save(folder, BLOBS, { tags: [digest] });
+      await repository.save(folder, BLOBS, { tags: [digest], rereadsAll: true });
     } catch (thrown) {
       problems.push(problemOf(name, thrown));
     }
