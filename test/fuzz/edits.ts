@@ -14,7 +14,7 @@ const MAX_EDITS = 8;
 const LONG_TEXT = 100_000;
 
 const KEYS = ["__proto__", "constructor", "toString", "length", "", "$patch", "$retainKeys", "<<"];
-const VALUES = [
+const VALUES: readonly unknown[] = [
   null,
   true,
   false,
