@@ -30,12 +30,11 @@ describe.each([
   ["a file of the node", converter("volumes: [./a.key:/etc/a.conf:ro]", true)],
 ])("a password in %s", (_, objectsOf) => {
   it("changes nothing that a viewer can compute without the key", () => {
-    const changed = visibleWords(objectsOf("new", "key", objectsOf("old"))).difference(
-      visibleWords(objectsOf("other", "key", objectsOf("old"))),
-    );
-    expect(changed.size).toBeGreaterThan(0);
+    const other = visibleWords(objectsOf("other", "key", objectsOf("old")));
+    const changed = [...visibleWords(objectsOf("new", "key", objectsOf("old")))].filter((word) => !other.has(word));
+    expect(changed).not.toEqual([]);
     for (const key of ["guess", undefined])
-      expect([...changed.intersection(visibleWords(objectsOf("new", key)))]).toEqual([]);
+      expect([...visibleWords(objectsOf("new", key))].filter((word) => changed.includes(word))).toEqual([]);
   });
 
   it.each([undefined, "key"])("restarts no service that was deployed with the key %s", (key) => {
