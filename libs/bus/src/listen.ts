@@ -6,6 +6,8 @@ import { busMetrics } from "./metrics.ts";
 export interface ListenOptions extends SubscribeOptions {
   /** Counts invalid messages as `tri_bus_dropped_total{reason="invalid"}`. */
   readonly registry?: Registry;
+  /** Drops the payloads that it rejects, as `reason="unverified"`. Gets the subscribed subject, not the server's claim. */
+  readonly verify?: (subject: string, payload: Uint8Array) => boolean;
   /** Called for each invalid message, e.g. to log the first of them. */
   readonly onInvalid?: (error: unknown, subject: string) => void;
 }
@@ -22,6 +24,10 @@ export function listen<T>(
   return bus.subscribe(
     subject,
     (payload, from) => {
+      if (options.verify?.(subject, payload) === false) {
+        dropped.inc({ reason: "unverified" });
+        return;
+      }
       let message: T;
       try {
         message = codec.decode(payload);

@@ -1,7 +1,7 @@
 import { type Counter, type Gauge, type Registry, noopMetric } from "@trireme/telemetry";
 
 /** Why a message was dropped. `refused`: the server denied permission. */
-export type DropReason = "disconnected" | "backpressure" | "too-large" | "invalid" | "refused";
+export type DropReason = "disconnected" | "backpressure" | "too-large" | "invalid" | "unverified" | "refused";
 
 export interface BusMetrics {
   readonly published: Counter;

@@ -6,7 +6,12 @@ import { type ApiClient, errorFromResponse } from "@trireme/client";
 export interface LeaseObject {
   readonly apiVersion: "coordination.k8s.io/v1";
   readonly kind: "Lease";
-  readonly metadata: { readonly name: string; readonly namespace: string; readonly resourceVersion?: string };
+  readonly metadata: {
+    readonly name: string;
+    readonly namespace: string;
+    readonly resourceVersion?: string;
+    readonly annotations?: Readonly<Record<string, string>>;
+  };
   readonly spec: {
     readonly holderIdentity?: string;
     readonly leaseDurationSeconds?: number;

@@ -236,7 +236,7 @@ export class InformerCore<T extends ApiObject> {
       this.fetching.set(key, { revision, since });
       return { changes: [], commands: [{ type: "fetch", session: this.session, key, revision }] };
     }
-    // The codec has validated the object's shape, and only apiservers may publish it.
+    // The codec has validated the object's shape, and the relay has signed it.
     const change = this.apply(type, key, message.object as unknown as T | undefined, revision);
     return { changes: change === undefined ? [] : [change], commands: [] };
   }

@@ -1,9 +1,12 @@
+import { LEASES } from "@trireme/api";
 import { type Clock, assert } from "@trireme/base";
 import { type Bus, eventSubject } from "@trireme/bus";
 import type { ApiClient, ApiObject, ResourceRef } from "@trireme/client";
 import type { Logger, Registry } from "@trireme/telemetry";
+import { ELECTION_NAMESPACE, type LeaseObject } from "./election-lease.ts";
 import type { Informer, ListWatch } from "./informer-types.ts";
 import { createInformer } from "./informer.ts";
+import { createStreamVerifier } from "./stream-verifier.ts";
 
 /** Restricts an informer to a subset of a resource's objects. */
 export interface InformerScope<T extends ApiObject> {
@@ -82,6 +85,11 @@ export function listWatchOf<T extends ApiObject>(
 export function createInformerFactory(options: InformerFactoryOptions): InformerFactory {
   const informers = new Map<string, Informer<ApiObject>>();
   const reads = new Map<string, ApiReads>();
+  const verify = createStreamVerifier(
+    (name) => options.client.resource<LeaseObject>(LEASES, ELECTION_NAMESPACE).get(name),
+    options.clock,
+    options.log,
+  );
   let started = false;
 
   function count(resource: string, kind: "list" | "watch", ok: boolean): void {
@@ -117,7 +125,7 @@ export function createInformerFactory(options: InformerFactoryOptions): Informer
         ...(scope.fieldSelector === undefined ? {} : { fieldSelector: scope.fieldSelector }),
         ...(scope.matches === undefined ? {} : { matches: scope.matches }),
         ...(scope.fallbackDelayMs === undefined ? {} : { fallbackDelayMs: scope.fallbackDelayMs }),
-        ...(bus === undefined || subject === undefined ? {} : { stream: { bus, subject } }),
+        ...(bus === undefined || subject === undefined ? {} : { stream: { bus, subject, verify } }),
         ...(clock === undefined ? {} : { clock }),
         ...(log === undefined ? {} : { log }),
         ...(registry === undefined ? {} : { registry }),

@@ -1,9 +1,18 @@
 import { ManualClock, TriremeError } from "@trireme/base";
-import { type Bus, StreamPublisher, createMemoryHub } from "@trireme/bus";
+import {
+  type Bus,
+  type Envelope,
+  STREAM_KEY_ANNOTATION,
+  StreamPublisher,
+  StreamSigner,
+  createMemoryHub,
+} from "@trireme/bus";
 import type { ApiObject, WatchEvent } from "@trireme/client";
 import { describe, expect, it } from "vitest";
+import type { LeaseObject } from "./election-lease.ts";
 import type { ListWatch } from "./informer-types.ts";
 import { type InformerOptions, createInformer } from "./informer.ts";
+import { createStreamVerifier } from "./stream-verifier.ts";
 
 const SUBJECT = "tri.v1.event.pods";
 
@@ -17,18 +26,35 @@ class Server implements ListWatch<ApiObject> {
   private readonly watchers = new Set<{ send(event: WatchEvent<ApiObject>): void; fail(error: Error): void }>();
   relay: StreamPublisher;
   private readonly bus: Bus;
+  private readonly clock: ManualClock;
   private term = 0;
+  signer = new StreamSigner();
+  keyReads = 0;
+  readonly sent: Envelope[] = [];
 
-  constructor(bus: Bus) {
+  constructor(bus: Bus, clock: ManualClock) {
+    this.clock = clock;
     this.bus = bus;
     this.relay = this.newRelay();
   }
 
   newRelay(): StreamPublisher {
     this.term += 1;
-    this.relay = new StreamPublisher({ epoch: String(this.term), publish: (s, bytes) => this.bus.publish(s, bytes) });
+    this.relay = new StreamPublisher({ epoch: String(this.term), publish: (s, bytes) => this.publish(s, bytes) });
     this.relay.open(SUBJECT, this.revision);
     return this.relay;
+  }
+
+  private publish(subject: string, payload: Uint8Array): void {
+    const signed = this.signer.sign([{ subject, payload }], this.clock.now())[0]!;
+    this.sent.push(signed);
+    this.bus.publish(subject, signed.payload);
+  }
+
+  lease(name: string): Promise<LeaseObject> {
+    this.keyReads += 1;
+    const metadata = { name, namespace: "", annotations: { [STREAM_KEY_ANNOTATION]: this.signer.publicKey } };
+    return Promise.resolve({ apiVersion: "coordination.k8s.io/v1", kind: "Lease", metadata, spec: {} });
   }
 
   write(name: string, type: WatchEvent<ApiObject>["type"] & ("ADDED" | "MODIFIED" | "DELETED"), labels = {}): void {
@@ -92,8 +118,12 @@ async function settle(): Promise<void> {
 async function setup(extra: Partial<InformerOptions<ApiObject>> = {}) {
   const clock = new ManualClock();
   const hub = createMemoryHub();
-  const server = new Server(hub.connect());
-  const stream = { bus: hub.connect(), subject: SUBJECT };
+  const server = new Server(hub.connect(), clock);
+  const verify = createStreamVerifier((name) => server.lease(name), clock);
+  // The first message loads the key.
+  verify(SUBJECT, server.sent[0]!.payload);
+  await settle();
+  const stream = { bus: hub.connect(), subject: SUBJECT, verify };
   const informer = createInformer({ name: "pods", listWatch: server, stream, clock, ...extra });
   const names = (): string[] =>
     informer
@@ -108,6 +138,68 @@ async function setup(extra: Partial<InformerOptions<ApiObject>> = {}) {
   };
   return { clock, hub, server, informer, names, publishBookmark };
 }
+
+describe("informer on a hostile bus", () => {
+  async function streaming() {
+    const world = await setup();
+    world.informer.start();
+    await world.informer.synced;
+    await world.publishBookmark();
+    world.server.write("a", "ADDED");
+    await settle();
+    return { ...world, attacker: world.hub.connect() };
+  }
+
+  it.each(["unsigned", "of another key", "of another stream"])("ignores messages that are %s", async (how) => {
+    const { attacker, clock, names, server } = await streaming();
+    const [signer, subject] = how === "of another key" ? [new StreamSigner(), SUBJECT] : [server.signer, "other"];
+    const signed = (payload: Uint8Array) => signer.sign([{ subject, payload }], clock.now())[0]!.payload;
+    const forger = new StreamPublisher({
+      epoch: "x",
+      publish: (_, payload) => attacker.publish(SUBJECT, how === "unsigned" ? payload : signed(payload)),
+    });
+    forger.open(SUBJECT, 0);
+    forger.event(SUBJECT, { revision: 8, type: "ADDED", key: "ns/evil", object: { metadata: { name: "evil" } } });
+    await settle();
+    forger.event(SUBJECT, { revision: 9, type: "DELETED", key: "ns/a" });
+    await settle();
+    expect([names(), server.keyReads]).toEqual([["a"], how === "unsigned" ? 1 : 2]);
+  });
+
+  it("is not taken back by a replay, and is stalled only until it expires", async () => {
+    const { attacker, clock, hub, names, publishBookmark, server } = await streaming();
+    await publishBookmark();
+    const recorded = [...server.sent];
+    server.write("a", "DELETED");
+    await publishBookmark();
+    hub.setUp(false);
+    hub.setUp(true);
+    const replayFor = async (seconds: number): Promise<void> => {
+      for (let i = 0; i < seconds; i++) {
+        for (const { payload } of recorded) attacker.publish(SUBJECT, payload);
+        await settle();
+        clock.advance(1000);
+      }
+    };
+    await replayFor(1);
+    hub.setNetwork(() => []);
+    server.write("b", "ADDED");
+    hub.setNetwork((envelope) => [envelope]);
+    await replayFor(10);
+    expect(names()).toEqual([]);
+    await replayFor(24);
+    expect(names()).toEqual(["b"]);
+  });
+
+  it("follows a relay with a new key, and loses nothing meanwhile", async () => {
+    const { informer, names, publishBookmark, server } = await streaming();
+    server.signer = new StreamSigner();
+    server.newRelay();
+    server.write("b", "ADDED");
+    for (let i = 0; i < 3; i++) await publishBookmark();
+    expect([names(), informer.mode, server.keyReads]).toEqual([["a", "b"], "stream", 2]);
+  });
+});
 
 describe("informer", () => {
   it("lists, watches until the cache can follow the stream, then closes the watch", async () => {

@@ -6,6 +6,7 @@ import { type InformerCommand, InformerCore, type InformerOutput } from "./infor
 import type { Change, Informer, ListWatch } from "./informer-types.ts";
 import { type InformerMetrics, informerMetrics } from "./metrics.ts";
 import { shareEqualParts } from "./share.ts";
+import type { StreamVerifier } from "./stream-verifier.ts";
 
 export interface InformerOptions<T extends ApiObject> {
   /** Resource name in logs and metrics. */
@@ -13,7 +14,7 @@ export interface InformerOptions<T extends ApiObject> {
   readonly listWatch: ListWatch<T>;
   readonly fieldSelector?: string;
   /** A relay stream that carries exactly the objects to cache. If unset, the informer uses only the API watch. */
-  readonly stream?: { readonly bus: Bus; readonly subject: string };
+  readonly stream?: { readonly bus: Bus; readonly subject: string; readonly verify: StreamVerifier };
   /** Whether an object belongs in the cache. Required with a field selector, which streams and GETs do not apply. */
   readonly matches?: (object: T) => boolean;
   /** Returns how long to wait for the stream to resume before falling back to a watch. Default: not at all. */
@@ -118,6 +119,7 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
       };
       const subscription = listen(stream.bus, stream.subject, streamCodec, onMessage, {
         ...(registry === undefined ? {} : { registry }),
+        verify: stream.verify,
         onInvalid: (err) => this.log.warn("dropped invalid stream message", { err }),
         onPermissionViolation: () =>
           this.log.warn("stream subscription denied, using api watch", { subject: stream.subject }),

@@ -359,9 +359,13 @@ function grantsInKubeSystem(): (readonly [Role, Subject])[] {
     ...ruleFor(READ_VERBS, CORE, "configmaps"),
     resourceNames: ["extension-apiserver-authentication"],
   };
+  const streamKey = { ...ruleFor("get", LEASES, "leases"), resourceNames: ["trireme-relay"] };
   const acting = { ...ruleFor("impersonate", CORE, "serviceaccounts"), resourceNames: [...CONTROLLER_ACCOUNTS] };
   return [
     ...ELECTIONS.map((election) => [electionRole(election), user(election[1])] as const),
+    // The relay's Lease holds the public key of the event streams.
+    [systemRole("system::stream-key-nodes", [streamKey]), group("system:nodes")],
+    [systemRole("system::stream-key-dns", [streamKey]), group("system:dns")],
     [systemRole("system::controller-accounts", [acting]), user("system:kube-controller-manager")],
     // Extension API servers bind to this role to read their authentication configuration.
     [

@@ -7,9 +7,13 @@ import type { Caller, NamedTarget } from "../request/request.ts";
 
 const CALLER: Caller = { user: RELAY, userAgent: "trireme-relay" };
 
-/** Returns an in-process client for leader election Leases. */
-export function pipelineLeases(pipeline: RequestPipeline): LeasePort {
+/** Returns an in-process client for leader election Leases. Each write sets `annotations`. */
+export function pipelineLeases(pipeline: RequestPipeline, annotations: Readonly<Record<string, string>>): LeasePort {
   const at = (name: string): NamedTarget => ({ resource: LEASES as Resource, namespace: ELECTION_NAMESPACE, name });
+  const annotated = (lease: LeaseObject): LeaseObject => ({
+    ...lease,
+    metadata: { ...lease.metadata, annotations: { ...lease.metadata.annotations, ...annotations } },
+  });
   return {
     async get(name, options) {
       const read = pipeline.get(CALLER, at(name), options?.allowStale === true ? "0" : "");
@@ -17,10 +21,10 @@ export function pipelineLeases(pipeline: RequestPipeline): LeasePort {
     },
     async create(lease) {
       const { resource, namespace } = at(lease.metadata.name);
-      return (await pipeline.create(CALLER, { resource, namespace }, lease, {})).object as LeaseObject;
+      return (await pipeline.create(CALLER, { resource, namespace }, annotated(lease), {})).object as LeaseObject;
     },
     async update(lease) {
-      return (await pipeline.update(CALLER, at(lease.metadata.name), lease, {})).object as LeaseObject;
+      return (await pipeline.update(CALLER, at(lease.metadata.name), annotated(lease), {})).object as LeaseObject;
     },
   };
 }

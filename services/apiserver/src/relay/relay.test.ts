@@ -1,6 +1,8 @@
 import { ManualClock } from "@trireme/base";
 import { CONFIGMAPS, type KubeObject, NODES, PODS, RESOURCES, type Resource, SECRETS } from "@trireme/api";
 import {
+  STREAM_KEY_ANNOTATION,
+  StreamKey,
   type StreamMessage,
   createMemoryHub,
   eventSubject,
@@ -14,6 +16,7 @@ import {
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { ADMIN, type Fixture, podNamed, startPipeline } from "../../testing/fixture.ts";
+import { pipelineLeases } from "./pipeline-leases.ts";
 import { Relay } from "./relay.ts";
 
 const hub = createMemoryHub();
@@ -178,6 +181,19 @@ describe("the relay", () => {
     await fixture.create({ apiVersion: "v1", kind: "Secret", metadata: { name: "s" }, data: { a: "Yg==" } } as never);
     await until(() => events(secrets).length === 1);
     expect(events(secrets)[0]).not.toHaveProperty("object");
+  });
+
+  it("signs with the key in its Lease, which the next leader replaces", async () => {
+    for (const name of ["server1", "server2"]) {
+      const bus = hub.connect();
+      const { calls } = vi.spyOn(bus, "publish").mock;
+      const relay = await startRelay(name, fixture, bus);
+      await until(() => calls.length > 0);
+      const lease = await pipelineLeases(fixture.pipeline, {}).get("trireme-relay");
+      const key = new StreamKey(lease?.metadata.annotations?.[STREAM_KEY_ANNOTATION] ?? "");
+      expect(calls.filter(([subject, payload]) => !key.verifies(subject, payload, clock.now()))).toEqual([]);
+      await relay.stop();
+    }
   });
 
   it("is elected, and a new leader has a greater epoch", async () => {

@@ -3,8 +3,11 @@ import { type Clock, untilNextPeriod } from "@trireme/base";
 import { type KubeObject, NODES, PODS, type Resource, SECRETS, groupResource } from "@trireme/api";
 import {
   type Bus,
+  type Envelope,
+  STREAM_KEY_ANNOTATION,
   type StreamChange,
   StreamPublisher,
+  StreamSigner,
   eventSubject,
   nodePeersSubject,
   ownNodeSubject,
@@ -21,6 +24,9 @@ import { pipelineLeases } from "./pipeline-leases.ts";
 
 /** Bookmark interval. Consumers treat a stream as lost after 3 to 4 s without a message. */
 const BOOKMARK_EVERY_MS = 1000;
+
+/** Maximum number of messages under one signature. */
+const MAX_BATCH = 256;
 
 export interface RelayOptions {
   readonly pipeline: RequestPipeline;
@@ -44,6 +50,8 @@ export class Relay {
   private readonly election: Election;
   private readonly events: Counter<"resource"> | undefined;
   private readonly unsubscribe: (() => void)[] = [];
+  private readonly signer = new StreamSigner();
+  private readonly batch: Envelope[] = [];
   private publisher: StreamPublisher | undefined;
   private readonly system: ActorSystem;
   private supervisor: Supervisor | undefined;
@@ -60,7 +68,7 @@ export class Relay {
     this.election = createElection({
       name: "relay",
       identity: name,
-      leases: pipelineLeases(pipeline),
+      leases: pipelineLeases(pipeline, { [STREAM_KEY_ANNOTATION]: this.signer.publicKey }),
       ...shared,
       onAcquired: (fence) => this.begin(Number(fence.slice(fence.indexOf("=") + 1))),
       onLost: () => this.end(),
@@ -134,10 +142,10 @@ export class Relay {
   }
 
   private openStreams(epoch: string): void {
-    const { bus, cache, log, metrics, resources } = this.options;
+    const { cache, log, metrics, resources } = this.options;
     this.publisher = new StreamPublisher({
       epoch,
-      publish: (subject, payload) => bus.publish(subject, payload),
+      publish: (subject, payload) => this.enqueue({ subject, payload }),
       ...(metrics === undefined ? {} : { registry: metrics }),
     });
     // Start each stream after its resource's latest change. Consumers fetch earlier state from the API.
@@ -149,6 +157,18 @@ export class Relay {
       this.publisher.open(ownNodeSubject(node.path), node.revision);
     }
     log.info("relay started publishing", { epoch, revision: cache.revision });
+  }
+
+  /** Collects the messages of one synchronous run, such as all bookmarks, so that they share a signature. */
+  private enqueue(message: Envelope): void {
+    if (this.batch.length === 0) queueMicrotask(() => this.supervised(() => this.flush()));
+    if (this.batch.push(message) >= MAX_BATCH) this.flush();
+  }
+
+  private flush(): void {
+    const { bus, clock } = this.options;
+    for (const { subject, payload } of this.signer.sign(this.batch.splice(0), clock.now()))
+      bus.publish(subject, payload);
   }
 
   private openNode(node: string, revision: number): void {
