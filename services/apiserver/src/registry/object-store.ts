@@ -1,10 +1,12 @@
 import { TriremeError, assert } from "@trireme/base";
 import { CUSTOMRESOURCEDEFINITIONS, type KubeObject, type Resource, alreadyExists, conflict } from "@trireme/api";
 import type { Compare, KeyValue, StoreClient, TxnOp, TxnResult } from "@trireme/store-client";
+import { forbidden } from "./errors.ts";
 import { fenceCompare, fencedError } from "./fence.ts";
+import { StoreBudget, type WriteKind } from "./store-budget.ts";
 import type { Fence } from "../request/request.ts";
 import type { Author, AuthoredTxn } from "../storage/authors.ts";
-import { FORMAT_GZIP, FORMAT_MSGPACK, decodeObject, encodeObject } from "../storage/codec.ts";
+import { FORMAT_GZIP, FORMAT_MSGPACK, decodeObject, encodeObject, sizeOf } from "../storage/codec.ts";
 import { fenceKey, keyOfObject, pathOf } from "../storage/keys.ts";
 import { StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
@@ -55,6 +57,8 @@ export interface WriteGuard {
   readonly fence?: Fence | undefined;
   readonly dryRun?: boolean | undefined;
   readonly author?: Author | undefined;
+  /** For the store budget. Defaults to `create` or `update`. */
+  readonly kind?: WriteKind | undefined;
   /** Objects prefetched from the store for the first attempt. */
   readonly observed?: Observed;
 }
@@ -74,6 +78,7 @@ export interface Outcome {
 export class ObjectStore {
   private readonly store: StoreClient;
   private readonly cache: WatchCache;
+  private readonly budget: StoreBudget;
   private readonly allServersRead: (format: number) => boolean;
 
   /** `allServersRead` returns whether a format may be written, which is not the case during an upgrade. */
@@ -81,6 +86,7 @@ export class ObjectStore {
     this.allServersRead = allServersRead;
     this.store = store;
     this.cache = cache;
+    this.budget = new StoreBudget(cache);
   }
 
   cached(at: Location): StoredObject | undefined {
@@ -158,11 +164,11 @@ export class ObjectStore {
     );
   }
 
-  /** Returns the written state, or the observed values if a precondition failed. Throws Fenced. */
+  /** Returns the written state, or the observed values if a precondition failed. Throws Fenced or Forbidden. */
   private async commit(
     at: Location,
     current: StoredObject | undefined,
-    { fence, author }: WriteGuard,
+    { fence, author, kind = current ? "update" : "create" }: WriteGuard,
     change: Exclude<Change, "unchanged">,
   ): Promise<Pick<Outcome, "after"> | Found> {
     const key = keyOfObject(at.resource, at.namespace, at.name);
@@ -185,7 +191,12 @@ export class ObjectStore {
       success: [own, ...(change.also ?? [])],
       failure: observedKeys.map((one) => ({ range: { key: one } })),
     };
-    const result = await this.store.txn(request);
+    const { namespace = "" } = at;
+    const added = value === undefined ? 0 : Math.max(0, sizeOf(value) - (current?.size ?? 0));
+    const problem = this.budget.problemOf(namespace, kind, added);
+    if (problem !== undefined) throw forbidden(at.resource, at.name, problem);
+    this.budget.reserve(namespace, added);
+    const result = await this.store.txn(request).finally(() => this.budget.reserve(namespace, -added));
     if (!result.succeeded) return readFailure(result, key, preconditions, fence);
     return { after: value && this.cache.written(key, value, result.revision, change.next!) };
   }
@@ -197,7 +208,8 @@ export function mustNotExist(at: Location, current: StoredObject | undefined): v
 
 function toStored(at: Location, kv: KeyValue | undefined): StoredObject | undefined {
   if (kv === undefined) return undefined;
-  return new StoredObject(pathOf(at.namespace, at.name), decodeObject(kv.value, kv.modRevision), kv.modRevision);
+  const object = decodeObject(kv.value, kv.modRevision);
+  return new StoredObject(pathOf(at.namespace, at.name), object, kv.modRevision, undefined, sizeOf(kv.value));
 }
 
 /** Returns the response of a dry run: the new state with the current resourceVersion. */

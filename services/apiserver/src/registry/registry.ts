@@ -258,7 +258,7 @@ export class Registry {
     const admitted = { resource, user: caller.user, calls, dryRun, isEviction: target.subresource === "eviction" };
     let warnings: readonly string[] = [];
     let gone = false;
-    const outcome = await this.objects.write(at, guardOf(write), async (current, observed) => {
+    const outcome = await this.objects.write(at, { ...guardOf(write), kind: "delete" }, async (current, observed) => {
       if (current === undefined) throw notFound(resource, at.name);
       const cluster = new ClusterReads(this.objects, observed);
       warnings = await this.admission.validateDeletion({ ...admitted, object: current.object, cluster });

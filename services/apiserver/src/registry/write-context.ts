@@ -65,7 +65,8 @@ export function guardOf({ caller, at, subresource, dryRun, nowMs }: WriteContext
   const bySystem = isComponent(caller.actor ?? caller.user);
   const isRoutine = (bySystem && subresource === "status") || UNRECORDED.has(resourceId(at.resource));
   const author = isRoutine ? undefined : { user: caller.user.name, bySystem, time: nowMs, command: caller.command };
-  return { fence: caller.fence, dryRun, author };
+  const isStatus = subresource === "status" && flowOf(caller.actor ?? caller.user).level !== "others";
+  return { fence: caller.fence, dryRun, author, kind: isStatus ? "status" : undefined };
 }
 
 export function requestOf(

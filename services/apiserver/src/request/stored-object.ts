@@ -26,6 +26,8 @@ export class StoredObject {
 
   readonly path: string;
   readonly revision: number;
+  /** The bytes that count against the store budget. 0 for a state that no write is based on, such as a view. */
+  readonly size: number;
   /** Set by the first selector that reads an encoded object. */
   attributes: Attributes | undefined;
   private kept: KubeObject | undefined;
@@ -39,9 +41,10 @@ export class StoredObject {
    * With `encoded`, the object is optional and is kept only until the next full garbage collection, so {@link object}
    * may return different copies.
    */
-  constructor(path: string, object: KubeObject | undefined, revision: number, encoded?: Encoded) {
+  constructor(path: string, object: KubeObject | undefined, revision: number, encoded?: Encoded, size = 0) {
     this.path = path;
     this.revision = revision;
+    this.size = size;
     this.encoded = encoded;
     if (encoded === undefined) this.kept = object;
     else if (object !== undefined) this.decoded = new WeakRef(object);

@@ -50,6 +50,11 @@ export function uncompressedBytes(value: Uint8Array): number {
   return new DataView(value.buffer, value.byteOffset).getUint32(value.length - 4, true);
 }
 
+/** Returns the size of a value for the store budget, with 1 KiB for its key and its entries in indexes. */
+export function sizeOf(value: Uint8Array): number {
+  return value.length + 1024;
+}
+
 /** Decodes a stored value, makes its times canonical, and sets its resourceVersion. */
 export function decodeObject(value: Uint8Array, modRevision: number): KubeObject {
   assert(value[0] === FORMAT_MSGPACK || value[0] === FORMAT_GZIP, `stored object has unknown format ${value[0]}`);

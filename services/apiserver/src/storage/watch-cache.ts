@@ -14,8 +14,9 @@ import {
 import { type KeyValue, type StoreClient, type Watch, type WatchEvent, prefixEnd } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";
 import { type Author, authorsOf } from "./authors.ts";
-import { decodeObject, uncompressedBytes } from "./codec.ts";
+import { decodeObject, sizeOf, uncompressedBytes } from "./codec.ts";
 import {
+  CREDENTIALS,
   type GroupResource,
   type ParsedKey,
   REGISTRY_PREFIX,
@@ -99,6 +100,7 @@ export class WatchCache {
   private readonly resources: readonly GroupResource[];
   private caches = new Map<string, ResourceCache>();
   private claimed = new Map<string, Set<string>>();
+  private readonly namespaceBytes = new Map<string, number>();
   private readonly listeners = new Map<string, Set<CacheListener>>();
   private observer: CacheObserver | undefined;
   /** This server's writes whose watch events have not arrived, by key. */
@@ -156,6 +158,11 @@ export class WatchCache {
   /** Returns the allocated values of one kind, each as the last segment of its store key. */
   claims(kind: RangeKind): ReadonlySet<string> {
     return this.claimed.get(kind) ?? new Set();
+  }
+
+  /** Returns the total {@link StoredObject.size} of a namespace's objects. */
+  bytesIn(namespace: string): number {
+    return this.namespaceBytes.get(namespace) ?? 0;
   }
 
   /** Fills the cache and follows the store until `stop`. Resolves when the cache has caught up. */
@@ -243,6 +250,7 @@ export class WatchCache {
   private reset(floor: number): void {
     this.caches = new Map(this.resources.map((resource) => [resourceId(resource), new ResourceCache(floor)]));
     this.claimed = new Map();
+    this.namespaceBytes.clear();
     this.expected.clear();
     this.customFloor = floor;
     this.applied = floor;
@@ -292,8 +300,18 @@ export class WatchCache {
     const parsed = parseKey(key);
     if (parsed === undefined) return;
     const cache = this.cacheOf(parsed.resourceId);
-    if (cache === undefined) this.claim(parsed.resourceId, parsed.path, true);
-    else cache.addSnapshot(stored(parsed, value, modRevision));
+    if (cache === undefined) return this.claim(parsed.resourceId, parsed.path, true);
+    cache.addSnapshot(stored(parsed, value, modRevision));
+    this.count(parsed, sizeOf(value));
+  }
+
+  private count({ resourceId: id, path }: ParsedKey, bytes: number): void {
+    const end = path.indexOf("/");
+    if (end === -1 || id === resourceId(CREDENTIALS)) return;
+    const namespace = path.slice(0, end);
+    const sum = this.bytesIn(namespace) + bytes;
+    if (sum === 0) this.namespaceBytes.delete(namespace);
+    else this.namespaceBytes.set(namespace, sum);
   }
 
   private claim(id: string, path: string, taken: boolean): void {
@@ -341,6 +359,7 @@ export class WatchCache {
       const next = type !== "put" ? undefined : isOwn ? own : stored(parsed, kv.value, kv.modRevision);
       const event = cache.apply(parsed.path, kv.modRevision, next, uncompressedBytes(kv.value));
       if (event === undefined) continue;
+      this.count(parsed, (next?.size ?? 0) - (event.previous?.size ?? 0));
       StoredObject.withoutRetaining(() => {
         for (const listener of this.listeners.get(parsed.resourceId) ?? []) listener.onEvent(event);
         this.observer?.onEvent(parsed.resourceId, event, authors.get(kv.modRevision));
@@ -394,9 +413,10 @@ function stored(
   const object = written && { ...written, metadata: { ...written.metadata, resourceVersion: String(revision) } };
   // The server reads its settings in kube-system for most requests, and caches their parsed form by identity.
   const isDecoded = !ENCODED.has(id) || path.startsWith("kube-system/");
-  if (isDecoded) return new StoredObject(path, object ?? decodeObject(value, revision), revision);
+  if (isDecoded)
+    return new StoredObject(path, object ?? decodeObject(value, revision), revision, undefined, sizeOf(value));
   // Copy the value, so that it does not retain the larger message that it may be a view into.
   const own = new Uint8Array(value);
   const encoded = { decode: () => decodeObject(own, revision), yieldsToJson: id !== DEFINITIONS };
-  return new StoredObject(path, object, revision, encoded);
+  return new StoredObject(path, object, revision, encoded, sizeOf(value));
 }

@@ -1,0 +1,49 @@
+import { NAMESPACES, isQuantity, parseQuantity } from "@trireme/api";
+import { grantsOf } from "@trireme/extensions";
+import type { WatchCache } from "../storage/watch-cache.ts";
+
+/** Namespace annotation that replaces {@link DEFAULT_BUDGET}. */
+const STORE_BUDGET = "trireme.dev/store-budget";
+const DEFAULT_BUDGET = "64Mi";
+
+/** An update that adds at most this many bytes is small. */
+const SMALL_BYTES = 16 * 1024;
+
+/** Small updates, such as those of Leases and endpoints, may use this multiple of the budget. */
+const HEADROOM = 1.25;
+
+/** `status` is a status update by a node, a controller or an administrator. */
+export type WriteKind = "create" | "update" | "status" | "delete";
+
+/** Limits the bytes that a tenant's namespace has in the store. Writes in flight at other servers are not counted. */
+export class StoreBudget {
+  private readonly cache: WatchCache;
+  private readonly inFlight = new Map<string, number>();
+
+  constructor(cache: WatchCache) {
+    this.cache = cache;
+  }
+
+  /** Returns why a write may not add `bytes` to a namespace, or undefined. */
+  problemOf(namespace: string, kind: WriteKind, bytes: number): string | undefined {
+    const isSmall = kind !== "create" && bytes <= SMALL_BYTES;
+    if (bytes === 0 || kind === "delete" || (kind === "status" && isSmall)) return undefined;
+    const object = this.cache.of(NAMESPACES).get(namespace)?.object;
+    if (grantsOf(object) === undefined) return undefined;
+    const annotated = object?.metadata.annotations?.[STORE_BUDGET] ?? "";
+    const budget = isQuantity(annotated) ? annotated : DEFAULT_BUDGET;
+    const needed = this.cache.bytesIn(namespace) + (this.inFlight.get(namespace) ?? 0) + bytes;
+    if (needed <= parseQuantity(budget).value * (isSmall ? HEADROOM : 1)) return undefined;
+    const mebibytes = Math.ceil(needed / 2 ** 20);
+    const fix = `kubectl annotate --overwrite namespace ${namespace} ${STORE_BUDGET}=${2 * mebibytes}Mi`;
+    const reason = `the objects of namespace ${namespace} would take ${mebibytes}Mi, and its store budget is ${budget}`;
+    return `${reason}; delete objects, or have an administrator run: ${fix}`;
+  }
+
+  /** Counts the bytes of a write in flight. A negative number releases them. */
+  reserve(namespace: string, bytes: number): void {
+    const sum = (this.inFlight.get(namespace) ?? 0) + bytes;
+    if (sum === 0) this.inFlight.delete(namespace);
+    else this.inFlight.set(namespace, sum);
+  }
+}
