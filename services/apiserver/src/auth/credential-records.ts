@@ -4,7 +4,7 @@ import type { ListedCredential } from "@trireme/extensions";
 import { FairSet } from "@trireme/overload";
 import type { StoreClient } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";
-import { flowOf } from "../request/user.ts";
+import { type Requester, flowOf } from "../request/user.ts";
 import { decodeObject, encodeObject } from "../storage/codec.ts";
 import { CREDENTIALS, prefixOf } from "../storage/keys.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
@@ -50,13 +50,19 @@ export class CredentialRecords {
   /** Reads the store only for a session that is not cached and, unless `allowsStale`, while the cache is filling. */
   async isRevoked({ user, issuedAt, key, session }: Credential, allowsStale: boolean): Promise<boolean> {
     if (issuedAt === undefined) return false;
-    const usesCache = allowsStale || this.parts.cache.synced;
-    const get = (path: string) => (usesCache ? this.cached(path) : this.stored(path, true));
-    if (issuedAt <= ((await get(revokedUser(user.name)))?.time ?? -Infinity)) return true;
-    if (key !== undefined && (await get(revokedKey(key))) !== undefined) return true;
+    if (await this.hasRevocation({ name: user.name, issuedAt, key }, allowsStale)) return true;
     if (session === undefined) return false;
+    const path = `session/${session}`;
     // Another server may have just started the session.
-    return ((await get(`session/${session}`)) ?? (await this.stored(`session/${session}`, false))) === undefined;
+    return ((await this.get(path, allowsStale)) ?? (await this.stored(path, false))) === undefined;
+  }
+
+  /** Unlike {@link isRevoked}, returns false for a session that has only lost its record, as at a logout. */
+  async hasRevocation({ name, issuedAt, key, session }: Requester, allowsStale: boolean): Promise<boolean> {
+    if (issuedAt === undefined) return false;
+    if (issuedAt <= ((await this.get(revokedUser(name), allowsStale))?.time ?? -Infinity)) return true;
+    if (key !== undefined && (await this.get(revokedKey(key), allowsStale)) !== undefined) return true;
+    return session !== undefined && (await this.get(revokedSession(session), allowsStale)) !== undefined;
   }
 
   /** Records a certificate or ID token in the background, unless it has a record. */
@@ -92,10 +98,16 @@ export class CredentialRecords {
       .toSorted((a, b) => a.time - b.time);
   }
 
-  /** Ends a session, or all certificates for a key with their sessions. */
+  /** Ends a session, or all certificates for a key, with the sessions and tokens that they have requested. */
   revoke(credential: Credential): Promise<void> {
-    if (credential.session !== undefined) return this.write([remove(pathOf(credential))]);
-    return this.write([put(revokedKey(credential.key!), { time: this.parts.clock.now() })]);
+    const entry = { time: this.parts.clock.now() };
+    if (credential.session === undefined) return this.write([put(revokedKey(credential.key!), entry)]);
+    return this.write([remove(pathOf(credential)), put(revokedSession(credential.session), entry)]);
+  }
+
+  /** Ends a session, but not the tokens that it has requested. */
+  logOut(session: Credential): Promise<void> {
+    return this.write([remove(pathOf(session))]);
   }
 
   /** Ends all credentials that a user has received so far, also unrecorded ones. */
@@ -103,6 +115,10 @@ export class CredentialRecords {
     const certificates = this.list(["certificate"]).filter(({ credential }) => credential.user.name === name);
     const keys = certificates.slice(-MAX_OPERATIONS).map(({ credential }) => revokedKey(credential.key!));
     return this.write([revokedUser(name), ...keys].map((path) => put(path, { time: this.parts.clock.now() })));
+  }
+
+  private get(path: string, allowsStale: boolean): Entry | undefined | Promise<Entry | undefined> {
+    return allowsStale || this.parts.cache.synced ? this.cached(path) : this.stored(path, true);
   }
 
   private cached(path: string): Entry | undefined {
@@ -131,6 +147,7 @@ export function idOf({ session, key }: Credential): string | undefined {
 // Keys are UTF-8, which cannot represent the lone surrogates that the claim of an ID token may contain.
 const pathOf = (one: Credential): string => `${kindOf(one)}/${idOf(one) ?? one.user.name.toWellFormed()}`;
 const revokedUser = (name: string): string => `revoked-user/${name.toWellFormed()}`;
+const revokedSession = (id: string): string => `revoked-session/${id}`;
 const revokedKey = (key: string): string => `revoked-key/${key}`;
 
 function put(path: string, entry: Omit<Entry, "metadata">) {

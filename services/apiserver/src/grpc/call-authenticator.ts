@@ -9,6 +9,7 @@ import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audi
 import type { Authenticator } from "../auth/authenticator.ts";
 import { parseFence } from "../registry/fence.ts";
 import { requestedUser } from "../auth/impersonation.ts";
+import { requestersFor } from "../auth/tokens/claims.ts";
 import { unauthenticated } from "../request/policy.ts";
 import { ANONYMOUS, flowOf } from "../request/user.ts";
 import type { Readiness } from "../http/health.ts";
@@ -75,7 +76,10 @@ export class CallAuthenticator {
       await this.parts.pacer.start(flowOf(user), shed);
       if (user === ANONYMOUS) throw unauthenticated();
       const fence = parseFence(text("trireme-fence"));
-      const caller = { user, fence, command: commandIn(text), userAgent: origin.userAgent, audit, permissions: [] };
+      const requesters = () =>
+        requestersFor(this.parts.authenticator.credentialOf(socket, text("authorization"), user));
+      const { userAgent } = origin;
+      const caller = { user, fence, command: commandIn(text), userAgent, audit, requesters, permissions: [] };
       const names = Object.keys(call.metadata.getMap());
       const impersonated = requestedUser((name) => call.metadata.get(name).map(String), names);
       refusal.impersonated = impersonated;

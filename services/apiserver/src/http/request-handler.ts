@@ -6,6 +6,7 @@ import type { Logger } from "@trireme/telemetry";
 import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audit.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { type Headers, requestedUser } from "../auth/impersonation.ts";
+import { requestersFor } from "../auth/tokens/claims.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { parseFence } from "../registry/fence.ts";
 import { unauthenticated } from "../request/policy.ts";
@@ -160,7 +161,10 @@ export class RequestHandler {
     if (user !== ANONYMOUS) resources.limitTime(REQUEST_TIMEOUT_MS);
     const fence = parseFence(headerOf(request, "trireme-fence"));
     const command = commandIn((name) => headerOf(request, name));
-    const caller: Caller = { user, fence, command, userAgent: headerOf(request, "user-agent"), permissions: [] };
+    const credential = () => authenticator.credentialOf(socket, authorization, user);
+    const requesters = () => requestersFor(credential());
+    const userAgent = headerOf(request, "user-agent");
+    const caller: Caller = { user, fence, command, userAgent, requesters, permissions: [] };
     let received: Promise<Buffer> | undefined;
     const receive = async (): Promise<Buffer> => {
       // A request that was closed during authorization emits no `close` again, and its body may be incomplete.
@@ -170,7 +174,6 @@ export class RequestHandler {
         : this.receive(request, user, resources);
     };
     const body = (): Promise<Buffer> => (received ??= receive());
-    const credential = () => authenticator.credentialOf(socket, authorization, user);
     return { request, response, method, ...target, caller, credential, audit, body, signal, upgrade };
   }
 

@@ -165,7 +165,7 @@ export class ResourceOperations {
       return answerReview({ access: this.access, authorizer, tokens }, caller, target, body, options);
     }
     if (resource.resource === "serviceaccounts" && subresource === "token" && target.name !== undefined) {
-      return createToken(tokens, this.reader(), caller.user, { ...target, name: target.name }, body, options);
+      return createToken(tokens, this.reader(), caller, { ...target, name: target.name }, body, options);
     }
     const named = { ...target, name: target.name ?? nameIn(body) };
     if (resource.resource === "pods" && subresource === "eviction") {

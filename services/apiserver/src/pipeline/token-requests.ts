@@ -25,7 +25,7 @@ import { API_AUDIENCES, BOUND_KINDS, type TokenAuthority } from "../auth/tokens/
 import type { TokenSubject } from "../auth/tokens/claims.ts";
 import { type User, nodeOf } from "../request/user.ts";
 import { adoptPath } from "../registry/metadata.ts";
-import type { NamedTarget, WriteOptions, Written } from "../request/request.ts";
+import type { Caller, NamedTarget, WriteOptions, Written } from "../request/request.ts";
 
 const KIND = { group: "authentication.k8s.io", version: "v1", kind: "TokenRequest", namespaced: true };
 
@@ -41,7 +41,7 @@ type Read = (at: NamedTarget) => Promise<KubeObject | undefined>;
 export async function createToken(
   authority: TokenAuthority,
   read: Read,
-  user: User,
+  { user, requesters }: Caller,
   target: NamedTarget,
   body: unknown,
   options: WriteOptions,
@@ -61,7 +61,7 @@ export async function createToken(
     serviceaccount: { name: target.name, uid: account.metadata.uid! },
     ...bound,
   };
-  const { token, expiresAtMs } = authority.issue(subject, audiences, expirationSeconds);
+  const { token, expiresAtMs } = authority.issue(subject, audiences, expirationSeconds, requesters?.());
   const status = { token, expirationTimestamp: formatTime(expiresAtMs) };
   const answer = { ...request, spec: { ...spec, audiences, expirationSeconds }, status };
   return { object: answer as KubeObject, created: true, warnings: decoded.warnings };

@@ -1,6 +1,6 @@
 import { type FieldValidation, type KubeObject, type RepeatedKeys, type Resource, storedResource } from "@trireme/api";
 import type { ClientCommand } from "@trireme/extensions";
-import type { User } from "./user.ts";
+import type { Requester, User } from "./user.ts";
 import type { StoredObject } from "./stored-object.ts";
 
 /** A leader's fencing token. Writes that carry it fail once a new leader is elected. */
@@ -19,6 +19,8 @@ export interface Caller {
   readonly command?: ClientCommand | undefined;
   /** Collects the authorizations of the request, so that a long-running one can repeat them. */
   readonly permissions?: (() => Promise<{ readonly allowed: boolean }>)[];
+  /** Returns the credentials whose revocation ends a token that this caller requests. */
+  readonly requesters?: () => readonly Requester[];
   /** Begins the audit of one operation. Set for gRPC calls, which may consist of several. */
   readonly audit?: (verb: string, target: Target, query?: URLSearchParams) => OperationAudit;
 }

@@ -11,6 +11,16 @@ export interface User {
   readonly extra?: Readonly<Record<string, readonly string[]>>;
 }
 
+/** A credential that has requested a token, as far as revocations refer to it. See `Credential` for the fields. */
+export interface Requester {
+  readonly name: string;
+  readonly issuedAt?: number | undefined;
+  readonly key?: string | undefined;
+  readonly session?: string | undefined;
+  /** The ServiceAccount of a project's user. Its deletion is the user's revocation. */
+  readonly account?: { readonly name: string; readonly uid: string } | undefined;
+}
+
 /** The group of all authenticated users. */
 export const AUTHENTICATED = "system:authenticated";
 

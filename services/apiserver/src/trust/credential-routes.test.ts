@@ -40,6 +40,19 @@ async function logIn(as: SendOptions): Promise<SendOptions> {
   return bearer((await post(paths.SESSIONS_PATH, json, { as: "" })).json["token"]);
 }
 
+/** Requests a token of a new ServiceAccount that may do everything. */
+async function requestToken(as: SendOptions, name: string, namespace = "default"): Promise<SendOptions> {
+  const accounts = `/api/v1/namespaces/${namespace}/serviceaccounts`;
+  const roleRef = { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: "cluster-admin" };
+  await post("/api/v1/namespaces", { metadata: { name: namespace } });
+  await post(accounts, { metadata: { name } });
+  await post(BINDINGS, { metadata: { name }, roleRef, subjects: [{ kind: "ServiceAccount", namespace, name }] });
+  const { json } = await post(`${accounts}/${name}/token`, { spec: {} }, as);
+  const token = bearer((json["status"] as { token: string }).token);
+  expect(await statusOf(token)).toEqual([200]);
+  return token;
+}
+
 async function listed(user: string, kind: string): Promise<paths.ListedCredential[]> {
   const items = (await send(paths.CREDENTIALS_PATH)).json["items"] as paths.ListedCredential[];
   return items.filter((one) => one.user === user && one.kind === kind);
@@ -113,6 +126,37 @@ it("ends a session with those that it has requested, by its ID or at its logout"
   expect(await statusOf(first, child, second)).toEqual([401, 401, 200]);
   for (const as of [second, bob]) await post(paths.LOGOUT_PATH, undefined, as);
   expect(await statusOf(second, bob)).toEqual([401, 200]);
+});
+
+it.each(["id", "user"])("ends requested tokens by the %s, also in a chain or under impersonation", async (by) => {
+  const thief = await certify(by);
+  const first = await requestToken(thief, `${by}-1`);
+  const second = await requestToken(first, `${by}-2`, paths.USERS_NAMESPACE);
+  const session = await logIn(second);
+  const headers = { "impersonate-user": "system:x", "impersonate-group": "system:masters" };
+  const others = [await requestToken(session, `${by}-3`), await requestToken({ ...thief, headers }, `${by}-4`)];
+  const streams = await watch(second);
+  await revoke(`${by}=${by === "id" ? (await listed(by, "certificate"))[0]!.id : by}`);
+  expect(await statusOf(first, second, session, ...others)).toEqual([401, 401, 401, 401, 401]);
+  await ended(streams);
+});
+
+it("ends requested tokens with the revocation of a session, but not at its logout", async () => {
+  const cat = await certify("cat");
+  const [left, stolen] = [await logIn(cat), await logIn(cat)];
+  const tokens = [await requestToken(left, "left"), await requestToken(stolen, "stolen")];
+  await post(paths.LOGOUT_PATH, undefined, left);
+  await revoke(`id=${(await listed("cat", "session"))[0]!.id}`);
+  expect(await statusOf(...tokens)).toEqual([200, 401]);
+});
+
+it("keeps a user that root has added, and ends its requested tokens when it is removed", async () => {
+  const user = await requestToken({}, "dan", paths.USERS_NAMESPACE);
+  const token = await requestToken(user, "of-dan");
+  await revoke("user=admin");
+  expect(await statusOf(user, token)).toEqual([200, 200]);
+  await send(`/api/v1/namespaces/${paths.USERS_NAMESPACE}/serviceaccounts/dan`, { method: "DELETE" });
+  expect(await statusOf(user, token)).toEqual([401, 401]);
 });
 
 it("ends the streams of a withdrawn permission, also of an impersonated user", async () => {

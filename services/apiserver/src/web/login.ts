@@ -93,7 +93,7 @@ export function loginRoutes(parts: LoginParts): Route[] {
   };
 
   const logOut = async ({ credential, response }: Exchange): Promise<void> => {
-    if (credential().session !== undefined) await credentials.revoke(credential());
+    if (credential().session !== undefined) await credentials.logOut(credential());
     sendJson(response, 200, {});
   };
 

@@ -1,7 +1,8 @@
 /** Claims of ServiceAccount tokens (Kubernetes' `pkg/serviceaccount/claims.go`). */
+import { USERS_NAMESPACE } from "@trireme/extensions";
 import { serviceAccountGroups } from "../impersonation.ts";
 import { serviceAccountUser } from "../rbac/policies.ts";
-import type { User } from "../../request/user.ts";
+import type { Requester, User } from "../../request/user.ts";
 
 export interface Reference {
   readonly name: string;
@@ -27,7 +28,7 @@ export interface TokenSubject extends Partial<Readonly<Record<BoundKind, Referen
 export interface Credential {
   readonly user: User;
   readonly expiresAt: number;
-  /** Unset if revocations do not apply: to components, root on a server, and tokens of ServiceAccounts. */
+  /** Unset if it cannot be revoked itself: for components, root on a server, and tokens of ServiceAccounts. */
   readonly issuedAt?: number | undefined;
   /** The objects that must exist, if the credential is that of a ServiceAccount. */
   readonly subject?: TokenSubject | undefined;
@@ -37,6 +38,16 @@ export interface Credential {
   readonly issuer?: string | undefined;
   /** The ID of the session, which must have a record. */
   readonly session?: string | undefined;
+  /** The credentials that have requested the token, directly or through other tokens. None may be revoked. */
+  readonly requesters?: readonly Requester[] | undefined;
+}
+
+/** Returns the requesters of a token that a credential requests: its own, and itself if it can be revoked. */
+export function requestersFor(credential: Credential): readonly Requester[] {
+  const { user, issuedAt, key, session, subject, requesters = [] } = credential;
+  const account = subject?.namespace === USERS_NAMESPACE ? subject.serviceaccount : undefined;
+  if (issuedAt === undefined && account === undefined) return requesters;
+  return [...requesters, { name: user.name, issuedAt, key, session, account }];
 }
 
 /** {@link User.extra} key for the ID of a token. */

@@ -5,7 +5,7 @@ import { USERS_NAMESPACE } from "@trireme/extensions";
 import { decodeJwt } from "jose";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
-import type { User } from "../../request/user.ts";
+import type { Requester, User } from "../../request/user.ts";
 import type { CredentialRecords } from "../credential-records.ts";
 import type { OidcAuthenticator } from "../oidc/oidc-authenticator.ts";
 import {
@@ -30,6 +30,9 @@ export const API_AUDIENCES: readonly string[] = [ISSUER];
 
 /** The issuer of session tokens. It differs from {@link ISSUER}, whose tokens other systems may trust. */
 const SESSION_ISSUER = "trireme.dev/sessions";
+
+/** The claim for {@link Credential.requesters}. Earlier releases and other verifiers ignore it. */
+const REQUESTERS = "trireme.dev/requesters";
 
 /** A token remains valid this long after the deletion of its pod, Secret or node has started, as in Kubernetes. */
 const DELETION_LEEWAY_MS = 60_000;
@@ -69,10 +72,12 @@ export class TokenAuthority {
     subject: TokenSubject,
     audiences: readonly string[],
     lifeSeconds: number,
+    requesters: readonly Requester[] = [],
   ): { token: string; expiresAtMs: number } {
     const nowMs = this.clock.now();
     const claims = newClaims(subject, { issuer: ISSUER, audiences, lifeSeconds, nowMs, id: randomUUID() });
-    return { token: signToken(this.keys.signing, claims), expiresAtMs: claims.exp * 1000 };
+    const payload = requesters.length === 0 ? claims : { ...claims, [REQUESTERS]: requesters };
+    return { token: signToken(this.keys.signing, payload), expiresAtMs: claims.exp * 1000 };
   }
 
   /**
@@ -80,11 +85,11 @@ export class TokenAuthority {
    * shares its ID with it, so that one revocation ends both.
    */
   async issueSession(grant: Credential): Promise<string> {
-    const { subject, issuedAt, key, issuer, session = randomBytes(8).toString("hex") } = grant;
+    const { subject, issuedAt, key, issuer, requesters, session = randomBytes(8).toString("hex") } = grant;
     if (grant.session === undefined) await this.records.add({ ...grant, session });
     const user = { ...grant.user, extra: { ...grant.user.extra, [CREDENTIAL_ID]: [`JTI=${session}`] } };
     const exp = Math.floor(grant.expiresAt / 1000);
-    const origin = { issuedAt, key, issuer, session };
+    const origin = { issuedAt, key, issuer, session, requesters };
     return signToken(this.keys.signing, { iss: SESSION_ISSUER, exp, user, "kubernetes.io": subject, origin });
   }
 
@@ -105,8 +110,10 @@ export class TokenAuthority {
     if (claims === undefined) return this.authenticateExternal(token, audiences, allowsStale);
     const problem = claimsProblem(claims, { issuer: ISSUER, audiences, nowMs: this.clock.now() });
     if (problem !== undefined) return { user: undefined, reason: problem };
-    const missing = await this.missingReference(claims["kubernetes.io"], allowsStale);
-    if (missing !== undefined) return { user: undefined, reason: missing };
+    const ended =
+      (await this.missingReference(claims["kubernetes.io"], allowsStale)) ??
+      (await this.revokedRequester(requestersIn(payload), allowsStale));
+    if (ended !== undefined) return { user: undefined, reason: ended };
     return { user: userOfClaims(claims), audiences: claims.aud.filter((one) => audiences.includes(one)) };
   }
 
@@ -121,7 +128,8 @@ export class TokenAuthority {
     if (expiresAt <= this.clock.now()) return "the credential has expired";
     if (issuer !== undefined && this.oidc?.hasIssuer(issuer) !== true) return "its issuer has been removed";
     if (await this.records.isRevoked(credential, allowsStale)) return "the credential has been revoked";
-    return subject && this.missingReference(subject, allowsStale);
+    const revoked = await this.revokedRequester(credential.requesters, allowsStale);
+    return revoked ?? (subject && this.missingReference(subject, allowsStale));
   }
 
   /** Like {@link problemOf}, for a certificate or ID token that is being used. Records it if it is valid. */
@@ -142,6 +150,16 @@ export class TokenAuthority {
       return { user: undefined, reason: found ?? "the token was not issued by this cluster" };
     const reason = await this.admit(externalCredentialOf(token, found), allowsStale);
     return reason === undefined ? { user: found, audiences: API_AUDIENCES } : { user: undefined, reason };
+  }
+
+  private async revokedRequester(all: Credential["requesters"], allowsStale: boolean): Promise<string | undefined> {
+    for (const requester of all ?? []) {
+      const { name, account } = requester;
+      if (await this.records.hasRevocation(requester, allowsStale)) return `its requester "${name}" has been revoked`;
+      if (account && !(await this.exists(SERVICEACCOUNTS as Resource, USERS_NAMESPACE, account, allowsStale)))
+        return `its requester "${name}" has been removed`;
+    }
+    return undefined;
   }
 
   private async missingReference(subject: TokenSubject, allowsStale: boolean): Promise<string | undefined> {
@@ -197,7 +215,12 @@ function sessionOf(payload: Payload): Credential | undefined {
 
 function ownCredentialOf(payload: Payload, user: User): Credential | undefined {
   const claims = parseClaims(payload ?? {});
-  return claims ? { user, expiresAt: claims.exp * 1000, subject: claims["kubernetes.io"] } : sessionOf(payload);
+  if (claims === undefined) return sessionOf(payload);
+  return { user, expiresAt: claims.exp * 1000, subject: claims["kubernetes.io"], requesters: requestersIn(payload) };
+}
+
+function requestersIn(payload: Payload): Credential["requesters"] {
+  return payload?.[REQUESTERS] as Credential["requesters"];
 }
 
 function externalCredentialOf(token: string, user: User): Credential {
