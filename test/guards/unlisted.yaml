@@ -19,7 +19,7 @@ Configuration, caches and credentials that are generated again:
   - services/supervisor/src/{jobs,view}.ts
   - services/balancer/src/node-ports.ts
   - services/cli/src/local/{docker-credentials,identities,image-store}.ts
-  - services/cli/src/{machine/install,machine/prepare,setup/build,setup/install}.ts
+  - services/cli/src/{commands/develop/release,machine/install,machine/prepare,setup/build,setup/install}.ts
   - services/cli/src/uninstall/{machine,network}.ts
   - services/node-agent/src/pods/{images/registry-config,manifest-store}.ts
   - services/node-agent/src/storage/volumes/atomic-files.ts

@@ -1,4 +1,4 @@
-/** Goal: a file from a stranger is converted or rejected with a reason. Method: findings of `tri test fuzz`, and bombs. */
+/** Goal: a hostile file is converted or rejected with a reason. Method: findings of `tri test fuzz`, and bombs. */
 import { inLinearTime } from "@trireme/testkit";
 import { expect, it } from "vitest";
 import { projectOf } from "../testing/project.ts";

@@ -18,7 +18,7 @@ import type { Project } from "../load/load.ts";
 import type { Value } from "../value.ts";
 import { type ExistingClaim, type MountPoint, existingClaims } from "./existing.ts";
 import { type Note, Report } from "./report.ts";
-import { checksumConcealer } from "./secret-checksum.ts";
+import { checksumConcealer } from "../secret-checksum.ts";
 
 /** A pod template under construction. */
 export interface Draft {

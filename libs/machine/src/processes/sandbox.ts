@@ -113,7 +113,7 @@ export function sandboxObstacle({ node, bundles }: { node: string; bundles: stri
 export function withUsableSandboxes(children: ChildSpec[], programs: { node: string; bundles: string }): ChildSpec[] {
   if (children.every(({ sandbox }) => sandbox === undefined) || sandboxObstacle(programs) === undefined)
     return children;
-  return children.map(({ sandbox: _, ...child }) => child);
+  return children.map((child) => ({ ...child, sandbox: undefined }));
 }
 
 /** Whether a running process is root, other than to enter its sandbox. */

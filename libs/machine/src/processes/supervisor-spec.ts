@@ -21,7 +21,7 @@ export interface ChildSpec {
   /** Scheduling priority, -20 (highest) to 19; ignored without CAP_SYS_NICE. */
   readonly nice?: number;
   /** Without one, the child has the user and the privileges of the supervisor. */
-  readonly sandbox?: Sandbox;
+  readonly sandbox?: Sandbox | undefined;
 }
 
 /** The user of a process, and all that it sees of a data directory. Files and folders are relative to `dir`. */

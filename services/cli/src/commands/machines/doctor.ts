@@ -23,6 +23,7 @@ import { PROBES } from "../../local/drivers/probes.ts";
 import { keeperPid } from "../../local/keeper.ts";
 import { findCluster } from "../../local/state.ts";
 import { defaultAddress } from "../../machine/defaults.ts";
+import { findPrograms } from "../../machine/programs.ts";
 import { isDataDirDenied } from "../../service-settings.ts";
 import { type AccessOptions, kubeconfigFiles, withAccess, withClient } from "../options/access-options.ts";
 
@@ -89,7 +90,7 @@ async function checkHost(dir: string, options: DoctorOptions): Promise<void> {
     // Without a default route, the fix has a placeholder.
     defaultAddress: () => defaultAddress().catch(() => undefined),
   });
-  report([...checkFacts(facts), ...checkRotation([dir], dataDirFlag(dir)), ...checkUsers([dir])]);
+  report([...checkFacts(facts), ...checkRotation([dir], dataDirFlag(dir)), ...checkUsers([dir], findPrograms())]);
   const own = facts.servers.find(({ name }) => name === facts.installation?.file.name);
   if (own?.readyStatus === 200 && isMember(dir) && facts.members?.some(({ status }) => status?.hasLeader)) {
     const { client } = await serverAccess(dir);
@@ -121,7 +122,12 @@ async function checkCluster(options: DoctorOptions): Promise<void> {
     const results = checkQuorum(members, `tri server recover --cluster ${plan.name}`);
     report(results);
     if (results.length > 0) return;
-    report(checkUsers([plan, ...plan.managed].map(({ dir }) => dir)));
+    report(
+      checkUsers(
+        [plan, ...plan.managed].map(({ dir }) => dir),
+        findPrograms(),
+      ),
+    );
     report(
       checkRotation(
         plan.servers.map(({ dir }) => dir),

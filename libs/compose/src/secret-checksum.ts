@@ -1,7 +1,7 @@
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, utf8ToBytes } from "@noble/hashes/utils.js";
-import type { ConvertOptions } from "../conversion.ts";
+import type { ConvertOptions } from "./conversion.ts";
 
 /**
  * Returns a function that turns the checksum of secret data into one that the role `view` may read: without the
