@@ -1,3 +1,6 @@
+import { hmac } from "@noble/hashes/hmac.js";
+import { sha256 } from "@noble/hashes/sha2.js";
+import { bytesToHex, utf8ToBytes } from "@noble/hashes/utils.js";
 import {
   type Container,
   type Job,
@@ -18,7 +21,6 @@ import type { Project } from "../load/load.ts";
 import type { Value } from "../value.ts";
 import { type ExistingClaim, type MountPoint, existingClaims } from "./existing.ts";
 import { type Note, Report } from "./report.ts";
-import { checksumConcealer } from "../secret-checksum.ts";
 
 /** A pod template under construction. */
 export interface Draft {
@@ -220,4 +222,16 @@ export function quantityOf(size: Value): string {
   const bytes = size.bytes();
   const power = [4, 3, 2, 1].find((one) => bytes > 0 && bytes % 1024 ** one === 0) ?? 0;
   return `${bytes / 1024 ** power}${["", "Ki", "Mi", "Gi", "Ti"][power]}`;
+}
+
+/**
+ * Returns a function that turns the checksum of secret data into one that the role `view` may read: without the
+ * project's key, it confirms no guess. A checksum that is deployed already stays, since a new one would restart the
+ * service, and old ReplicaSets and the history would still have the old one.
+ */
+function checksumConcealer({ checksumKey, storage }: ConvertOptions): (sum: string) => string {
+  if (checksumKey === undefined) return (sum) => sum;
+  const deployed = new Set(JSON.stringify([storage?.workloads, storage?.claims]).match(/\b[\da-f]{8}\b/g));
+  const key = utf8ToBytes(checksumKey);
+  return (sum) => (deployed.has(sum) ? sum : bytesToHex(hmac(sha256, key, utf8ToBytes(sum))).slice(0, sum.length));
 }
