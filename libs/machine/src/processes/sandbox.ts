@@ -5,7 +5,7 @@ import { dirname, isAbsolute, join } from "node:path";
 import { findProgram } from "../required-programs.ts";
 import type { ChildSpec, Sandbox } from "./supervisor-spec.ts";
 
-/** User and group IDs. Neither Debian nor systemd allocates them (systemd.io/UIDS-GIDS), and containers map them. */
+/** User and group IDs. Neither Debian nor systemd allocates 65520 to 65533 (systemd.io/UIDS-GIDS). */
 export const USERS = {
   control: 65_521,
   store: 65_522,

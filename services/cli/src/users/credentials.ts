@@ -39,6 +39,7 @@ export async function revokeCredentials(client: ApiClient, target: string, force
   const query = new URLSearchParams(single === undefined ? { user: target } : { id: target });
   const { problems } = parseResponse<Revocation>(await client.raw("POST", `${REVOCATIONS_PATH}?${query.toString()}`));
   printLine(single ? `${single.kind} ${target} revoked` : `all credentials of ${target} revoked`);
+  printNote("Tokens that were requested with a revoked credential end too, including those of `tri user add`.");
   if (target === ADMIN) printNote("Run `tri kubeconfig --renew` on each server, or for the local cluster.");
   if (ended.some(({ kind }) => kind === "oidc")) {
     printNote("The user can obtain new tokens until you disable it at the identity provider.");
