@@ -26,3 +26,11 @@ it("does not backtrack in the expression of a redirect", () => {
   const route = { scheme: "https", host: "shop.example.com", path: "/", type: "prefix" } as Route;
   expect(inLinearTime(() => redirectByRegex(route, "(.*)*!", "/a", false))).toEqual([route]);
 });
+
+it("does not expand the ports of a range that no Service can list", () => {
+  const services = Array.from({ length: 20 }, (_, i) => `  s${i}: {image: a, ports: [1000-65535], expose: [1-65535]}`);
+  const { objects } = inLinearTime(() =>
+    convert(projectOf(`services:\n${services.join("\n")}`), { target: "trireme" }),
+  );
+  expect(JSON.stringify(objects)).toContain('"targetPort":1099');
+});

@@ -1,11 +1,12 @@
 import type { PodSpec } from "@trireme/api";
 import { ALL_PORTS, DNS_ALIASES, POD_ADDRESSES } from "@trireme/extensions";
+import { MAX_PORTS } from "../load/short-syntax.ts";
 import { dnsLabel, serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, assign, hasHostAccess } from "./context.ts";
 import { hostNamesOf } from "./host-names.ts";
 import { networkAnnotation } from "./networks.ts";
-import { MAX_PORTS, type Port, containerPorts, distinctPorts, portName, tcp } from "./ports.ts";
+import { type Port, containerPorts, distinctPorts, portName, tcp } from "./ports.ts";
 
 /** A Service with a cluster IP must list a port, even if it forwards all ports. */
 const PLACEHOLDER = tcp(80);

@@ -11,7 +11,7 @@ import {
   overlaps,
 } from "@trireme/extensions";
 import type { PublishedPort } from "../conversion.ts";
-import { portRange } from "../load/short-syntax.ts";
+import { MAX_PORTS, portRange } from "../load/short-syntax.ts";
 import { checksum, dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, assign } from "./context.ts";
@@ -21,9 +21,6 @@ export interface Port {
   readonly port: number;
   readonly protocol: string;
 }
-
-/** Maximum number of ports in one Service. The limit comes from EndpointSlices. */
-export const MAX_PORTS = 100;
 
 /** The default range of node ports. A load balancer on the nodes' addresses cannot use it. */
 const isNodePort = (port: number): boolean => port >= 30_000 && port <= 32_767;

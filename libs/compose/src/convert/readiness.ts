@@ -1,9 +1,10 @@
 /** Readiness comes from the file's healthcheck, else from the image's, else from the ports that clients connect to. */
 import type { Probe } from "@trireme/api";
 import { PROBE_PORTS, SERVE_UNREADY, START_SECONDS } from "@trireme/extensions";
+import { MAX_PORTS } from "../load/short-syntax.ts";
 import { type Context, type Service, assign } from "./context.ts";
 import { awaitedConditions } from "./dependencies.ts";
-import { MAX_PORTS, type Port } from "./ports.ts";
+import type { Port } from "./ports.ts";
 
 /** Docker's defaults. */
 const HEALTH = { interval: 30, timeout: 30, start_interval: 5, start_period: 0, retries: 3 };

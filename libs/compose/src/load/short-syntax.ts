@@ -73,12 +73,20 @@ export function splitWords(value: Value): { words: string[]; dropped: string } {
   return { words: word === undefined ? words : [...words, word], dropped };
 }
 
-/** Returns the ports of `80` or `8000-8010`. */
+/** Maximum number of ports in one Service. The limit comes from EndpointSlices. */
+export const MAX_PORTS = 100;
+
+/** Returns the ports of `80` or `8000-8010`. It omits those after the first that exceeds {@link MAX_PORTS}. */
 export function portRange(value: Value, min = 1): number[] {
+  const { first, length } = parseRange(value, min);
+  return Array.from({ length: Math.min(length, MAX_PORTS + 1) }, (_, index) => first + index);
+}
+
+function parseRange(value: Value, min = 1): { readonly first: number; readonly length: number } {
   const [, from, to = from] = /^(\d+)(?:-(\d+))?$/.exec(value.text) ?? [];
   const [first, last] = [Number(from), Number(to)];
   if (!(first >= min && first <= last && last <= 65_535)) value.invalid("a port from 1 to 65535, or a range of them");
-  return Array.from({ length: last - first + 1 }, (_, index) => first + index);
+  return { first, length: last - first + 1 };
 }
 
 const PORT = /^(?:(?:\[?([\da-fA-F:.]*?)\]?:)?([\d-]*):)?([\d-]+)(?:\/(\w+))?$/;
@@ -90,13 +98,13 @@ function portsOf(item: Value): Value[] {
   if (item.type !== "scalar") return [item];
   const [, address, published, target = "", protocol] =
     PORT.exec(item.text) ?? item.invalid('[ADDRESS:][PUBLISHED:]TARGET[/PROTOCOL], for example "8080:80"');
-  const targets = portRange(item.with(target));
-  const outside = published && targets.length > 1 ? portRange(item.with(published)) : undefined;
-  if (outside !== undefined && outside.length !== targets.length) item.invalid("port ranges of equal length");
-  return targets.map((port, index) =>
+  const { length } = parseRange(item.with(target));
+  const outside = published && length > 1 ? parseRange(item.with(published)) : undefined;
+  if (outside !== undefined && outside.length !== length) item.invalid("port ranges of equal length");
+  return portRange(item.with(target)).map((port, index) =>
     item.withFields({
       host_ip: address || undefined,
-      published: outside?.[index]?.toString() ?? (published || undefined),
+      published: outside === undefined ? published || undefined : String(outside.first + index),
       target: String(port),
       protocol: protocol?.toLowerCase(),
     }),
