@@ -1,4 +1,5 @@
 import type { Socket } from "node:net";
+import { ReadBuffer } from "@trireme/base";
 import { nextBacklogTurn } from "./backlog-turn.ts";
 import { FairSet } from "./fair-set.ts";
 import { FairStack } from "./fair-stack.ts";
@@ -42,13 +43,12 @@ export class HandshakeQueue {
   /** Queues a connection once its first bytes arrive. */
   add(socket: Socket): void {
     const address = socket.remoteAddress ?? "";
-    let hello = Buffer.alloc(0);
+    const hello = new ReadBuffer();
     let flow: (string | number)[] = [];
     const close = (): void => void socket.destroy();
     const timer = setTimeout(close, this.timeoutMs);
     const receive = (chunk: Buffer): void => {
-      if (hello.length + chunk.length > MAX_HELLO_BYTES) return close();
-      hello = Buffer.concat([hello, chunk]);
+      if (hello.append(chunk).length > MAX_HELLO_BYTES) return close();
       if (flow.length > 0) return;
       flow = [address, chunk.length];
       if (this.ready.push(start, flow) === 1 && this.claimImmediateStart()) start();
@@ -62,7 +62,13 @@ export class HandshakeQueue {
     const start = (): void => {
       if (socket.destroyed) return;
       leave();
-      socket.pause().off("data", receive).off("end", close).off("error", close).off("close", leave).unshift(hello);
+      socket
+        .pause()
+        .off("data", receive)
+        .off("end", close)
+        .off("error", close)
+        .off("close", leave)
+        .unshift(hello.take());
       this.handshake(socket);
     };
     this.waiting.add(socket, address)?.destroy();

@@ -2,7 +2,7 @@ import { randomInt } from "node:crypto";
 import { createSocket } from "node:dgram";
 import { connect, isIP, isIPv6 } from "node:net";
 import { type Port, parsePort } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { ReadBuffer, TriremeError } from "@trireme/base";
 import type { StubDomain } from "@trireme/extensions";
 import { FairSet } from "@trireme/overload";
 import { ResponseCache } from "./cache.ts";
@@ -134,7 +134,7 @@ function queryUdp(query: Buffer, { address, port }: Upstream, signal: AbortSigna
 function queryTcp(query: Buffer, { address, port }: Upstream, signal: AbortSignal): Promise<Buffer | undefined> {
   return new Promise((resolve) => {
     const socket = connect({ host: address, port });
-    let received = Buffer.alloc(0);
+    const received = new ReadBuffer();
     const finish = (response: Buffer | undefined): void => {
       clearTimeout(timer);
       signal.removeEventListener("abort", onAbort);
@@ -148,11 +148,18 @@ function queryTcp(query: Buffer, { address, port }: Upstream, signal: AbortSigna
     socket.on("close", () => finish(undefined));
     socket.on("connect", () => socket.write(withLength(query)));
     socket.on("data", (chunk: Buffer) => {
-      received = Buffer.concat([received, chunk]);
-      const length = received.length < 2 ? Number.POSITIVE_INFINITY : received.readUInt16BE(0);
-      if (received.length >= length + 2) finish(received.subarray(2, length + 2));
+      received.append(chunk);
+      const response = takeMessage(received);
+      if (response !== undefined) finish(response);
     });
   });
+}
+
+/** Takes the next message of a TCP connection. Returns undefined while it is incomplete. */
+export function takeMessage(received: ReadBuffer): Buffer | undefined {
+  const { bytes } = received;
+  if (bytes.length < 2 || bytes.length < bytes.readUInt16BE(0) + 2) return undefined;
+  return Buffer.from(received.take(bytes.readUInt16BE(0) + 2).subarray(2));
 }
 
 /** Prepends the length of a message, as DNS over TCP requires. */

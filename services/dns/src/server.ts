@@ -2,11 +2,12 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { type Socket, createServer } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { ReadBuffer } from "@trireme/base";
 import { FairSet } from "@trireme/overload";
 import { type Packet, encode } from "dns-packet";
 import type { Logger } from "@trireme/telemetry";
 import { resolveWithAliases } from "./aliases.ts";
-import { type Forwarder, withLength } from "./forwarder.ts";
+import { type Forwarder, takeMessage, withLength } from "./forwarder.ts";
 import {
   type Query,
   RCODE,
@@ -79,17 +80,14 @@ export class DnsServer {
   }
 
   private onConnection(socket: Socket): void {
-    let received = Buffer.alloc(0);
+    const received = new ReadBuffer();
     const source = socket.remoteAddress ?? "";
     this.clients.add(socket, source)?.destroy();
     socket.once("close", () => this.clients.delete(socket));
     socket.setTimeout(TCP_IDLE_MS, () => socket.destroy());
     socket.on("error", () => socket.destroy());
     const respondToAll = async (): Promise<void> => {
-      while (received.length >= 2 && received.length >= received.readUInt16BE(0) + 2) {
-        const length = received.readUInt16BE(0);
-        const bytes = Buffer.from(received.subarray(2, length + 2));
-        received = received.subarray(length + 2);
+      for (let bytes = takeMessage(received); bytes !== undefined; bytes = takeMessage(received)) {
         const query = parseQuery(bytes);
         if (query === undefined || socket.destroyed) {
           socket.destroy();
@@ -102,7 +100,7 @@ export class DnsServer {
       }
     };
     socket.on("data", (chunk: Buffer) => {
-      received = Buffer.concat([received, chunk]);
+      received.append(chunk);
       socket.pause();
       respondToAll().then(
         () => socket.resume(),

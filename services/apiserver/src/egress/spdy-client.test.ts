@@ -1,4 +1,5 @@
 import { constants, createInflate } from "node:zlib";
+import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { SpdyClient, type SpdyEvent } from "./spdy-client.ts";
 
@@ -68,6 +69,13 @@ describe("SpdyClient", () => {
       const reader = new SpdyClient();
       expect([...reader.push(whole.subarray(0, cut)), ...reader.push(whole.subarray(cut))]).toEqual(expected);
     }
+  });
+
+  it("reads a large frame that arrives byte by byte", () => {
+    const client = new SpdyClient();
+    const frame = client.data(1, Buffer.alloc(1_000_000, "a"));
+    const events = inLinearTime(() => [...frame].flatMap((byte) => client.push(Buffer.of(byte))));
+    expect(events.map((event) => event.type === "data" && event.data.length)).toEqual([1_000_000]);
   });
 
   it("rejects other protocols", () => {

@@ -2,6 +2,7 @@
  * Minimal SPDY/3.1 client for the streaming servers of container runtimes. Flow control is not implemented. Headers are
  * sent as stored (uncompressed) deflate blocks.
  */
+import { ReadBuffer } from "@trireme/base";
 
 const HEADER_BYTES = 8;
 const CONTROL = 0x80;
@@ -32,7 +33,7 @@ export type SpdyEvent =
 export class SpdyClient {
   private nextStream = 1;
   private hasHeader = false;
-  private rest: Buffer = Buffer.alloc(0);
+  private readonly received = new ReadBuffer();
 
   /** Returns the id of a new stream, and the bytes that open it. Header names must be lower-case. */
   open(headers: Readonly<Record<string, string>>): { readonly stream: number; readonly bytes: Buffer } {
@@ -63,7 +64,7 @@ export class SpdyClient {
 
   /** Parses data from the server. Throws for frames that are too large. */
   push(piece: Buffer): SpdyEvent[] {
-    const bytes = this.rest.length === 0 ? piece : Buffer.concat([this.rest, piece]);
+    const bytes = this.received.append(piece);
     const events: SpdyEvent[] = [];
     let at = 0;
     while (bytes.length >= at + HEADER_BYTES) {
@@ -74,7 +75,7 @@ export class SpdyClient {
       read(bytes.subarray(at, end), events);
       at = end;
     }
-    this.rest = bytes.subarray(at);
+    this.received.take(at);
     return events;
   }
 }

@@ -1,3 +1,4 @@
+import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { SpdyStatus, versionOf } from "./spdy-status.ts";
 
@@ -27,6 +28,12 @@ function opened(version = 4): SpdyStatus {
 }
 
 describe("SpdyStatus", () => {
+  it("holds a large frame that arrives byte by byte", () => {
+    const [status, frame] = [opened(), data(3, "a".repeat(1_000_000))];
+    const forwarded = inLinearTime(() => frame.reduce((sum, byte) => sum + status.runtime(Buffer.of(byte)).length, 0));
+    expect(forwarded).toBe(frame.length);
+  });
+
   it("forwards complete frames from any chunks", () => {
     const frames = Buffer.concat([control(2, streamBody(1)), data(3, "hello"), PING, data(3, "world")]);
     for (const size of [1, 3, 8, 1000]) {

@@ -5,6 +5,7 @@
  *
  * Headers are not decompressed: in all versions of the protocol the client's first stream is the error stream.
  */
+import { ReadBuffer } from "@trireme/base";
 import type { TunnelOpened } from "@trireme/proto/trireme/node/v1/node";
 
 const HEADER_BYTES = 8;
@@ -34,8 +35,8 @@ export class SpdyStatus {
   private errorStream: number | undefined;
   private isReported = false;
   private isDisabled = false;
-  private clientRest: Buffer = Buffer.alloc(0);
-  private runtimeRest: Buffer = Buffer.alloc(0);
+  private readonly fromClient = new ReadBuffer();
+  private readonly fromRuntime = new ReadBuffer();
 
   constructor(version: number) {
     this.usesStatus = version >= STATUS_SINCE;
@@ -44,25 +45,24 @@ export class SpdyStatus {
   /** Parses data from the client until it opens its first stream, the error stream. */
   client(data: Buffer): void {
     if (this.errorStream !== undefined || this.isDisabled) return;
-    const bytes = Buffer.concat([this.clientRest, data]);
+    const bytes = this.fromClient.append(data);
     let at = 0;
     for (let frame = frameAt(bytes, at); frame !== undefined; frame = frameAt(bytes, at)) {
       if (frame.control && frame.type === SYN_STREAM) {
         this.errorStream = frame.streamId;
-        this.clientRest = Buffer.alloc(0);
+        this.fromClient.take();
         return;
       }
       at += HEADER_BYTES + frame.length;
     }
-    this.clientRest = bytes.subarray(Math.min(at, bytes.length));
-    if (at > bytes.length || this.clientRest.length > MAX_HELD_BYTES) this.isDisabled = true;
+    this.fromClient.take(at);
+    if (at > bytes.length) this.isDisabled = true;
   }
 
   /** Parses data from the runtime. Returns only complete frames, so that a status frame can always be appended. */
   runtime(data: Buffer): Buffer {
-    const bytes = this.runtimeRest.length === 0 ? data : Buffer.concat([this.runtimeRest, data]);
-    this.runtimeRest = Buffer.alloc(0);
-    if (this.isDisabled) return bytes;
+    const bytes = this.fromRuntime.append(data);
+    if (this.isDisabled) return this.fromRuntime.take();
     let at = 0;
     for (let frame = frameAt(bytes, at); frame !== undefined; frame = frameAt(bytes, at)) {
       const end = at + HEADER_BYTES + frame.length;
@@ -70,12 +70,8 @@ export class SpdyStatus {
       this.track(frame);
       at = end;
     }
-    if (bytes.length - at > MAX_HELD_BYTES) {
-      this.isDisabled = true;
-      return bytes;
-    }
-    this.runtimeRest = bytes.subarray(at);
-    return bytes.subarray(0, at);
+    this.isDisabled = bytes.length - at > MAX_HELD_BYTES;
+    return this.fromRuntime.take(this.isDisabled ? bytes.length : at);
   }
 
   /** Returns the frame that reports a failure, or undefined if the error stream has already ended or is unknown. */
