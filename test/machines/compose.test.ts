@@ -5,6 +5,7 @@
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { sleep } from "@trireme/base";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ROOT } from "../e2e/cluster.ts";
 import { must, within } from "../e2e/process.ts";
@@ -86,7 +87,7 @@ class Deployment {
     const steps = {
       up: () => this.#type(`${this.#project.setup ?? ""}\n${this.#writeFile(1, "a")}\n${up}`),
       restart: () => this.#type(restart),
-      crash: () => this.#inContainer("(sleep 1; killall -KILL httpd) >/dev/null 2>&1 &"),
+      crash: () => this.#inNewProcess("(sleep 1; killall -KILL httpd) >/dev/null 2>&1 &"),
       "changed image": () => this.#type(`${this.#writeFile(2, "a")}\n${up}`),
       "changed file": () => this.#type(`${this.#writeFile(2, "b")}\n${up}`),
       "down and up": () => this.#type(`${down}; ${up}`),
@@ -116,14 +117,14 @@ class Deployment {
   async #observeAndWrite(step: string): Promise<string[]> {
     const { writes = ["/data"], reads = [] } = this.#project;
     this.#boot = await within(SLOW.timeoutMs, `a new process after ${step} of ${this.#folder}`, async () => {
-      const boot = await this.#inContainer("echo $BOOT");
+      const [boot = ""] = (await this.#inContainer("echo $BOOT")).split("\n");
       expect(boot).not.toBe(this.#boot);
       return boot;
     });
     const append = (path: string): string =>
       `if [ -d ${path} ]; then echo ${step} >"${path}/${step}"; else echo ${step} >>${path}; fi`;
     const script = ['echo "version $VERSION$SETTING"', listing([...writes, ...reads]), ...writes.map(append)];
-    return (await this.#inContainer(script.join("\n"))).split("\n");
+    return (await this.#inNewProcess(script.join("\n"))).split("\n");
   }
 
   async #listFolder(): Promise<string[]> {
@@ -132,6 +133,15 @@ class Deployment {
 
   #type(script: string): Promise<string> {
     return this.#engine.client().ok(`${this.#prefix}\n${script}`, SLOW);
+  }
+
+  /** After a rolling update, the old pod responds until the node has seen its deletion. It does not run the script. */
+  async #inNewProcess(script: string): Promise<string> {
+    for (const deadline = Date.now() + SLOW.timeoutMs; Date.now() < deadline; await sleep(100)) {
+      const output = await this.#inContainer(`[ $BOOT = ${this.#boot} ] || { echo replaced; exit; }\n${script}`);
+      if (!output.startsWith("replaced\n")) return output;
+    }
+    throw new Error(`the process ${this.#boot} of ${this.#folder} no longer responds`);
   }
 
   async #inContainer(script: string): Promise<string> {
