@@ -1,4 +1,5 @@
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
 import { closeSync, mkdtempSync, openSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -95,13 +96,29 @@ it("reports a write or a mapping of a process that is not frozen", async () => {
   sh("mkdir v; echo 0 >v/f");
   const [copier, mapping, since] = [start(), mapFile(join(work, "v/f")), await mark()];
   const changed = async (at: number, ...frozen: number[]): Promise<string | undefined> => {
-    const mapped = await mappedFiles(new Set(frozen));
+    const mapped = await mappedFiles(() => new Set(frozen));
     return (await copier.request({ type: "copy", since, frozen: { at, mapped } }, signal)).changed;
   };
   await mapping.write("1");
   expect(await changed(since, mapping.pid)).toBe("v/f");
   expect(await changed(await mark())).toBe("v/f");
   expect(await changed(await mark(), mapping.pid)).toBeUndefined();
+});
+
+it("finds a mapping although an earlier process has 19 MB of lines in its maps", async () => {
+  const script = `
+import ctypes, os
+for _ in range(15): os.mkdir("x" * 250); os.chdir("x" * 250)
+fd = os.open("f", os.O_RDWR | os.O_CREAT)
+for _ in range(5000): ctypes.CDLL(None).mmap(None, ctypes.c_size_t(1), 3, 1, fd, ctypes.c_long(0))
+os.write(1, b"."); os.read(0, 1)`;
+  const flood = spawn("/usr/bin/python3", ["-c", script], { cwd: work });
+  onTestFinished(() => void flood.stdin.end());
+  await once(flood.stdout, "data");
+  sh("echo 0 >f");
+  await mapFile(join(work, "f")).write("1");
+  const { dev, ino } = statSync(join(work, "f"));
+  expect(await mappedFiles(() => new Set())).toContain(`${dev}:${ino}`);
 });
 
 it("stops at the reserve of the disk", async () => {

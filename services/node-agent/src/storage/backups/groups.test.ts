@@ -1,6 +1,6 @@
 import type { PersistentVolume, Pod } from "@trireme/api";
 import { expect, it } from "vitest";
-import { groupOf, writersOf } from "./groups.ts";
+import { groupOf, strangersOf, writersOf } from "./groups.ts";
 
 const volumes = Object.entries({ a: "/a", b: "/b", c: "/c", inner: "/a/x", other: "/ab" }).map(
   ([name, path]): PersistentVolume => ({
@@ -28,6 +28,16 @@ it("a group has the volumes that pods connect, and pauses only their writers", (
   const group = groupOf(volumes[0]!, volumes, pods);
   expect(group.map(({ metadata }) => metadata.name)).toEqual(["a", "b", "c"]);
   expect(writersOf(group, volumes, pods).map(({ metadata }) => metadata.name)).toEqual(["db", "worker", "nested"]);
+});
+
+it("a pause ignores the pods of other namespaces, unless they may write the group", () => {
+  const shared = { ...volumes[0]!, spec: { ...volumes[0]!.spec, claimRef: { namespace: "else", name: "shared" } } };
+  const monitor = pod("monitor", [], { namespace: "else" });
+  monitor.spec.volumes = [{ name: "root", hostPath: { path: "/" } }];
+  const all = [...pods, monitor, pod("borrower", ["shared"], { namespace: "else" })];
+  expect(strangersOf([volumes[0]!], [...volumes, shared], all).map(({ metadata }) => metadata.name)).toEqual([
+    "foreign",
+  ]);
 });
 
 it("the volumes of a stopped service stay a group", () => {

@@ -55,3 +55,21 @@ export function writersOf(
     });
   return pods.filter((pod) => !hasEnded(pod) && isWriter(pod));
 }
+
+/**
+ * Returns the pods of other namespaces that cannot write to the group. A pause does not read their mappings, with which
+ * any pod could prolong it until the backup fails.
+ */
+export function strangersOf(
+  group: readonly PersistentVolume[],
+  all: readonly PersistentVolume[],
+  pods: readonly Pod[],
+): Pod[] {
+  const writers = writersOf(group, all, pods);
+  return pods.filter(
+    (pod) =>
+      pod.metadata.namespace !== group[0]?.spec.claimRef?.namespace &&
+      !writers.includes(pod) &&
+      !pod.spec.volumes?.some(({ hostPath }) => hostPath),
+  );
+}

@@ -26,6 +26,8 @@ export interface InstantOptions {
   readonly pauses: PodPauses;
   /** Returns the UIDs of the pods that can write the volumes now. */
   readonly writers: () => readonly string[];
+  /** Returns the UIDs of the pods whose mappings are not read. */
+  readonly strangers: () => readonly string[];
   /** The limit for the sum of all pauses. */
   readonly maxPauseMs: number;
   readonly isScheduled: boolean;
@@ -166,7 +168,8 @@ export class Instant {
     await sleep(TICK_MS + (isCoarse ? 1000 : 0));
     const isShared = members.some(({ volume }) => volume.spec.hostPath !== undefined);
     const hasJoined = this.options.writers().some((uid) => !writers.includes(uid));
-    const frozen = { at, mapped: isShared || hasJoined ? await mappedFiles(pauses.processesOf(writers)) : [] };
+    const ignored = (): ReadonlySet<number> => pauses.processesOf([...writers, ...this.options.strangers()]);
+    const frozen = { at, mapped: isShared || hasJoined ? await mappedFiles(ignored) : [] };
     this.at = wholeSeconds(at);
     for (const member of members) {
       const { copier, dir, draft } = member;
