@@ -101,7 +101,7 @@ export interface ProjectVolume {
   readonly mounts: readonly { readonly service: string; readonly target: string }[];
   /** Where docker compose keeps this data: a folder or file on the caller's machine, or the name of a Docker volume. */
   readonly origin: { readonly folder: string } | { readonly dockerVolume: string } | undefined;
-  /** Whether no service of the files writes the folder. Undefined unless it is a folder of the caller's machine. */
+  /** Whether no service of the files writes the folder. Undefined unless the caller's machine or a project has it. */
   readonly isReadOnly?: boolean | undefined;
   /** Set if the claim is a folder of a node, which must not be filled. A new one needs its PersistentVolume. */
   readonly folder?: NodeFolder & { readonly isNew: boolean };

@@ -71,6 +71,8 @@ export interface Claim {
   readonly isReadOnly?: ProjectVolume["isReadOnly"];
   readonly origin?: ProjectVolume["origin"];
   readonly folder?: NodeFolder | undefined;
+  /** Whether `folder` is the volume of another project, and known from other objects than the claim. */
+  readonly isLent?: boolean | undefined;
   readonly nfs?: NfsExport | undefined;
   /** Of the local files, to detect an edit. */
   readonly checksum?: string | undefined;

@@ -42,3 +42,11 @@ export function borrowedFolder(
   warnings.add(`the volume ${name} is shared with ${projects}`);
   return { ...holders[0].folder, isBorrowed: true };
 }
+
+/** Whether a PersistentVolume gives the folder to the claim `name`. A tenant can annotate a claim with any folder. */
+export function isGivenTo({ project, storage }: Context, name: string, folder: NodeFolder): boolean {
+  const { folders = [] } = storage ?? {};
+  return folders.some(
+    ({ path, volumeName }) => path === folder.path && volumeName.startsWith(`${project.name}.${name}.`),
+  );
+}

@@ -121,7 +121,7 @@ export function addClaims(context: Context): ProjectVolume[] {
     return {
       claim: name,
       mounts,
-      isReadOnly: claim.isReadOnly,
+      isReadOnly: claim.isLent ? claim.mounts.every(({ isReadOnly }) => isReadOnly) : claim.isReadOnly,
       origin: (folder ?? nfs) ? undefined : origin,
       ...(volume && { nfs: volume }),
       ...(folder && { folder: { ...folder, isNew: existing === undefined } }),

@@ -2,7 +2,7 @@ import { HOSTNAME_LABEL, type PersistentVolumeClaim, podSpecOf, podTemplateOf } 
 import { VOLUME_ANNOTATIONS, clusterSettings, defaultPodSecurity } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
-import { type Conversion, type Storage, convert, sharedVolumesOf } from "../../index.ts";
+import { type Conversion, type Storage, convert, folderModeChanges, sharedVolumesOf } from "../../index.ts";
 
 const machine = { node: "one", canShare: true };
 const FILES = { "app.conf": "1", "tls.key": "2", token: "3" };
@@ -73,6 +73,25 @@ describe("the volume of another project", () => {
 
   it("does not replace a claim of the project", () => {
     expect(paths(applied(db("name: rows"), { shared }, applied(db("name: rows"))))).toEqual([]);
+  });
+
+  describe("with :ro", () => {
+    const web = (mode: string) => `services: {web: {image: a, volumes: [a:/a:${mode}]}}\nvolumes: {a: {name: rows}}`;
+    const folders = [{ volumeName: "shop.a.1", path: "/old", node: "one", readOnly: true }];
+
+    it("is read-only on its node, until the file changes", () => {
+      const first = applied(web("ro"), { shared });
+      expect(first.volumes).toMatchObject([{ isReadOnly: true }]);
+      expect(templates(first)[0]!.spec!.initContainers).toBeUndefined();
+      const changes = (mode: string) => folderModeChanges(applied(web(mode), { folders }, first).volumes, folders, []);
+      expect([changes("ro"), changes("rw")]).toMatchObject([[], [{ readOnly: false }]]);
+    });
+
+    it("does not get the mode of another volume whose claim a tenant has annotated with its path", () => {
+      const others = [{ ...folders[0]!, volumeName: "shop.b.1" }];
+      const { volumes } = applied(web("rw"), { folders: others }, applied(web("rw"), { shared }));
+      expect(folderModeChanges(volumes, others, [])).toEqual([]);
+    });
   });
 
   it("is not guessed, and gets no second database", () => {

@@ -13,7 +13,7 @@ import type { MountPoint } from "../existing.ts";
 import { deviceMounts } from "../host.ts";
 import { type Seed, populateVolumes } from "./populate.ts";
 import { addVolume, fileMounts, isExternal, objectName } from "../stored-files.ts";
-import { borrowedFolder } from "./borrowed.ts";
+import { borrowedFolder, isGivenTo } from "./borrowed.ts";
 import { classOf, hasDriver } from "./classes.ts";
 import { nfsExportOf } from "./nfs.ts";
 
@@ -84,6 +84,7 @@ export function convertVolumes(context: Context, service: Service): void {
 
 function seedOf(context: Context, { seed, subPath, volume }: Mounted, isReadOnly: boolean): Mounted["seed"] {
   if (typeof volume === "string") return seed;
+  if (volume.folder?.isBorrowed && isReadOnly) return undefined;
   // Other machines use an export too, so `user` does not become its owner.
   if (volume.nfs) return isReadOnly || volume.nfs.options.includes("ro") ? undefined : seed && { ...seed, owner: "" };
   return hasDriver(context, volume) && !subPath && !isReadOnly ? { ...seed, isFormatted: true } : seed;
@@ -266,6 +267,8 @@ function namedClaim(context: Context, service: Service, reference: Value): Claim
   if (nfs === undefined) checkDriver(context, owner, existing !== undefined);
   const annotations = annotationsOf(owner, "labels");
   const origin = { dockerVolume };
+  const isExport = nfs && (!existing || existing.nfs);
+  const folder = isExport ? undefined : borrowedFolder(context, service, reference, dockerVolume, existing);
   const claim = claimFor(context, {
     sources,
     definition,
@@ -273,10 +276,8 @@ function namedClaim(context: Context, service: Service, reference: Value): Claim
     holdsData: true,
     origin,
     nfs,
-    folder:
-      nfs && (!existing || existing.nfs)
-        ? undefined
-        : borrowedFolder(context, service, reference, dockerVolume, existing),
+    folder,
+    isLent: folder && (existing === undefined || isGivenTo(context, name, folder)),
     annotations,
     wanted,
     names: [name],

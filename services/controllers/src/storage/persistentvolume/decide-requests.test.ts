@@ -193,10 +193,12 @@ describe("a replacement", () => {
     expect(world.request({ id: "lost", node: "n2" }).run().paths).toEqual(MOVED);
   });
 
-  it("does not replace a read-only folder", () => {
+  it("does not replace a read-only folder, unless its machine is lost", () => {
     const world = new World().asFolder("b");
     world.volumes["b"]!.metadata.annotations![x.READ_ONLY_FOLDER] = "true";
     expect(world.request({}).run().outcome()).toContain("volume b is read-only");
+    world.nodes.delete("n1");
+    expect(world.request({ id: "lost", node: "n2" }).run().paths).toEqual(MOVED);
   });
 
   it("is undone on the node that keeps the folders", () => {

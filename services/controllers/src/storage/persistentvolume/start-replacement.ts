@@ -151,7 +151,7 @@ function volumeProblem(observed: ClaimObserved, volume: PersistentVolume, next: 
   if ((spec.hostPath ?? spec.local) === undefined) return `${subject} is not a folder of a node`;
   if (isMove || (leaves && next.from !== undefined))
     return `${subject} is a folder of a machine, and stays there unless the machine is lost`;
-  if (isReadOnlyFolder(volume)) return `${subject} is read-only: change the folder on its machine`;
+  if (isReadOnlyFolder(volume) && !leaves) return `${subject} is read-only: change the folder on its machine`;
   const isSaved = next.source !== "snapshot" || savedFolderOf(volume) !== undefined;
   return isSaved ? undefined : `${subject} is read-only or excluded from backups`;
 }
