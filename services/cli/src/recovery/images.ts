@@ -1,6 +1,6 @@
 /** Saves pushed images, which no registry has. Each is one snapshot of its blobs, tagged with its manifest's digest. */
 import { createHash } from "node:crypto";
-import { mkdir, open, readFile, rm, stat, writeFile } from "node:fs/promises";
+import { mkdir, open, readFile, rm, stat, statfs, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { NODES, type Node, isNodeReady } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
@@ -47,7 +47,7 @@ export async function saveImages(
     try {
       await mkdir(join(folder, BLOBS));
       await download(client, nodes, { digest, size: MAX_MANIFEST_BYTES }, folder);
-      for (const blob of await partsOf(folder, digest)) await download(client, nodes, blob, folder);
+      for (const blob of await blobsToSave(folder, digest)) await download(client, nodes, blob, folder);
       await repository.save(folder, BLOBS, { tags: [digest], rereadsAll: true });
     } catch (thrown) {
       problems.push(problemOf(name, thrown));
@@ -95,6 +95,14 @@ async function partsOf(folder: string, manifest: string): Promise<Descriptor[]> 
   const text = await readFile(pathOf(folder, manifest), "utf8");
   const { config, layers } = JSON.parse(text) as { config: Descriptor; layers: Descriptor[] };
   return [config, ...layers];
+}
+
+/** Returns the distinct parts of a tenant's manifest. Throws if they could fill the disk, which the store shares. */
+async function blobsToSave(folder: string, manifest: string): Promise<Descriptor[]> {
+  const blobs = [...new Map((await partsOf(folder, manifest)).map((one) => [one.digest, one])).values()];
+  const { bavail, bsize } = await statfs(folder);
+  if (blobs.reduce((sum, { size }) => sum + Math.max(size, 0), 0) <= (bavail * bsize) / 2) return blobs;
+  throw new TriremeError("Invalid", "the image needs more than half of the free space in the server's data directory");
 }
 
 /** Copies a blob of at most `size` bytes from the first node that has it intact. */

@@ -1,0 +1,42 @@
+import { hash } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { ApiClient } from "@trireme/client";
+import type { Repository } from "@trireme/machine";
+import { expect, it, onTestFinished } from "vitest";
+import { saveImages } from "./images.ts";
+
+const digestOf = (text: string): string => `sha256:${hash("sha256", text)}`;
+
+/** Saves one image whose manifest lists one layer with each of `sizes`. Returns how often that layer was read. */
+async function save(sizes: readonly number[]): Promise<{ reads: number; problems: string[] }> {
+  const layers = sizes.map((size) => ({ digest: digestOf("layer"), size }));
+  const manifest = JSON.stringify({ config: { digest: digestOf("{}"), size: 2 }, layers });
+  const node = { metadata: { name: "one" }, status: { conditions: [{ type: "Ready", status: "True" }] } };
+  let reads = 0;
+  const client = {
+    resource: () => ({
+      get: async () => ({ data: { web: `web@${digestOf(manifest)}` } }),
+      list: async () => ({ items: [node] }),
+    }),
+    async *stream(path: string) {
+      const blob = [manifest, "{}", "layer"].find((one) => path.endsWith(digestOf(one)))!;
+      if (blob === "layer") reads++;
+      yield Buffer.from(blob);
+    },
+  } as unknown as ApiClient;
+  const repository = { list: async () => [], save: async () => "" } as unknown as Repository;
+  const folder = mkdtempSync(join(tmpdir(), "trireme-images-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const problems = await saveImages(client, repository, folder, 1);
+  return { reads, problems: problems.map(({ message }) => message) };
+}
+
+it("reads a layer once, however often a manifest lists it", async () => {
+  expect(await save([5, 5, 5])).toEqual({ reads: 1, problems: [] });
+});
+
+it("does not fill the disk of a server with an image", async () => {
+  expect(await save([2 ** 52])).toEqual({ reads: 0, problems: [expect.stringContaining("free space")] });
+});
