@@ -5,7 +5,7 @@ import { type Conversion, type Pin, type ProjectVersion, type ServiceImage, imag
 import type { InspectRequest, Inspection } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { createProgress } from "../progress.ts";
-import { resolveImages } from "./images.ts";
+import { type ImageOptions, resolveImages } from "./images.ts";
 
 const PIN: Pin = {
   image: "postgres:15",
@@ -35,23 +35,28 @@ function clientOf({ architectures = ["amd64"], inspect }: Cluster): ApiClient {
   return { raw, resource } as unknown as ApiClient;
 }
 
-async function resolve(cluster: Cluster, service: Partial<ServiceImage> = {}) {
+async function resolve(cluster: Cluster, service: Partial<ServiceImage> = {}, options: Partial<ImageOptions> = {}) {
   const notes: string[] = [];
   const place = { file: "compose.yaml", line: 1, column: 1 };
   const images = [{ key: "db", service: "db", image: PIN.image, pull: "missing", place, ...service }];
   const draft = { name: "shop", builds: [], inactive: [], images } as unknown as Conversion;
   const progress = createProgress((line) => void notes.push(line));
   const latest = { name: "shop", objects: [], inactive: [], images: {}, pins: cluster.pins } as ProjectVersion;
-  const resolved = await resolveImages(clientOf(cluster), draft, [latest], { progress });
+  const resolved = await resolveImages(clientOf(cluster), draft, [latest], { progress, ...options });
   return { db: resolved.images.get("db"), notes: notes.join("") };
 }
 
 describe("resolveImages", () => {
-  it("warns of a pushed image that a pull does not replace", async () => {
+  it("refuses to pull a name that a pushed image hides, and warns of it in a plan", async () => {
     const image = { ...PIN, reference: "shop.trireme.local/nginx:1-sha256.3fa4c2d81b09" };
     const cluster: Cluster = { inspect: () => ({ status: "found", image }) };
-    expect((await resolve(cluster, { image: "nginx:1", pull: "always" })).notes).toContain("image rm nginx:1 -n shop");
-    expect((await resolve(cluster, { image: "nginx:2", pull: "always" })).notes).toBe("");
+    const [pushed, pull] = [{ image: "nginx:1" }, { pull: "always" } as const];
+    await expect(resolve(cluster, pushed, pull)).rejects.toThrow("was pushed for this project");
+    await expect(resolve(cluster, { ...pushed, ...pull })).rejects.toThrow("was pushed for this project");
+    expect((await resolve(cluster, pushed, { isPlan: true })).notes).toContain("image rm nginx:1 -n shop");
+    expect((await resolve(cluster, pushed)).notes).toBe("");
+    expect((await resolve(cluster, { ...pushed, pull: "never" }, pull)).notes).toBe("");
+    expect((await resolve(cluster, { image: "nginx:2" }, pull)).notes).toBe("");
   });
 
   it("reports the progress of a pull until the image is found", async () => {

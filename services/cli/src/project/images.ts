@@ -120,9 +120,13 @@ export async function inspectImages(
     // Any user of the project can push under a public name, which then hides the registry's image.
     const [{ image }, project] = [service, projectOfImage(result.reference) ?? ""];
     const isPushed = !options.isBuilt?.(image) && images.some(({ name }) => name === projectImageName(project, image));
-    if (isPushed && (options.isPlan || (options.pull ?? service.pull) === "always")) {
-      const fix = `\`tri image rm ${image} -n ${project}\` returns to the registry`;
-      options.progress.note(`warning: ${image} was pushed for this project, and is never pulled; ${fix}`);
+    if (isPushed && service.pull !== "never") {
+      const message = `${image} was pushed for this project, and cannot be pulled`;
+      const fix = `\`tri image rm ${image} -n ${project}\` returns to the registry; \`pull_policy: never\` keeps it`;
+      if (options.isPlan) options.progress.note(`warning: ${message}; ${fix}`);
+      else if ((options.pull ?? service.pull) === "always") {
+        problems.add({ id: "image-not-found", message, place: shownPlace(service.place), fix });
+      }
     }
     const problem = platformProblem(service, architectures, result);
     if (problem !== undefined) problems.add(problem);
