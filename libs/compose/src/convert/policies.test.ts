@@ -34,6 +34,10 @@ it("separates networks, and opens published ports", () => {
   expect(applied({ ...TIERS, web: "profiles: [off]" }).clientsOf("db")).toEqual(["api", "db"]);
 });
 
+it("closes a service whose only network is internal in both directions", () => {
+  expect(applied({ db: TIERS.db }).specOf("db").policyTypes).toEqual(["Ingress", "Egress"]);
+});
+
 const JOINED = { "network.trireme.dev/shop-default": "true" };
 const TENANT = { [ENFORCE_LABEL]: "baseline" };
 const BLOG = { "kubernetes.io/metadata.name": "blog" };

@@ -3,11 +3,20 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
-import { ManualClock } from "@trireme/base";
-import { clusterSettings } from "@trireme/extensions";
+import { ManualClock, systemClock } from "@trireme/base";
+import { ENFORCE_LABEL, clusterSettings } from "@trireme/extensions";
 import { silentLogger } from "@trireme/telemetry";
-import { expect, it, vi } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { PolicyEnforcer } from "./enforcer.ts";
+
+/** The input of each call of nft. */
+const scripts = vi.hoisted((): string[] => []);
+vi.mock("@trireme/machine", async (original) => ({
+  ...(await original<object>()),
+  runTool: async (_tool: string, _args: string[], input = "") => void scripts.push(input),
+  tryTool: async () => false,
+  setSysctls: () => ({ problems: [] }),
+}));
 
 const others = { settings: () => clusterSettings(undefined), publish: () => undefined, log: silentLogger };
 const unavailable = {
@@ -62,4 +71,35 @@ it("the deletion of a running pod schedules an update", () => {
   };
   new PolicyEnforcer({ dir: "/nonexistent", informers: informers as never, clock, ...others }).start();
   expect(after).toHaveBeenCalledOnce();
+});
+
+it.each([
+  ["privileged", true],
+  ["baseline", false],
+])("a namespace without a label has the cluster's Pod Security level %s", async (level, isAdmitted) => {
+  const dir = mkdtempSync(join(tmpdir(), "enforcer-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const synced = (...items: object[]) =>
+    ({ ...unavailable, hasSynced: true, synced: Promise.resolve(), list: () => items }) as never;
+  const podIn = (namespace: string, podIP: string) => ({
+    metadata: { name: "p", namespace, uid: namespace },
+    spec: { containers: [] },
+    status: { podIP },
+  });
+  const namespaceSelector = { matchExpressions: [{ key: ENFORCE_LABEL, operator: "NotIn", values: ["baseline"] }] };
+  const spec = { podSelector: {}, policyTypes: ["Ingress"], ingress: [{ from: [{ namespaceSelector }] }] };
+  const informers = {
+    pods: synced(podIn("shop", "192.0.2.1")),
+    peers: () => synced(podIn("tenant", "192.0.2.99")),
+    policies: synced({ metadata: { name: "db", namespace: "shop" }, spec }),
+    namespaces: synced({ metadata: { name: "tenant" } }),
+    nodes: synced(),
+  };
+  const settings = () => clusterSettings({ "pod-security.enforce": level });
+  const enforcer = new PolicyEnforcer({ dir, informers, clock: systemClock, ...others, settings });
+  scripts.length = 0;
+  enforcer.start();
+  await enforcer.enforced(podIn("shop", "192.0.2.1"), "192.0.2.1");
+  enforcer.stop();
+  expect(scripts.join().includes("192.0.2.99")).toBe(isAdmitted);
 });

@@ -5,7 +5,17 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { chmodSync, chownSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -119,6 +129,16 @@ it("keeps connections while agents restart and ports change, and skips the port 
   await vi.waitFor(() => expect(echo("::1", added)).rejects.toThrow("ECONNREFUSED"), WAIT);
 });
 
+it("sends keep-alive probes to a pod, so that a vanished one frees its connections", async () => {
+  const held = (await hold("::1", ports.b))!;
+  onTestFinished(() => void held.destroy());
+  // An established connection to the port of TARGET, with timer 2. See proc_net_tcp in the kernel's documentation.
+  const port = ports.b.toString(16).toUpperCase().padStart(4, "0");
+  await expect
+    .poll(() => readFileSync("/proc/net/tcp", "utf8").match(`0900007F:${port} 01 \\S+ (\\d+):`)?.[1])
+    .toBe("02");
+});
+
 it("is not reported as another program", async () => {
   expect((await readListeners()).map(({ port }) => port)).not.toContain(ports.health);
 });
@@ -157,6 +177,17 @@ it("limits the ports of each namespace", () => {
     ports: [...many.slice(0, -1), claim("b", 1)],
     exceeding: ["a"],
   });
+});
+
+// The shorter timeouts stay until the next test ends haproxy.
+it("closes an idle connection that only the client has closed", async () => {
+  const config = join(dir, "current/haproxy.cfg");
+  const short = readFileSync(config, "utf8").replaceAll("-fin 1m", "-fin 100ms");
+  writeFileSync(config, short.replace(/description .*/, "description short"));
+  await new Haproxy(dir).load({ version: "", structure: "short", files: new Map() }, true, systemClock);
+  servers[1]!.once("connection", (socket) => socket.unpipe().resume().write("pong"));
+  const held = (await hold("::1", ports.b))!.resume().end();
+  await expect.poll(() => held.destroyed, WAIT).toBe(true);
 });
 
 it("relays UDP, and ends haproxy with its last port", async () => {
