@@ -162,8 +162,8 @@ describe("a body", () => {
     expect((await large).code).toBe(201);
     expect(answered).toBeGreaterThan(3);
     expect((await yaml(`a: ${"[".repeat(20_000)}`)).code).toBe(400);
-    const bomb = "a: &a [x,x]\nb: &b [*a,*a,*a,*a,*a,*a]\nc: &c [*b,*b,*b,*b,*b,*b]\nd: [*c,*c,*c,*c,*c,*c]\n";
-    expect((await yaml(bomb)).message).toContain("Excessive alias count");
+    const levels = Array.from({ length: 30 }, (_, i) => `a${i + 1}: &a${i + 1} [*a${i}, *a${i}]`);
+    expect((await yaml(`a0: &a0 x\n${levels.join("\n")}`)).message).toContain("aliases make it too large");
   });
 
   it("with names of prototype properties is harmless", async () => {

@@ -5,7 +5,7 @@ import { readDocuments } from "./read-documents.ts";
 
 /**
  * Maximum length of the JSON output: twice the body limit, to allow for added quotes and braces. A limit is needed
- * because aliases can expand a string a hundredfold, and the main thread has to parse the result.
+ * because aliases and escapes expand the text, and the main thread has to parse the result.
  */
 const MAX_JSON_LENGTH = 6 * 1024 * 1024;
 

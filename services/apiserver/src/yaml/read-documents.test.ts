@@ -1,3 +1,4 @@
+import { inLinearTime } from "@trireme/testkit";
 import { expect, it } from "vitest";
 import { readDocuments } from "./read-documents.ts";
 
@@ -52,4 +53,25 @@ it("uses the last value of repeated keys, and reports them", () => {
     value: { a: { x: 2 }, b: { c: 2 } },
     repeated: ['line 4: key "c" already set in map', 'line 5: key "a" already set in map'],
   });
+});
+
+it("prefers own keys to merged ones, and earlier sources to later ones", () => {
+  const text = "a: &a {x: 1, z: 1}\nb: &b {z: 2, w: 2}\nc: {x: 0, <<: [*a, *b], w: 3, __proto__: *a}";
+  const { c } = readDocuments(text)[0]!.value as { c: object };
+  expect(JSON.stringify(c)).toBe('{"x":0,"z":1,"w":3,"__proto__":{"x":1,"z":1}}');
+});
+
+it("expands many aliases in linear time", () => {
+  const text = `a: &a x\nb: &b [${"*a,".repeat(100_000)}]\nc: *b`;
+  expect(inLinearTime(() => readDocuments(text))[0]!.value).toHaveProperty("c.99999", "x");
+});
+
+it.each([
+  ["an anchor that contains itself", `a: &a {${"<<: *a, k: *a, ".repeat(4000)}}`, 'anchor "a" must be complete'],
+  ["an alias of an earlier document", "a: &a 1\n---\nb: *a", 'document 2: anchor "a"'],
+  ["a list as a key", "? [a]\n: 1", "invalid map key"],
+  ["the merge of a scalar", "<<: 1", "map merge requires map"],
+  ["an error in each character of a long line", `a: 1\nb: {}${"}".repeat(200_000)}`, "at line 2, column 6"],
+])("rejects %s", (_, text, message) => {
+  expect(() => inLinearTime(() => readDocuments(text))).toThrow(message);
 });

@@ -1,9 +1,9 @@
 import { YAML_OPTIONS, repeatedKeys } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
-import { LineCounter, parseAllDocuments } from "yaml";
+import { TriremeError, isRecord } from "@trireme/base";
+import { LineCounter, type YAMLMap, isAlias, isMap, isScalar, isSeq, parseAllDocuments } from "yaml";
 
-/** Limits the expansion of aliases ("billion laughs"). */
-const MAX_ALIASES = 100;
+/** Limits what aliases and merge keys copy in one text ("billion laughs"), in characters plus values. */
+const MAX_COPIED = 3 * 1024 * 1024;
 
 export interface YamlDocument {
   readonly value: unknown;
@@ -14,18 +14,88 @@ export interface YamlDocument {
 /** Parses a multi-document YAML string. Throws BadRequest, identifying the invalid document by position. */
 export function readDocuments(text: string): YamlDocument[] {
   const lines = new LineCounter();
-  const documents = parseAllDocuments(text, { ...YAML_OPTIONS, lineCounter: lines });
-  if ("empty" in documents) return [];
-  return documents.map((document, index) => {
+  const converter = new Converter();
+  return parseWithoutStacks(text, lines).map((document, index) => {
     try {
       const [error] = document.errors;
-      if (error !== undefined) throw error;
+      if (error !== undefined) {
+        const { line, col } = lines.linePos(error.pos[0]);
+        throw new Error(`${error.message} at line ${line}, column ${col}`);
+      }
       const repeated = repeatedKeys(document.contents).map(({ name, offset }) => {
         return `line ${lines.linePos(offset).line}: key ${JSON.stringify(name)} already set in map`;
       });
-      return { value: document.toJS({ maxAliasCount: MAX_ALIASES }), repeated };
+      return { value: converter.convertDocument(document.contents), repeated };
     } catch (thrown) {
       throw new TriremeError("BadRequest", `document ${index + 1}: ${(thrown as Error).message}`, { cause: thrown });
     }
   });
+}
+
+/** The parser continues after an error, and a text can have one in each character. Only the first is reported. */
+function parseWithoutStacks(text: string, lineCounter: LineCounter) {
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  try {
+    return [...parseAllDocuments(text, { ...YAML_OPTIONS, lineCounter, prettyErrors: false })];
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
+  }
+}
+
+/** Converts syntax trees to values in linear time. The library's `toJS` searches the whole document for each alias. */
+class Converter {
+  private readonly anchors = new Map<string, { readonly value: unknown; readonly size: number }>();
+  /** Of all values so far, with their aliases expanded. */
+  private size = 0;
+  private copied = 0;
+
+  convertDocument(contents: unknown): unknown {
+    this.anchors.clear();
+    return this.convert(contents);
+  }
+
+  private convert(node: unknown): unknown {
+    if (node === null) return null;
+    if (isAlias(node)) {
+      const anchored = this.anchors.get(node.source);
+      if (anchored === undefined) throw new Error(`anchor "${node.source}" must be complete before its alias`);
+      this.size += anchored.size;
+      this.charge(anchored.size);
+      return anchored.value;
+    }
+    const start = this.size++;
+    let value: unknown;
+    if (isScalar(node)) value = node.value;
+    else if (isSeq(node)) value = node.items.map((item) => this.convert(item));
+    else if (isMap(node)) value = this.convertMap(node);
+    else throw new Error("unsupported value: not representable in JSON");
+    if (typeof value === "string") this.size += value.length;
+    if (node.anchor) this.anchors.set(node.anchor, { value, size: this.size - start });
+    return value;
+  }
+
+  private convertMap(map: YAMLMap): object {
+    const fields = new Map<string, unknown>();
+    for (const item of map.items) {
+      const [key, value] = [this.convert(item.key), this.convert(item.value)];
+      // The parser returns a symbol for the merge key `<<`.
+      if (typeof key === "symbol") for (const source of [value].flat()) this.merge(source, fields);
+      else if (key !== null && typeof key === "object") throw new Error("invalid map key: it must be a scalar");
+      else fields.set(String((key as string | number | boolean | null) ?? ""), value);
+    }
+    return Object.fromEntries(fields);
+  }
+
+  private merge(source: unknown, fields: Map<string, unknown>): void {
+    if (!isRecord(source)) throw new Error("map merge requires map or sequence of maps as the value");
+    const entries = Object.entries(source);
+    this.charge(entries.length);
+    for (const [key, value] of entries) if (!fields.has(key)) fields.set(key, value);
+  }
+
+  private charge(size: number): void {
+    this.copied += size;
+    if (this.copied > MAX_COPIED) throw new Error("its aliases make it too large; write the object without them");
+  }
 }
