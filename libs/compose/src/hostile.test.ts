@@ -18,6 +18,10 @@ it.each([
   expect(() => inLinearTime(() => convert(projectOf(text), { target: "trireme" }))).toThrow(message);
 });
 
+it("resolves many aliases in linear time", () => {
+  inLinearTime(() => projectOf(`x-a: &a 1\nx-b: [${"*a,".repeat(20_000)}]\nservices: {a: {image: a}}`));
+});
+
 it("rejects variables that double", () => {
   expect(() => projectOf("", { ".env": `A=a\n${"A=$A$A\n".repeat(40)}` })).toThrow("expand to more than");
 });

@@ -8,6 +8,7 @@ import {
   isScalar,
   isSeq,
   parseAllDocuments,
+  visit,
 } from "yaml";
 import { ComposeError, type Place } from "../error.ts";
 import { type Scope, Value } from "../value.ts";
@@ -26,12 +27,11 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
     return { file, line, column: col };
   };
   let count = 0;
-  /** The node of each alias. Resolving one searches the whole document. */
-  const anchored = new Map<unknown, unknown>();
+  /** The node of each alias. */
+  let anchored: Map<unknown, unknown> | undefined;
 
   function valueOf(document: Document, written: unknown, path: string, depth: number, keyPlace?: Place): Value {
-    if (isAlias(written) && !anchored.has(written)) anchored.set(written, written.resolve(document));
-    const node = isAlias(written) ? anchored.get(written) : written;
+    const node = isAlias(written) ? (anchored ??= resolveAliases(document)).get(written) : written;
     const source = isNode(node) ? node : written;
     const place = isNode(source) ? placeAt(source.range?.[0]) : (keyPlace ?? placeAt());
     if (isAlias(source)) {
@@ -82,6 +82,7 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
 
   const documents = parseDocuments().map((document) => {
     const [error] = document.errors;
+    anchored = undefined;
     if (error === undefined) return valueOf(document, document.contents, "", 0);
     const place = placeAt(error.pos[0]);
     if (error.code === "TAB_AS_INDENT")
@@ -90,6 +91,18 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
     throw new ComposeError("syntax", place, error.message, 'check the indentation, and quote text that contains ": "');
   });
   return documents.filter(({ type }) => type !== "null");
+}
+
+/** Maps each alias to its node in one pass. The library's `resolve` searches the whole document for each. */
+function resolveAliases(document: Document): Map<unknown, unknown> {
+  const [anchors, aliases] = [new Map<string, unknown>(), new Map<unknown, unknown>()];
+  visit(document, {
+    Node(_, node) {
+      if (isAlias(node)) aliases.set(node, anchors.get(node.source));
+      else if (node.anchor) anchors.set(node.anchor, node);
+    },
+  });
+  return aliases;
 }
 
 function tooDeep(place: Place): ComposeError {
