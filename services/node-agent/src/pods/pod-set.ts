@@ -96,7 +96,11 @@ export class PodSet {
     }
     if (this.stopped) return;
     const cached = await manifests.list();
-    this.unsubscribe = source.onChange(({ type, object }) => this.onPod(type, object));
+    this.unsubscribe = source.onChange(({ type, object, old }) => {
+      // A relist reports a pod that was replaced under its name as modified.
+      if (old !== undefined && old.metadata.uid !== object.metadata.uid) this.onPod("deleted", old);
+      this.onPod(type, object);
+    });
     const cancel = clock.after(OFFLINE_AFTER_MS, () => this.runOffline(cached));
     await source.synced;
     cancel();
