@@ -164,6 +164,15 @@ describe("decideReplicaSet", () => {
     expect(withReplicaFailure(failed, { reason: "FailedCreate", message: "quota" }, NOW + 5000)).toEqual(failed);
     expect(withReplicaFailure(failed, undefined, NOW).conditions).toEqual([]);
   });
+
+  it("keeps its status if a failure differs only in the pod's random name", () => {
+    const failure = (pod: string, cause: string) =>
+      ({ reason: "FailedCreate", message: `pods "${pod}" is forbidden: ${cause}` }) as const;
+    const failed = withReplicaFailure(decide(replicaSet(1), []).status, failure("web-g65jm", "exceeded quota"), NOW);
+    expect(withReplicaFailure(failed, failure("web-z7tnw", "exceeded quota"), NOW + 5000)).toEqual(failed);
+    const other = failure("web-v8fvx", "violates PodSecurity");
+    expect(withReplicaFailure(failed, other, NOW).conditions).toMatchObject([other]);
+  });
 });
 
 describe("podFromTemplate", () => {

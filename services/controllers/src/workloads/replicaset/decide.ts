@@ -13,6 +13,8 @@ import { rankForDeletion } from "./rank.ts";
 
 // Kubernetes' limit on pods created or deleted per reconciliation.
 const MAX_CHANGES_PER_RECONCILE = 500;
+/** The end of a generated pod name. */
+const RANDOM_SUFFIX = /[bcdfghjklmnpqrstvwxz2456789]{5}\b/g;
 
 /** Observed state of a ReplicaSet, reflecting all of the controller's own writes. */
 export interface ReplicaSetObserved {
@@ -77,13 +79,15 @@ export function withReplicaFailure(
   const others = (status.conditions ?? []).filter((one) => one.type !== "ReplicaFailure");
   if (failure === undefined) return { ...status, conditions: others };
   const before = findCondition(status, "ReplicaFailure");
-  const same = before?.reason === failure.reason && before.message === failure.message;
+  // Each attempt has another pod name. Writing it would trigger the next attempt, without backoff.
+  const causeOf = (message = ""): string => message.replaceAll(RANDOM_SUFFIX, "");
+  if (before?.reason === failure.reason && causeOf(before.message) === causeOf(failure.message)) return status;
   const condition: ReplicaSetCondition = {
     type: "ReplicaFailure",
     status: "True",
     reason: failure.reason,
     message: failure.message,
-    lastTransitionTime: same && before.lastTransitionTime !== undefined ? before.lastTransitionTime : formatTime(now),
+    lastTransitionTime: formatTime(now),
   };
   return { ...status, conditions: [...others, condition] };
 }
