@@ -35,6 +35,15 @@ describe("serviceState", () => {
     expect(failure?.fix).toMatch(/tri server --with-node --install[^]*tri token create/);
   });
 
+  it("names the quota that rejects a pod, since the file may be correct", () => {
+    const message = 'pods "web-g65jm" is forbidden: exceeded quota: tri.limits, requested: pods=1';
+    const conditions = [{ type: "ReplicaFailure", status: "True", message }];
+    const metadata = { ...deployment.metadata, namespace: "shop" };
+    const workload = { ...deployment, metadata, status: { ...deployment.status, conditions } };
+    const { failure } = serviceState(workload, { pods: [], replicaSets: [] });
+    expect(failure?.fix).toContain("kubectl -n shop edit quota tri.limits");
+  });
+
   it.each([
     [
       "waiting / Waiting for db",

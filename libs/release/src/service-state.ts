@@ -131,12 +131,20 @@ export function serviceState(
   if (isDone && worst === undefined)
     return { ...counts, phase: "ready", status: counts.desired === 0 ? "Stopped" : RUNNING };
   const rejected = findCondition((workload as Deployment).status, "ReplicaFailure", "True");
-  if (rejected !== undefined)
-    return { ...counts, phase: "failing", status: rejected.message ?? "", failure: PERSISTENT };
+  if (rejected !== undefined) return { ...counts, ...diagnoseRejection(workload, rejected.message ?? "") };
   const replaces = ((workload as Deployment).status?.replicas ?? 0) > wanted;
   const started = replaces ? "Replacing old pods" : "Started";
   const status = counts.startMs === undefined ? started : "Started, checking that it stays up";
   return { ...counts, ...(worst ?? { phase: "starting", status: pods.length === 0 ? "Starting" : status }) };
+}
+
+function diagnoseRejection({ metadata }: KubeObject, status: string): Diagnosis {
+  const quota = /exceeded quota: ([a-z\d.-]+),/.exec(status)?.[1];
+  if (quota === undefined) return { phase: "failing", status, failure: PERSISTENT };
+  const fix =
+    "an update needs room for new pods beside the old ones: reduce the project, or have an administrator run\n" +
+    `\`kubectl -n ${metadata.namespace} edit quota ${quota}\``;
+  return { phase: "failing", status, failure: { ...PERSISTENT, fix } };
 }
 
 function hasEndedAtOnce(pod: Pod): boolean {
