@@ -5,6 +5,7 @@ import { CREDENTIALS_PATH, type ListedCredential, REVOCATIONS_PATH, type Revocat
 import { cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
 import { formatRows, printLine, printNote } from "../objects/output.ts";
+import { listUsers } from "./accounts.ts";
 
 /** Each server has a certificate of this user, even if it has never been used. */
 const ADMIN = "admin";
@@ -31,16 +32,27 @@ export async function revokeCredentials(client: ApiClient, target: string, force
   const listed = await listCredentials(client);
   const single = listed.find(({ id }) => id === target);
   const ended = single === undefined ? listed.filter(({ user }) => user === target) : [single];
-  if (ended.length === 0 && target !== ADMIN && !force) {
-    throw cliError("not-found", `no credential in use has the name or ID "${target}"`, {
-      fix: "see `tri user list`; for a project's user run `tri user remove`; --force revokes unused credentials",
+  const isUnused = ended.length === 0 && target !== ADMIN;
+  const unused = `no credential in use has the name or ID "${target}"`;
+  const isProjectUser = (await listUsers(client)).some(({ name }) => name === target);
+  const kept = `a revocation of this name does not end the kubeconfig of the project's user ${target}`;
+  const remove = `run \`tri user remove ${target}\``;
+  if (isUnused && isProjectUser) throw cliError("invalid-request", kept, { fix: remove });
+  if (isUnused && !force) {
+    throw cliError("not-found", unused, {
+      fix: "see `tri user list`; --force revokes the unused credentials of a name",
     });
   }
   const query = new URLSearchParams(single === undefined ? { user: target } : { id: target });
   const { problems } = parseResponse<Revocation>(await client.raw("POST", `${REVOCATIONS_PATH}?${query.toString()}`));
   printLine(single ? `${single.kind} ${target} revoked` : `all credentials of ${target} revoked`);
   printNote("Tokens that were requested with a revoked credential end too, including those of `tri user add`.");
+  if (isUnused) printNote(`warning: ${unused}; check its spelling`);
+  if (isProjectUser) printNote(`warning: ${kept}; ${remove}`);
   if (target === ADMIN) printNote("Run `tri kubeconfig --renew` on each server, or for the local cluster.");
+  if (single?.user === ADMIN && single.kind === "certificate") {
+    printNote("If a server or the local cluster used this certificate, run `tri kubeconfig --renew` there.");
+  }
   if (ended.some(({ kind }) => kind === "oidc")) {
     printNote("The user can obtain new tokens until you disable it at the identity provider.");
   }
