@@ -77,6 +77,10 @@ export async function withPlace<T>(place: string, work: () => T | Promise<T>): P
 
 function classify(error: TriremeError): Problem {
   const [, message = error.message, fix] = INSTRUCTION.exec(error.message) ?? [];
+  if (message.includes("client certificate (the credential has been revoked)")) {
+    const renew = "run `tri kubeconfig --renew` on a server or for the local cluster, or get a new kubeconfig";
+    return { id: "unauthorized", message, fix: renew };
+  }
   for (const [id, pattern] of BY_TEXT) {
     const match = pattern.exec(message);
     if (match === null) continue;

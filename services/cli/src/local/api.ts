@@ -36,7 +36,7 @@ export async function withAdminClient<T>(plan: ClusterPlan, work: (client: ApiCl
   }
 }
 
-/** Requests JSON from a cluster that may still be starting. Returns undefined after any failure. */
+/** Requests JSON from a cluster that may still be starting. Returns undefined after a failure that can pass. */
 export async function tryGet<T>(client: ApiClient, path: string, timeoutMs = 10_000): Promise<T | undefined> {
   const text = await tryGetText(client, path, timeoutMs);
   return text === undefined ? undefined : (JSON.parse(text) as T);
@@ -46,10 +46,11 @@ export async function tryGet<T>(client: ApiClient, path: string, timeoutMs = 10_
 export async function tryGetText(client: ApiClient, path: string, timeoutMs = 10_000): Promise<string | undefined> {
   try {
     const response = await client.raw("GET", path, { timeoutMs });
+    if (response.status === 401) throw errorFromResponse(response.status, response.body);
     return response.status === 200 ? response.body.toString() : undefined;
   } catch (thrown) {
-    const { code } = errorFrom(thrown);
-    if (code === "InternalError") throw thrown;
+    const { code, message } = errorFrom(thrown);
+    if (code === "InternalError" || message.includes("has been revoked")) throw thrown;
     return undefined;
   }
 }
