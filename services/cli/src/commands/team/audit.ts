@@ -1,13 +1,19 @@
-import { AUDIT_PATH, type AuditEvent, type AuditSearchResult } from "@trireme/extensions";
+import { errorFrom } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { AUDIT_PATH, type AuditEvent, type AuditSearchResult, IMAGES_RESOURCE } from "@trireme/extensions";
 import { Command, Option } from "commander";
 import { parseMoment } from "../../access/duration.ts";
 import { parseResponse } from "../../local/api.ts";
 import { printNote } from "../../objects/output.ts";
+import { findResource } from "../../objects/resolve.ts";
 import { formatTable } from "../../table.ts";
 import { type AccessOptions, asAdministrator, withAccess } from "../options/access-options.ts";
 
 /** Longer than the server waits for the other servers. */
 const SEARCH_WITHIN_MS = 60_000;
+
+/** Resources of audit events that the API does not list. */
+const UNLISTED: readonly string[] = [IMAGES_RESOURCE.resource, "revocations"];
 
 const FILTERS = ["user", "verb", "namespace", "refused", "since", "until", "limit"] as const;
 
@@ -33,20 +39,33 @@ export function auditCommand(): Command {
 }
 
 async function audit(resource: string | undefined, name: string | undefined, options: AuditOptions): Promise<void> {
-  const filters = [["resource", resource], ["name", name], ...FILTERS.map((key) => [key, options[key]] as const)];
+  const filters = [["name", name], ...FILTERS.map((key) => [key, options[key]] as const)];
   const query = new URLSearchParams();
   for (const [key, value] of filters) if (value !== undefined) query.set(String(key), String(value));
-  const { events, truncated, problems } = await asAdministrator(options, async ({ client }) =>
-    parseResponse<AuditSearchResult>(
+  const { events, truncated, problems } = await asAdministrator(options, async ({ client }) => {
+    if (resource !== undefined) query.set("resource", await pluralOf(client, resource));
+    return parseResponse<AuditSearchResult>(
       await client.raw("GET", `${AUDIT_PATH}?${query.toString()}`, { timeoutMs: SEARCH_WITHIN_MS }),
-    ),
-  );
+    );
+  });
   if (options.output === "json") process.stdout.write(events.map((event) => `${JSON.stringify(event)}\n`).join(""));
   else if (events.length === 0) printNote("No audit events found.");
   else process.stdout.write(formatTable([HEADER, ...events.map(rowOf)]));
   if (truncated) printNote("Older events also match: use --limit or --until.");
   for (const problem of problems) printNote(`Events may be missing: ${problem}`);
   if (problems.length > 0) process.exitCode = 1;
+}
+
+/** Returns a resource as events name it. An unknown one is kept, since its definition may have been deleted. */
+async function pluralOf(client: ApiClient, resource: string): Promise<string> {
+  const [word = "", ...subresource] = resource.split("/");
+  if (UNLISTED.includes(word)) return resource;
+  try {
+    return [(await findResource(client, word)).resource, ...subresource].join("/");
+  } catch (thrown) {
+    printNote(`warning: ${errorFrom(thrown).message}`);
+    return resource;
+  }
 }
 
 const HEADER = ["TIME", "USER", "SOURCE", "VERB", "RESULT", "NAMESPACE", "OBJECT"];
