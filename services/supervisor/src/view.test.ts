@@ -72,3 +72,10 @@ it("lets it read a folder of root, and write only its own part", () => {
   expect(sh("cat data/config; touch data/run/socket")).toBe("1");
   expect(() => sh("touch data/other")).toThrow(/Read-only/);
 });
+
+it("does not share the target of a link in a folder that it reads", () => {
+  const { dir, sh } = create({ reads: ["data"] }, { secret: "" });
+  symlinkSync(`${dir}/secret`, `${dir}/data/link`);
+  sh(":");
+  expect(statSync(`${dir}/secret`)).toMatchObject({ gid: 0, mode: 0o100600 });
+});

@@ -32,3 +32,13 @@ it("ends only the own oldest sessions of a user with too many", async () => {
   const revoked = await Promise.all(sessions.slice(0, 4).map((one) => records.isRevoked(one, false)));
   expect(revoked).toEqual([false, true, true, false]);
 });
+
+it("ends a later certificate for a key that a revoked user has used", async () => {
+  const { store, cache, records } = open();
+  await cache.start();
+  const synced = async () => cache.waitFor(await store.readRevision(), 10_000);
+  await records.add({ ...of("ann"), key: "stolen" }).then(synced);
+  await records.revokeUser("ann").then(synced);
+  const later = (key: string) => records.isRevoked({ ...of("ann"), issuedAt: clock.now() + 1000, key }, false);
+  expect([await later("stolen"), await later("new")]).toEqual([true, false]);
+});
