@@ -30,6 +30,16 @@ it("assigns distinct ranges, also concurrently and after a restart", async () =>
   await expect(second.rootIdOf(pod, "0")).rejects.toThrow("has no user namespace");
 });
 
+it("reserves a range while its sandbox is created, and releases it after a failure", async () => {
+  const { create, startAgent } = runtime([{ name: "", features: { userNamespaces: true } }]);
+  const [users, slow] = [startAgent(), Promise.withResolvers<never>()];
+  const failed = users.withRange(pod, "", () => slow.promise);
+  const second = await users.withRange(pod, "", create);
+  slow.reject(new Error("failed"));
+  await expect(failed).rejects.toThrow("failed");
+  expect(await users.withRange(pod, "", create)).toBe(second - 65_536);
+});
+
 it.each([[[]], [[{ name: "" }, { name: "other", features: { userNamespaces: true } }]]])(
   "refuses a pod on the runtimes %j",
   async (handlers) => {

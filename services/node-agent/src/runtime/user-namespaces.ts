@@ -15,8 +15,10 @@ const RANGES = 4000;
  */
 export class UserNamespaces {
   private readonly cri: Pick<Cri, "listPodSandbox" | "podSandboxStatus" | "runtimeHandlers">;
-  /** A range is recorded only once its sandbox exists. */
-  private readonly creations = new Semaphore(1);
+  /** The ranges of sandboxes that are being created. */
+  private readonly reserved = new Set<number>();
+  /** A reservation must not end during a listing, which may lack its sandbox. */
+  private readonly lock = new Semaphore(1);
 
   constructor(cri: UserNamespaces["cri"]) {
     this.cri = cri;
@@ -26,16 +28,9 @@ export class UserNamespaces {
   async withRange<T>(pod: Pod, handler: string, create: (rootId?: number) => Promise<T>): Promise<T> {
     if (pod.spec.hostUsers !== false) return create();
     await this.requireSupport(handler);
-    return this.creations.run(async () => {
-      const taken = new Set((await this.cri.listPodSandbox()).map(({ annotations }) => Number(annotations[ROOT_ID])));
-      // The nodes of a local cluster share a kernel, so they should not all start with the same range.
-      const start = fnv1a(pod.metadata.uid ?? "");
-      for (let i = 0; i < RANGES; i++) {
-        const rootId = FIRST_ID + ((start + i) % RANGES) * IDS_PER_POD;
-        if (!taken.has(rootId)) return create(rootId);
-      }
-      throw new TriremeError("Conflict", `all ${RANGES} user namespaces of this node are in use; delete finished pods`);
-    });
+    const rootId = await this.lock.run(() => this.reserve(pod));
+    // Outside of the lock, since a creation may wait behind the others of its namespace.
+    return create(rootId).finally(() => this.lock.run(async () => this.reserved.delete(rootId)));
   }
 
   /** Returns the node's id of root in a sandbox if the pod needs a user namespace. Throws if it would get none. */
@@ -45,6 +40,19 @@ export class UserNamespaces {
     await this.requireSupport(runtimeHandler);
     if (ROOT_ID in annotations) return Number(annotations[ROOT_ID]);
     throw new TriremeError("Invalid", "the pod's sandbox has no user namespace; delete the pod");
+  }
+
+  private async reserve(pod: Pod): Promise<number> {
+    const taken = new Set((await this.cri.listPodSandbox()).map(({ annotations }) => Number(annotations[ROOT_ID])));
+    // The nodes of a local cluster share a kernel, so they should not all start with the same range.
+    const start = fnv1a(pod.metadata.uid ?? "");
+    for (let i = 0; i < RANGES; i++) {
+      const rootId = FIRST_ID + ((start + i) % RANGES) * IDS_PER_POD;
+      if (taken.has(rootId) || this.reserved.has(rootId)) continue;
+      this.reserved.add(rootId);
+      return rootId;
+    }
+    throw new TriremeError("Conflict", `all ${RANGES} user namespaces of this node are in use; delete finished pods`);
   }
 
   /** containerd 1.6 ignores the fields for a user namespace, and would run the pod without one. */
