@@ -380,3 +380,26 @@ describe("a proxied stream", () => {
     await closed;
   });
 });
+
+it("serves another user while one holds its share of a node's connections, and releases them", async () => {
+  await create("/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings", {
+    apiVersion: "rbac.authorization.k8s.io/v1",
+    metadata: { name: "other" },
+    roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: "cluster-admin" },
+    subjects: [{ kind: "User", name: "system:kube-scheduler" }],
+  });
+  const held: ServerResponse[] = [];
+  respond = ({ url }, response) => void (url === "/hold" ? held.push(response) : response.end());
+  const codeFor = async (as: string) => (await send("GET", `${PODS}/web/proxy/`, { as })).code;
+  const tls = { ca: readFileSync(join(server.dir, "ca.crt")), ...readKeyPair(server.dir, "scheduler") };
+  const session = connectHttp2(`https://127.0.0.1:${server.ports.rest}`, tls);
+  const flood = Array.from({ length: 128 }, () => text(session.request({ ":path": `${PODS}/web/proxy/hold` })));
+  await expect.poll(() => held).toHaveLength(128);
+  // The end of the other user's request must not reset the count.
+  expect([await codeFor("admin"), await codeFor("scheduler")]).toEqual([200, 429]);
+  held.pop()!.end();
+  await expect.poll(() => codeFor("scheduler")).toBe(200);
+  for (const response of held) response.end();
+  await Promise.all(flood);
+  session.close();
+});

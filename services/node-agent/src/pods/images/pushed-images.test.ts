@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Node } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
+import { projectImageName } from "@trireme/extensions";
 import { silentLogger as log } from "@trireme/telemetry";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { PushedImages, type PushedImagesOptions } from "./pushed-images.ts";
@@ -14,11 +15,12 @@ const config = Buffer.from("{}");
 const manifest = Buffer.from(JSON.stringify({ config: { digest: digestOf(config), size: config.length }, layers: [] }));
 const blobOf = (digest: string): Buffer => (digest === digestOf(config) ? config : manifest);
 
-function setUp() {
+function setUp(names = ["docker.io/library/shop:1"]) {
   const dir = mkdtempSync(join(tmpdir(), "trireme-pushed-"));
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const file = join(dir, "pushed.json");
-  writeFileSync(file, JSON.stringify({ shop: `docker.io/library/shop:1@${digestOf(manifest)}` }));
+  const list = Object.fromEntries(names.map((name, i) => [i, `${name}@${digestOf(manifest)}`]));
+  writeFileSync(file, JSON.stringify(list));
   const written: number[] = [];
   const openWriter = (digest: string) => ({
     offset: 0,
@@ -58,4 +60,11 @@ it("copies a listed image although no pod needs it", async () => {
   images.start();
   clock.advance(10_000);
   await vi.waitFor(() => expect(store.tag).toHaveBeenCalledOnce(), 10_000);
+});
+
+it("copies the image of another namespace before the backlog of one", async () => {
+  const names = ["flood", "flood", "flood", "other"].map((project, i) => projectImageName(project, `app:${i}`));
+  const { images, store } = setUp(names);
+  await Promise.all(names.map((name) => images.provide(name)));
+  expect(store.tag.mock.calls.map(([name]) => names.indexOf(name))).toEqual([0, 1, 3, 2]);
 });

@@ -106,3 +106,17 @@ it("writes the status of a terminating pod within 2 s, even if it keeps changing
   }
   expect(written.map(({ status }) => status?.message)).toEqual(["second"]);
 });
+
+it("writes the status of another namespace before the backlog of one", async () => {
+  const written: unknown[] = [];
+  const updateStatus = async (next: Pod): Promise<Pod> => (written.push(next.metadata.namespace), next);
+  const client = { resource: () => ({ updateStatus }) } as unknown as ApiClient;
+  const clock = new ManualClock();
+  const writer = new StatusWriter({ client, pods: { get: () => undefined }, clock, log: silentLogger });
+  for (const [i, namespace] of [...Array<string>(50).fill("flood"), "other"].entries())
+    writer.report({ metadata: { namespace, name: `p${i}`, uid: `u${i}` }, spec: { containers: [] } }, ready("True"));
+  clock.advance(60_000);
+  await expect.poll(() => written).toHaveLength(51);
+  // It follows the 16 writes in flight, and one turn of the flood.
+  expect(written.indexOf("other")).toBe(17);
+});

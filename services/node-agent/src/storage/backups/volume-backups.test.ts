@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { PersistentVolume } from "@trireme/api";
+import type { PersistentVolume, Pod } from "@trireme/api";
 import { systemClock } from "@trireme/base";
 import { clusterSettings } from "@trireme/extensions";
 import { Repository } from "@trireme/machine";
@@ -29,8 +29,8 @@ afterEach(() => {
   rmSync(work, { recursive: true });
 });
 
-/** Starts backups on a node that has one volume annotated with `task`. Returns the volume and its directory. */
-function start(node: string, task: string): { path: string; volume: PersistentVolume } {
+/** Starts backups on a node that has one volume annotated with `task`. Tests may add to `volumes`. */
+function start(node: string, task: string, changes: object = {}) {
   const localPathRoot = join(work, node);
   const path = join(localPathRoot, NAME);
   mkdirSync(path, { recursive: true });
@@ -42,6 +42,8 @@ function start(node: string, task: string): { path: string; volume: PersistentVo
     },
     spec: { claimRef: { namespace: "ns", name: "data", uid: "u" }, local: { path } },
   };
+  const outer = { metadata: { name: "outer" }, spec: { hostPath: { path: join(work, "data") } } };
+  const volumes: PersistentVolume[] = [volume, outer];
   const patch = async (_: string, { body }: { body: PersistentVolume }): Promise<PersistentVolume> => {
     Object.assign(volume.metadata.annotations!, body.metadata.annotations);
     return volume;
@@ -51,7 +53,7 @@ function start(node: string, task: string): { path: string; volume: PersistentVo
     client: { resource: () => ({ patch }) },
     informer: {
       hasSynced: true,
-      list: () => [volume, { metadata: { name: "outer" }, spec: { hostPath: { path: join(work, "data") } } }],
+      list: () => volumes,
       onChange: (listener: (change: object) => void) => {
         listener({ type: "added", object: volume });
         return () => {};
@@ -68,10 +70,11 @@ function start(node: string, task: string): { path: string; volume: PersistentVo
     localPathRoot,
     clock: systemClock,
     log: { info() {}, warn() {} },
+    ...changes,
   } as unknown as VolumeBackupsOptions);
   agents.push(agent);
   agent.start();
-  return { path, volume };
+  return { path, volume, volumes };
 }
 
 it(
@@ -121,3 +124,21 @@ it.each([
   },
   TIMEOUT_MS,
 );
+
+it("starts the backup of another namespace while those of one hang, and reuses the slot of a failed one", async () => {
+  const started = new Map<string, (error: Error) => void>();
+  const acquire = (name: string) => new Promise((_, reject) => started.set(name, reject));
+  const users: Pod[] = [];
+  const pods = { hasSynced: true, list: () => users, onChange: () => () => {} };
+  const { volume, volumes } = start("n1", "backup now", { pods, staging: { acquire, async discard() {} } });
+  for (const [name, namespace] of Object.entries({ "pvc-2": "ns", "pvc-3": "ns", "pvc-4": "ns", "pvc-5": "other" })) {
+    const spec = { claimRef: { namespace, name, uid: name }, local: { path: join(work, "n1", name) } };
+    volumes.push({ metadata: { ...volume.metadata, name }, spec });
+    // The volumes of a namespace that no pod uses would form one backup.
+    const mounted = [{ name, persistentVolumeClaim: { claimName: name } }];
+    users.push({ metadata: { namespace, name }, spec: { containers: [], volumes: mounted } });
+  }
+  await expect.poll(() => [...started.keys()].toSorted()).toEqual([NAME, "pvc-2", "pvc-5"]);
+  started.get(NAME)!(new Error("failed"));
+  await expect.poll(() => started.has("pvc-3")).toBe(true);
+});

@@ -1,0 +1,18 @@
+import { setImmediate as settle } from "node:timers/promises";
+import { silentLogger } from "@trireme/telemetry";
+import { expect, it } from "vitest";
+import { FanOut, type FanOutRequest } from "./fan-out.ts";
+
+it("serves another user while the queries of one wait for a node", async () => {
+  const called: string[] = [];
+  const response = Promise.withResolvers<object>();
+  const fanOut = new FanOut(({ metadata }) => (called.push(metadata.name), response.promise), silentLogger);
+  const queries = [...Array<string>(12).fill("flood"), "other"].map((flow) => {
+    const request = { path: "", flow, nodes: [{ metadata: { name: flow } }], signal: new AbortController().signal };
+    return fanOut.run(request as unknown as FanOutRequest, () => {});
+  });
+  await settle();
+  expect(called).toEqual(["flood", "flood", "flood", "other"]);
+  response.resolve({ problems: [] });
+  expect((await Promise.all(queries)).flat()).toEqual([]);
+});
