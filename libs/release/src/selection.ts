@@ -2,11 +2,10 @@
  * An apply of some services, as in `tri up web`. The whole project is converted, because a service's objects depend on
  * the others, and the result is then narrowed. Pure.
  */
-import { type KubeObject, type StatefulSet, podSpecOf } from "@trireme/api";
-import { type Conversion, type ProjectVersion, serviceName } from "@trireme/compose";
-import { NAME_LABEL } from "@trireme/extensions";
+import { type KubeObject, podSpecOf } from "@trireme/api";
+import { type Conversion, type ProjectVersion, ownerOf, serviceName, usedBy } from "@trireme/compose";
 
-export const ownerOf = ({ metadata }: KubeObject): string | undefined => metadata.labels?.[NAME_LABEL];
+export { ownerOf };
 
 export const idOf = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata.name}`;
 
@@ -17,20 +16,6 @@ export function skippedServices({ objects }: Conversion, keys: readonly string[]
     const names = podSpecOf(object)?.containers.map(({ name }) => name) ?? [];
     return keys.some((key) => names.includes(serviceName(key))) ? [] : names;
   });
-}
-
-/** Returns the objects of some services, with the claims, configs and secrets that they refer to. */
-export function usedBy(objects: readonly KubeObject[], isService: (name: string) => boolean): KubeObject[] {
-  const own = objects.filter((object) => ownerOf(object) !== undefined && isService(ownerOf(object)!));
-  const references = new Set(JSON.stringify(own).match(/"[a-z\d.-]+"/g));
-  const prefixes = own.flatMap((object) =>
-    ((object as Partial<StatefulSet>).spec?.volumeClaimTemplates ?? []).map(
-      ({ metadata }) => `${metadata.name}-${object.metadata.name}-`,
-    ),
-  );
-  const isReferenced = ({ kind, metadata: { name } }: KubeObject): boolean =>
-    kind !== "Namespace" && (references.has(JSON.stringify(name)) || prefixes.some((one) => name.startsWith(one)));
-  return objects.filter((object) => (ownerOf(object) === undefined ? isReferenced(object) : own.includes(object)));
 }
 
 /** Returns the objects without those that only the skipped services need. */

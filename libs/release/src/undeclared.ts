@@ -3,10 +3,10 @@
  * folder of the same name, so only `--remove-orphans` removes them. Pure.
  */
 import { type Ingress, type KubeObject, type ProjectProblem, podSpecOf } from "@trireme/api";
-import { type Conversion, type Member, isAmong, isConverted, isVolume } from "@trireme/compose";
+import { type Conversion, type Member, isAmong, isConverted, isVolume, usedBy } from "@trireme/compose";
 import { VOLUME_ANNOTATIONS, exclusiveVolumes } from "@trireme/extensions";
 import { writtenBy } from "./deletions.ts";
-import { ownerOf, usedBy } from "./selection.ts";
+import { ownerOf } from "./selection.ts";
 
 type Files = Pick<Conversion, "declared" | "objects">;
 

@@ -48,7 +48,7 @@
       code: " || isExternalVolume(one, desired)"
       without: ""
     - it: inactive services and their volumes
-      code: "!isReferenced(one)"
+      code: "!kept.includes(one.object)"
       without: "true"
 
 - file: libs/compose/src/deployed/members.ts

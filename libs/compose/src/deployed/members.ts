@@ -42,25 +42,27 @@ export function orphansOf<T extends Member>(
   desired: readonly KubeObject[],
   inactive: readonly string[],
 ): T[] {
-  const isInactive = ({ object }: Member): boolean => inactive.includes(object.metadata.labels?.[NAME_LABEL] ?? "");
   // Volumes, configs and secrets belong to no service. Keep them while an inactive service refers to them.
-  const refersTo = referredBy(members.filter(isInactive).map(({ object }) => object));
-  const isReferenced = ({ object }: Member): boolean =>
-    object.metadata.labels?.[NAME_LABEL] === undefined && refersTo(object);
+  const objects = members.map(({ object }) => object);
+  const kept = usedBy(objects, (name) => inactive.includes(name));
   const isWanted = (one: Member): boolean => isAmong(one, desired) || isExternalVolume(one, desired) || isManifest(one);
-  return members.filter(
-    (one) => isConverted(one) && !isWanted(one) && !isInactive(one) && !isReferenced(one) && !isVersion(one),
-  );
+  return members.filter((one) => isConverted(one) && !isWanted(one) && !kept.includes(one.object) && !isVersion(one));
 }
 
-/** Returns whether the spec of one of `objects` names another object, or has the template of that claim. */
-function referredBy(objects: readonly KubeObject[]): (other: KubeObject) => boolean {
-  const specs = objects.map((object) => (object as Partial<StatefulSet>).spec);
-  const names = new Set(JSON.stringify(specs).match(/"[a-z\d.-]+"/g));
-  const prefixes = objects.flatMap(({ metadata: { name } }, i) =>
-    (specs[i]?.volumeClaimTemplates ?? []).map(({ metadata }) => `${metadata.name}-${name}-`),
+export const ownerOf = ({ metadata }: KubeObject): string | undefined => metadata.labels?.[NAME_LABEL];
+
+/** Returns the objects of some services, with the claims, configs and secrets that they refer to. */
+export function usedBy(objects: readonly KubeObject[], isService: (name: string) => boolean): KubeObject[] {
+  const own = objects.filter((object) => ownerOf(object) !== undefined && isService(ownerOf(object)!));
+  const references = new Set(JSON.stringify(own).match(/"[a-z\d.-]+"/g));
+  const prefixes = own.flatMap((object) =>
+    ((object as Partial<StatefulSet>).spec?.volumeClaimTemplates ?? []).map(
+      ({ metadata }) => `${metadata.name}-${object.metadata.name}-`,
+    ),
   );
-  return ({ metadata: { name } }) => names.has(JSON.stringify(name)) || prefixes.some((one) => name.startsWith(one));
+  const isReferenced = ({ kind, metadata: { name } }: KubeObject): boolean =>
+    kind !== "Namespace" && (references.has(JSON.stringify(name)) || prefixes.some((one) => name.startsWith(one)));
+  return objects.filter((object) => (ownerOf(object) === undefined ? isReferenced(object) : own.includes(object)));
 }
 
 /** Whether a manifest has taken a member over from the compose file. */
