@@ -27,6 +27,7 @@ import { PodLogs } from "./runtime/logs/pod-logs.ts";
 import { AgentMetrics, registerGauges } from "./metrics.ts";
 import { agentPages } from "./node/metrics/pages.ts";
 import { BridgePorts } from "./traffic/network/bridge-ports.ts";
+import { ConntrackShares } from "./traffic/network/conntrack-shares.ts";
 import { Network } from "./traffic/network.ts";
 import { PacketFilter } from "./traffic/packet-filter.ts";
 import { NetworkChecker } from "./node/network-check/network-checker.ts";
@@ -182,7 +183,7 @@ export class Agent {
     await mountLogs(dir, this.varLog).catch((err: unknown) => log.warn("failed to mount container logs", { err }));
     const { policies, ports, warn } = this;
     const kernel = new NodeKernel({ dir, warn, clock, log });
-    this.run(new PacketFilter({ dir, informers, policies, ports, network, index, warn, clock, log }));
+    this.run(new PacketFilter({ dir, address, informers, policies, ports, network, index, warn, clock, log }));
     await this.run(kernel);
     const machine = await readMachine(
       { name, address, externalAddress, dir, allocatable: kubelet.allocatable, wireguardKey: network.publicKey },
@@ -214,6 +215,7 @@ export class Agent {
     this.run(this.replacer);
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
+    void this.run(new ConntrackShares({ pods: () => policies.localPods(), warn, clock, log }));
     // Running pods may be of an older release, or their rules may have been removed while no agent ran.
     ports.repair().catch((err: unknown) => log.error("failed to bind ports of running pods", { err }));
     this.networkChecker.start();

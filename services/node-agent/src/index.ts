@@ -13,6 +13,8 @@ export { IngressProxy, type IngressProxyOptions } from "./traffic/ingress/ingres
 export { Kubelet, type KubeletApi } from "./kubelet.ts";
 export { AgentMetrics } from "./metrics.ts";
 export { BridgePorts } from "./traffic/network/bridge-ports.ts";
+export { ConntrackShares } from "./traffic/network/conntrack-shares.ts";
+export { limitDnsQueries } from "./traffic/network/dns-limit.ts";
 export { Routes } from "./traffic/network/routes.ts";
 export { Tunnels } from "./traffic/network/tunnels.ts";
 export { wireguardKey } from "./traffic/network/wireguard.ts";

@@ -1,4 +1,4 @@
-import { type NetworkPolicy, type Node, type Pod, type Service, internalIpv4 } from "@trireme/api";
+import { type NetworkPolicy, type Node, type Pod, type Service, internalIpv4, parseIpv4 } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import {
@@ -16,6 +16,7 @@ import { POLICY_TABLE } from "./policy/render.ts";
 import { ipv6Ports } from "./proxy/ipv6-ports.ts";
 import { TABLE as PROXY_TABLE } from "./proxy/render.ts";
 import { type BridgePorts, PORTS_TABLE } from "./network/bridge-ports.ts";
+import { DNS_TABLE, limitDnsQueries } from "./network/dns-limit.ts";
 import type { Network } from "./network.ts";
 import { PORTMAP_TABLE, restoreHostPorts } from "./network/portmap.ts";
 import { publishedPorts } from "./network/published-ports.ts";
@@ -23,6 +24,7 @@ import { TUNNEL_TABLE } from "./network/tunnel-filter.ts";
 
 export interface PacketFilterOptions {
   readonly dir: string;
+  readonly address: string;
   readonly informers: {
     readonly nodes: Pick<Informer<Node>, "hasSynced" | "list" | "onChange" | "synced">;
     readonly pods: Informer<Pod>;
@@ -79,6 +81,7 @@ export class PacketFilter {
       { subject: "Services", tables: [`ip ${PROXY_TABLE}`], repair: () => network.repairServices() },
       { subject: "the pod bridge", tables: [PORTS_TABLE], repair: () => ports.repair() },
       { subject: "host ports", tables: [PORTMAP_TABLE], repair: () => restoreHostPorts(informers.pods.list(), index) },
+      { subject: "DNS", tables: [`ip ${DNS_TABLE}`], repair: () => this.limitDns() },
     ];
   }
 
@@ -89,6 +92,8 @@ export class PacketFilter {
     });
     this.monitor.start();
     this.firewalls.start();
+    // A warning needs the Node.
+    void informers.nodes.synced.then(() => this.limitDns());
     for (const informer of [informers.nodes, informers.policies, informers.services]) {
       informer.onChange(() => this.firewalls.requestUpdate());
       void informer.synced.then(() => this.firewalls.requestUpdate());
@@ -98,6 +103,11 @@ export class PacketFilter {
   stop(): void {
     this.firewalls.stop();
     this.monitor.stop();
+  }
+
+  private async limitDns(): Promise<boolean> {
+    const address = parseIpv4(this.options.address);
+    return address !== undefined && limitDnsQueries(address, this.options.warn);
   }
 
   private traffic(): NodeTraffic | undefined {

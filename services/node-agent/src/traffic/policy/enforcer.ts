@@ -122,6 +122,11 @@ export class PolicyEnforcer implements PolicyGate {
     throw new TriremeError("ServiceUnavailable", "the NetworkPolicies of the pod are not enforced yet");
   }
 
+  /** Returns the pod that has, or last had, each address of this node. */
+  localPods(): ReadonlyMap<Ipv4, Pod> {
+    return this.local.all();
+  }
+
   /** Replaces the tables at once, and waits for that. Returns false if they have not been installed yet. */
   async repair(): Promise<boolean> {
     if (!this.hasSynced() && !this.usesSaved) return false;
