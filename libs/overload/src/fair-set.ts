@@ -64,6 +64,13 @@ export class FairSet<T> {
     return undefined;
   }
 
+  /** Removes and returns the least recently used member of the largest group. */
+  evict(): T | undefined {
+    const member = this.largest()?.values().next().value;
+    if (member !== undefined) this.delete(member);
+    return member;
+  }
+
   /** Makes a member the most recently used of its group. */
   touch(member: T): void {
     const members = this.groups.get(this.groupOf.get(member) ?? "");

@@ -10,6 +10,7 @@ const soa = (ttl: number, minimum: number): Answer => {
   const data = { mname: "ns", rname: "admin", serial: 1, refresh: 1, retry: 1, expire: 1, minimum };
   return { name: "org", type: "SOA", ttl, data };
 };
+const CLIENT = "10.244.1.2";
 const OPT = { type: "OPT", name: ".", udpPayloadSize: 1232, flags: 0, options: [] } as unknown as Answer;
 
 interface Response {
@@ -26,7 +27,7 @@ function cacheWith({ code = RCODE.NOERROR, flags = 0, name = "example.org", ...r
   const cache = new ResponseCache();
   const query = queryFor("example.org");
   const response = encode({ type: "response", flags: flags | code, questions: [{ name, type: "A" }], ...records });
-  cache.set(parseQuery(query)!, query, response, 0);
+  cache.set(parseQuery(query)!, query, response, 0, CLIENT);
   return cache;
 }
 
@@ -62,7 +63,7 @@ describe("ResponseCache", () => {
     const query = renamed(queryFor("k.org"));
     const response = queryFor("k.org", 1, { type: "response", flags: RCODE.NXDOMAIN, authorities: [soa(60, 60)] });
     const cache = new ResponseCache();
-    cache.set(parseQuery(query)!, query, renamed(response), 0);
+    cache.set(parseQuery(query)!, query, renamed(response), 0, CLIENT);
     expect(get(cache, 0, queryFor("k.org"))).toBeUndefined();
   });
 
@@ -84,7 +85,7 @@ describe("ResponseCache", () => {
     const query = queryFor("example.org");
     const whole = encode({ type: "response", questions: [{ name: "example.org", type: "A" }], answers: [address(60)] });
     for (let length = 0; length < whole.length; length++) {
-      cache.set(parseQuery(query)!, query, whole.subarray(0, length), 0);
+      cache.set(parseQuery(query)!, query, whole.subarray(0, length), 0, CLIENT);
     }
     expect(get(cache, 0)).toBeUndefined();
   });
@@ -95,10 +96,24 @@ describe("ResponseCache", () => {
     for (const name of names) {
       const query = queryFor(name);
       const response = encode({ type: "response", questions: [{ name, type: "A" }], answers: [address(60)] });
-      cache.set(parseQuery(query)!, query, response, 0);
+      cache.set(parseQuery(query)!, query, response, 0, CLIENT);
       get(cache, 0, queryFor(names[0]!));
     }
     const isCached = (i: number): boolean => get(cache, 0, queryFor(names[i]!)) !== undefined;
     expect([0, 1, 2, 10_000].map(isCached)).toEqual([true, false, true, true]);
+  });
+
+  it.each([
+    ["small", 10_001, 1],
+    ["large", 200, 1000],
+  ])("keeps the response of a client while another fills it with %s ones", (_, count, records) => {
+    const cache = cacheWith({ answers: [address(60)] });
+    const answers = Array.from({ length: records }, () => address(60));
+    for (let i = 0; i < count; i++) {
+      const query = queryFor(`${i}.test`);
+      const response = encode({ type: "response", questions: [{ name: `${i}.test`, type: "A" }], answers });
+      cache.set(parseQuery(query)!, query, response, 0, "10.244.1.3");
+    }
+    expect([get(cache, 0), get(cache, 0, queryFor("0.test"))]).toEqual([expect.any(Buffer), undefined]);
   });
 });

@@ -1,6 +1,7 @@
+import { FairSet } from "@trireme/overload";
 import type { Query } from "./message.ts";
 
-/** Cache size limits, enforced by evicting the least recently used responses. */
+/** Cache size limits, enforced by evicting the least recently used response of the client that has added the most. */
 const MAX_ENTRIES = 10_000;
 const MAX_BYTES = 4 * 1024 * 1024;
 
@@ -27,8 +28,9 @@ interface Entry {
 
 /** Caches upstream responses, including negative ones (RFC 2308), until their TTL expires. */
 export class ResponseCache {
-  /** Ordered from least to most recently used. */
   private readonly entries = new Map<string, Entry>();
+  /** The keys, grouped by the client whose query was forwarded. */
+  private readonly keys = new FairSet<string>({ members: Infinity });
   private bytes = 0;
 
   /** Returns the cached response, rewritten with the query's ID and name casing and the remaining TTLs. */
@@ -36,9 +38,11 @@ export class ResponseCache {
     const key = keyOf(query, bytes);
     const entry = this.entries.get(key);
     if (entry === undefined) return undefined;
-    this.delete(key, entry);
-    if (entry.expiresAtMs <= nowMs) return undefined;
-    this.add(key, entry);
+    if (entry.expiresAtMs <= nowMs) {
+      this.delete(key);
+      return undefined;
+    }
+    this.keys.touch(key);
     const response = Buffer.from(entry.response);
     bytes.copy(response, 0, 0, 2);
     bytes.copy(response, HEADER_BYTES, HEADER_BYTES, endOfQuestion(bytes));
@@ -48,28 +52,22 @@ export class ResponseCache {
   }
 
   /** Caches a response unless it is truncated, malformed, an error, or otherwise uncacheable. */
-  set(query: Query, bytes: Buffer, response: Buffer, nowMs: number): void {
+  set(query: Query, bytes: Buffer, response: Buffer, nowMs: number, source: string): void {
     const lifetime = lifetimeOf(bytes, response);
     if (lifetime === undefined || lifetime.seconds === 0) return;
     const key = keyOf(query, bytes);
-    const old = this.entries.get(key);
-    if (old !== undefined) this.delete(key, old);
+    this.delete(key);
     const expiresAtMs = nowMs + lifetime.seconds * 1000;
-    this.add(key, { response, ttlOffsets: lifetime.offsets, storedAtMs: nowMs, expiresAtMs });
-    for (const [oldest, entry] of this.entries) {
-      if (this.entries.size <= MAX_ENTRIES && this.bytes <= MAX_BYTES) break;
-      this.delete(oldest, entry);
-    }
+    this.entries.set(key, { response, ttlOffsets: lifetime.offsets, storedAtMs: nowMs, expiresAtMs });
+    this.keys.add(key, source);
+    this.bytes += response.length;
+    while (this.entries.size > MAX_ENTRIES || this.bytes > MAX_BYTES) this.delete(this.keys.evict()!);
   }
 
-  private add(key: string, entry: Entry): void {
-    this.entries.set(key, entry);
-    this.bytes += entry.response.length;
-  }
-
-  private delete(key: string, entry: Entry): void {
+  private delete(key: string): void {
+    this.bytes -= this.entries.get(key)?.response.length ?? 0;
     this.entries.delete(key);
-    this.bytes -= entry.response.length;
+    this.keys.delete(key);
   }
 }
 

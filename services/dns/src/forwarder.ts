@@ -91,7 +91,7 @@ export class Forwarder {
       for (const server of servers.slice(0, MAX_ATTEMPTS)) {
         const response = await (protocol === "udp" ? queryUdp : queryTcp)(bytes, server, call.signal);
         if (response !== undefined) {
-          cache.set(query, bytes, response, this.now());
+          cache.set(query, bytes, response, this.now(), source);
           return response;
         }
         if (call.signal.aborted) throw new TriremeError("TooManyRequests", "too many forwarded queries");

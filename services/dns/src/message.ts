@@ -22,7 +22,7 @@ export const RCODE = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP:
 const RCODE_MASK = 0xf;
 /** Maximum UDP payload without and with EDNS. The EDNS limit avoids IP fragmentation. */
 const PLAIN_BYTES = 512;
-const EDNS_BYTES = 1232;
+export const EDNS_BYTES = 1232;
 
 /** Parses a query. Returns undefined for invalid messages. */
 export function parseQuery(bytes: Buffer): Query | undefined {

@@ -2,11 +2,12 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import type { AddressInfo } from "node:net";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { type Service, parseIpv4, parsePort } from "@trireme/api";
 import type { StubDomain } from "@trireme/extensions";
 import { createRegistry, silentLogger } from "@trireme/telemetry";
 import { decode, encode } from "dns-packet";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { RCODE, parseQuery, responseWithCode } from "./message.ts";
 import { DnsMetrics } from "./metrics.ts";
 import { DnsServer } from "./server.ts";
@@ -125,6 +126,34 @@ describe("DnsServer", () => {
     zone = buildZone("cluster.local", [service, { metadata: { name: "ext", namespace: "default" }, spec }], [], 2);
     const { answers } = decode(await queryUdp(queryFor("ext.default.svc.cluster.local")));
     expect(answers?.map((answer) => "data" in answer && answer.data)).toEqual(["target.example.org", "192.0.2.1"]);
+  });
+
+  it("responds to a client before the earlier queries of another, and then to all of those", async () => {
+    const query = queryFor("web.default.svc.cluster.local");
+    const [busy, other] = [createSocket("udp4").bind(0, "127.0.0.2"), createSocket("udp4").bind(0, "127.0.0.3")];
+    await Promise.all([once(busy, "listening"), once(other, "listening")]);
+    const order: string[] = [];
+    busy.on("message", () => order.push("busy"));
+    other.on("message", () => order.push("other"));
+    for (let i = 0; i < 150; i++) busy.send(query, port, HOST);
+    other.send(query, port, HOST);
+    await vi.waitFor(() => expect(order).toHaveLength(151), { timeout: 10_000 });
+    for (const socket of [busy, other]) socket.close();
+    expect(order.indexOf("other")).toBeLessThan(140);
+  });
+
+  it("responds to many queries in each iteration of a slow event loop", async () => {
+    const socket = createSocket("udp4");
+    let responses = 0;
+    socket.on("message", () => responses++);
+    for (let i = 0; i < 150; i++) socket.send(queryFor("web.default.svc.cluster.local"), port, HOST);
+    for (let iteration = 0; iteration < 100; iteration++) {
+      if (responses === 150) break;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+      await nextTurn();
+    }
+    socket.close();
+    expect(responses).toBe(150);
   });
 
   it("accepts TCP clients while another one has the maximum number of connections", async () => {

@@ -8,6 +8,7 @@ import type { Logger } from "@trireme/telemetry";
 import { resolveWithAliases } from "./aliases.ts";
 import { type Forwarder, withLength } from "./forwarder.ts";
 import {
+  EDNS_BYTES,
   type Query,
   RCODE,
   encodeWithin,
@@ -22,6 +23,8 @@ import type { Zone } from "./zone.ts";
 
 /** Maximum number of TCP connections. When it is exceeded, the client with the most connections loses one. */
 const MAX_TCP_CLIENTS = 256;
+/** Maximum number of queries that wait for their turn. When it is exceeded, the client with the most loses one. */
+const MAX_WAITING = 1024;
 const TCP_IDLE_MS = 10_000;
 /** Maximum message size over TCP, limited by the two-byte length prefix. */
 const MAX_TCP_BYTES = 65_535;
@@ -42,16 +45,21 @@ export class DnsServer {
   private readonly udp = createSocket("udp4");
   private readonly tcp = createServer((socket) => this.onConnection(socket));
   private readonly clients = new FairSet<Socket>({ members: MAX_TCP_CLIENTS });
+  private readonly waiting = new FairSet<(hasTurn: boolean) => void>({ members: MAX_WAITING });
+  private isDispatching = false;
   private rotation = 0;
 
   constructor(options: DnsServerOptions) {
     this.options = options;
     this.udp.on("message", (bytes, { port, address }) => {
-      const query = parseQuery(bytes);
-      if (query === undefined) return;
-      this.respond(query, bytes, "udp", address)
-        .then((response) => this.udp.send(response, port, address))
-        .catch((error: unknown) => this.onError(error));
+      if (bytes.length > EDNS_BYTES) return;
+      this.enqueue(address, (hasTurn) => {
+        const query = hasTurn ? parseQuery(bytes) : undefined;
+        if (query === undefined) return;
+        this.respond(query, bytes, "udp", address)
+          .then((response) => this.udp.send(response, port, address))
+          .catch((error: unknown) => this.onError(error));
+      });
     });
   }
 
@@ -71,11 +79,39 @@ export class DnsServer {
 
   async stop(): Promise<void> {
     this.udp.close();
+    while (this.waiting.size > 0) this.waiting.shift()!(false);
     await new Promise<void>((done) => void this.tcp.close(() => done()));
   }
 
   private onError(error: unknown): void {
     this.options.log.error("failed to respond to query", { err: error });
+  }
+
+  private enqueue(source: string, run: (hasTurn: boolean) => void): void {
+    this.waiting.add(run, source)?.(false);
+    if (!this.isDispatching) void this.dispatch();
+  }
+
+  /**
+   * Runs the waiting queries, round-robin by client. An iteration of the event loop reads up to 32 datagrams but runs
+   * fewer, so a flood waits here, and not in the socket's buffer, which drops the queries of any client.
+   */
+  private async dispatch(): Promise<void> {
+    this.isDispatching = true;
+    while (this.waiting.size > 0) {
+      const yieldedAt = performance.now();
+      await nextTurn();
+      await this.runNext();
+      // A slow iteration, such as one that has rebuilt the zone, runs more queries.
+      const deadline = performance.now() + (performance.now() - yieldedAt) / 4;
+      while (this.waiting.size > 0 && performance.now() < deadline) await this.runNext();
+    }
+    this.isDispatching = false;
+  }
+
+  /** Resolves after the query has started, which over TCP takes a microtask. */
+  private async runNext(): Promise<void> {
+    this.waiting.shift()?.(true);
   }
 
   private onConnection(socket: Socket): void {
@@ -90,15 +126,16 @@ export class DnsServer {
         const length = received.readUInt16BE(0);
         const bytes = Buffer.from(received.subarray(2, length + 2));
         received = received.subarray(length + 2);
-        const query = parseQuery(bytes);
+        const hasTurn = await new Promise<boolean>((resolve) => this.enqueue(source, resolve));
+        const query = hasTurn ? parseQuery(bytes) : undefined;
         if (query === undefined || socket.destroyed) {
           socket.destroy();
           return;
         }
         const hasRoom = socket.write(withLength(await this.respond(query, bytes, "tcp", source)));
         if (socket.destroyed) return;
-        // Yield to the event loop after each response, and apply backpressure if the client is not reading.
-        await (hasRoom ? nextTurn() : Promise.race([once(socket, "drain"), once(socket, "close")]));
+        // Apply backpressure if the client is not reading.
+        if (!hasRoom) await Promise.race([once(socket, "drain"), once(socket, "close")]);
       }
     };
     socket.on("data", (chunk: Buffer) => {

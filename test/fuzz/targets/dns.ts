@@ -38,7 +38,7 @@ export function run(data: Buffer): Buffer | undefined {
   const query = parseQuery(data);
   if (query === undefined) return undefined;
   const cache = new ResponseCache();
-  cache.set(query, data, data, 0);
+  cache.set(query, data, data, 0, "10.244.0.2");
   cache.get(query, data, 1000);
   const { result } = resolveWithAliases(zone, query.question, "10.244.0.2");
   const packet = result.type === "notzone" ? responseWithCode(query, RCODE.SERVFAIL) : responseOf(query, result, 1);
