@@ -82,7 +82,7 @@ export function userSections(lists: Iterable<UserList>): string[] {
   const distinct = [...new Set(lists)];
   const namespaces = distinct.map(({ namespace }) => namespace);
   return [
-    ...dividedTables("verified", namespaces, 20_000, "type string len 100 expire 1h store gpt0"),
+    ...dividedTables("verified", namespaces, 20_000, "type string len 100 expire 1h"),
     ...distinct.flatMap(({ id, users }) => [
       `userlist ${id}`,
       ...users.flatMap((user) => (isApr1(user) || isSha1(user) ? [] : `  user ${user.name} password '${user.hash}'`)),
@@ -101,18 +101,19 @@ export function authentication({ id, namespace, users }: UserList, realm: string
     return isApr1(user) ? `{ lua.apr1(${salt}) -m str ${sum} }` : `{ http_auth(${id}) }`;
   };
   const maxChecks = Math.floor(BUDGET_MS / Math.max(...users.map(({ costMs }) => costMs)));
-  return [
+  const rules = [
     // With several headers, the cache and the check would read different ones.
     "deny status 400 if { req.fhdr_cnt(authorization) gt 1 }",
     `set-var(txn.credentials) req.fhdr(authorization),sha2(256),hex,concat(${id})`,
-    `set-var(txn.verified) bool(1) if { var(txn.credentials),table_gpt0(verified.${namespace}) eq 1 }`,
+    `set-var(txn.verified) bool(1) if { var(txn.credentials),in_table(verified.${namespace}) }`,
     ...users.map((user) => `set-var(txn.checked) bool(1) if !${isVerified} ${isUser(user)}`),
     // The frontend tracks the namespace in counter 1.
     `deny status 429 if ${isChecked} { sc_gpc0_rate(1) ge ${maxChecks} }`,
     `sc-inc-gpc0(1) if ${isChecked}`,
     ...users.map((user) => `set-var(txn.verified) bool(1) if ${isChecked} ${isUser(user)} ${matches(user)}`),
     `auth realm '${realm}' unless ${isVerified}`,
-    `track-sc0 var(txn.credentials) table verified.${namespace}`,
-    "sc-set-gpt0(0) 1",
+    `track-sc2 var(txn.credentials) table verified.${namespace}`,
   ].map((rule) => `  http-request ${rule}`);
+  // Haproxy 2.6 has three counters. If a rate limit has taken counter 2, the pod's response adds the entry instead.
+  return [...rules, `  stick store-request var(txn.credentials) table verified.${namespace}`];
 }

@@ -164,6 +164,14 @@ const INGRESSES = [
     metadata: { name: "slow", namespace: "other", annotations: { [`${NGINX_PREFIX}auth-secret`]: "slow" } },
   },
   {
+    ...ingress("both", "both.example", ["/"]),
+    metadata: {
+      name: "both",
+      namespace: "both",
+      annotations: { [`${NGINX_PREFIX}auth-secret`]: "slow", [`${NGINX_PREFIX}limit-rps`]: "1000" },
+    },
+  },
+  {
     ...ingress("next", "next.test", ["/"]),
     metadata: { name: "next", namespace: "next", annotations: { [`${NGINX_PREFIX}limit-rpm`]: "1" } },
   },
@@ -412,14 +420,15 @@ it.each(Object.keys(HASHES))("verifies a password with a %s hash", async (user) 
   ]);
 });
 
-it("limits the password checks of a namespace, but not its verified clients or other namespaces", async () => {
-  expect(await logIn("slow.example", "slow", PASSWORD)).toBe(200);
-  const guesses = Array.from({ length: 30 }, (_, guess) => logIn("slow.example", "fast", String(guess)));
-  expect(new Set(await Promise.all(guesses))).toEqual(new Set([401, 429]));
-  expect([await logIn("slow.example", "slow", PASSWORD), await logIn("others.example", "other", PASSWORD)]).toEqual([
-    200, 200,
-  ]);
-});
+it.each(["slow.example", "both.example"])(
+  "limits the password checks for %s, but not its verified clients or other namespaces",
+  async (host) => {
+    expect(await logIn(host, "slow", PASSWORD)).toBe(200);
+    const guesses = Array.from({ length: 30 }, (_, guess) => logIn(host, "fast", String(guess)));
+    expect(new Set(await Promise.all(guesses))).toEqual(new Set([401, 429]));
+    expect([await logIn(host, "slow", PASSWORD), await logIn("others.example", "other", PASSWORD)]).toEqual([200, 200]);
+  },
+);
 
 it("sets and removes headers literally, also in a response that fills the buffer", async () => {
   const { body, headers } = await send("headers.example", "/large", { headers: { "x-removed": "1" } });
@@ -522,6 +531,35 @@ it("serves another namespace while the pods of one do not respond", async () => 
   for (const response of held.splice(0)) response.end();
   await Promise.all(pending);
   expect(await statusesOf("open.example", 1)).toEqual([200]);
+});
+
+/** Opens connections that send `text` and then stay idle. Returns a function that counts the open ones. */
+async function openIdle(localAddress: string, count: number, text = ""): Promise<() => number> {
+  const sockets = Array.from({ length: count }, () =>
+    createConnection({ host: LOCAL, port: ports.http, localAddress }),
+  );
+  for (const socket of sockets)
+    socket
+      .on("error", () => undefined)
+      .resume()
+      .write(text);
+  onTestFinished(() => sockets.forEach((socket) => socket.destroy()));
+  await Promise.allSettled(sockets.map((socket) => once(socket, "connect")));
+  return () => sockets.filter((socket) => !socket.destroyed).length;
+}
+
+const PLAIN_REQUEST = "GET / HTTP/1.0\r\nHost: open.example\r\n\r\n";
+
+it.each([
+  ["no request", ""],
+  ["half a request", "GET / HTTP/1.1\r\nHo"],
+])("serves another address while one fills the proxy with connections that send %s", async (_, text) => {
+  const early = await openIdle("127.0.0.3", 0.8 * CAPACITY, text);
+  expect(await exchange("127.0.0.3", PLAIN_REQUEST)).toContain(" 200 ");
+  const late = await openIdle("127.0.0.3", CAPACITY, text);
+  await vi.waitFor(() => expect(late()).toBeLessThanOrEqual(0.05 * CAPACITY), { timeout: 10_000 });
+  expect(await exchange("127.0.0.4", PLAIN_REQUEST)).toContain(" 200 ");
+  expect(early()).toBe(0.8 * CAPACITY);
 });
 
 it("keeps the rate limits of a namespace when another loses its entries", async () => {
@@ -673,6 +711,15 @@ it("takes client and scheme from the headers of a trusted proxy", async () => {
   expect([(await statusesOf("rpm.test", 7, FORWARDED)).at(-1), await statusesOf("rpm.test", 1)]).toEqual([503, [200]]);
   const forged = "GET / HTTP/1.0\r\nHost: closed.example\r\nX-Forwarded-For: 192.0.2.7\r\n\r\n";
   expect(await exchange("127.0.0.2", forged)).toContain(" 403 ");
+});
+
+it("does not limit the connections of a trusted proxy", async () => {
+  await trust(["127.0.0.2"], "x-forwarded");
+  const open = await openIdle("127.0.0.2", 0.9 * CAPACITY);
+  expect([await exchange("127.0.0.2", PLAIN_REQUEST), open()]).toEqual([
+    expect.stringContaining(" 200 "),
+    0.9 * CAPACITY,
+  ]);
 });
 
 it("takes client and scheme from the PROXY protocol of a trusted proxy", async () => {

@@ -10,7 +10,7 @@ import {
   prefersLeastBusy,
 } from "@trireme/extensions";
 import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, userSections } from "./basic-auth.ts";
-import { SCHEME, type TrustSettings, clientConditions, clientRules, removeAliases } from "./client.ts";
+import { CLIENTS_SECTION, SCHEME, type TrustSettings, clientConditions, clientRules, removeAliases } from "./client.ts";
 import { AUTH_FILE, AUTH_SCRIPT, externalAuthentication } from "./external-auth.ts";
 import { PROXY_GID } from "../network/ingress-identity.ts";
 import { digestOf, keepAlive, processSettings, textOf } from "./process.ts";
@@ -98,6 +98,7 @@ export function proxyFiles(
       ...globalSection(structure, proxy, [...scripts.keys()]),
       ...userSections(users.values()),
       ...limitSections(plan.targets),
+      ...CLIENTS_SECTION,
       ...frontend(proxy),
       ...plan.targets.flatMap((target) => backend(target, state, users.get(target.name))),
     ]);
@@ -166,7 +167,7 @@ function frontend(proxy: ProxyAddress): string[] {
     "  option socket-stats",
     // For each namespace, the requests in progress and the rate of password checks.
     "  stick-table type string len 64 size 20k expire 1m store conn_cur,gpc0_rate(10s)",
-    ...clientRules(trust),
+    ...clientRules(trust, capacity),
     ...UNAMBIGUOUS_HOST,
     `  http-request return status 414 content-type text/plain string "the path is too long" if { path,length gt ${MAX_REQUEST_PATH} }`,
     "  http-request set-var(txn.host) req.hdr(host),host_only,lower,rtrim(.)",

@@ -1,4 +1,4 @@
-/** Divides haproxy's connections and stick tables among namespaces. */
+/** Divides haproxy's connections and stick tables among namespaces and clients. */
 
 /**
  * Renders rules that track `namespace`, a sample expression, in counter 1, and apply `rejection` if it has more
@@ -11,6 +11,22 @@ export function shareRules(namespace: string, table: string, capacity: number, r
     // The first term limits the streams of HTTP/2, which share a connection of the frontend.
     `${rejection} if { sc_conn_cur(1) gt ${capacity / 2} } || { sc_conn_cur(1),add(sess.connections) gt ${capacity} }`,
   ];
+}
+
+/** Below this part of the capacity, addresses have no limit, since many users can share one. */
+const NEARLY_FULL = 0.85;
+
+/**
+ * Renders rules that track the client's address, or its IPv6 /64, in counter 0. A nearly full frontend closes the new
+ * connections of an address that has more than are free. The rules apply only to connections that meet `condition`.
+ */
+export function addressShareRules(table: string, capacity: number, condition: string): string[] {
+  const isNearlyFull = `{ fe_conn gt ${Math.floor(capacity * NEARLY_FULL)} }`;
+  return [
+    `track-sc0 src,ipmask(32,64) table ${table} if ${condition}`,
+    "set-var(sess.connections) fe_conn",
+    `reject if ${isNearlyFull} { sc_conn_cur(0),add(sess.connections) gt ${capacity} }`,
+  ].map((rule) => `tcp-request connection ${rule}`);
 }
 
 /** Renders the stick tables `NAME.NAMESPACE`, which have `size` entries in total. */
