@@ -25,6 +25,8 @@ import type { Zone } from "./zone.ts";
 const MAX_TCP_CLIENTS = 256;
 /** Maximum number of queries that wait for their turn. When it is exceeded, the client with the most loses one. */
 const MAX_WAITING = 1024;
+/** Maximum number of queries that one iteration of the event loop runs, and of datagrams that libuv reads in it. */
+const MAX_BATCH = 32;
 const TCP_IDLE_MS = 10_000;
 /** Maximum message size over TCP, limited by the two-byte length prefix. */
 const MAX_TCP_BYTES = 65_535;
@@ -93,8 +95,8 @@ export class DnsServer {
   }
 
   /**
-   * Runs the waiting queries, round-robin by client. An iteration of the event loop reads up to 32 datagrams but runs
-   * fewer, so a flood waits here, and not in the socket's buffer, which drops the queries of any client.
+   * Runs the waiting queries, round-robin by client. An iteration of the event loop usually runs fewer than it can
+   * read, so a flood waits here, and not in the socket's buffer, which drops the queries of any client.
    */
   private async dispatch(): Promise<void> {
     this.isDispatching = true;
@@ -103,8 +105,8 @@ export class DnsServer {
       await nextTurn();
       await this.runNext();
       // A slow iteration, such as one that has rebuilt the zone, runs more queries.
-      const deadline = performance.now() + (performance.now() - yieldedAt) / 4;
-      while (this.waiting.size > 0 && performance.now() < deadline) await this.runNext();
+      const deadline = performance.now() + (performance.now() - yieldedAt) / 16;
+      for (let count = 1; count < MAX_BATCH && performance.now() < deadline; count++) await this.runNext();
     }
     this.isDispatching = false;
   }

@@ -6,8 +6,8 @@ import { renderReplacement } from "./nft-table.ts";
 export const DNS_TABLE = "trireme-dns";
 
 /**
- * The rate of one client, which is more than the server can answer and less than it can read. The server shares its
- * thread among the queries that it reads, so the limit only has to keep the socket's buffer from overflowing.
+ * The rate of one client, whose responses would take about a whole core. The server shares its thread among the queries
+ * that it reads, so the limit only has to keep the socket's buffer from overflowing.
  */
 const RATE = "20000/second burst 1000 packets";
 
