@@ -543,7 +543,12 @@ async function openIdle(localAddress: string, count: number, text = ""): Promise
       .on("error", () => undefined)
       .resume()
       .write(text);
-  onTestFinished(() => sockets.forEach((socket) => socket.destroy()));
+  const closed = sockets.map((socket) => new Promise((resolve) => socket.once("close", resolve)));
+  // The next test needs an empty proxy, so wait until it has closed its side.
+  onTestFinished(async () => {
+    for (const socket of sockets) socket.end();
+    await Promise.all(closed);
+  });
   await Promise.allSettled(sockets.map((socket) => once(socket, "connect")));
   return () => sockets.filter((socket) => !socket.destroyed).length;
 }
