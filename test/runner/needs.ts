@@ -18,6 +18,7 @@ const hasEngine = process.env.DOCKER_HOST !== undefined || existsSync("/var/run/
  */
 export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "deploy/release/install.test.ts": ["ssh"],
+  "services/cli/src/cluster/cluster.test.ts": ["ssh"],
   "libs/bus/src/bus.test.ts": ["nats-server"],
   "libs/bus/src/permissions.test.ts": ["nats-server"],
   "libs/cri/src/descriptor.test.ts": ["containerd"],
@@ -39,6 +40,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/node-agent/src/storage/repositories/held-repositories.test.ts": ["rclone"],
   "services/node-agent/src/storage/volumes/volumes.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/ingress/haproxy.test.ts": ["haproxy", "root"],
+  "libs/telemetry/src/profiling.test.ts": ["root"],
   "services/supervisor/src/view.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/relay/port-relay.test.ts": ["haproxy", "ip", "root"],
   "test/guards/machine.test.ts": ["containers", "mount"],

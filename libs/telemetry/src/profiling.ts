@@ -2,12 +2,15 @@ import {
   chownSync,
   closeSync,
   constants as fileFlags,
+  existsSync,
   mkdirSync,
   openSync,
   readFileSync,
   readdirSync,
   rmSync,
+  rmdirSync,
   statSync,
+  unlinkSync,
   writeFileSync,
 } from "node:fs";
 import { constants } from "node:os";
@@ -69,7 +72,9 @@ async function writeProfile(name: string): Promise<void> {
 export async function collectProfiles(pid: number, request: ProfileRequest): Promise<Map<string, Buffer>> {
   if (!handlesSignal(pid)) throw new TriremeError("BadRequest", `process ${pid} does not support profiling`);
   const directory = directoryOf(pid);
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  // The directory of an interrupted run belongs to the process, which may have left links in it.
+  removeFlat(directory);
+  mkdirSync(directory, { mode: 0o700 });
   try {
     writeFileSync(`${directory}/${REQUEST_FILE}`, JSON.stringify(request));
     const { uid, gid } = statSync(`/proc/${pid}`);
@@ -84,8 +89,15 @@ export async function collectProfiles(pid: number, request: ProfileRequest): Pro
     }
     throw new TriremeError("Timeout", `process ${pid} wrote no profile; see its log`);
   } finally {
-    rmSync(directory, { recursive: true, force: true });
+    removeFlat(directory);
   }
+}
+
+/** Throws if the directory contains another one, which its owner could replace by a link during a recursive removal. */
+function removeFlat(directory: string): void {
+  if (!existsSync(directory)) return;
+  for (const file of readdirSync(directory)) unlinkSync(`${directory}/${file}`);
+  rmdirSync(directory);
 }
 
 function readWithoutLink(path: string): Buffer {
