@@ -35,8 +35,8 @@ function save(script: Script, cache: string): void {
     writeFileSync(temporary, script.createCachedData(), { flush: true });
     renameSync(temporary, cache);
   } catch (thrown) {
-    // Only root can write to an installed release.
-    if ((thrown as NodeJS.ErrnoException).code === "EACCES") return;
+    // Only root can write to an installed release, and most sandboxes have no cache of their own.
+    if (["EACCES", "EROFS", "ENOENT"].includes((thrown as NodeJS.ErrnoException).code ?? "")) return;
     process.emitWarning(`failed to write code cache: ${String(thrown)}`);
   }
 }

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { type Sandbox, USERS } from "@trireme/machine";
 import { expect, it, onTestFinished } from "vitest";
@@ -71,4 +71,21 @@ it("lets it read a folder of root, and write only its own part", () => {
   const { sh } = create({ reads: ["data"], owns: ["data/run"] }, { "data/config": "1" });
   expect(sh("cat data/config; touch data/run/socket")).toBe("1");
   expect(() => sh("touch data/other")).toThrow(/Read-only/);
+});
+
+it("hides the command lines of other users, which may contain a token", () => {
+  const { sh } = create({}, {});
+  expect(sh("cat /proc/self/comm")).toBe("cat\n");
+  expect(() => sh(`cat /proc/${process.pid}/cmdline`)).toThrow(/No such file/);
+});
+
+it.each([
+  ["dns", "no"],
+  ["control", "yes"],
+] as const)("lets %s write a code cache: %s", (name, isWritable) => {
+  const bundles = mkdtempSync(`${tmpdir()}/bundles-`);
+  onTestFinished(() => rmSync(bundles, { recursive: true }));
+  chmodSync(bundles, 0o755);
+  const { sh } = create({ user: USERS[name], bundles }, {});
+  expect(sh(`touch ${bundles}/code-cache/code && printf yes || printf no`)).toBe(isWritable);
 });

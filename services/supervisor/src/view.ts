@@ -4,7 +4,7 @@
  */
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
-import { type Sandbox, type SandboxMount, sandboxed } from "@trireme/machine";
+import { type Sandbox, type SandboxMount, USERS, sandboxed } from "@trireme/machine";
 
 /** Far more than any certificate, kubeconfig or list of machines. */
 const MAX_FILE_BYTES = 1024 * 1024;
@@ -34,9 +34,12 @@ export function prepareSandbox(command: readonly string[], sandbox: Sandbox): st
   return sandboxed(command, sandbox, mounts, scratch);
 }
 
+/** An intruder could outlast a reboot in a code cache. In these two processes, it has the whole cluster anyway. */
+const CACHING_USERS: readonly number[] = [USERS.control, USERS.store];
+
 /** Each user has its own code cache, since a cache contains executable code. */
 function codeCacheOf({ bundles, user }: Sandbox): SandboxMount[] {
-  if (bundles === undefined) return [];
+  if (bundles === undefined || !CACHING_USERS.includes(user)) return [];
   const own = `${bundles}/code-cache/${user}`;
   try {
     createFolder(own);

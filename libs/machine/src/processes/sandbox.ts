@@ -21,7 +21,7 @@ export const USERS = {
 /** A bind mount. `owned` also gives the files to the user. */
 export type SandboxMount = readonly [source: string, target: string, mode: "ro" | "rw" | "owned"];
 
-const SYSTEM = ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc", "/nix", "/proc", "/sys"];
+const SYSTEM = ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc", "/nix", "/sys"];
 const CAPABILITY_BITS = { net_bind_service: 10n, sys_resource: 24n };
 const DEVICES = ["/dev/null", "/dev/urandom"];
 const RESOLV_CONF = "/etc/resolv.conf";
@@ -29,13 +29,15 @@ const CA_VARIABLES = ["SSL_CERT_FILE", "SSL_CERT_DIR", "NODE_EXTRA_CA_CERTS"];
 
 /**
  * Takes the path of mount, a folder to assemble the root on, the user, three arguments per mount, `--` and the command.
- * The old root is detached, since its copies of the machine's mounts would keep disks and namespaces busy.
+ * The old root is detached, since its copies of the machine's mounts would keep disks and namespaces busy. The
+ * command lines of other users may contain secrets, so /proc hides them where the kernel permits a new mount.
  */
 const SCRIPT = `
 mount=$1 root=$2 user=$3; shift 3; umask 022
 $mount -n -t tmpfs -o size=256m,mode=755,nosuid sandbox "$root"
-cd "$root"; mkdir -m 1777 tmp; mkdir old run
+cd "$root"; mkdir -m 1777 tmp; mkdir old proc run
 $mount -n --bind /run run
+$mount -n -t proc -o ro,nosuid,hidepid=invisible proc proc 2>/dev/null || $mount -n --rbind -o ro,nosuid /proc proc
 while [ "$1" != -- ]; do
   mode=$3
   [ "$mode" != owned ] || { chown -hR "$user:$user" "$1/."; mode=rw; }
@@ -89,9 +91,17 @@ function neededBy(program: string, bundles: string | undefined): string[] {
   return [...new Set(paths)].filter((path) => ![...SYSTEM, "/run"].some((top) => `${path}/`.startsWith(`${top}/`)));
 }
 
+/** The errors of a machine that lacks a privilege, a program or a feature of the kernel. */
+const LACKS_SUPPORT =
+  /not (?:permitted|found|exist|implemented|supported)|denied|superuser|ENOENT|no such|cannot find|option|invalid/i;
+const PROBE_TIMEOUT_MS = 30_000;
+
 let probed: { readonly obstacle: string | undefined } | undefined;
 
-/** Returns why this process cannot start the bundles in a sandbox, or undefined if it can. Tries once. */
+/**
+ * Returns why this process cannot start the bundles in a sandbox. Tries once. A failure that may pass, such as a lack
+ * of memory, is no obstacle: the supervisor retries each start.
+ */
 export function sandboxObstacle({ node, bundles }: { node: string; bundles: string }): string | undefined {
   if (process.getuid?.() !== 0) return "not root";
   if (probed === undefined) {
@@ -102,9 +112,14 @@ export function sandboxObstacle({ node, bundles }: { node: string; bundles: stri
       [],
       `${bundles}/cli`,
     );
-    const { status, stderr, error } = spawnSync(program!, args, { encoding: "utf8" });
-    const reason = error?.message ?? /^Error: (.*)/m.exec(stderr)?.[1] ?? stderr.split("\n")[0];
-    probed = { obstacle: status === 0 ? undefined : reason };
+    const { status, stderr, error } = spawnSync(program!, args, {
+      encoding: "utf8",
+      env: { ...process.env, LC_ALL: "C" },
+      timeout: PROBE_TIMEOUT_MS,
+      killSignal: "SIGKILL",
+    });
+    const reason = error?.message ?? /^Error: (.*)/m.exec(stderr)?.[1] ?? stderr.split("\n")[0]!;
+    probed = { obstacle: status !== 0 && LACKS_SUPPORT.test(reason) ? reason : undefined };
   }
   return probed.obstacle;
 }
