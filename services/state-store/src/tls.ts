@@ -1,6 +1,7 @@
+import { type PeerCertificate, checkServerIdentity } from "node:tls";
 import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
 import type { TriremeError } from "@trireme/base";
-import { LiveIdentity, type TlsFiles } from "@trireme/pki";
+import { LiveIdentity, NATS_ROUTES_GROUP, type TlsFiles } from "@trireme/pki";
 
 export type { TlsFiles } from "@trireme/pki";
 
@@ -18,5 +19,11 @@ export function readStoreTls(dir: string, onError: (error: TriremeError) => void
 }
 
 export function channelCredentials(tls: TlsFiles): ChannelCredentials {
-  return credentials.createSsl(tls.ca, tls.key, tls.cert);
+  return credentials.createSsl(tls.ca, tls.key, tls.cert, { checkServerIdentity: checkPeer });
+}
+
+/** A joining member is verified by its address, which the certificate of NATS on its machine has too. */
+function checkPeer(host: string, certificate: PeerCertificate): Error | undefined {
+  if (certificate.subject.O === NATS_ROUTES_GROUP) return new Error(`${host} has presented a certificate of NATS`);
+  return checkServerIdentity(host, certificate);
 }
