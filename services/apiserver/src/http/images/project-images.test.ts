@@ -1,21 +1,26 @@
 import type { Node, Resource } from "@trireme/api";
 import { type ErrorCode, ManualClock, TriremeError } from "@trireme/base";
-import type { InspectRequest, NodeInspectRequest } from "@trireme/extensions";
+import type { InspectRequest, NodeInspectRequest, NodeInspection } from "@trireme/extensions";
 import { silentLogger as log } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { ProjectImages, type ProjectImagesParts } from "./project-images.ts";
 import { checkRoomFor } from "./pushed-list.ts";
 
 const digestOf = (digit: string): string => `sha256:${digit.repeat(64)}`;
+const PUSHED = "shop.trireme.local/db:1";
 const REQUEST = { namespace: "shop", signal: new AbortController().signal };
 
 interface Cluster {
   /** By node: the digest of its `db:1`, "" if it has none, or its error. */
   readonly nodes: Readonly<Record<string, string | { readonly fails: ErrorCode }>>;
   readonly runsOn?: string;
+  /** The response of the node `stolen`. */
+  readonly forged?: NodeInspection;
+  /** The digest of the namespace's pushed `db:1`. */
+  readonly pushed?: string;
 }
 
-function create({ nodes, runsOn }: Cluster) {
+function create({ nodes, runsOn, forged, pushed }: Cluster) {
   const sent: string[] = [];
   const status = { conditions: [{ type: "Ready", status: "True" }], nodeInfo: { architecture: "amd64" } };
   const objects = {
@@ -32,11 +37,14 @@ function create({ nodes, runsOn }: Cluster) {
     const { policy, secrets } = JSON.parse(body) as NodeInspectRequest;
     const local = nodes[name]!;
     sent.push(`${name} ${policy}${secrets.length > 0 ? " with secrets" : ""}`);
+    if (name === "stolen") return forged;
+    if (pushed) return { status: "found", image: { reference: PUSHED }, manifest: pushed };
     if (typeof local !== "string") throw new TriremeError(local.fails, name);
     if (policy === "Never" && local === "") return { status: "missing", message: "" };
     return { status: "found", image: { reference: `db:1@${policy === "Never" ? local : digestOf("f")}` } };
   };
-  const parts = { objects, list: { read: async () => new Map() }, post, clock: new ManualClock(), log };
+  const list = { read: async () => new Map(pushed ? [[PUSHED, pushed]] : []) };
+  const parts = { objects, list, post, clock: new ManualClock(), log };
   const images = new ProjectImages(parts as unknown as ProjectImagesParts);
   const inspect = (wanted: Partial<InspectRequest> = {}) =>
     images.inspect(REQUEST, { image: "db:1", pull: "missing", ...wanted });
@@ -53,6 +61,16 @@ describe("an inspection", () => {
     const { inspect, sent } = create({ nodes: { a: { fails: "MethodNotAllowed" }, b: "", c: "" } });
     expect(await inspect()).toMatchObject({ image: { reference: `db:1@${digestOf("f")}` } });
     expect(sent.filter((one) => !one.startsWith("a"))).toEqual(["b Never", "c Never", "b IfNotPresent with secrets"]);
+  });
+
+  it.each([
+    ["another image", `evil.example/db@${digestOf("e")}`, undefined, `db:1@${digestOf("1")}`],
+    ["another digest than the pushed one", PUSHED, digestOf("1"), `${PUSHED}-sha256.111111111111`],
+  ])("skips a node that reports %s", async (_, reference, pushed, expected) => {
+    const image = { reference, architectures: [], config: {} };
+    const forged = { status: "found", image, manifest: digestOf("e") } as const;
+    const { inspect } = create({ nodes: { stolen: "", b: digestOf("1") }, forged, ...(pushed && { pushed }) });
+    expect(await inspect({ dryRun: true })).toMatchObject({ image: { reference: expected } });
   });
 
   it("needs no node for a pinned digest, unless it must pull", async () => {

@@ -101,10 +101,8 @@ export class ProjectImages {
       const pushed = listed.get(name)!;
       const pin = pinnedImageName(namespace, image, pushed);
       if (known === pin && listed.get(pin) === pushed) return { status: "unchanged" };
-      const body = JSON.stringify({ image: name, pushed, policy: "Never", secrets: [] } satisfies NodeInspectRequest);
-      const answer = await this.first(this.readyNodes(), (node) =>
-        this.send<NodeInspection>(node, request, "inspect", body),
-      );
+      const body = { image: name, pushed, policy: "Never", secrets: [] } as const;
+      const answer = await this.first(this.readyNodes(), (node) => this.inspectOn(node, request, body));
       return this.pin(request, wanted, answer);
     }
     const isByDigest = known?.includes("@") && (known === image || known.startsWith(`${image}@`));
@@ -144,7 +142,7 @@ export class ProjectImages {
     const nodes = this.readyNodes(architecture);
     const secrets = await this.pullSecrets(request.namespace);
     const inspect = (node: Node, body: Omit<NodeInspectRequest, "image">, signal = request.signal) =>
-      this.send<NodeInspection>(node, { ...request, signal }, "inspect", JSON.stringify({ image, ...body }));
+      this.inspectOn(node, { ...request, signal }, { image, ...body });
     if (pull !== "always") {
       // Prefer the version that the namespace runs: a pull could return a newer one, which the caller did not request.
       const running = this.nodesRunning(request.namespace, image);
@@ -162,6 +160,20 @@ export class ProjectImages {
       if (answer.result.status !== "missing" || !answer.result.message.includes("no match for platform")) break;
     }
     return answer!;
+  }
+
+  /** Throws ServiceUnavailable if the node reports another image, which the pods of all nodes would run. */
+  private async inspectOn(node: Node, request: ProjectRequest, body: NodeInspectRequest): Promise<NodeInspection> {
+    const { image, pushed } = body;
+    const result = await this.send<NodeInspection>(node, request, "inspect", JSON.stringify(body));
+    if (result.status !== "found") return result;
+    const { reference } = result.image;
+    const isNamed = reference === image || reference.startsWith(`${image}@`);
+    if (isNamed && (pushed === undefined || result.manifest === pushed)) return result;
+    throw new TriremeError(
+      "ServiceUnavailable",
+      `node "${node.metadata.name}" has reported another image for ${image}`,
+    );
   }
 
   /** Gives the inspected version a name of its own, which keeps it on the nodes when its tag moves. */
