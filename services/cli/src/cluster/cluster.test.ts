@@ -219,12 +219,30 @@ it("chooses the newest release in a folder, the file that fits a machine, and ve
   for (const name of names) writeFileSync(join(dir, name), name);
   const sums = names.map((name) => `${createHash("sha256").update(name).digest("hex")}  ${name}\n`);
   writeFileSync(join(dir, "SHA256SUMS"), sums.join(""));
-  const release = await openRelease(dir, ["amd64", "arm64"], createProgress());
+  const release = await openRelease({ release: dir }, ["amd64", "arm64"], createProgress());
   const choices = [{}, { hasApt: false }, { installedAs: "archive" as const }, { arch: "arm64" }];
   const chosen = choices.map((facts) => fileFor(release, machine("a", 1, facts))?.name);
   expect(chosen).toEqual([names[1], names[2], names[2], undefined]);
   writeFileSync(join(dir, names[1]!), "modified");
-  await expect(openRelease(dir, ["amd64"], createProgress())).rejects.toThrow("checksum differs");
+  await expect(openRelease({ release: dir }, ["amd64"], createProgress())).rejects.toThrow("checksum differs");
+});
+
+it.each([
+  [":", undefined],
+  ["echo >>$file; sha256sum $file >SHA256SUMS", "is not signed by"],
+  ["mv other.pub key.pub", "is not signed by"],
+  ["rm SHA256SUMS.sig", "is not signed by"],
+  ["echo >install.sh", "does not list"],
+  ["echo >trireme_0.3.0_amd64.deb", "does not list"],
+])("with a key, accepts only a signed release: %s", async (change, problem) => {
+  const cwd = mkdtempSync(join(tmpdir(), "trireme-release-"));
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  const script = `file=trireme_0.2.0_amd64.deb; echo >$file; sha256sum $file >SHA256SUMS
+    for name in key other; do ssh-keygen -q -t ed25519 -N '' -f $name; done
+    ssh-keygen -q -Y sign -f key -n trireme-release SHA256SUMS; ${change}`;
+  execFileSync("sh", ["-ec", script], { cwd });
+  const opened = openRelease({ release: cwd, key: join(cwd, "key.pub") }, ["amd64"], createProgress());
+  expect(await opened.then(() => undefined, String)).toEqual(problem && expect.stringContaining(problem));
 });
 
 it("attributes remote errors and warnings to their machine", () => {

@@ -11,12 +11,11 @@ import { type OpenCluster, readMembers, recordDestinations, waitForNodes } from 
 import { type Machine, type Member, type Target, identify } from "./machines.ts";
 import { type ServerOptions, type Start, needsRelease, startOf } from "./plan.ts";
 import { type Peer, checkReachability, joinRule, reachabilityScript } from "./reachability.ts";
-import { type Release, checkHasFile, fileFor, openRelease } from "./release.ts";
+import { type Release, type ReleaseOptions, checkHasFile, fileFor, openRelease } from "./release.ts";
 import { INCOMPLETE, type Session, UNCHANGED, dialledAddress, failOn, forEach, inspect } from "./session.ts";
 import { quote } from "./ssh.ts";
 
-export interface GrowOptions extends ServerOptions {
-  readonly release?: string | undefined;
+export interface GrowOptions extends ServerOptions, ReleaseOptions {
   readonly network?: Ipv4Cidr | undefined;
 }
 
@@ -136,7 +135,7 @@ async function releaseFor(
   const lacking = machines.filter((machine) => version === undefined || needsRelease(machine, version));
   if (lacking.length === 0) return undefined;
   return openRelease(
-    options.release,
+    options,
     lacking.map(({ facts }) => facts.arch),
     progress,
   );

@@ -1,6 +1,15 @@
 /** Finds or builds the release files for a set of machines. */
 import { createHash } from "node:crypto";
-import { createReadStream, existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs";
+import {
+  createReadStream,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
@@ -8,7 +17,7 @@ import { type Problem, cliError } from "../errors/problem.ts";
 import { repoRoot } from "../machine/programs.ts";
 import { installedRelease } from "../machine/release.ts";
 import type { Progress } from "../progress.ts";
-import { runOk } from "../shell.ts";
+import { run, runOk } from "../shell.ts";
 import { compareVersions } from "./checks.ts";
 import type { Machine } from "./machines.ts";
 
@@ -30,21 +39,28 @@ export interface Release {
   readonly installer: string | undefined;
 }
 
+export interface ReleaseOptions {
+  /** A release file, or a folder of them. */
+  readonly release?: string | undefined;
+  /** A file with public ssh keys, one of which must have signed the release. */
+  readonly key?: string | undefined;
+}
+
 const FILE_NAME = /^trireme[-_](?<version>\d[\w.+~-]*?)(?:-linux-|_)(?<arch>amd64|arm64)\.(?:tar\.gz|deb)$/;
 
 /**
  * Returns the release at `path`. Without a path, builds it from this checkout or packs this installation. Throws if
- * there is none, or if a checksum is wrong.
+ * there is none, or if a checksum or the signature is wrong.
  */
 export async function openRelease(
-  path: string | undefined,
+  { release: path, key }: ReleaseOptions,
   architectures: readonly string[],
   progress: Progress,
 ): Promise<Release> {
-  if (path !== undefined) return readRelease(path, architectures, progress.note);
+  if (path !== undefined) return readRelease(path, architectures, progress.note, key);
+  if (key !== undefined) throw cliError("usage", "--key needs --release");
   const root = repoRoot();
-  const dir = mkdtempSync(join(tmpdir(), "tri-release-"));
-  process.once("exit", () => rmSync(dir, { recursive: true, force: true }));
+  const dir = temporaryFolder();
   const installed = installedRelease();
   if (installed === undefined) {
     const flags = [...new Set(architectures)].map((arch) => `--arch=${arch}`);
@@ -63,8 +79,29 @@ export async function openRelease(
   return { ...release, installer: readFileSync(join(root, "install.sh"), "utf8") };
 }
 
+function temporaryFolder(): string {
+  const dir = mkdtempSync(join(tmpdir(), "tri-release-"));
+  process.once("exit", () => rmSync(dir, { recursive: true, force: true }));
+  return dir;
+}
+
+/** Like `verify_signature` of install.sh, which a new machine can get only from the release itself. */
+async function verifySignature(dir: string, sums: string, key: string): Promise<void> {
+  const signers = join(temporaryFolder(), "signers");
+  writeFileSync(signers, readFileSync(key, "utf8").replaceAll(/^(?=[a-z])/gm, "trireme "));
+  const flags = ["-f", signers, "-I", "trireme", "-n", "trireme-release", "-s", join(dir, "SHA256SUMS.sig")];
+  if ((await run(["ssh-keygen", "-Y", "verify", ...flags], sums)).code === 0) return;
+  const fix = "get the release again from its publisher, with SHA256SUMS and SHA256SUMS.sig";
+  throw cliError("invalid-release", `SHA256SUMS is not signed by a key in ${key}`, { place: dir, fix });
+}
+
 /** Reads one file, or the files of the newest version in a folder. */
-async function readRelease(path: string, architectures: readonly string[], note: Progress["note"]): Promise<Release> {
+async function readRelease(
+  path: string,
+  architectures: readonly string[],
+  note: Progress["note"],
+  key?: string,
+): Promise<Release> {
   const [dir, names] = statSync(path).isDirectory() ? [path, readdirSync(path)] : [dirname(path), [basename(path)]];
   const found = names.flatMap((name) => {
     const { version, arch } = FILE_NAME.exec(name)?.groups ?? {};
@@ -80,24 +117,28 @@ async function readRelease(path: string, architectures: readonly string[], note:
   }
   const read = (name: string) => (existsSync(join(dir, name)) ? readFileSync(join(dir, name), "utf8") : undefined);
   const [sums, signature] = [read("SHA256SUMS"), read("SHA256SUMS.sig")];
-  const verify = async (name: string): Promise<string> => {
+  if (key !== undefined) await verifySignature(dir, sums ?? "", key);
+  const verify = async (name: string, text?: string): Promise<string> => {
     const hash = createHash("sha256");
-    await pipeline(createReadStream(join(dir, name)), hash);
+    if (text === undefined) await pipeline(createReadStream(join(dir, name)), hash);
+    else hash.update(text);
     const sha256 = hash.digest("hex");
     const listed = sums?.split(/\r?\n/).find((line) => line.slice(sha256.length + 2) === name);
+    if (listed === undefined && key !== undefined)
+      throw cliError("invalid-release", `the signed SHA256SUMS does not list ${name}`, { place: dir });
     if (listed === undefined) note(`warning: ${name} is not verified, because no SHA256SUMS next to it lists it`);
     else if (!listed.startsWith(sha256))
       throw cliError("invalid-release", "the checksum differs from that in SHA256SUMS", { place: join(dir, name) });
     return sha256;
   };
+  const installer = read("install.sh");
+  if (installer !== undefined) await verify("install.sh", installer);
   const files = found
     .filter((one) => one.version === version && architectures.includes(one.arch))
     .map(async ({ name, arch }): Promise<ReleaseFile> => {
       const kind = name.endsWith(".deb") ? "deb" : "archive";
       return { path: join(dir, name), name, kind, arch, sha256: await verify(name), sums, signature };
     });
-  const installer = read("install.sh");
-  if (installer !== undefined) await verify("install.sh");
   return { version, files: await Promise.all(files), installer };
 }
 

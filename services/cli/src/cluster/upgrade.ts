@@ -4,22 +4,22 @@ import { checkIsMember, checkUpgrade } from "./checks.ts";
 import { writeContext } from "./context.ts";
 import { type OpenCluster, waitForNodes } from "./inventory.ts";
 import { type Machine, destinationOf } from "./machines.ts";
-import { checkHasFile, fileFor, openRelease } from "./release.ts";
+import { type ReleaseOptions, checkHasFile, fileFor, openRelease } from "./release.ts";
 import { INCOMPLETE, type Session, UNCHANGED, failOn, forEach, inspect } from "./session.ts";
 
 /** Returns the version, and the names of the machines that did not have it. */
 export async function upgrade(
   session: Session,
   { name: cluster, server, members }: OpenCluster,
-  path: string | undefined,
+  options: ReleaseOptions,
 ): Promise<{ version: string; upgraded: string[] }> {
   const { connect, progress } = session;
   const targets = members.map((member) => ({ ...member, destination: destinationOf(member) }));
   const { results: machines, problems } = await progress.step("inspect the machines", () => inspect(session, targets));
   // A given release is checked together with the machines. Building one takes too long for that.
-  if (path === undefined) failOn(problems, UNCHANGED);
+  if (options.release === undefined) failOn(problems, UNCHANGED);
   const release = await openRelease(
-    path,
+    options,
     machines.map(({ facts }) => facts.arch),
     progress,
   );

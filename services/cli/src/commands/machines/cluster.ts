@@ -102,11 +102,12 @@ function upgradeCommand(): Command {
   const command = new Command("upgrade")
     .description("upgrade all machines of a cluster, one at a time; containers keep running")
     .addOption(releaseOption())
+    .addOption(keyOption())
     .addOption(kubeconfigOption());
   return withSelection(command).action((options: Options) =>
     inSession(options, async (session) => {
       const cluster = await openCluster(session, options);
-      const { version, upgraded } = await upgrade(session, cluster, options.release);
+      const { version, upgraded } = await upgrade(session, cluster, options);
       return `cluster "${cluster.name}" runs ${version}; upgraded: ${upgraded.join(", ") || "nothing"}`;
     }),
   );
@@ -116,6 +117,7 @@ function withMachineOptions(command: Command): Command {
   return command
     .option("--node <machine>", "a machine that only runs pods; repeatable", collect)
     .addOption(releaseOption())
+    .addOption(keyOption())
     .option(
       "--network <cidr>",
       "the network that connects the machines (default: the one that ssh arrives at)",
@@ -134,6 +136,10 @@ function withSelection(command: Command): Command {
 
 function releaseOption(): Option {
   return new Option("--release <file>", "release file, or folder of them (default: this checkout or installation)");
+}
+
+function keyOption(): Option {
+  return new Option("--key <file>", "public ssh keys; one must have signed the release");
 }
 
 function kubeconfigOption(): Option {
