@@ -1,6 +1,6 @@
 /** The API that lists and revokes certificates, sessions and ID tokens. Times are milliseconds since the epoch. */
 
-/** GET returns `{items}`, the valid {@link ListedCredential}s. */
+/** GET returns a {@link CredentialList} with the valid credentials. */
 export const CREDENTIALS_PATH = "/trireme/v1/credentials";
 
 /** POST with the query `id` or `user` returns a {@link Revocation}. */
@@ -11,6 +11,12 @@ export const REVOCATIONS_PATH = "/trireme/v1/revocations";
  * revoked, so that no revocation locks out root.
  */
 export const ROOT_GROUP = "system:trireme:root";
+
+/**
+ * The claim of a token with the credentials that have requested it. Earlier releases and other verifiers ignore it. The
+ * ServiceAccount of a user has a copy in an annotation of this name, as JSON, which only `tri user list` relies on.
+ */
+export const REQUESTERS = "trireme.dev/requesters";
 
 export interface ListedCredential {
   readonly kind: "certificate" | "session" | "oidc";
@@ -24,4 +30,10 @@ export interface ListedCredential {
 export interface Revocation {
   /** The errors of the servers that have not confirmed it. */
   readonly problems: readonly string[];
+}
+
+export interface CredentialList {
+  readonly items: readonly ListedCredential[];
+  /** The ServiceAccounts of users whose {@link REQUESTERS} have been revoked. */
+  readonly revokedAccounts?: readonly string[];
 }

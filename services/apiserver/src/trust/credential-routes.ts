@@ -1,5 +1,11 @@
 import { type Clock, TriremeError, errorFrom, sleepOn } from "@trireme/base";
-import { CREDENTIALS_PATH, type ListedCredential, REVOCATIONS_PATH, type Revocation } from "@trireme/extensions";
+import {
+  CREDENTIALS_PATH,
+  type CredentialList,
+  type ListedCredential,
+  REVOCATIONS_PATH,
+  type Revocation,
+} from "@trireme/extensions";
 import { type CredentialRecords, idOf, kindOf } from "../auth/credential-records.ts";
 import type { TokenAuthority } from "../auth/tokens/token-authority.ts";
 import { sendJson } from "../http/exchange.ts";
@@ -49,7 +55,7 @@ export function credentialRoutes(authorize: Authorize, parts: CredentialParts): 
         const { user, expiresAt } = credential;
         items.push({ kind: kindOf(credential), id: idOf(credential), user: user.name, firstUsedAt: time, expiresAt });
       }
-      sendJson(response, 200, { items });
+      sendJson(response, 200, { items, revokedAccounts: await tokens.revokedAccounts() } satisfies CredentialList);
     }),
     post(REVOCATIONS_PATH, authorize, async ({ audit, query, response }) => {
       const [id, user] = [query.get("id"), query.get("user")];

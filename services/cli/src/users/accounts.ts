@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { USERS_NAMESPACE } from "@trireme/extensions";
+import { REQUESTERS, USERS_NAMESPACE } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 
 export const ROLES = ["view", "edit", "admin"] as const;
@@ -69,7 +69,11 @@ export async function createUser(
     });
     const spec = { expirationSeconds: lifeMs / 1000 };
     const { status } = (await accounts.subresource("POST", account, "token", { spec })) as TokenRequest;
-    return { user, token: status?.token ?? "" };
+    const token = status?.token ?? "";
+    const claims = JSON.parse(Buffer.from(token.split(".")[1]!, "base64url").toString()) as Record<string, unknown>;
+    const annotations = { [REQUESTERS]: JSON.stringify(claims[REQUESTERS] ?? []) };
+    await accounts.patch(account, { type: "merge", body: { metadata: { annotations } } });
+    return { user, token };
   } catch (thrown) {
     await removeUser(client, user);
     throw thrown;

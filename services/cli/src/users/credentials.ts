@@ -1,7 +1,13 @@
 /** Certificates, sessions and ID tokens: the credentials that do not belong to a user of a project. */
 import { formatTime } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { CREDENTIALS_PATH, type ListedCredential, REVOCATIONS_PATH, type Revocation } from "@trireme/extensions";
+import {
+  CREDENTIALS_PATH,
+  type CredentialList,
+  type ListedCredential,
+  REVOCATIONS_PATH,
+  type Revocation,
+} from "@trireme/extensions";
 import { cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
 import { formatRows, printLine, printNote } from "../objects/output.ts";
@@ -11,10 +17,16 @@ const ADMIN = "admin";
 
 async function listCredentials(client: ApiClient): Promise<readonly ListedCredential[]> {
   const response = await client.raw("GET", CREDENTIALS_PATH);
-  if (response.status !== 404) return parseResponse<{ items: ListedCredential[] }>(response).items;
+  if (response.status !== 404) return parseResponse<CredentialList>(response).items;
   throw cliError("unavailable", "the server's release cannot list or revoke certificates and sessions", {
     fix: "upgrade all servers",
   });
+}
+
+/** Returns the ServiceAccounts of the users whose token has ended. Servers of earlier releases end none. */
+export async function revokedAccounts(client: ApiClient): Promise<readonly string[]> {
+  const response = await client.raw("GET", CREDENTIALS_PATH);
+  return response.status === 404 ? [] : (parseResponse<CredentialList>(response).revokedAccounts ?? []);
 }
 
 export async function printCredentials(client: ApiClient): Promise<void> {

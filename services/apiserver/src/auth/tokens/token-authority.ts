@@ -1,7 +1,7 @@
 import { randomBytes, randomUUID } from "node:crypto";
 import { type KubeObject, NODES, PODS, type Resource, SECRETS, SERVICEACCOUNTS } from "@trireme/api";
 import type { Clock } from "@trireme/base";
-import { USERS_NAMESPACE } from "@trireme/extensions";
+import { REQUESTERS, USERS_NAMESPACE } from "@trireme/extensions";
 import { decodeJwt } from "jose";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
@@ -30,9 +30,6 @@ export const API_AUDIENCES: readonly string[] = [ISSUER];
 
 /** The issuer of session tokens. It differs from {@link ISSUER}, whose tokens other systems may trust. */
 const SESSION_ISSUER = "trireme.dev/sessions";
-
-/** The claim for {@link Credential.requesters}. Earlier releases and other verifiers ignore it. */
-const REQUESTERS = "trireme.dev/requesters";
 
 /** A token remains valid this long after the deletion of its pod, Secret or node has started, as in Kubernetes. */
 const DELETION_LEEWAY_MS = 60_000;
@@ -137,6 +134,20 @@ export class TokenAuthority {
     const problem = await this.problemOf(credential, allowsStale);
     if (problem === undefined) this.records.observe(credential);
     return problem;
+  }
+
+  /** Returns the ServiceAccounts of the users whose token has ended with a requester. */
+  async revokedAccounts(): Promise<string[]> {
+    const names: string[] = [];
+    for (const { metadata } of [...this.objects.cachedIn(SERVICEACCOUNTS as Resource, USERS_NAMESPACE)]) {
+      try {
+        const requesters = JSON.parse(metadata.annotations?.[REQUESTERS] ?? "[]") as Requester[];
+        if ((await this.revokedRequester(requesters, true)) !== undefined) names.push(metadata.name);
+      } catch {
+        // A malformed annotation must not hide the other credentials.
+      }
+    }
+    return names;
   }
 
   /** An ID token is valid for the API only, so a TokenReview for another audience rejects it. */

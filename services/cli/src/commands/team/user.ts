@@ -17,7 +17,7 @@ import {
   listUsers,
   removeUser,
 } from "../../users/accounts.ts";
-import { printCredentials, revokeCredentials } from "../../users/credentials.ts";
+import { printCredentials, revokeCredentials, revokedAccounts } from "../../users/credentials.ts";
 import { readEndpoint, userKubeconfig } from "../../users/kubeconfig.ts";
 import { limitProject } from "../../users/limits.ts";
 import { enforceBaseline } from "../../users/pod-security.ts";
@@ -141,9 +141,11 @@ async function printUsers({ client }: Access, { project }: UserOptions): Promise
   if (users.length === 0)
     return printNote("No users of projects found; `tri user add NAME --project PROJECT` adds one.");
   const bindings = await listBindings(client, project);
+  const revoked = await revokedAccounts(client);
   const rows = users.map((user) => {
     const binding = bindings.find((one) => isBindingOf(user, one));
-    const state = isExpired(user, Date.now()) ? "expired" : binding ? "active" : "RoleBinding changed or deleted";
+    const ended = isExpired(user, Date.now()) ? "expired" : revoked.includes(user.account) ? "revoked" : undefined;
+    const state = ended ?? (binding ? "active" : "RoleBinding changed or deleted");
     return [user.name, user.project, binding?.roleRef.name ?? user.role, user.expires, state];
   });
   process.stdout.write(formatRows([["NAME", "PROJECT", "ROLE", "EXPIRES", "STATE"], ...rows]));
