@@ -1,5 +1,6 @@
 /** Goal: the limits of `tri user add` hold on every path, and take nothing from a project that runs. */
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
 import {
   type KubeObject,
   NAMESPACES,
@@ -10,7 +11,9 @@ import {
   type Service,
 } from "@trireme/api";
 import { projectStore } from "@trireme/client";
-import { GRANTS, loopbackPortsOf } from "@trireme/extensions";
+import { GRANTS, LOOPBACK_PORTS, loopbackPortsOf } from "@trireme/extensions";
+import { kubeconfigOf } from "@trireme/machine";
+import { issue, readCa, sharedFolderOf } from "@trireme/pki";
 import { writeSpec } from "@trireme/release";
 import { afterAll, beforeEach, expect, it } from "vitest";
 import { run, startCluster } from "./cluster.ts";
@@ -49,6 +52,29 @@ it("keeps the ports of an administrator, and adds others on loopback only with a
   await addUser("bob");
   await apply(`${ports}, 5003:80, 127.0.0.1:5004:80]`);
   expect(await loopbackPorts()).toEqual([5001, 5004, 5002, 5003]);
+});
+
+it("lists the granted ports in each Service that a node relays over IPv6", async () => {
+  await addUser();
+  const metadata = { name: "a", annotations: { [LOOPBACK_PORTS]: "127.0.0.1:5005/TCP" } };
+  const service = { metadata, spec: { type: "LoadBalancer", ports: [{ port: 5005 }] } };
+  const created = await client.resource<KubeObject>(SERVICES, name).create(service);
+  expect(created.metadata.annotations).toEqual({ [LOOPBACK_PORTS]: "" });
+});
+
+it("lists a user as revoked whose token has ended with its requester", async () => {
+  const path = process.env["KUBECONFIG"]!;
+  const [, server = ""] = /"(https:.*?)"/.exec(readFileSync(path, "utf8"))!;
+  const ca = readCa(sharedFolderOf(dirname(path)), "ca");
+  const { cert, key } = await issue({ ca, cn: "boss", o: ["system:masters"], client: true });
+  const files = { ca: Buffer.from(ca.cert), cert: Buffer.from(cert), key: Buffer.from(key) };
+  writeFileSync("boss.json", kubeconfigOf("test", server, files));
+  await run(`tri user add bob -p ${name} --kubeconfig=boss.json`);
+  await addUser();
+  await run("tri user revoke boss --force");
+  const list = await run(`tri user list -p ${name}`);
+  expect(list).toMatch(/^alice .* active$/m);
+  expect(list).toMatch(/^bob .* revoked$/m);
 });
 
 const critical = {

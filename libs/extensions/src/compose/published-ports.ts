@@ -80,11 +80,15 @@ export function boundPortsOf({ metadata, spec }: Service): (BoundPort & { readon
 /** Returns the ports that a Service with {@link HOST_IP} requests on loopback. As in Docker, 0.0.0.0 includes 127.0.0.1. */
 export function loopbackPortsOf(service: Service): ReturnType<typeof boundPortsOf> {
   if (!service.metadata.annotations?.[HOST_IP]) return [];
-  const allowed = service.metadata.annotations[LOOPBACK_PORTS]?.split(",");
   return boundPortsOf(service)
     .map((port) => (service.spec.type === "ClusterIP" ? port : { ...port, address: LOOPBACK }))
     .filter((port) => isLoopback(port.address) && port.protocol !== "sctp" && !isUnavailable(port))
-    .filter((port) => allowed?.includes(formatBoundPort(port)) ?? true);
+    .filter((port) => allowsLoopback(service, port));
+}
+
+/** Whether {@link LOOPBACK_PORTS} permits a port on loopback. */
+export function allowsLoopback({ metadata }: Service, port: BoundPort): boolean {
+  return metadata.annotations?.[LOOPBACK_PORTS]?.split(",").includes(formatBoundPort(port)) ?? true;
 }
 
 export function overlaps(a: BoundPort, b: BoundPort): boolean {

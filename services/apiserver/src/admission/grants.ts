@@ -1,4 +1,4 @@
-import { NAMESPACES, type Resource } from "@trireme/api";
+import { NAMESPACES, type Resource, type Service } from "@trireme/api";
 import { GRANTS, HOST_IP, LOOPBACK_PORTS, grantsOf, neededGrants } from "@trireme/extensions";
 import type { AdmissionRequest } from "../registry/admission.ts";
 import { forbidden } from "../registry/errors.ts";
@@ -15,10 +15,11 @@ export const tenantGrants: AdmissionPlugin = {
     subresource === undefined && (isCore(resource, "services") || isCore(resource, "pods") || hasTemplate(resource)),
   mutate(request) {
     const { object, resource } = request;
-    if (!isCore(resource, "services") || object.metadata.annotations?.[HOST_IP] === undefined) return object;
-    // A port on 0.0.0.0 includes 127.0.0.1. Without a grant it is published, but not there.
-    const { [LOOPBACK_PORTS]: _, ...annotations } = object.metadata.annotations;
+    if (!isCore(resource, "services") || !isPublished(object as Service)) return object;
+    // A port on all addresses includes 127.0.0.1 and ::1. Without a grant it is published, but not there.
+    const { [LOOPBACK_PORTS]: stored, ...annotations } = object.metadata.annotations ?? {};
     const allowed = allowedFor(request);
+    if (allowed === undefined && stored === undefined) return object;
     if (allowed !== undefined) annotations[LOOPBACK_PORTS] = allowed.join();
     return { ...object, metadata: { ...object.metadata, annotations } };
   },
@@ -35,6 +36,10 @@ export const tenantGrants: AdmissionPlugin = {
     throw forbidden(resource, name, `${reason}; remove it, or have an administrator run: ${fix}`);
   },
 };
+
+function isPublished({ metadata, spec }: Service): boolean {
+  return metadata.annotations?.[HOST_IP] !== undefined || spec?.type === "NodePort" || spec?.type === "LoadBalancer";
+}
 
 /** Returns undefined if everything is allowed. */
 function allowedFor({ cluster, object, old, resource }: AdmissionRequest): string[] | undefined {

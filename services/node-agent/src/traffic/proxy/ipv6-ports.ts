@@ -28,20 +28,20 @@ export function ingressIpv6Ports(service: Service | undefined): number[] {
 /**
  * Returns the TCP ports on which the node relays IPv6 clients to a Service: node ports and those of load balancers. The
  * relay connects from the node, which no NetworkPolicy restricts, so it omits ports that a policy may protect. It also
- * leaves the ports of the node's `pods` with hostNetwork free. The values are namespaces. Pure.
+ * leaves the ports of the node's `pods` with hostNetwork free. Pure.
  */
 export function relayedPorts(
   services: readonly Service[],
   policies: readonly NetworkPolicy[],
   pods: readonly Pod[],
-): Map<number, string> {
-  const ports = new Map<number, string>();
+): Map<number, Service> {
+  const ports = new Map<number, Service>();
   for (const service of services) {
     if (isIngress(service) || (service.spec.type !== "NodePort" && service.spec.type !== "LoadBalancer")) continue;
     for (const port of service.spec.ports ?? []) {
       if ((port.protocol ?? "TCP") !== "TCP" || !isOpenToAll(service, port, policies)) continue;
       for (const number of [port.nodePort, isOnNodes(service) ? port.port : undefined]) {
-        if (number && !isClusterPort("tcp", number)) ports.set(number, service.metadata.namespace ?? "");
+        if (number && !isClusterPort("tcp", number)) ports.set(number, service);
       }
     }
   }

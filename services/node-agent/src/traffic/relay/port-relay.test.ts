@@ -7,12 +7,12 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { chmodSync, chownSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
-import { tmpdir } from "node:os";
+import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { Port, Service } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import { HOST_IP } from "@trireme/extensions";
+import { HOST_IP, LOOPBACK_PORTS } from "@trireme/extensions";
 import { processIdOf, readListeners, writePidFile } from "@trireme/machine";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
@@ -117,6 +117,22 @@ it("keeps connections while agents restart and ports change, and skips the port 
   services.pop();
   await runAgent();
   await vi.waitFor(() => expect(echo("::1", added)).rejects.toThrow("ECONNREFUSED"), WAIT);
+});
+
+it("relays the port of a tenant without a grant, but not from ::1", async () => {
+  const [closed, granted] = [await listen(), await listen()];
+  for (const port of [closed, granted]) {
+    const { metadata, ...rest } = service(`tenant${port}`, port);
+    const annotations = { [LOOPBACK_PORTS]: `127.0.0.1:${granted}/TCP` };
+    services.push({ ...rest, metadata: { ...metadata, annotations } });
+  }
+  await runAgent();
+  expect([await hold("::1", closed), await echo("::1", granted)]).toEqual([undefined, "ping"]);
+  const remote = Object.values(networkInterfaces())
+    .flat()
+    .find((one) => one?.scopeid === 0 && !one.internal);
+  if (remote !== undefined) expect(await echo(remote.address, closed)).toBe("ping");
+  services.splice(-2);
 });
 
 it("is not reported as another program", async () => {

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { NetworkPolicy, Pod, Service } from "@trireme/api";
 import { type Clock, backoffDelay } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
-import { ANY_ADDRESS } from "@trireme/extensions";
+import { ANY_ADDRESS, LOOPBACK, allowsLoopback } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { ConfigFiles, writeGroupFile } from "../ingress/config-files.ts";
 import { Haproxy } from "../ingress/haproxy.ts";
@@ -119,12 +119,13 @@ export class PortRelay {
         [ANY_ADDRESS, "::"].map((address) => ({ namespace: service.namespace, protocol: "tcp", address, port })),
       ),
       ...loopbackRoutes(services),
-      ...[...ipv6].map(([port, namespace]) => ({
-        namespace,
+      ...[...ipv6].map(([port, service]) => ({
+        namespace: service.metadata.namespace ?? "",
         protocol: "tcp",
         address: "::",
         port,
         target: { host, port },
+        isRemoteOnly: !allowsLoopback(service, { protocol: "tcp", address: LOOPBACK, port }),
       })),
     ]);
     for (const namespace of exceeding) log.warn("too many ports to relay", { namespace, limit: MAX_NAMESPACE_PORTS });

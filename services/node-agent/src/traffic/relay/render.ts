@@ -7,8 +7,10 @@ import { shareRules } from "../ingress/shares.ts";
 import type { HealthByPort } from "../proxy/health-checks.ts";
 import type { Route } from "../proxy/loopback-ports.ts";
 
-/** A route, or without a target a `healthCheckNodePort`. */
-export type RelayPort = BoundPort & Pick<Route, "namespace"> & Partial<Pick<Route, "target">>;
+/** A route, or without a target a `healthCheckNodePort`. With `isRemoteOnly`, connections to ::1 are closed. */
+export type RelayPort = BoundPort &
+  Pick<Route, "namespace"> &
+  Partial<Pick<Route, "target"> & { isRemoteOnly: boolean }>;
 
 /** Connections over IPv6, and as many on loopback. Each has two sockets and up to 32 KiB of buffers. */
 const MAX_CONNECTIONS = 4096;
@@ -35,7 +37,7 @@ export function relayFiles(dir: string, ports: readonly RelayPort[], health: Hea
   );
   const sections = [
     ...SETTINGS,
-    ...frontend("ipv6", groups.ipv6, MAX_CONNECTIONS, ["timeout client 1h", "default_backend services"]),
+    ...frontend("ipv6", groups.ipv6, MAX_CONNECTIONS, IPV6_FRONTEND),
     // Local clients are often connection pools, which stay idle for long.
     ...frontend("loopback", groups.loopback, MAX_CONNECTIONS, ["timeout client 24h", "default_backend services"]),
     ...frontend("health", groups.health, MAX_HEALTH_CONNECTIONS, HEALTH_FRONTEND),
@@ -75,7 +77,7 @@ const SETTINGS = [
   ...keepAlive("srvtcpka"),
 ];
 
-/** The name of a listener is `NAMESPACE/HOST/PORT/OWN_ADDRESS`, so that all ports share the rules. */
+/** The name of a listener is `NAMESPACE/HOST/PORT/OWN_ADDRESS[/remote]`, so that all ports share the rules. */
 function frontend(
   name: string,
   ports: readonly RelayPort[] = [],
@@ -85,7 +87,8 @@ function frontend(
   if (ports.length === 0) return [];
   const binds = ports.map((one) => {
     const label = [one.namespace, one.target?.host, one.target?.port, bindAddress(one)].join("/");
-    return `bind ${bindAddress(one)}${one.address === "::" ? " v6only" : ""} name ${label}`;
+    const suffix = one.isRemoteOnly ? "/remote" : "";
+    return `bind ${bindAddress(one)}${one.address === "::" ? " v6only" : ""} name ${label}${suffix}`;
   });
   const lines = [
     ...binds.toSorted(),
@@ -96,6 +99,12 @@ function frontend(
   ];
   return [`frontend ${name}`, ...lines.map((line) => `  ${line}`)];
 }
+
+const IPV6_FRONTEND = [
+  "tcp-request session reject if { dst ::1 } { so_name -m end /remote }",
+  "timeout client 1h",
+  "default_backend services",
+];
 
 const SERVICES_BACKEND = [
   "backend services",
