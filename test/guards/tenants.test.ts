@@ -11,7 +11,7 @@ import {
   type Service,
 } from "@trireme/api";
 import { projectStore } from "@trireme/client";
-import { GRANTS, LOOPBACK_PORTS, loopbackPortsOf } from "@trireme/extensions";
+import { GRANTS, LOOPBACK_PORTS, REVOCATIONS_PATH, loopbackPortsOf } from "@trireme/extensions";
 import { kubeconfigOf } from "@trireme/machine";
 import { issue, readCa, sharedFolderOf } from "@trireme/pki";
 import { writeSpec } from "@trireme/release";
@@ -71,7 +71,7 @@ it("lists a user as revoked whose token has ended with its requester", async () 
   writeFileSync("boss.json", kubeconfigOf("test", server, files));
   await run(`tri user add bob -p ${name} --kubeconfig=boss.json`);
   await addUser();
-  await run("tri user revoke boss --force");
+  await client.raw("POST", `${REVOCATIONS_PATH}?user=boss`);
   const list = await run(`tri user list -p ${name}`);
   expect(list).toMatch(/^alice .* active$/m);
   expect(list).toMatch(/^bob .* revoked$/m);
