@@ -17,12 +17,12 @@ import {
   writeFileSync,
 } from "node:fs";
 import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
-import { tmpdir } from "node:os";
+import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { Port, Service } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import { HOST_IP } from "@trireme/extensions";
+import { HOST_IP, LOOPBACK_PORTS } from "@trireme/extensions";
 import { processIdOf, readListeners, writePidFile } from "@trireme/machine";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
@@ -137,6 +137,22 @@ it("sends keep-alive probes to a pod, so that a vanished one frees its connectio
   await expect
     .poll(() => readFileSync("/proc/net/tcp", "utf8").match(`0900007F:${port} 01 \\S+ (\\d+):`)?.[1])
     .toBe("02");
+});
+
+it("relays the port of a tenant without a grant, but not from ::1", async () => {
+  const [closed, granted] = [await listen(), await listen()];
+  for (const port of [closed, granted]) {
+    const { metadata, ...rest } = service(`tenant${port}`, port);
+    const annotations = { [LOOPBACK_PORTS]: `127.0.0.1:${granted}/TCP` };
+    services.push({ ...rest, metadata: { ...metadata, annotations } });
+  }
+  await runAgent();
+  expect([await hold("::1", closed), await echo("::1", granted)]).toEqual([undefined, "ping"]);
+  const remote = Object.values(networkInterfaces())
+    .flat()
+    .find((one) => one?.scopeid === 0 && !one.internal);
+  if (remote !== undefined) expect(await echo(remote.address, closed)).toBe("ping");
+  services.splice(-2);
 });
 
 it("is not reported as another program", async () => {
