@@ -5,6 +5,7 @@ import { projectOf } from "../testing/project.ts";
 import { redirectByRegex } from "./convert/proxies/redirect-regex.ts";
 import type { Route } from "./convert/proxies/route.ts";
 import { convert } from "./index.ts";
+import { dnsLabel } from "./names.ts";
 
 const doubling = Array.from({ length: 99 }, (_, i) => `x-${i + 1}: &a${i + 1} [*a${i}, *a${i}]`).join("\n");
 
@@ -13,9 +14,14 @@ it.each([
   ["a recursive alias with an empty key", '&a {"": *a}', "nested deeper"],
   ["deep lists", `x-a:\n${"- ".repeat(20_000)}a\nb: 1`, "nested deeper"],
   ["aliases that double", `x-0: &a0 [1]\n${doubling}`, "too many values"],
+  ["keys within keys", "? ".repeat(100), "a key must be text"],
   ["deep defaults", `x-a: ${"${A:-".repeat(9000)}${"}".repeat(9000)}`, "invalid interpolation"],
 ])("rejects %s", (_, text, message) => {
   expect(() => inLinearTime(() => convert(projectOf(text), { target: "trireme" }))).toThrow(message);
+});
+
+it("shortens a long name in linear time", () => {
+  expect(inLinearTime(() => dnsLabel(`a${"$".repeat(500_000)}b`)).length).toBeLessThan(64);
 });
 
 it("resolves many aliases in linear time", () => {

@@ -9,7 +9,7 @@ export function dnsLabel(name: string): string {
     name
       .toLowerCase()
       .replaceAll(/[^a-z0-9]/g, "-")
-      .replaceAll(/^-+|-+$/g, "") || checksum(name);
+      .replaceAll(/^-+|(?<!-)-+$/g, "") || checksum(name);
   return label.length <= MAX_NAME_LENGTH ? label : `${label.slice(0, MAX_NAME_LENGTH - 9)}-${checksum(name)}`;
 }
 

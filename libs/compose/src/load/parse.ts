@@ -3,6 +3,7 @@ import {
   LineCounter,
   type YAMLMap,
   isAlias,
+  isCollection,
   isMap,
   isNode,
   isScalar,
@@ -56,6 +57,9 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
   function fieldsOf(document: Document, map: YAMLMap, path: string, depth: number): Map<string, Value> {
     const fields = new Map<string, Value>();
     for (const { key, value } of map.items) {
+      if (isCollection(key)) {
+        throw new ComposeError("syntax", placeAt(key.range?.[0]), "a key must be text", "quote the key or its value");
+      }
       const name = String(key);
       if (name !== "<<") {
         const place = placeAt((isNode(key) ? key : map).range?.[0]);

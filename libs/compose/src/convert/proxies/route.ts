@@ -44,7 +44,7 @@ const PLAIN_PATH = /^\/[\w/.-]*$/;
 const ALLOWLIST = `${NGINX_PREFIX}whitelist-source-range`;
 export const PRIVATE_RANGES = ["127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"];
 
-export const withoutSlash = (path: string): string => path.replace(/\/+$/, "");
+export const withoutSlash = (path: string): string => path.replace(/(?<!\/)\/+$/, "");
 export const listOf = (text = ""): string[] => text.split(",").flatMap((item) => item.trim() || []);
 
 /** Returns a text that is equal for routes with the same restrictions, and empty for an open route. */

@@ -89,7 +89,7 @@ export class Bind {
     const { directory, files } = context.project;
     const { source } = uses[0]!;
     const path = source.path();
-    const home = source.origin.scope.variables.get("HOME")?.replace(/\/+$/, "");
+    const home = source.origin.scope.variables.get("HOME")?.replace(/(?<!\/)\/+$/, "");
     const relative = relativePath(directory, path);
     const inHome = home && isWithin(path, home) ? [`~${path.slice(home.length)}`] : [];
     const isRelative = isWithin(path, directory) || source.text.startsWith(".");
@@ -139,7 +139,9 @@ export class Bind {
   /** The name that 0.2.0 gave to its objects. */
   get objectName(): string {
     const { directory } = this.context.project;
-    const text = isWithin(this.path, directory) ? this.label : this.uses[0]!.source.text.replace(/(?<=.)\/+$/, "");
+    const text = isWithin(this.path, directory)
+      ? this.label
+      : this.uses[0]!.source.text.replace(/(?<=[^/]|^\/)\/+$/, "");
     return dnsLabel(`${baseName(text).replace(/^\.*$/, "project")}-${checksum(text)}`);
   }
 

@@ -136,5 +136,5 @@ function checkUnclaimedData(context: Context, service: Service): void {
 }
 
 function placeOf({ source }: Service, { target }: MountPoint): Value {
-  return source.list("volumes").find((one) => one.get("target")?.text.replace(/\/+$/, "") === target) ?? source;
+  return source.list("volumes").find((one) => one.get("target")?.text.replace(/(?<!\/)\/+$/, "") === target) ?? source;
 }
