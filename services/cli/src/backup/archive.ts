@@ -1,7 +1,8 @@
 import { Readable, type Writable, pipeline } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { TriremeError } from "@trireme/base";
-import { extract, pack } from "tar-stream";
+import { pack } from "tar-stream";
+import { extractTar } from "../tar.ts";
 
 /*
  * The decrypted content of a backup is a tar archive:
@@ -82,7 +83,7 @@ export async function* packFiles(files: AsyncIterable<ArchiveFile>): AsyncGenera
 
 /** Reads the files of a tar archive. Returns only after the end of `input`, so that no error of it is missed. */
 export async function* unpackFiles(input: AsyncIterable<Uint8Array>): AsyncGenerator<ArchiveFile> {
-  const entries = extract();
+  const entries = extractTar();
   // The pipeline destroys `entries` with the error, which the loop then throws.
   pipeline(Readable.from(input), entries as unknown as Writable, () => {});
   try {

@@ -2,8 +2,9 @@ import type { FileHandle } from "node:fs/promises";
 import { join, normalize } from "node:path";
 import type { Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { type Header, extract } from "tar-stream";
+import type { Header } from "tar-stream";
 import { cliError } from "../errors/problem.ts";
+import { extractTar } from "../tar.ts";
 
 const READ_BYTES = 1024 * 1024;
 
@@ -19,7 +20,7 @@ export interface TarFile {
 export async function indexTar(archive: FileHandle): Promise<ReadonlyMap<string, TarFile>> {
   const files = new Map<string, TarFile>();
   const links = new Map<string, string>();
-  const entries = extract();
+  const entries = extractTar();
   entries.on("entry", (header, content, next) => {
     const { type, size, linkname, byteOffset } = header as Header & { byteOffset: number };
     const path = normalize(header.name);

@@ -4,8 +4,9 @@ import { readdir, readlink, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Duplex, Readable, Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { type Header, extract, pack } from "tar-stream";
+import { type Header, pack } from "tar-stream";
 import { cliError } from "../errors/problem.ts";
+import { extractTar } from "../tar.ts";
 
 /** Excludes the set-user-ID, set-group-ID and sticky bits. */
 const PERMISSIONS = 0o777;
@@ -45,7 +46,7 @@ export async function unpackArchive(
   destination: string,
   warn: (text: string) => void,
 ): Promise<void> {
-  const entries = extract() as unknown as Duplex;
+  const entries = extractTar() as unknown as Duplex;
   input.on("error", (error) => entries.destroy(error)).pipe(entries);
   const written = new Set<string>();
   for await (const entry of entries as AsyncIterable<Entry>) {

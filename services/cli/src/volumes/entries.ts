@@ -3,8 +3,9 @@ import { type Duplex, Readable, type Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { createGunzip } from "node:zlib";
 import { TriremeError, errorFrom } from "@trireme/base";
-import { type Header, extract, pack } from "tar-stream";
+import { type Header, pack } from "tar-stream";
 import { cliError } from "../errors/problem.ts";
+import { extractTar } from "../tar.ts";
 
 export interface Entry {
   /** Relative to the root folder, whose path is "". Has no "." or ".." components. */
@@ -113,7 +114,7 @@ export async function* decode(input: AsyncIterable<Buffer>, place: string, warn:
       throw explained(thrown);
     }
   }
-  const items = extract() as unknown as Duplex;
+  const items = extractTar() as unknown as Duplex;
   const source = Readable.from(counted(), { objectMode: false });
   source.on("error", (error) => items.destroy(error)).pipe(items);
   try {
