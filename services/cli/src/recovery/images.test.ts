@@ -2,7 +2,6 @@ import { hash } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { ApiClient } from "@trireme/client";
 import type { Repository } from "@trireme/machine";
 import { expect, it, onTestFinished } from "vitest";
 import { saveImages } from "./images.ts";
@@ -25,7 +24,7 @@ async function save(sizes: readonly number[]): Promise<{ reads: number; problems
       if (blob === "layer") reads++;
       yield Buffer.from(blob);
     },
-  } as unknown as ApiClient;
+  } as unknown as Parameters<typeof saveImages>[0];
   const repository = { list: async () => [], save: async () => "" } as unknown as Repository;
   const folder = mkdtempSync(join(tmpdir(), "trireme-images-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));

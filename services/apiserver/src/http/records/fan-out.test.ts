@@ -5,7 +5,7 @@ import { FanOut, type FanOutRequest } from "./fan-out.ts";
 
 it("serves another user while the queries of one wait for a node", async () => {
   const called: string[] = [];
-  const response = Promise.withResolvers<object>();
+  const response = Promise.withResolvers<never>();
   const fanOut = new FanOut(({ metadata }) => (called.push(metadata.name), response.promise), silentLogger);
   const queries = [...Array<string>(12).fill("flood"), "other"].map((flow) => {
     const request = { path: "", flow, nodes: [{ metadata: { name: flow } }], signal: new AbortController().signal };
@@ -13,6 +13,6 @@ it("serves another user while the queries of one wait for a node", async () => {
   });
   await settle();
   expect(called).toEqual(["flood", "flood", "flood", "other"]);
-  response.resolve({ problems: [] });
+  response.resolve({ problems: [] } as never);
   expect((await Promise.all(queries)).flat()).toEqual([]);
 });

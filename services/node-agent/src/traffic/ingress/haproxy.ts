@@ -149,7 +149,8 @@ export class Haproxy {
    */
   async load({ structure }: ProxyFiles, isRunning: boolean, clock: Clock): Promise<void> {
     const deadline = clock.monotonic() + START_MS;
-    if (isRunning) await this.request("reload", "master.sock");
+    // Since 2.7, haproxy responds only after the new worker has started.
+    if (isRunning) await this.request("reload", "master.sock", START_MS);
     while ((await this.structure()) !== structure) {
       if (clock.monotonic() > deadline) throw new TriremeError("Timeout", "haproxy has not loaded its configuration");
       await sleepOn(clock, POLL_MS);
@@ -163,10 +164,10 @@ export class Haproxy {
   }
 
   /** Throws `NotFound` if haproxy is not running. One that was started as root may have its sockets outside `run`. */
-  private async request(command: string, socket = "admin.sock"): Promise<string> {
+  private async request(command: string, socket = "admin.sock", timeoutMs = TIMEOUT_MS): Promise<string> {
     for (const path of [join(this.dir, "run", socket), join(this.dir, socket)]) {
       try {
-        return await exchange(path, command);
+        return await exchange(path, command, timeoutMs);
       } catch (cause) {
         if (NOT_RUNNING.has(codeOf(cause))) continue;
         throw new TriremeError("ServiceUnavailable", `haproxy is not responding on ${path}`, { cause });
@@ -176,12 +177,12 @@ export class Haproxy {
   }
 }
 
-async function exchange(path: string, command: string): Promise<string> {
+async function exchange(path: string, command: string, timeoutMs: number): Promise<string> {
   // A connection by path would follow a link, for example to the socket of containerd.
   const descriptor = openSync(path, O_PATH | constants.O_NOFOLLOW);
   try {
     const socket = connect(`/proc/self/fd/${descriptor}`).setEncoding("utf8");
-    socket.setTimeout(TIMEOUT_MS, () => socket.destroy(new TriremeError("Timeout", "no response")));
+    socket.setTimeout(timeoutMs, () => socket.destroy(new TriremeError("Timeout", "no response")));
     let output = "";
     for await (const text of socket.end(`${command}\n`)) {
       output += text as string;
