@@ -50,7 +50,10 @@ const commands = {
     return true;
   },
   /** Uses each open connection, and returns their number. */
-  echo: async () => (await Promise.all(sockets.map((socket) => socket.write(".") && once(socket, "data")))).length,
+  async echo(): Promise<number> {
+    for (const socket of sockets) socket.write(".");
+    return (await Promise.all(sockets.map((socket) => once(socket, "data")))).length;
+  },
   /** Sends datagrams from one port. */
   async send(count: number, port: number): Promise<void> {
     for (let i = 0; i < count; i++) await send(port);

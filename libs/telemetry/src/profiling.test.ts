@@ -10,7 +10,10 @@ async function startIntruder(script: string) {
   const loop = `trap 'cd /run/trireme-profile-$$; ${script}' USR2; echo; while :; do sleep 0.1; done`;
   const child = spawn("sh", ["-c", loop], { stdio: ["ignore", "pipe", "ignore"] });
   const folder = `/run/trireme-profile-${child.pid}`;
-  onTestFinished(() => void (child.kill(), rmSync(folder, { recursive: true, force: true })));
+  onTestFinished(() => {
+    child.kill();
+    rmSync(folder, { recursive: true, force: true });
+  });
   await once(child.stdout, "data");
   return { folder, collect: () => collectProfiles(child.pid!, { kind: "cpu", seconds: 0 }) };
 }

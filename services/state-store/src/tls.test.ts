@@ -18,7 +18,10 @@ it.each([
   const client = new Client(`127.0.0.1:${port}`, channelCredentials(tls), {
     "grpc.ssl_target_name_override": "localhost",
   });
-  onTestFinished(() => void (client.close(), server.forceShutdown()));
+  onTestFinished(() => {
+    client.close();
+    server.forceShutdown();
+  });
   const same = (bytes: Buffer): Buffer => bytes;
   const error = await new Promise((resolve) => client.makeUnaryRequest("/a/b", same, same, Buffer.of(), resolve));
   expect(error).toMatchObject({ code });
