@@ -45,6 +45,7 @@ export class Users {
   private readonly store: ProjectStore;
   private file: File = { web: "0", db: "0" };
   private serial = 0;
+  private hasHung = false;
   private readonly waiting: (() => void)[] = [];
 
   constructor(options: UsersOptions) {
@@ -111,10 +112,12 @@ export class Users {
     const spec = {
       removeOrphans: change === "rename" || this.chance(0.6),
       onFailure: this.chance(0.1) ? "Keep" : "RollBack",
-      timeoutSeconds: flaw === "hangs" ? 5 : 300,
     };
     const unselected = !renames && this.chance(0.2) ? Object.keys(file).filter((name) => name !== chosen) : [];
-    return { ...command, spec, unselected };
+    // An unselected service keeps the version of a superseded release, and the release waits for that too.
+    const mayHang = unselected.length > 0 && this.hasHung;
+    this.hasHung ||= flaw === "hangs";
+    return { ...command, spec: { ...spec, timeoutSeconds: flaw === "hangs" ? 5 : mayHang ? 60 : 300 }, unselected };
   }
 
   private command(file: File): Command {
