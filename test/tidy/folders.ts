@@ -53,6 +53,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
       "shell.ts",
       "stdin.ts",
       "table.ts",
+      "tar.ts",
     ],
   ],
   "libs/compose": [

@@ -1,6 +1,6 @@
 import type { PersistentVolume, Pod } from "@trireme/api";
 import { expect, it } from "vitest";
-import { groupOf, strangersOf, writersOf } from "./groups.ts";
+import { groupOf, unrelatedPods, writersOf } from "./groups.ts";
 
 const volumes = Object.entries({ a: "/a", b: "/b", c: "/c", inner: "/a/x", other: "/ab" }).map(
   ([name, path]): PersistentVolume => ({
@@ -35,7 +35,7 @@ it("a pause ignores the pods of other namespaces, unless they may write the grou
   const monitor = pod("monitor", [], { namespace: "else" });
   monitor.spec.volumes = [{ name: "root", hostPath: { path: "/" } }];
   const all = [...pods, monitor, pod("borrower", ["shared"], { namespace: "else" })];
-  expect(strangersOf([volumes[0]!], [...volumes, shared], all).map(({ metadata }) => metadata.name)).toEqual([
+  expect(unrelatedPods([volumes[0]!], [...volumes, shared], all).map(({ metadata }) => metadata.name)).toEqual([
     "foreign",
   ]);
 });

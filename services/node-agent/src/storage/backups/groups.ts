@@ -60,7 +60,7 @@ export function writersOf(
  * Returns the pods of other namespaces that cannot write to the group. A pause does not read their mappings, with which
  * any pod could prolong it until the backup fails.
  */
-export function strangersOf(
+export function unrelatedPods(
   group: readonly PersistentVolume[],
   all: readonly PersistentVolume[],
   pods: readonly Pod[],

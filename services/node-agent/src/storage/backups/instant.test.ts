@@ -30,7 +30,7 @@ async function capture(onSave: (path: string, options: SaveOptions) => void): Pr
     staging: new Staging(temporary(), async () => ({ bytes: 2 ** 60, inodes: 0 })),
     pauses: new PodPauses("/none", []),
     writers: () => [],
-    strangers: () => [],
+    unrelated: () => [],
     maxPauseMs: 1000,
     isScheduled: false,
     signal: new AbortController().signal,

@@ -27,7 +27,7 @@ export interface InstantOptions {
   /** Returns the UIDs of the pods that can write the volumes now. */
   readonly writers: () => readonly string[];
   /** Returns the UIDs of the pods whose mappings are not read. */
-  readonly strangers: () => readonly string[];
+  readonly unrelated: () => readonly string[];
   /** The limit for the sum of all pauses. */
   readonly maxPauseMs: number;
   readonly isScheduled: boolean;
@@ -168,7 +168,7 @@ export class Instant {
     await sleep(TICK_MS + (isCoarse ? 1000 : 0));
     const isShared = members.some(({ volume }) => volume.spec.hostPath !== undefined);
     const hasJoined = this.options.writers().some((uid) => !writers.includes(uid));
-    const ignored = (): ReadonlySet<number> => pauses.processesOf([...writers, ...this.options.strangers()]);
+    const ignored = (): ReadonlySet<number> => pauses.processesOf([...writers, ...this.options.unrelated()]);
     const frozen = { at, mapped: isShared || hasJoined ? await mappedFiles(ignored) : [] };
     this.at = wholeSeconds(at);
     for (const member of members) {

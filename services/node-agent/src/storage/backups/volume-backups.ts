@@ -37,7 +37,7 @@ import { openFolder, resolveFolder } from "../volumes/folders.ts";
 import { dueTask, isRequested, isSavedBy } from "./due-task.ts";
 import type { BackupHooks } from "./hooks.ts";
 import type { PodPauses } from "../../runtime/pod-pauses.ts";
-import { groupOf, mounts, strangersOf, writersOf } from "./groups.ts";
+import { groupOf, mounts, unrelatedPods, writersOf } from "./groups.ts";
 import { Instant } from "./instant.ts";
 import type { Staging } from "./staging.ts";
 import type { DriverMounts } from "../volumes/driver-mounts.ts";
@@ -209,7 +209,7 @@ export class VolumeBackups {
     const instant = new Instant({
       ...this.options,
       writers: () => writersOf(group, informer.list(), pods.list()).map(({ metadata }) => metadata.uid ?? ""),
-      strangers: () => strangersOf(group, informer.list(), pods.list()).map(({ metadata }) => metadata.uid ?? ""),
+      unrelated: () => unrelatedPods(group, informer.list(), pods.list()).map(({ metadata }) => metadata.uid ?? ""),
       maxPauseMs: settings()["backup.max-pause-seconds"] * 1000,
       isScheduled: !group.some(isRequested),
       signal,
