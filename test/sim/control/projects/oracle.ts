@@ -111,10 +111,8 @@ export class Oracle {
   }
 
   private onServiceDeleted(name: string): void {
-    const { spec, wanted } = this.accepted;
-    const isOrphan = spec.removeOrphans === true && !wanted.has(name) && !spec.skipServices?.includes(name);
     const isUndone = this.project?.status?.phase === "RollingBack";
-    check(isUndone ? !this.settled.has(name) : isOrphan, "no service is deleted unasked", name);
+    check(isUndone ? !this.settled.has(name) : isOrphan(this.accepted, name), "no service is deleted unasked", name);
     this.count("services deleted");
     this.isDirty = true;
   }
@@ -148,7 +146,11 @@ export class Oracle {
       api.isConditionTrue(before.status, "Finished") ||
       before.status.phase === "Pruning";
     if (step === "Accept" && wasSettled) {
-      this.settled = new Set(this.services());
+      // An orphan whose removal was accepted is new if it returns.
+      const pruning = before?.status?.phase === "Pruning" && this.requests.get(before.status.observedGeneration);
+      const isReadded = (name: string): boolean =>
+        Boolean(pruning && isOrphan(pruning, name)) && this.accepted.wanted.has(name);
+      this.settled = new Set(this.services().filter((name) => !isReadded(name)));
       this.isDirty = false;
     }
   }
@@ -206,4 +208,8 @@ export class Oracle {
     if (this.edited.size > 0) phases.push("Interrupted");
     return phases;
   }
+}
+
+function isOrphan({ spec, wanted }: Request, name: string): boolean {
+  return spec.removeOrphans === true && !wanted.has(name) && !spec.skipServices?.includes(name);
 }

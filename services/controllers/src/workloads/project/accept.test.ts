@@ -102,6 +102,16 @@ it.each([
   expect(checkpoint(accept({ project, live: live(members) }))).toMatchObject({ baseline: { services: ["web"] } });
 });
 
+it.each([
+  [true, ["web"]],
+  [false, ["web", "queue"]],
+])("takes an orphan as new if it returns just before its removal: %s", (removesOrphans, services) => {
+  const { project } = releasing([], { step: "Prune", removesOrphans });
+  const good = { ...entry(1, "good"), version: version(web) };
+  const request = { project, good, version: version(web, updated("queue")), live: live([web, workload("queue")]) };
+  expect(checkpoint(accept(request))).toMatchObject({ baseline: { services } });
+});
+
 it.each([false, true])("records an orphan in its last good form unless it is removed: %s", (removeOrphans) => {
   const { project } = releasing([], { step: "Done" }, { removeOrphans });
   const good = version(web, workload("db"), workload("gone"));

@@ -138,6 +138,7 @@ export function decideAccept(request: Request): Decision {
     changed,
     stale,
     hasSuperseded: isUnderWay(project) || project.status?.phase === "RollingBack",
+    ...(project.spec.removeOrphans && { removesOrphans: true }),
   };
   const used = [...revisions, project.spec.source ?? source];
   const isOld = (secret: Secret): boolean =>
@@ -163,8 +164,20 @@ function leftBroken({ project, live, working }: Request): readonly string[] {
 const remainingServices = (members: readonly KubeObject[]): string[] =>
   serviceNames(members.filter(({ metadata }) => metadata.deletionTimestamp === undefined));
 
+/**
+ * Returns the services that the superseded release was about to remove, and that this one applies again. They count as
+ * added, since the last good revision has no form of them to return to.
+ */
+function readded({ project, good, version, skipped }: Request): string[] {
+  const earlier = releaseIn(project);
+  if (earlier?.step !== "Prune" || !earlier.removesOrphans || good === undefined) return [];
+  const kept = [...serviceNames(good.version.objects), ...good.version.inactive, ...earlier.skipped, ...skipped];
+  return serviceNames(version.objects).filter((name) => !kept.includes(name));
+}
+
 /** The damage of an unfinished or failed release must not lower the bar for the next one. */
-function baseline({ project, version, live, working }: Request): Baseline {
+function baseline(request: Request): Baseline {
+  const { project, version, live, working } = request;
   const { step = "Prune", baseline: earlier, returnsTo } = releaseIn(project) ?? {};
   // Until a rollback has pruned, the services that the failed release has added still exist.
   const inherited = step === "Prune" && returnsTo === undefined ? undefined : earlier;
@@ -172,8 +185,10 @@ function baseline({ project, version, live, working }: Request): Baseline {
     .filter(isRolledOut)
     .map((one) => ({ name: one.metadata.name, ...serviceState(one, live) }));
   const running = states.filter((one) => isRunning(one) || inherited?.running.includes(one.name));
+  const added = readded(request);
+  const existing = remainingServices(live.members).filter((name) => !added.includes(name));
   return {
-    services: inherited && step !== "Done" ? inherited.services : remainingServices(live.members),
+    services: inherited && step !== "Done" ? inherited.services : existing,
     running: running.map(({ name }) => name),
     unready: states.flatMap(({ name, phase }) => (phase === "ready" ? [] : name)),
     endpoints: distinctEndpoints([...working, ...(inherited?.endpoints ?? [])]),

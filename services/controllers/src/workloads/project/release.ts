@@ -46,6 +46,8 @@ export interface Release {
   readonly stale?: readonly string[];
   /** Whether it has superseded an unfinished release, whose objects a rejection must not leave in place. */
   readonly hasSuperseded?: boolean;
+  /** The option of its spec, which the next spec overwrites. */
+  readonly removesOrphans?: boolean;
   /** The uids of the members that must be gone before the version is applied. */
   readonly obsolete?: readonly string[];
   /** The applied form of each workload, by kind and name. Only a workload that still has it is evaluated. */
