@@ -47,6 +47,8 @@ export class VirtualTime implements Clock {
   async run<T>(work: Promise<T>): Promise<T> {
     let isDone = false;
     work.then(() => (isDone = true), this.fail);
+    // Outside of a promise job, the first nextTick would run before `work`, and fire a timer too early.
+    await Promise.resolve();
     for (let firstOfInstant = this.steps; ; this.steps++) {
       // A nextTick scheduled from a promise job runs once the queue of promise jobs is empty.
       await new Promise((resolve) => process.nextTick(resolve));
