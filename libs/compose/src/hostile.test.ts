@@ -14,6 +14,7 @@ it.each([
   ["a recursive alias with an empty key", '&a {"": *a}', "nested deeper"],
   ["deep lists", `x-a:\n${"- ".repeat(20_000)}a\nb: 1`, "nested deeper"],
   ["aliases that double", `x-0: &a0 [1]\n${doubling}`, "too many values"],
+  ["a duplicate among many keys", `${Array.from({ length: 60_000 }, (_, i) => `x-${i}:\n`).join("")}x-0:`, "duplicate"],
   ["keys within keys", "? ".repeat(100), "a key must be text"],
   ["deep defaults", `x-a: ${"${A:-".repeat(9000)}${"}".repeat(9000)}`, "invalid interpolation"],
 ])("rejects %s", (_, text, message) => {

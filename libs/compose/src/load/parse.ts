@@ -56,13 +56,15 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
 
   function fieldsOf(document: Document, map: YAMLMap, path: string, depth: number): Map<string, Value> {
     const fields = new Map<string, Value>();
+    const written = new Set<string>();
     for (const { key, value } of map.items) {
-      if (isCollection(key)) {
-        throw new ComposeError("syntax", placeAt(key.range?.[0]), "a key must be text", "quote the key or its value");
-      }
+      const place = placeAt((isNode(key) ? key : map).range?.[0]);
+      if (isCollection(key))
+        throw new ComposeError("syntax", place, "a key must be text", "quote the key or its value");
       const name = String(key);
+      if (written.has(name)) throw new ComposeError("syntax", place, "duplicate key", "remove one of them");
+      written.add(name);
       if (name !== "<<") {
-        const place = placeAt((isNode(key) ? key : map).range?.[0]);
         fields.set(name, valueOf(document, value, path === "" ? name : `${path}.${name}`, depth, place));
         continue;
       }
@@ -77,7 +79,8 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
 
   function parseDocuments(): Document[] {
     try {
-      return parseAllDocuments(text, { lineCounter, prettyErrors: false });
+      // The library's check for duplicate keys is quadratic.
+      return parseAllDocuments(text, { lineCounter, prettyErrors: false, uniqueKeys: false });
     } catch (thrown) {
       // The library has no limit for its recursion.
       throw thrown instanceof RangeError ? tooDeep(placeAt()) : thrown;
@@ -91,7 +94,6 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
     const place = placeAt(error.pos[0]);
     if (error.code === "TAB_AS_INDENT")
       throw new ComposeError("tab", place, "tab in indentation", "indent with spaces");
-    if (error.code === "DUPLICATE_KEY") throw new ComposeError("syntax", place, "duplicate key", "remove one of them");
     throw new ComposeError("syntax", place, error.message, 'check the indentation, and quote text that contains ": "');
   });
   return documents.filter(({ type }) => type !== "null");
