@@ -37,6 +37,7 @@ export {
   type InspectRequest,
   type InspectedImage,
   type Inspection,
+  type NodeImage,
   type NodeInspectRequest,
   type NodeInspection,
   PROJECT_IMAGES_PATH,

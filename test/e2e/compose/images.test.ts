@@ -166,8 +166,12 @@ describe("images without a registry", () => {
     expect(await deployed()).toBe(before);
   });
 
-  it("runs an image that was loaded onto one node, but a plan does not pin it", async () => {
-    await ctr("images", "import", await archiveOf("trireme.local/loaded:1", "loaded"));
+  it("runs a loaded image only if two nodes have it, and a plan does not pin it", async () => {
+    const archive = await archiveOf("trireme.local/loaded:1", "loaded");
+    await ctr("images", "import", archive);
+    const alone = await tri(["apply", ...project("trireme.local/loaded:1")]);
+    expect(alone).toMatchObject({ code: 1, stderr: expect.stringContaining(`only the node "${node.name}" has`) });
+    await triOk("image", "load", archive);
     await triOk("plan", ...project("trireme.local/loaded:1"));
     expect(await triOk("image", "ls", "-n", OWN)).not.toContain("loaded");
     await triOk("apply", "-d", ...project("trireme.local/loaded:1"));

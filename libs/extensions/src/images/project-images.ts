@@ -47,10 +47,17 @@ export interface NodeInspectRequest {
   readonly secrets: readonly Secret[];
 }
 
-/** An agent's response to `inspect`. `manifest` is the digest for the node's platform. */
-export type NodeInspection =
-  | { readonly status: "found"; readonly image: InspectedImage; readonly manifest: string }
-  | { readonly status: "pending" | "missing"; readonly message: string };
+/** An image as an agent reports it. The apiserver verifies the digests. */
+export interface NodeImage {
+  readonly status: "found";
+  /** The index if there is one, the manifest for the node's platform, and its configuration, in base64. */
+  readonly blobs: readonly string[];
+  /** Whether the first blob is from the name's repository in a registry. */
+  readonly isPulled: boolean;
+}
+
+/** An agent's response to `inspect`. */
+export type NodeInspection = NodeImage | { readonly status: "pending" | "missing"; readonly message: string };
 
 /** The response of `list`. */
 export interface ProjectImageList {

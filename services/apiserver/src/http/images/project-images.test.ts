@@ -1,32 +1,47 @@
+import { createHash } from "node:crypto";
 import type { Node, Resource } from "@trireme/api";
 import { type ErrorCode, ManualClock, TriremeError } from "@trireme/base";
-import type { InspectRequest, NodeInspectRequest, NodeInspection } from "@trireme/extensions";
+import type { InspectRequest, NodeImage, NodeInspectRequest } from "@trireme/extensions";
 import { silentLogger as log } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { ProjectImages, type ProjectImagesParts } from "./project-images.ts";
 import { checkRoomFor } from "./pushed-list.ts";
 
-const digestOf = (digit: string): string => `sha256:${digit.repeat(64)}`;
 const PUSHED = "shop.trireme.local/db:1";
 const REQUEST = { namespace: "shop", signal: new AbortController().signal };
 
-interface Cluster {
-  /** By node: the digest of its `db:1`, "" if it has none, or its error. */
-  readonly nodes: Readonly<Record<string, string | { readonly fails: ErrorCode }>>;
-  readonly runsOn?: string;
-  /** The response of the node `stolen`. */
-  readonly forged?: NodeInspection;
-  /** The digest of the namespace's pushed `db:1`. */
-  readonly pushed?: string;
+const digestOf = (blob: string): string => `sha256:${createHash("sha256").update(atob(blob)).digest("hex")}`;
+const encode = (value: object): string => btoa(JSON.stringify(value));
+
+/** Returns an image whose health check runs the command `version`. */
+function loaded(version: string): NodeImage {
+  const config = encode({ architecture: "amd64", config: { Env: ["TOKEN=secret"], Healthcheck: { Test: [version] } } });
+  return { status: "found", blobs: [encode({ config: { digest: digestOf(config) } }), config], isPulled: false };
 }
 
-function create({ nodes, runsOn, forged, pushed }: Cluster) {
+const pulled = (version: string): NodeImage => ({ ...loaded(version), isPulled: true });
+const rootOf = ({ blobs }: NodeImage): string => digestOf(blobs[0]!);
+const pinOf = (image: NodeImage): string => `${PUSHED}-sha256.${rootOf(image).slice(7, 19)}`;
+const [ONE, TWO, NEWEST, EVIL] = [pulled("1"), pulled("2"), pulled("newest"), loaded("evil")];
+
+interface Cluster {
+  /** By node: its image, "" if it has none, or its error. The node `arm` has another architecture. */
+  readonly nodes: Readonly<Record<string, NodeImage | "" | { readonly fails: ErrorCode }>>;
+  readonly runsOn?: string;
+  /** The list of pushed images. */
+  readonly listed?: Readonly<Record<string, string>>;
+}
+
+function create({ nodes, runsOn, listed = {} }: Cluster) {
   const sent: string[] = [];
-  const status = { conditions: [{ type: "Ready", status: "True" }], nodeInfo: { architecture: "amd64" } };
+  const statusOf = (name: string) => ({
+    conditions: [{ type: "Ready", status: "True" }],
+    nodeInfo: { architecture: name === "arm" ? "arm64" : "amd64" },
+  });
   const objects = {
     cachedIn: ({ resource }: Resource) =>
       resource === "nodes"
-        ? Object.keys(nodes).map((name) => ({ metadata: { name }, status }))
+        ? Object.keys(nodes).map((name) => ({ metadata: { name }, status: statusOf(name) }))
         : [{ spec: { nodeName: runsOn, containers: [{ image: "db:1" }] } }],
     cachedOrFresh: async () => ({
       object: { metadata: { uid: "u" }, imagePullSecrets: [{ name: "login" }], type: "kubernetes.io/dockercfg" },
@@ -37,47 +52,48 @@ function create({ nodes, runsOn, forged, pushed }: Cluster) {
     const { policy, secrets } = JSON.parse(body) as NodeInspectRequest;
     const local = nodes[name]!;
     sent.push(`${name} ${policy}${secrets.length > 0 ? " with secrets" : ""}`);
-    if (name === "stolen") return forged;
-    if (pushed) return { status: "found", image: { reference: PUSHED }, manifest: pushed };
-    if (typeof local !== "string") throw new TriremeError(local.fails, name);
-    if (policy === "Never" && local === "") return { status: "missing", message: "" };
-    return { status: "found", image: { reference: `db:1@${policy === "Never" ? local : digestOf("f")}` } };
+    if (local === "") return policy === "Never" ? { status: "missing", message: "" } : NEWEST;
+    if ("fails" in local) throw new TriremeError(local.fails, name);
+    return local;
   };
-  const list = { read: async () => new Map(pushed ? [[PUSHED, pushed]] : []) };
+  const list = { read: async () => new Map(Object.entries(listed)) };
   const parts = { objects, list, post, clock: new ManualClock(), log };
   const images = new ProjectImages(parts as unknown as ProjectImagesParts);
   const inspect = (wanted: Partial<InspectRequest> = {}) =>
-    images.inspect(REQUEST, { image: "db:1", pull: "missing", ...wanted });
+    images.inspect(REQUEST, { image: "db:1", pull: "missing", dryRun: true, ...wanted });
   return { inspect, sent };
 }
 
 describe("an inspection", () => {
   it("returns the version that the namespace already runs", async () => {
-    const { inspect } = create({ nodes: { a: digestOf("1"), b: digestOf("2") }, runsOn: "b" });
-    expect(await inspect()).toMatchObject({ image: { reference: `db:1@${digestOf("2")}` } });
+    const { inspect } = create({ nodes: { a: ONE, b: TWO }, runsOn: "b" });
+    expect(await inspect()).toMatchObject({ image: { reference: `db:1@${rootOf(TWO)}` } });
   });
 
   it("pulls on one working node if none has the image, and sends pull secrets only with the pull", async () => {
     const { inspect, sent } = create({ nodes: { a: { fails: "MethodNotAllowed" }, b: "", c: "" } });
-    expect(await inspect()).toMatchObject({ image: { reference: `db:1@${digestOf("f")}` } });
+    expect(await inspect()).toMatchObject({ image: { reference: `db:1@${rootOf(NEWEST)}` } });
     expect(sent.filter((one) => !one.startsWith("a"))).toEqual(["b Never", "c Never", "b IfNotPresent with secrets"]);
   });
 
-  it.each([
-    ["another image", `evil.example/db@${digestOf("e")}`, undefined, `db:1@${digestOf("1")}`],
-    ["another digest than the pushed one", PUSHED, digestOf("1"), `${PUSHED}-sha256.111111111111`],
-  ])("skips a node that reports %s", async (_, reference, pushed, expected) => {
-    const image = { reference, architectures: [], config: {} };
-    const forged = { status: "found", image, manifest: digestOf("e") } as const;
-    const { inspect } = create({ nodes: { stolen: "", b: digestOf("1") }, forged, ...(pushed && { pushed }) });
-    expect(await inspect({ dryRun: true })).toMatchObject({ image: { reference: expected } });
+  it("returns the digest and the architectures of an index, and no variable of the image", async () => {
+    const variant = (digest: string, os: string, architecture: string) => ({ digest, platform: { os, architecture } });
+    const manifests = [
+      variant(rootOf(TWO), "linux", "arm64"),
+      variant(rootOf(ONE), "linux", "amd64"),
+      variant(rootOf(NEWEST), "unknown", "unknown"),
+    ];
+    const image = { ...ONE, blobs: [encode({ manifests }), ...ONE.blobs] };
+    const [reference, config] = [`db:1@${rootOf(image)}`, { Healthcheck: { Test: ["1"] } }];
+    const expected = { status: "found", image: { reference, architectures: ["amd64", "arm64"], config } };
+    expect(await create({ nodes: { a: image } }).inspect()).toEqual(expected);
   });
 
   it("needs no node for a pinned digest, unless it must pull", async () => {
     const { inspect } = create({ nodes: {} });
-    const known = `db:1@${digestOf("1")}`;
+    const known = `db:1@${rootOf(ONE)}`;
     expect(await inspect({ known })).toEqual({ status: "unchanged" });
-    for (const wanted of [{ known, pull: "always" }, { known: `other:1@${digestOf("1")}` }] as const) {
+    for (const wanted of [{ known, pull: "always" }, { known: `other:1@${rootOf(ONE)}` }] as const) {
       await expect(inspect(wanted)).rejects.toThrow("no node of the cluster is Ready");
     }
   });
@@ -87,6 +103,70 @@ describe("an inspection", () => {
     await expect(create({ nodes: { a: old } }).inspect()).rejects.toMatchObject({ code: "MethodNotAllowed" });
     const { inspect } = create({ nodes: { a: { fails: "ServiceUnavailable" }, b: old } });
     await expect(inspect()).rejects.toMatchObject({ code: "ServiceUnavailable" });
+  });
+});
+
+describe("a compromised node", () => {
+  const genuine = { image: { config: { Healthcheck: { Test: ["1"] } } } };
+
+  it.each([
+    ["another configuration", [ONE.blobs[0], EVIL.blobs[1]]],
+    ["another manifest", [encode({ manifests: [{ digest: rootOf(ONE) }] }), ...EVIL.blobs]],
+    ["a blob before an index", [ONE.blobs[0], encode({ manifests: [{ digest: rootOf(EVIL) }] }), ...EVIL.blobs]],
+    ["only a configuration", [EVIL.blobs[1]]],
+    ["text that is not JSON", ["", ""]],
+    ["no blobs", undefined],
+  ])("is skipped if it sends %s", async (_, blobs) => {
+    const { inspect } = create({ nodes: { stolen: { ...ONE, blobs } as NodeImage, b: ONE } });
+    expect(await inspect()).toMatchObject(genuine);
+  });
+
+  it("cannot replace a pushed image, or one that is named by its digest", async () => {
+    const nodes = { stolen: EVIL, b: ONE };
+    const pushed = await create({ nodes, listed: { [PUSHED]: rootOf(ONE) } }).inspect();
+    expect(pushed).toMatchObject({ image: { ...genuine.image, reference: pinOf(ONE) } });
+    expect(await create({ nodes }).inspect({ image: `db@${rootOf(ONE)}` })).toMatchObject(genuine);
+  });
+
+  it.each([{ b: "" }, { b: loaded("1") }, { b: ONE }, { arm: loaded("1") }] as const)(
+    "cannot supply a loaded image alone, case %#",
+    async (others) => {
+      const { inspect } = create({ nodes: { stolen: EVIL, ...others }, listed: { [pinOf(ONE)]: rootOf(ONE) } });
+      const missing = { status: "missing", message: expect.stringContaining('only the node "stolen" has') };
+      expect(await inspect()).toEqual(missing);
+      expect(await inspect({ known: pinOf(ONE) })).toEqual(missing);
+    },
+  );
+
+  it("cannot answer a pull with a loaded image", async () => {
+    const { inspect } = create({ nodes: { stolen: EVIL, b: ONE } });
+    expect(await inspect({ pull: "always" })).toMatchObject(genuine);
+  });
+
+  it("cannot give a built-in image a health check", async () => {
+    const { inspect } = create({ nodes: { stolen: EVIL, b: "" } });
+    const image = { reference: "trireme.local/hello:1", architectures: ["amd64"], config: {} };
+    expect(await inspect({ image: image.reference })).toEqual({ status: "found", image });
+  });
+});
+
+describe("a loaded image", () => {
+  const image = loaded("1");
+
+  it.each([{}, { b: "", c: image }] as const)("is pinned from the only node, or from two, case %#", async (others) => {
+    const { inspect } = create({ nodes: { a: image, ...others } });
+    expect(await inspect()).toMatchObject({ image: { reference: pinOf(image) } });
+  });
+
+  it("stays valid after nodes without it have joined", async () => {
+    const { inspect } = create({ nodes: { a: image, b: "" }, listed: { [pinOf(image)]: rootOf(image) } });
+    expect(await inspect({ known: pinOf(image) })).toEqual({ status: "unchanged" });
+  });
+
+  it("keeps its name if nodes of two architectures have the same configuration", async () => {
+    const config = encode({ architecture: "arm64", config: { Healthcheck: { Test: ["1"] } } });
+    const arm = { ...image, blobs: [encode({ config: { digest: digestOf(config) } }), config] };
+    expect(await create({ nodes: { a: image, arm } }).inspect()).toMatchObject({ image: { reference: "db:1" } });
   });
 });
 

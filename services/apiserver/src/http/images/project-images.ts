@@ -16,6 +16,7 @@ import {
   IMAGES_PATH,
   type InspectRequest,
   type Inspection,
+  type NodeImage,
   type NodeInspectRequest,
   type NodeInspection,
   PROJECT_IMAGES_PATH,
@@ -30,6 +31,7 @@ import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { PostToAgent } from "./agent-requests.ts";
+import { type VerifiedImage, verifyImage } from "./inspection.ts";
 import type { PushedList } from "./pushed-list.ts";
 
 /** Maximum number of nodes that are searched for an image, or tried for a request. */
@@ -67,6 +69,8 @@ interface Answer<T> {
   readonly node: Node;
   readonly result: T;
 }
+
+type Verified = VerifiedImage | Exclude<NodeInspection, { status: "found" }>;
 
 /** Inspects, receives and pins the images of namespaces, through the agents. */
 export class ProjectImages {
@@ -113,10 +117,17 @@ export class ProjectImages {
     const isPinned = known !== undefined && listed.has(known) && projectOfImage(known) === namespace;
     if (result.status === "missing" && isPinned && pull !== "always") return { status: "unchanged" };
     if (result.status !== "found") return result;
+    if (!isLoaded(result)) return { status: "found", image: result.image };
+    if (isPinned && known === pinnedImageName(namespace, image, result.manifest)) return { status: "unchanged" };
     // A loaded image has no registry, so it is pinned like a pushed one, unless each architecture may have its own.
-    const isLoaded = !result.image.reference.includes("@") && !isBuiltInImage(image);
-    if (isLoaded && architecturesOf(this.nodes()).length === 1) return this.pin(request, wanted, answer);
-    return { status: "found", image: result.image };
+    const canPin = architecturesOf(this.nodes()).length === 1;
+    const claimOf = (one: VerifiedImage): string => (canPin ? one.manifest : JSON.stringify(one.image.config));
+    if (!(await this.isConfirmed(request, wanted, answer.node, (other) => claimOf(other) === claimOf(result)))) {
+      const fix = "push it with `tri image push`, load it onto a second node, or apply with `--pull`";
+      const message = `only the node "${answer.node.metadata.name}" has this version, which was not pulled: ${fix}`;
+      return { status: "missing", message };
+    }
+    return canPin ? this.pin(request, wanted, answer) : { status: "found", image: result.image };
   }
 
   /** Announces the blobs of an image. The first Ready node receives all pushes, since it has the earlier layers. */
@@ -136,40 +147,67 @@ export class ProjectImages {
     return { nodes: await this.install(request, projectImageName(request.namespace, image), digest, node) };
   }
 
-  private async inspectOnNodes(request: ProjectRequest, wanted: InspectRequest): Promise<Answer<NodeInspection>> {
+  private async inspectOnNodes(request: ProjectRequest, wanted: InspectRequest): Promise<Answer<Verified>> {
     const { architecture, image } = wanted;
     const pull = isBuiltInImage(image) ? "missing" : wanted.pull;
     const nodes = this.readyNodes(architecture);
     const secrets = await this.pullSecrets(request.namespace);
-    const inspect = (node: Node, body: Omit<NodeInspectRequest, "image">, signal = request.signal) =>
-      this.inspectOn(node, { ...request, signal }, { image, ...body });
     if (pull !== "always") {
       // Prefer the version that the namespace runs: a pull could return a newer one, which the caller did not request.
       const running = this.nodesRunning(request.namespace, image);
       const isRunning = (node: Node): number => Number(running.has(node.metadata.name));
       for (const node of nodes.toSorted((a, b) => isRunning(b) - isRunning(a)).slice(0, MAX_NODES)) {
-        const signal = AbortSignal.any([request.signal, AbortSignal.timeout(LOOKUP_MS)]);
-        const body = { policy: "Never", secrets: isRunning(node) ? secrets : [] } as const;
-        const result = await inspect(node, body, signal).catch(skipUnavailable);
-        if (result?.status === "found") return { node, result };
+        const result = await this.lookUp(node, request, image, isRunning(node) ? secrets : []);
+        if (result !== undefined) return { node, result };
       }
     }
-    let answer: Answer<NodeInspection> | undefined;
+    let answer: Answer<Verified> | undefined;
     for (const same of Map.groupBy(nodes, architectureOf).values()) {
-      answer = await this.first(same, (node) => inspect(node, { policy: POLICIES[pull], secrets }));
+      const body = { image, policy: POLICIES[pull], secrets };
+      answer = await this.first(same, (node) => this.inspectOn(node, request, body));
       if (answer.result.status !== "missing" || !answer.result.message.includes("no match for platform")) break;
     }
     return answer!;
   }
 
+  /**
+   * Whether a second node has the same loaded image, or no other node could run it. Otherwise, one compromised node
+   * could choose what a project runs on the others.
+   */
+  private async isConfirmed(
+    request: ProjectRequest,
+    { architecture, image }: InspectRequest,
+    source: Node,
+    isSame: (other: VerifiedImage) => boolean,
+  ): Promise<boolean> {
+    const others = this.readyNodes(architecture).filter(({ metadata }) => metadata.name !== source.metadata.name);
+    for (const node of others.slice(0, MAX_NODES)) {
+      const other = await this.lookUp(node, request, image, []);
+      if (other !== undefined && isSame(other)) return true;
+    }
+    return others.length === 0;
+  }
+
+  /** Returns the image that a node has under a name, without a pull. */
+  private async lookUp(
+    node: Node,
+    request: ProjectRequest,
+    image: string,
+    secrets: readonly Secret[],
+  ): Promise<VerifiedImage | undefined> {
+    const signal = AbortSignal.any([request.signal, AbortSignal.timeout(LOOKUP_MS)]);
+    const body = { image, policy: "Never", secrets } as const;
+    const result = await this.inspectOn(node, { ...request, signal }, body).catch(skipUnavailable);
+    return result?.status === "found" ? result : undefined;
+  }
+
   /** Throws ServiceUnavailable if the node reports another image, which the pods of all nodes would run. */
-  private async inspectOn(node: Node, request: ProjectRequest, body: NodeInspectRequest): Promise<NodeInspection> {
-    const { image, pushed } = body;
+  private async inspectOn(node: Node, request: ProjectRequest, body: NodeInspectRequest): Promise<Verified> {
+    const { image, policy, pushed } = body;
     const result = await this.send<NodeInspection>(node, request, "inspect", JSON.stringify(body));
-    if (result.status !== "found") return result;
-    const { reference } = result.image;
-    const isNamed = reference === image || reference.startsWith(`${image}@`);
-    if (isNamed && (pushed === undefined || result.manifest === pushed)) return result;
+    if (result.status === "pending" || result.status === "missing") return result;
+    const verified = verifyImage(image, pushed, result as NodeImage);
+    if (verified !== undefined && !(policy === "Always" && isLoaded(verified))) return verified;
     throw new TriremeError(
       "ServiceUnavailable",
       `node "${node.metadata.name}" has reported another image for ${image}`,
@@ -180,7 +218,7 @@ export class ProjectImages {
   private async pin(
     request: ProjectRequest,
     { dryRun, image }: InspectRequest,
-    { node, result }: Answer<NodeInspection>,
+    { node, result }: Answer<Verified>,
   ): Promise<Inspection> {
     if (result.status !== "found") return result;
     const reference = pinnedImageName(request.namespace, image, result.manifest);
@@ -280,6 +318,10 @@ export class ProjectImages {
     return secrets.flatMap((secret) => (secret?.type?.startsWith("kubernetes.io/docker") ? secret : []));
   }
 }
+
+/** Whether only nodes have the content of a name that was not pushed. */
+const isLoaded = ({ image }: VerifiedImage): boolean =>
+  !image.reference.includes("@") && !isBuiltInImage(image.reference);
 
 const architectureOf = ({ status }: Node): string | undefined => status?.nodeInfo?.architecture;
 

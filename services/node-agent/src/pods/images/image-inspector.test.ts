@@ -16,10 +16,11 @@ const BLOBS = {
       { digest: ID, platform: { os: "unknown", architecture: "unknown" } },
     ],
   },
-  [ID]: { architecture: "amd64", config: { Env: ["TOKEN=secret"], Volumes: { "/data": {} } } },
+  [AMD]: { config: { digest: ID } },
+  [ID]: { architecture: "amd64" },
 };
 
-it("reports a slow pull, then returns the digest of the index and the configuration for this node", async () => {
+it("reports a slow pull, then returns the index, and the manifest and configuration for this node", async () => {
   const clock = new ManualClock();
   const pull = Promise.withResolvers<string>();
   const pulls: string[] = [];
@@ -30,6 +31,7 @@ it("reports a slow pull, then returns the digest of the index and the configurat
     },
     store: {
       manifestOf: async () => ({ digest: INDEX }),
+      info: async (digest: string) => BLOBS[digest],
       read: (digest: string) => [Buffer.from(JSON.stringify(BLOBS[digest]))],
     },
     resolve: (_: string, image: string) => (pulls.push(image), pull.promise),
@@ -43,11 +45,8 @@ it("reports a slow pull, then returns the digest of the index and the configurat
   expect(await first[5]).toEqual({ status: "pending", message: "waiting for other pulls" });
   const second = inspect(1);
   pull.resolve(ID);
-  expect(await second).toEqual({
-    status: "found",
-    image: { reference: `db:1@${INDEX}`, architectures: ["amd64", "arm64"], config: { Volumes: { "/data": {} } } },
-    manifest: AMD,
-  });
+  const blobs = [INDEX, AMD, ID].map((digest) => btoa(JSON.stringify(BLOBS[digest])));
+  expect(await second).toEqual({ status: "found", blobs, isPulled: true });
   expect(pulls).toEqual(["db:1", "db:2", "db:3", "db:4"]);
 });
 

@@ -2,7 +2,7 @@ import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
 import { type NodeInspectRequest, type NodeInspection, referenceOf, repositoryOf } from "@trireme/extensions";
 import type { ImagePuller } from "./image-puller.ts";
-import { isDigest, readJsonBlob } from "./manifest.ts";
+import { isDigest, readJsonBlob, readSmallBlob } from "./manifest.ts";
 import { describeDownloads } from "./pull-progress.ts";
 import type { PushedImages } from "./pushed-images.ts";
 
@@ -15,30 +15,21 @@ const KEEP_MS = 15_000;
 /** Maximum number of inspections of one namespace that pull or copy an image. */
 const MAX_RUNNING = 4;
 
-/** Maximum size of the returned configuration, which each revision of a project stores. */
-const MAX_CONFIG_BYTES = 32 * 1024;
-
 export interface ImageInspectorOptions {
   readonly cri: Pick<Cri, "imageStatus" | "listDownloads">;
-  readonly store: Pick<ContentStore, "manifestOf" | "read">;
+  readonly store: Pick<ContentStore, "info" | "manifestOf" | "read">;
   readonly images: Pick<PushedImages, "expect">;
   readonly resolve: ImagePuller["resolve"];
   readonly clock: Clock;
 }
 
-interface Index {
-  readonly manifests?: readonly {
-    readonly digest: string;
-    readonly platform?: { readonly os?: string; readonly architecture?: string };
-  }[];
+/** An index or a manifest. */
+interface Document {
+  readonly manifests?: readonly { readonly digest: string }[];
+  readonly config?: { readonly digest?: string };
 }
 
-interface Configuration {
-  readonly architecture?: string;
-  readonly config?: Readonly<Record<string, unknown>> | null;
-}
-
-/** Resolves an image as for a pod of a namespace, and returns its digest and configuration. */
+/** Resolves an image as for a pod of a namespace, and returns the blobs that describe it. */
 export class ImageInspector {
   private readonly options: ImageInspectorOptions;
   private readonly running = new Map<string, Promise<NodeInspection>>();
@@ -109,21 +100,25 @@ export class ImageInspector {
     const target = (await store.manifestOf(referenceOf(image)))?.digest;
     if (target === undefined) return { status: "missing", message: `"${image}" is not the name of an image` };
     // The ID of an image is the digest of its configuration.
-    const { architecture = "", config: all } = await readJsonBlob<Configuration>(store, id);
-    const { Volumes, ExposedPorts, User, Healthcheck } = all ?? {};
-    const config = { Volumes, ExposedPorts, User, Healthcheck };
-    if (JSON.stringify(config).length > MAX_CONFIG_BYTES) {
-      throw new TriremeError("Invalid", `the volumes, ports and health check exceed ${MAX_CONFIG_BYTES} bytes`);
-    }
-    const { manifests } = await readJsonBlob<Index>(store, target);
-    const variants = manifests?.filter(({ digest, platform }) => isDigest(digest) && platform?.os !== "unknown");
-    const platforms = variants?.flatMap(({ platform }) => (platform?.os === "linux" && platform.architecture) || []);
-    const architectures = [...new Set([architecture, ...(platforms ?? [])])].filter((one) => one !== "").toSorted();
-    const own = variants?.find(({ platform }) => (platform?.architecture ?? architecture) === architecture);
+    const manifest = await this.manifestWith(target, id);
+    // The name has moved since it was resolved.
+    if (manifest === undefined) throw new TriremeError("ServiceUnavailable", `"${image}" has just changed`);
+    const blobs = await Promise.all([...new Set([target, manifest, id])].map((one) => readSmallBlob(store, one)));
     // Only a pull creates a name with a digest.
     const isPulled = (await cri.imageStatus(id))?.repoDigests.includes(`${repositoryOf(image)}@${target}`) ?? false;
-    const reference = isPulled && !image.includes("@") ? `${image}@${target}` : image;
-    return { status: "found", image: { reference, architectures, config }, manifest: own?.digest ?? target };
+    return { status: "found", blobs: blobs.map((blob) => blob.toString("base64")), isPulled };
+  }
+
+  /** Returns the digest of the manifest that has the configuration `id`: `target`, or one of the index `target`. */
+  private async manifestWith(target: string, id: string): Promise<string | undefined> {
+    const { store } = this.options;
+    const { manifests = [{ digest: target }] } = await readJsonBlob<Document>(store, target);
+    for (const { digest } of manifests) {
+      // A pull stores only the manifests of the node's platform.
+      if (!isDigest(digest) || (await store.info(digest)) === undefined) continue;
+      if ((await readJsonBlob<Document>(store, digest)).config?.digest === id) return digest;
+    }
+    return undefined;
   }
 }
 

@@ -64,7 +64,8 @@ export async function readJsonBlob<T>(store: Pick<ContentStore, "read">, digest:
   }
 }
 
-async function readSmallBlob(store: Pick<ContentStore, "read">, digest: string): Promise<Buffer> {
+/** Throws Invalid if the blob exceeds `MAX_JSON_BYTES`. */
+export async function readSmallBlob(store: Pick<ContentStore, "read">, digest: string): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let size = 0;
   for await (const chunk of store.read(digest)) {
