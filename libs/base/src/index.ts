@@ -45,3 +45,4 @@ export { Throttle } from "./throttle.ts";
 export { KUBERNETES_MINOR, KUBERNETES_VERSION, VERSION } from "./version.ts";
 export { whenClosed } from "./when-closed.ts";
 export { untilAborted } from "./until-aborted.ts";
+export { withoutStacks } from "./without-stacks.ts";

@@ -1,3 +1,4 @@
+import { withoutStacks } from "@trireme/base";
 import {
   type Document,
   LineCounter,
@@ -80,7 +81,7 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
   function parseDocuments(): Document[] {
     try {
       // The library's check for duplicate keys is quadratic.
-      return parseAllDocuments(text, { lineCounter, prettyErrors: false, uniqueKeys: false });
+      return withoutStacks(() => parseAllDocuments(text, { lineCounter, prettyErrors: false, uniqueKeys: false }));
     } catch (thrown) {
       // The library has no limit for its recursion.
       throw thrown instanceof RangeError ? tooDeep(placeAt()) : thrown;

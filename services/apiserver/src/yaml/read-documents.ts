@@ -1,5 +1,5 @@
 import { YAML_OPTIONS, repeatedKeys } from "@trireme/api";
-import { TriremeError, isRecord } from "@trireme/base";
+import { TriremeError, isRecord, withoutStacks } from "@trireme/base";
 import { LineCounter, type YAMLMap, isAlias, isMap, isScalar, isSeq, parseAllDocuments } from "yaml";
 
 /** Limits what aliases and merge keys copy in one text ("billion laughs"), in characters plus values. */
@@ -15,7 +15,8 @@ export interface YamlDocument {
 export function readDocuments(text: string): YamlDocument[] {
   const lines = new LineCounter();
   const converter = new Converter();
-  return parseWithoutStacks(text, lines).map((document, index) => {
+  const options = { ...YAML_OPTIONS, lineCounter: lines, prettyErrors: false };
+  return withoutStacks(() => [...parseAllDocuments(text, options)]).map((document, index) => {
     try {
       const [error] = document.errors;
       if (error !== undefined) {
@@ -30,17 +31,6 @@ export function readDocuments(text: string): YamlDocument[] {
       throw new TriremeError("BadRequest", `document ${index + 1}: ${(thrown as Error).message}`, { cause: thrown });
     }
   });
-}
-
-/** The parser continues after an error, and a text can have one in each character. Only the first is reported. */
-function parseWithoutStacks(text: string, lineCounter: LineCounter) {
-  const { stackTraceLimit } = Error;
-  Error.stackTraceLimit = 0;
-  try {
-    return [...parseAllDocuments(text, { ...YAML_OPTIONS, lineCounter, prettyErrors: false })];
-  } finally {
-    Error.stackTraceLimit = stackTraceLimit;
-  }
 }
 
 /** Converts syntax trees to values in linear time. The library's `toJS` searches the whole document for each alias. */
