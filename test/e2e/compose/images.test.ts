@@ -170,7 +170,7 @@ describe("images without a registry", () => {
     const archive = await archiveOf("trireme.local/loaded:1", "loaded");
     await ctr("images", "import", archive);
     const alone = await tri(["apply", ...project("trireme.local/loaded:1")]);
-    expect(alone).toMatchObject({ code: 1, stderr: expect.stringContaining(`only the node "${node.name}" has`) });
+    expect(alone).toMatchObject({ code: 1, stderr: expect.stringContaining(`only the node "${node.name}" reports`) });
     await triOk("image", "load", archive);
     await triOk("plan", ...project("trireme.local/loaded:1"));
     expect(await triOk("image", "ls", "-n", OWN)).not.toContain("loaded");

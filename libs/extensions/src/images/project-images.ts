@@ -50,7 +50,7 @@ export interface NodeInspectRequest {
 /** An image as an agent reports it. The apiserver verifies the digests. */
 export interface NodeImage {
   readonly status: "found";
-  /** The index if there is one, the manifest for the node's platform, and its configuration, in base64. */
+  /** Any indexes, the manifest for the node's platform, and its configuration, in base64. */
   readonly blobs: readonly string[];
   /** Whether the first blob is from the name's repository in a registry. */
   readonly isPulled: boolean;

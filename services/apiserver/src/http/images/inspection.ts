@@ -41,7 +41,7 @@ export function verifyImage(name: string, pushed: string | undefined, sent: Node
   if (JSON.stringify(config).length > MAX_CONFIG_BYTES) {
     throw new TriremeError("Invalid", `the volumes, ports and health check exceed ${MAX_CONFIG_BYTES} bytes`);
   }
-  const reference = sent.isPulled && !name.includes("@") ? `${name}@${root}` : name;
+  const reference = sent.isPulled && !name.includes("@") && !isBuiltInImage(name) ? `${name}@${root}` : name;
   return { status: "found", image: { reference, architectures, config }, manifest };
 }
 
@@ -50,17 +50,19 @@ function readChain(encoded: readonly string[]) {
   try {
     const blobs = encoded.map((text) => Buffer.from(text, "base64"));
     const digests = blobs.map((blob) => `sha256:${createHash("sha256").update(blob).digest("hex")}`);
-    const [configuration, manifest, index] = blobs.toReversed().map((blob) => JSON.parse(String(blob)) as Document);
-    const [id, manifestDigest] = digests.toReversed();
-    const variants = index?.manifests ?? [];
-    const isLinked =
-      manifest?.config?.digest === id &&
-      (blobs.length === 2 || (blobs.length === 3 && variants.some(({ digest }) => digest === manifestDigest)));
-    if (!isLinked) return undefined;
+    const [configuration, manifest, ...indexes] = blobs
+      .toReversed()
+      .map((blob) => JSON.parse(String(blob)) as Document);
+    const [id, ...children] = digests.toReversed();
+    // An index also lists attestations, which have an empty configuration.
+    const lists = ({ manifests }: Document, i: number): boolean =>
+      manifests!.some(({ digest, platform }) => digest === children[i] && (platform?.os ?? "linux") === "linux");
+    if (manifest!.config!.digest !== id || !indexes.every(lists)) return undefined;
+    const variants = indexes.flatMap(({ manifests }) => manifests!);
     const others = variants.map(({ platform }) => platform?.os === "linux" && platform.architecture);
     const names = [configuration!.architecture, ...others].filter((one) => typeof one === "string" && one !== "");
     const architectures = [...new Set(names as string[])].toSorted();
-    return { root: digests[0]!, manifest: manifestDigest!, architectures, config: configuration!.config ?? {} };
+    return { root: digests[0]!, manifest: children[0]!, architectures, config: configuration!.config ?? {} };
   } catch {
     return undefined;
   }

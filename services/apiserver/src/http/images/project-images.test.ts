@@ -25,7 +25,7 @@ const pinOf = (image: NodeImage): string => `${PUSHED}-sha256.${rootOf(image).sl
 const [ONE, TWO, NEWEST, EVIL] = [pulled("1"), pulled("2"), pulled("newest"), loaded("evil")];
 
 interface Cluster {
-  /** By node: its image, "" if it has none, or its error. The node `arm` has another architecture. */
+  /** By node: its image, "" if it has none, or its error. The node `arm` has another architecture, and `down` is not Ready. */
   readonly nodes: Readonly<Record<string, NodeImage | "" | { readonly fails: ErrorCode }>>;
   readonly runsOn?: string;
   /** The list of pushed images. */
@@ -35,7 +35,7 @@ interface Cluster {
 function create({ nodes, runsOn, listed = {} }: Cluster) {
   const sent: string[] = [];
   const statusOf = (name: string) => ({
-    conditions: [{ type: "Ready", status: "True" }],
+    conditions: [{ type: "Ready", status: name === "down" ? "False" : "True" }],
     nodeInfo: { architecture: name === "arm" ? "arm64" : "amd64" },
   });
   const objects = {
@@ -76,14 +76,15 @@ describe("an inspection", () => {
     expect(sent.filter((one) => !one.startsWith("a"))).toEqual(["b Never", "c Never", "b IfNotPresent with secrets"]);
   });
 
-  it("returns the digest and the architectures of an index, and no variable of the image", async () => {
+  it("returns the digest and the architectures of nested indexes, and no variable of the image", async () => {
     const variant = (digest: string, os: string, architecture: string) => ({ digest, platform: { os, architecture } });
     const manifests = [
       variant(rootOf(TWO), "linux", "arm64"),
       variant(rootOf(ONE), "linux", "amd64"),
       variant(rootOf(NEWEST), "unknown", "unknown"),
     ];
-    const image = { ...ONE, blobs: [encode({ manifests }), ...ONE.blobs] };
+    const index = encode({ manifests });
+    const image = { ...ONE, blobs: [encode({ manifests: [{ digest: digestOf(index) }] }), index, ...ONE.blobs] };
     const [reference, config] = [`db:1@${rootOf(image)}`, { Healthcheck: { Test: ["1"] } }];
     const expected = { status: "found", image: { reference, architectures: ["amd64", "arm64"], config } };
     expect(await create({ nodes: { a: image } }).inspect()).toEqual(expected);
@@ -113,6 +114,7 @@ describe("a compromised node", () => {
     ["another configuration", [ONE.blobs[0], EVIL.blobs[1]]],
     ["another manifest", [encode({ manifests: [{ digest: rootOf(ONE) }] }), ...EVIL.blobs]],
     ["a blob before an index", [ONE.blobs[0], encode({ manifests: [{ digest: rootOf(EVIL) }] }), ...EVIL.blobs]],
+    ["an attestation", [encode({ manifests: [{ digest: rootOf(EVIL), platform: { os: "unknown" } }] }), ...EVIL.blobs]],
     ["only a configuration", [EVIL.blobs[1]]],
     ["text that is not JSON", ["", ""]],
     ["no blobs", undefined],
@@ -128,23 +130,29 @@ describe("a compromised node", () => {
     expect(await create({ nodes }).inspect({ image: `db@${rootOf(ONE)}` })).toMatchObject(genuine);
   });
 
-  it.each([{ b: "" }, { b: loaded("1") }, { b: ONE }, { arm: loaded("1") }] as const)(
+  it.each([{ b: "" }, { b: loaded("1") }, { b: ONE }, { arm: loaded("1") }, { down: "" }] as const)(
     "cannot supply a loaded image alone, case %#",
     async (others) => {
       const { inspect } = create({ nodes: { stolen: EVIL, ...others }, listed: { [pinOf(ONE)]: rootOf(ONE) } });
-      const missing = { status: "missing", message: expect.stringContaining('only the node "stolen" has') };
+      const missing = { status: "missing", message: expect.stringContaining('only the node "stolen" reports') };
       expect(await inspect()).toEqual(missing);
       expect(await inspect({ known: pinOf(ONE) })).toEqual(missing);
     },
   );
+
+  it("cannot hide a loaded image behind one that it calls pulled", async () => {
+    const nodes = { stolen: pulled("evil"), b: loaded("1") };
+    expect(await create({ nodes }).inspect()).toHaveProperty("status", "missing");
+    expect(await create({ nodes: { ...nodes, c: nodes.b } }).inspect()).toMatchObject(genuine);
+  });
 
   it("cannot answer a pull with a loaded image", async () => {
     const { inspect } = create({ nodes: { stolen: EVIL, b: ONE } });
     expect(await inspect({ pull: "always" })).toMatchObject(genuine);
   });
 
-  it("cannot give a built-in image a health check", async () => {
-    const { inspect } = create({ nodes: { stolen: EVIL, b: "" } });
+  it("cannot give a built-in image a health check or a digest", async () => {
+    const { inspect } = create({ nodes: { stolen: pulled("evil"), b: "" } });
     const image = { reference: "trireme.local/hello:1", architectures: ["amd64"], config: {} };
     expect(await inspect({ image: image.reference })).toEqual({ status: "found", image });
   });
@@ -153,10 +161,13 @@ describe("a compromised node", () => {
 describe("a loaded image", () => {
   const image = loaded("1");
 
-  it.each([{}, { b: "", c: image }] as const)("is pinned from the only node, or from two, case %#", async (others) => {
-    const { inspect } = create({ nodes: { a: image, ...others } });
-    expect(await inspect()).toMatchObject({ image: { reference: pinOf(image) } });
-  });
+  it.each([{}, { b: "", c: image }, { a: loaded("old"), b: image, c: image }] as const)(
+    "is pinned from the only node, or from two, case %#",
+    async (others) => {
+      const { inspect } = create({ nodes: { a: image, ...others } });
+      expect(await inspect()).toMatchObject({ image: { reference: pinOf(image) } });
+    },
+  );
 
   it("stays valid after nodes without it have joined", async () => {
     const { inspect } = create({ nodes: { a: image, b: "" }, listed: { [pinOf(image)]: rootOf(image) } });

@@ -111,23 +111,15 @@ export class ProjectImages {
     }
     const isByDigest = known?.includes("@") && (known === image || known.startsWith(`${image}@`));
     if (isByDigest && pull !== "always") return { status: "unchanged" };
-    const answer = await this.inspectOnNodes(request, wanted);
-    const { result } = answer;
     // A loaded image has its name only on the nodes that loaded it. Its pinned version outlasts them.
     const isPinned = known !== undefined && listed.has(known) && projectOfImage(known) === namespace;
+    const present = pull === "always" && !isBuiltInImage(image) ? [] : await this.lookUp(request, wanted);
+    // Only the node says that it has pulled an image, so a pulled one must not hide a loaded one.
+    const loaded = present.filter(({ result }) => isLoaded(result));
+    if (loaded.length > 0) return this.selectLoaded(request, wanted, loaded, isPinned);
+    const result = present[0]?.result ?? (await this.pull(request, wanted));
     if (result.status === "missing" && isPinned && pull !== "always") return { status: "unchanged" };
-    if (result.status !== "found") return result;
-    if (!isLoaded(result)) return { status: "found", image: result.image };
-    if (isPinned && known === pinnedImageName(namespace, image, result.manifest)) return { status: "unchanged" };
-    // A loaded image has no registry, so it is pinned like a pushed one, unless each architecture may have its own.
-    const canPin = architecturesOf(this.nodes()).length === 1;
-    const claimOf = (one: VerifiedImage): string => (canPin ? one.manifest : JSON.stringify(one.image.config));
-    if (!(await this.isConfirmed(request, wanted, answer.node, (other) => claimOf(other) === claimOf(result)))) {
-      const fix = "push it with `tri image push`, load it onto a second node, or apply with `--pull`";
-      const message = `only the node "${answer.node.metadata.name}" has this version, which was not pulled: ${fix}`;
-      return { status: "missing", message };
-    }
-    return canPin ? this.pin(request, wanted, answer) : { status: "found", image: result.image };
+    return result.status === "found" ? { status: "found", image: result.image } : result;
   }
 
   /** Announces the blobs of an image. The first Ready node receives all pushes, since it has the earlier layers. */
@@ -147,71 +139,78 @@ export class ProjectImages {
     return { nodes: await this.install(request, projectImageName(request.namespace, image), digest, node) };
   }
 
-  private async inspectOnNodes(request: ProjectRequest, wanted: InspectRequest): Promise<Answer<Verified>> {
+  /**
+   * Returns the images that nodes have under a name. Those that the namespace runs come first: a pull could return a
+   * newer version, which the caller did not request.
+   */
+  private async lookUp(request: ProjectRequest, wanted: InspectRequest): Promise<Answer<VerifiedImage>[]> {
     const { architecture, image } = wanted;
-    const pull = isBuiltInImage(image) ? "missing" : wanted.pull;
-    const nodes = this.readyNodes(architecture);
+    const running = this.nodesRunning(request.namespace, image);
+    const isRunning = (node: Node): number => Number(running.has(node.metadata.name));
+    const nodes = this.readyNodes(architecture).toSorted((a, b) => isRunning(b) - isRunning(a));
     const secrets = await this.pullSecrets(request.namespace);
-    if (pull !== "always") {
-      // Prefer the version that the namespace runs: a pull could return a newer one, which the caller did not request.
-      const running = this.nodesRunning(request.namespace, image);
-      const isRunning = (node: Node): number => Number(running.has(node.metadata.name));
-      for (const node of nodes.toSorted((a, b) => isRunning(b) - isRunning(a)).slice(0, MAX_NODES)) {
-        const result = await this.lookUp(node, request, image, isRunning(node) ? secrets : []);
-        if (result !== undefined) return { node, result };
-      }
+    const signal = AbortSignal.any([request.signal, AbortSignal.timeout(LOOKUP_MS)]);
+    const answers = nodes.slice(0, MAX_NODES).map(async (node) => {
+      const body = { image, policy: "Never", secrets: isRunning(node) ? secrets : [] } as const;
+      const result = await this.inspectOn(node, { ...request, signal }, body).catch(skipUnavailable);
+      return result?.status === "found" ? [{ node, result }] : [];
+    });
+    return (await Promise.all(answers)).flat();
+  }
+
+  private async pull(request: ProjectRequest, { architecture, image, pull }: InspectRequest): Promise<Verified> {
+    const policy = POLICIES[isBuiltInImage(image) ? "missing" : pull];
+    const body = { image, policy, secrets: await this.pullSecrets(request.namespace) };
+    const pullOn = async (node: Node): Promise<Verified> => {
+      const result = await this.inspectOn(node, request, body);
+      if (result.status === "found" && isLoaded(result)) throw anotherImage(node, image);
+      return result;
+    };
+    let result: Verified | undefined;
+    for (const same of Map.groupBy(this.readyNodes(architecture), architectureOf).values()) {
+      ({ result } = await this.first(same, pullOn));
+      if (result.status !== "missing" || !result.message.includes("no match for platform")) break;
     }
-    let answer: Answer<Verified> | undefined;
-    for (const same of Map.groupBy(nodes, architectureOf).values()) {
-      const body = { image, policy: POLICIES[pull], secrets };
-      answer = await this.first(same, (node) => this.inspectOn(node, request, body));
-      if (answer.result.status !== "missing" || !answer.result.message.includes("no match for platform")) break;
-    }
-    return answer!;
+    return result!;
   }
 
   /**
-   * Whether a second node has the same loaded image, or no other node could run it. Otherwise, one compromised node
-   * could choose what a project runs on the others.
+   * Selects a loaded image that two nodes have, or that no other node could run. Otherwise, one compromised node could
+   * choose what a project runs on the others.
    */
-  private async isConfirmed(
+  private async selectLoaded(
     request: ProjectRequest,
-    { architecture, image }: InspectRequest,
-    source: Node,
-    isSame: (other: VerifiedImage) => boolean,
-  ): Promise<boolean> {
-    const others = this.readyNodes(architecture).filter(({ metadata }) => metadata.name !== source.metadata.name);
-    for (const node of others.slice(0, MAX_NODES)) {
-      const other = await this.lookUp(node, request, image, []);
-      if (other !== undefined && isSame(other)) return true;
+    wanted: InspectRequest,
+    loaded: readonly Answer<VerifiedImage>[],
+    isPinned: boolean,
+  ): Promise<Inspection> {
+    const { architecture, image, known } = wanted;
+    // A loaded image has no registry, so it is pinned like a pushed one, unless each architecture may have its own.
+    const canPin = architecturesOf(this.nodes()).length === 1;
+    const versions = Map.groupBy(loaded, ({ result }) =>
+      canPin ? result.manifest : JSON.stringify(result.image.config),
+    );
+    const needed = Math.min(2, this.nodes().filter((node) => hasArchitecture(node, architecture)).length);
+    const [answer] = [...versions.values()].find((same) => same.length >= needed) ?? [];
+    if (answer !== undefined) {
+      return canPin ? this.pin(request, wanted, answer) : { status: "found", image: answer.result.image };
     }
-    return others.length === 0;
-  }
-
-  /** Returns the image that a node has under a name, without a pull. */
-  private async lookUp(
-    node: Node,
-    request: ProjectRequest,
-    image: string,
-    secrets: readonly Secret[],
-  ): Promise<VerifiedImage | undefined> {
-    const signal = AbortSignal.any([request.signal, AbortSignal.timeout(LOOKUP_MS)]);
-    const body = { image, policy: "Never", secrets } as const;
-    const result = await this.inspectOn(node, { ...request, signal }, body).catch(skipUnavailable);
-    return result?.status === "found" ? result : undefined;
+    const other = loaded.find(
+      ({ result }) => !isPinned || known !== pinnedImageName(request.namespace, image, result.manifest),
+    );
+    if (other === undefined) return { status: "unchanged" };
+    const fix = "push it with `tri image push`, load it onto a second running node, or apply with `--pull`";
+    const message = `only the node "${other.node.metadata.name}" reports this version, which was not pulled: ${fix}`;
+    return { status: "missing", message };
   }
 
   /** Throws ServiceUnavailable if the node reports another image, which the pods of all nodes would run. */
   private async inspectOn(node: Node, request: ProjectRequest, body: NodeInspectRequest): Promise<Verified> {
-    const { image, policy, pushed } = body;
     const result = await this.send<NodeInspection>(node, request, "inspect", JSON.stringify(body));
     if (result.status === "pending" || result.status === "missing") return result;
-    const verified = verifyImage(image, pushed, result as NodeImage);
-    if (verified !== undefined && !(policy === "Always" && isLoaded(verified))) return verified;
-    throw new TriremeError(
-      "ServiceUnavailable",
-      `node "${node.metadata.name}" has reported another image for ${image}`,
-    );
+    const verified = verifyImage(body.image, body.pushed, result as NodeImage);
+    if (verified === undefined) throw anotherImage(node, body.image);
+    return verified;
   }
 
   /** Gives the inspected version a name of its own, which keeps it on the nodes when its tag moves. */
@@ -292,9 +291,7 @@ export class ProjectImages {
 
   /** Throws ServiceUnavailable if there is none. */
   private readyNodes(architecture?: string): Node[] {
-    const ready = this.nodes().filter(
-      (node) => isNodeReady(node) && architectureOf(node) === (architecture ?? architectureOf(node)),
-    );
+    const ready = this.nodes().filter((node) => isNodeReady(node) && hasArchitecture(node, architecture));
     if (ready.length > 0) return ready;
     throw new TriremeError(
       "ServiceUnavailable",
@@ -324,6 +321,13 @@ const isLoaded = ({ image }: VerifiedImage): boolean =>
   !image.reference.includes("@") && !isBuiltInImage(image.reference);
 
 const architectureOf = ({ status }: Node): string | undefined => status?.nodeInfo?.architecture;
+
+const hasArchitecture = (node: Node, architecture = architectureOf(node)): boolean =>
+  architectureOf(node) === architecture;
+
+function anotherImage({ metadata }: Node, image: string): TriremeError {
+  return new TriremeError("ServiceUnavailable", `node "${metadata.name}" has reported another image for ${image}`);
+}
 
 function architecturesOf(nodes: readonly Node[]): string[] {
   return [...new Set(nodes.flatMap((node) => architectureOf(node) ?? []))];

@@ -15,6 +15,10 @@ const KEEP_MS = 15_000;
 /** Maximum number of inspections of one namespace that pull or copy an image. */
 const MAX_RUNNING = 4;
 
+/** Limits on nested indexes, and on the entries of each. They bound the search for a manifest. */
+const MAX_INDEXES = 2;
+const MAX_MANIFESTS = 100;
+
 export interface ImageInspectorOptions {
   readonly cri: Pick<Cri, "imageStatus" | "listDownloads">;
   readonly store: Pick<ContentStore, "info" | "manifestOf" | "read">;
@@ -100,23 +104,25 @@ export class ImageInspector {
     const target = (await store.manifestOf(referenceOf(image)))?.digest;
     if (target === undefined) return { status: "missing", message: `"${image}" is not the name of an image` };
     // The ID of an image is the digest of its configuration.
-    const manifest = await this.manifestWith(target, id);
+    const path = await this.pathTo(id, target, MAX_INDEXES);
     // The name has moved since it was resolved.
-    if (manifest === undefined) throw new TriremeError("ServiceUnavailable", `"${image}" has just changed`);
-    const blobs = await Promise.all([...new Set([target, manifest, id])].map((one) => readSmallBlob(store, one)));
+    if (path === undefined) throw new TriremeError("ServiceUnavailable", `"${image}" has just changed`);
+    const blobs = await Promise.all(path.map((digest) => readSmallBlob(store, digest)));
     // Only a pull creates a name with a digest.
     const isPulled = (await cri.imageStatus(id))?.repoDigests.includes(`${repositoryOf(image)}@${target}`) ?? false;
     return { status: "found", blobs: blobs.map((blob) => blob.toString("base64")), isPulled };
   }
 
-  /** Returns the digest of the manifest that has the configuration `id`: `target`, or one of the index `target`. */
-  private async manifestWith(target: string, id: string): Promise<string | undefined> {
+  /** Returns the digests from the index or manifest `from` to the configuration `id`. */
+  private async pathTo(id: string, from: string, depth: number): Promise<string[] | undefined> {
     const { store } = this.options;
-    const { manifests = [{ digest: target }] } = await readJsonBlob<Document>(store, target);
-    for (const { digest } of manifests) {
+    const { config, manifests = [] } = await readJsonBlob<Document>(store, from);
+    if (config?.digest === id) return [from, id];
+    for (const { digest } of depth > 0 ? manifests.slice(0, MAX_MANIFESTS) : []) {
       // A pull stores only the manifests of the node's platform.
       if (!isDigest(digest) || (await store.info(digest)) === undefined) continue;
-      if ((await readJsonBlob<Document>(store, digest)).config?.digest === id) return digest;
+      const rest = await this.pathTo(id, digest, depth - 1);
+      if (rest !== undefined) return [from, ...rest];
     }
     return undefined;
   }
