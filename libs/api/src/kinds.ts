@@ -32,5 +32,8 @@ export * from "./groups/rbac/schema.ts";
 export * from "./groups/resource/schema.ts";
 export * from "./groups/scheduling/schema.ts";
 export * from "./groups/storage/schema.ts";
+export * from "./groups/trireme/clone.ts";
+export * from "./groups/trireme/health.ts";
+export * from "./groups/trireme/notification.ts";
 export * from "./groups/trireme/schema.ts";
 export * from "./schema/meta.ts";

@@ -92,6 +92,22 @@ export interface PodUsage extends Usage {
   readonly containers: Readonly<Record<string, Usage>>;
 }
 
+/** The requests for one Service that a node's ingress proxy has completed within the last `windowMs`, about 30 s. */
+export interface Traffic {
+  readonly windowMs: number;
+  readonly requests: number;
+  /** Responses with a status from 500, from a pod or from the proxy. */
+  readonly errors: number;
+  /** Mean time until a pod's response began. */
+  readonly latencyMs: number;
+}
+
+/** The file system of a node's data directory. */
+export interface DiskUsage {
+  readonly usedBytes: number;
+  readonly capacityBytes: number;
+}
+
 /** Usage of a node and its pods. `atMs` is the node's wall clock. Keys of `pods` are `<namespace>/<name>`. */
 export interface Sample extends Usage {
   readonly v: 1;
@@ -99,6 +115,9 @@ export interface Sample extends Usage {
   readonly atMs: number;
   readonly windowMs: number;
   readonly pods: Readonly<Record<string, PodUsage>>;
+  /** By `<namespace>/<service>`. Services without requests are omitted. Older agents omit this and `disk`. */
+  readonly traffic?: Readonly<Record<string, Traffic>>;
+  readonly disk?: DiskUsage;
 }
 
 function isUsage(value: unknown): value is Record<string, unknown> {

@@ -2,7 +2,7 @@ import type { Clock } from "@trireme/base";
 import type { Registry } from "@trireme/telemetry";
 import type { Bus } from "./bus.ts";
 import { listen } from "./listen.ts";
-import { type PodUsage, type Sample, sampleCodec } from "./messages.ts";
+import { type PodUsage, type Sample, type Traffic, sampleCodec } from "./messages.ts";
 import { ALL, nodeOfSubject } from "./subjects.ts";
 
 /** How long a sample stays valid: about seven sampling intervals. */
@@ -64,6 +64,18 @@ export class UsageCache {
     const key = `${namespace}/${name}`;
     if (sample === undefined || !Object.hasOwn(sample.pods, key)) return undefined;
     return { ...sample.pods[key]!, atMs: sample.atMs };
+  }
+
+  /** Returns the requests for a Service through all nodes, or undefined if there were none. */
+  traffic(namespace: string, service: string): Traffic | undefined {
+    const key = `${namespace}/${service}`;
+    const parts = [...this.newest.keys()].flatMap((name) => this.node(name)?.traffic?.[key] ?? []);
+    const sum = (of: (part: Traffic) => number): number => parts.reduce((total, part) => total + of(part), 0);
+    const requests = sum((part) => part.requests);
+    if (requests === 0) return undefined;
+    const windowMs = Math.max(...parts.map((part) => part.windowMs));
+    const latencyMs = sum((part) => part.latencyMs * part.requests) / requests;
+    return { windowMs, requests, errors: sum((part) => part.errors), latencyMs };
   }
 
   private isFresh({ receivedMs }: Entry): boolean {

@@ -108,7 +108,12 @@ const VIEW: readonly PolicyRule[] = [
   ruleFor(READ_VERBS, "batch", ...withStatus("cronjobs", "jobs")),
   ruleFor(READ_VERBS, "policy", ...withStatus("poddisruptionbudgets")),
   ruleFor(READ_VERBS, "networking.k8s.io", ...withStatus("ingresses"), "networkpolicies"),
-  ruleFor(READ_VERBS, "trireme.dev", ...withStatus("projects")),
+  ruleFor(
+    READ_VERBS,
+    "trireme.dev",
+    "healthreports",
+    ...withStatus("notificationchannels", "projectclones", "projects"),
+  ),
 ];
 
 const EDIT: readonly PolicyRule[] = [

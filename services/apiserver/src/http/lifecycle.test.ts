@@ -176,6 +176,9 @@ const OBJECTS: readonly [string, string, object, object?][] = [
     { spec: { driver: "example.com", pool: { name: "p", generation: 1, resourceSliceCount: 1 }, nodeName: "n" } },
   ],
   ["trireme.dev/v1", "Project", { metadata: { name: "default" }, spec: { cause: "apply" } }],
+  ["trireme.dev/v1", "HealthReport", { metadata: { name: "default" } }],
+  ["trireme.dev/v1", "NotificationChannel", { spec: { secretName: "url" } }],
+  ["trireme.dev/v1", "ProjectClone", { spec: { ttlSeconds: 3600 } }],
   ["node.k8s.io/v1", "RuntimeClass", { handler: "runc" }],
   ["flowcontrol.apiserver.k8s.io/v1", "FlowSchema", { spec: flows }],
   [
@@ -280,6 +283,8 @@ const ONLY_STATUS = [
   "PriorityLevelConfiguration",
   "ValidatingAdmissionPolicy",
   "Project",
+  "ProjectClone",
+  "NotificationChannel",
   "ServiceCIDR",
   "VolumeAttachment",
 ];

@@ -4,9 +4,17 @@ import { HORIZONTALPODAUTOSCALERS } from "../autoscaling/resources.ts";
 import { CRONJOBS, JOBS } from "../batch/resources.ts";
 import { CONFIGMAPS, PERSISTENTVOLUMECLAIMS, SECRETS, SERVICES } from "../core/resources.ts";
 import { INGRESSES, NETWORKPOLICIES } from "../networking/resources.ts";
+import { ProjectClone } from "./clone.ts";
+import { HealthReport } from "./health.ts";
+import { NotificationChannel } from "./notification.ts";
 import { Project } from "./schema.ts";
 
 export const PROJECTS = define<Project>(Project, "projects", { status: true });
+export const HEALTHREPORTS = define<HealthReport>(HealthReport, "healthreports", { shortNames: ["health"] });
+export const NOTIFICATIONCHANNELS = define<NotificationChannel>(NotificationChannel, "notificationchannels", {
+  status: true,
+});
+export const PROJECTCLONES = define<ProjectClone>(ProjectClone, "projectclones", { status: true });
 
 /** The kinds that a project consists of, in the order of deletion. */
 export const MEMBER_KINDS = [
@@ -24,4 +32,4 @@ export const MEMBER_KINDS = [
   PERSISTENTVOLUMECLAIMS,
 ];
 
-export const TRIREME_RESOURCES: readonly Resource[] = [PROJECTS];
+export const TRIREME_RESOURCES: readonly Resource[] = [HEALTHREPORTS, NOTIFICATIONCHANNELS, PROJECTCLONES, PROJECTS];

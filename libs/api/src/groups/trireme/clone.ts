@@ -1,0 +1,28 @@
+/** Copies of projects. `kubectl explain projectclone` describes the fields. */
+import { type Infer, bool, int32, list, packageOf, ref, str, time } from "../../schema/message.ts";
+import { Condition, ObjectMeta } from "../../schema/meta.ts";
+
+const trireme = packageOf("dev.trireme.v1", "trireme.dev", "v1");
+
+export const ProjectCloneSpec = trireme("ProjectCloneSpec", {
+  at: time(1),
+  ttlSeconds: int32(2),
+  verify: bool(3),
+});
+export interface ProjectCloneSpec extends Infer<typeof ProjectCloneSpec> {}
+
+export const ProjectCloneStatus = trireme("ProjectCloneStatus", {
+  phase: str(1),
+  message: str(2),
+  startTime: time(3),
+  completionTime: time(4),
+  conditions: list(5, Condition).by("type"),
+});
+export interface ProjectCloneStatus extends Infer<typeof ProjectCloneStatus> {}
+
+export const ProjectClone = trireme.kind("ProjectClone", {
+  metadata: ref(1, ObjectMeta).always(),
+  spec: ref(2, ProjectCloneSpec).always(),
+  status: ref(3, ProjectCloneStatus),
+});
+export interface ProjectClone extends Infer<typeof ProjectClone> {}
