@@ -87,7 +87,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
     "rsync",
     "sqlite3",
   ],
-  "test/e2e/web/": [...E2E, ...BROWSER, "pebble", "restic", "rsync"],
+  "test/e2e/web/": [...E2E, ...BROWSER, "firefox-esr", "pebble", "restic", "rsync"],
 
   "test/chaos/chaos.test.ts": hasEngine ? E2E : [...E2E, "dockerd"],
 

@@ -24,6 +24,7 @@ export const PACKAGES = {
   etcd: "etcd-server",
   etcdctl: "etcd-client",
   faketime: "faketime",
+  "firefox-esr": "firefox-esr",
   git: "git",
   haproxy: "haproxy",
   "host-local": "containernetworking-plugins",
