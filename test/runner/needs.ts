@@ -40,6 +40,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/node-agent/src/storage/repositories/held-repositories.test.ts": ["rclone"],
   "services/node-agent/src/storage/volumes/volumes.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/ingress/haproxy.test.ts": ["haproxy", "root"],
+  "services/node-agent/src/traffic/ingress/traffic-reader.test.ts": ["haproxy", "root"],
   "libs/telemetry/src/profiling.test.ts": ["root"],
   "services/supervisor/src/view.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/relay/port-relay.test.ts": ["haproxy", "ip", "root"],

@@ -31,11 +31,14 @@ export {
   type StreamEvent,
   type StreamMessage,
   type Usage,
+  MAX_LATENCY_MS,
+  MAX_REQUESTS,
   ackCodec,
   heartbeatCodec,
   sampleCodec,
   streamCodec,
 } from "./messages.ts";
+export { encodeSample } from "./sample-size.ts";
 export { SAMPLE_TTL_MS, UsageCache } from "./usage-cache.ts";
 export { pack, unpack } from "./msgpack.ts";
 export { publicKeyOfSeed } from "./nkeys.ts";

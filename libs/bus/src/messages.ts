@@ -92,13 +92,16 @@ export interface PodUsage extends Usage {
   readonly containers: Readonly<Record<string, Usage>>;
 }
 
-/** The requests for one Service that a node's ingress proxy has completed within the last `windowMs`, about 30 s. */
+/**
+ * The requests for one Service to which a node's ingress proxy has responded within the last `windowMs`, about 30 s.
+ * Those that a rule of the Ingress redirects, denies or limits do not count.
+ */
 export interface Traffic {
   readonly windowMs: number;
   readonly requests: number;
   /** Responses with a status from 500, from a pod or from the proxy. */
   readonly errors: number;
-  /** Mean time until a pod's response began. */
+  /** Mean time until the response began. */
   readonly latencyMs: number;
 }
 
@@ -115,13 +118,42 @@ export interface Sample extends Usage {
   readonly atMs: number;
   readonly windowMs: number;
   readonly pods: Readonly<Record<string, PodUsage>>;
-  /** By `<namespace>/<service>`. Services without requests are omitted. Older agents omit this and `disk`. */
+  /** By `<namespace>/<service>`. Services without requests are omitted. Absent if the agent cannot read the counters. */
   readonly traffic?: Readonly<Record<string, Traffic>>;
+  /** Set if `traffic` is truncated. It is complete for the namespaces that have fewer entries than this. */
+  readonly trafficLimit?: number;
   readonly disk?: DiskUsage;
 }
 
 function isUsage(value: unknown): value is Record<string, unknown> {
   return isRecord(value) && isCount(value["cpuMillis"]) && isCount(value["memoryBytes"]);
+}
+
+/** Limits on {@link Sample.traffic}. They keep sums over all nodes exact. */
+export const MAX_SERVICES = 1000;
+export const MAX_REQUESTS = 1e9;
+export const MAX_LATENCY_MS = 86_400_000;
+const SERVICE_KEY = /^[a-z0-9-]{1,63}\/[a-z0-9-]{1,63}$/;
+
+function isTraffic(value: unknown): boolean {
+  if (!isRecord(value)) return false;
+  const { errors, latencyMs, requests, windowMs } = value;
+  if (!isCount(windowMs, 1) || !isCount(requests, 1) || !isCount(errors) || typeof latencyMs !== "number") return false;
+  return errors <= requests && requests <= MAX_REQUESTS && latencyMs >= 0 && latencyMs <= MAX_LATENCY_MS;
+}
+
+function checkTraffic({ traffic = {}, trafficLimit = 0 }: Readonly<Record<string, unknown>>): string | undefined {
+  if (!isCount(trafficLimit)) return "trafficLimit must be a non-negative integer";
+  if (!isRecord(traffic)) return "traffic must be a map";
+  const keys = Object.keys(traffic);
+  if (keys.length > MAX_SERVICES) return `traffic must have at most ${MAX_SERVICES} keys`;
+  if (!keys.every((key) => SERVICE_KEY.test(key))) return "the keys of traffic must be <namespace>/<service>";
+  const invalid = keys.find((key) => !isTraffic(traffic[key]));
+  return invalid && `traffic[${invalid}] must be a count of requests`;
+}
+
+function isDisk(value: unknown): boolean {
+  return isRecord(value) && isCount(value["usedBytes"]) && isCount(value["capacityBytes"], value["usedBytes"]);
 }
 
 export const sampleCodec: Codec<Sample> = createCodec<Sample>("sample", (m) => {
@@ -136,7 +168,8 @@ export const sampleCodec: Codec<Sample> = createCodec<Sample>("sample", (m) => {
     if (!Object.values(pod["containers"]).every(isUsage))
       return `pods[${key}].containers must be a map of usage samples`;
   }
-  return undefined;
+  if (m["disk"] !== undefined && !isDisk(m["disk"])) return "disk must have usedBytes of at most capacityBytes";
+  return checkTraffic(m);
 });
 
 /** Reports the object revisions that a node has applied, e.g. the EndpointSlices programmed by its proxy. */

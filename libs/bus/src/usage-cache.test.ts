@@ -1,6 +1,16 @@
 import { expect, it } from "vitest";
 import { ManualClock } from "@trireme/base";
-import { SAMPLE_TTL_MS, UsageCache, type Sample, createMemoryHub, sampleCodec, sampleSubject } from "./index.ts";
+import { MAX_PAYLOAD_BYTES } from "./bus.ts";
+import {
+  SAMPLE_TTL_MS,
+  UsageCache,
+  type Sample,
+  type Traffic,
+  createMemoryHub,
+  encodeSample,
+  sampleCodec,
+  sampleSubject,
+} from "./index.ts";
 
 function sampleOf(node: string, cpuMillis: number): Sample {
   const usage = { cpuMillis, memoryBytes: 1024 };
@@ -34,4 +44,68 @@ it("accepts samples of a node only from that node", async () => {
   expect(cache.node("n3")?.cpuMillis).toBe(3);
   stop();
   await bus.close();
+});
+
+const ONE: Traffic = { windowMs: 30_000, requests: 30, errors: 3, latencyMs: 10 };
+const withTraffic = (node: string, traffic: Record<string, Traffic>): Sample => ({ ...sampleOf(node, 1), traffic });
+const services = (namespace: string, length: number): Record<string, Traffic> =>
+  Object.fromEntries(
+    Array.from({ length }, (_, n) => [`${namespace}/${`s${n}`.padEnd(63, "x")}`, { ...ONE, requests: 100 + n }]),
+  );
+
+it("sums the traffic of the nodes' latest samples", () => {
+  const clock = new ManualClock(0);
+  const cache = new UsageCache(clock);
+  cache.set(withTraffic("n1", { "ns/web": ONE, "ns/old": ONE }));
+  cache.set(withTraffic("n1", { "ns/web": ONE }));
+  clock.advance(SAMPLE_TTL_MS);
+  cache.set(withTraffic("n2", { "ns/web": { windowMs: 10_000, requests: 90, errors: 0, latencyMs: 50 } }));
+  // 1 and 9 requests per second.
+  expect(cache.traffic("ns", "web")).toEqual({ windowMs: 12_000, requests: 120, errors: 3, latencyMs: 40 });
+  expect(cache.traffic("ns", "old")).toBeUndefined();
+  clock.advance(1);
+  expect(cache.traffic("ns", "web")?.requests).toBe(90);
+  cache.set(sampleOf("n3", 1));
+  expect(["n1", "n2", "n3"].map((node) => cache.hasTrafficOf(node, "ns"))).toEqual([false, true, false]);
+});
+
+it("reads only the samples that have a Service, of 1,000 nodes", () => {
+  const cache = new UsageCache(new ManualClock(0));
+  let reads = 0;
+  for (let n = 0; n < 1000; n++) {
+    const traffic = { [`ns/s${n % 100}`]: ONE };
+    cache.set(Object.defineProperty(sampleOf(`n${n}`, 1), "traffic", { get: () => (reads++, traffic) }));
+  }
+  reads = 0;
+  const found = Array.from({ length: 5000 }, (_, n) => cache.traffic("ns", `s${n}`)?.requests ?? []).flat();
+  expect([found, reads]).toEqual([Array.from({ length: 100 }, () => 300), 1000]);
+});
+
+it.each<object>([
+  { traffic: JSON.parse(`{"__proto__": ${JSON.stringify(ONE)}}`) },
+  { traffic: { [`ns/${"x".repeat(64)}`]: ONE } },
+  { traffic: services("ns", 1001) },
+  { traffic: null },
+  { traffic: { "ns/web": null } },
+  ...[{ errors: 31 }, { errors: -1 }, { requests: 2 ** 52 }, { requests: 0, errors: 0 }, { windowMs: 0 }]
+    .concat([NaN, Infinity, -1, "1"].map((latencyMs) => ({ latencyMs })) as [])
+    .map((change) => ({ traffic: { "ns/web": { ...ONE, ...change } } })),
+  { trafficLimit: "1" },
+  { disk: { usedBytes: 2, capacityBytes: 1 } },
+  { disk: { usedBytes: -1, capacityBytes: 1 } },
+])("rejects the malformed sample %#", (change) => {
+  expect(() => sampleCodec.decode(sampleCodec.encode({ ...sampleOf("n1", 1), ...change }))).toThrow(/traffic|disk/);
+});
+
+it.each([0, 200_000])("truncates the traffic of the largest namespace, beside %i bytes of pods", (bytes) => {
+  const large = services("large", 3000);
+  const sample = withTraffic("n1", { ...large, "small/a": ONE, "small/b": ONE });
+  const encoded = encodeSample({ ...sample, pods: { ["x".repeat(bytes)]: sample.pods["ns/a"]! } });
+  expect(encoded.length).toBeLessThanOrEqual(MAX_PAYLOAD_BYTES);
+  const cache = new UsageCache(new ManualClock(0));
+  cache.set(sampleCodec.decode(encoded));
+  expect(Object.keys(cache.node("n1")!.traffic!)).toEqual(
+    expect.arrayContaining(["small/a", "small/b", Object.keys(large).at(-1)]),
+  );
+  expect(["large", "small", "idle"].map((name) => cache.hasTrafficOf("n1", name))).toEqual([false, true, true]);
 });

@@ -3,6 +3,7 @@ import type { Registry } from "@trireme/telemetry";
 import type { Bus } from "./bus.ts";
 import { listen } from "./listen.ts";
 import { type PodUsage, type Sample, type Traffic, sampleCodec } from "./messages.ts";
+import { hasAllTraffic } from "./sample-size.ts";
 import { ALL, nodeOfSubject } from "./subjects.ts";
 
 /** How long a sample stays valid: about seven sampling intervals. */
@@ -20,6 +21,8 @@ interface Entry {
 export class UsageCache {
   private readonly clock: Clock;
   private readonly newest = new Map<string, Entry>();
+  /** The entries of `newest` that have traffic for a Service. */
+  private readonly byService = new Map<string, Set<Entry>>();
 
   constructor(clock: Clock) {
     this.clock = clock;
@@ -46,7 +49,12 @@ export class UsageCache {
     const { node } = sample;
     if (!this.newest.has(node) && this.newest.size >= MAX_NODES) this.evictExpired();
     if (!this.newest.has(node) && this.newest.size >= MAX_NODES) return;
-    this.newest.set(node, { sample, receivedMs: this.clock.monotonic() });
+    const entry = { sample, receivedMs: this.clock.monotonic() };
+    this.remove(node);
+    this.newest.set(node, entry);
+    for (const key of Object.keys(sample.traffic ?? {})) {
+      this.byService.set(key, (this.byService.get(key) ?? new Set<Entry>()).add(entry));
+    }
   }
 
   /** Returns the node's latest sample unless it has expired. */
@@ -54,7 +62,7 @@ export class UsageCache {
     const entry = this.newest.get(name);
     if (entry === undefined) return undefined;
     if (this.isFresh(entry)) return entry.sample;
-    this.newest.delete(name);
+    this.remove(name);
     return undefined;
   }
 
@@ -68,14 +76,37 @@ export class UsageCache {
 
   /** Returns the requests for a Service through all nodes, or undefined if there were none. */
   traffic(namespace: string, service: string): Traffic | undefined {
+    let [requests, errors, totalMs, perMs] = [0, 0, 0, 0];
+    const oldestMs = this.clock.monotonic() - SAMPLE_TTL_MS;
     const key = `${namespace}/${service}`;
-    const parts = [...this.newest.keys()].flatMap((name) => this.node(name)?.traffic?.[key] ?? []);
-    const sum = (of: (part: Traffic) => number): number => parts.reduce((total, part) => total + of(part), 0);
-    const requests = sum((part) => part.requests);
+    for (const { receivedMs, sample } of this.byService.get(key) ?? []) {
+      if (receivedMs < oldestMs) continue;
+      const part = sample.traffic![key]!;
+      requests += part.requests;
+      errors += part.errors;
+      totalMs += part.latencyMs * part.requests;
+      perMs += part.requests / part.windowMs;
+    }
     if (requests === 0) return undefined;
-    const windowMs = Math.max(...parts.map((part) => part.windowMs));
-    const latencyMs = sum((part) => part.latencyMs * part.requests) / requests;
-    return { windowMs, requests, errors: sum((part) => part.errors), latencyMs };
+    // The nodes' windows differ. With this one, `requests / windowMs` is the sum of their rates.
+    return { windowMs: Math.round(requests / perMs), requests, errors, latencyMs: totalMs / requests };
+  }
+
+  /** Whether {@link traffic} includes all recent requests for a namespace through a node. */
+  hasTrafficOf(node: string, namespace: string): boolean {
+    const sample = this.node(node);
+    return sample !== undefined && hasAllTraffic(sample, namespace);
+  }
+
+  private remove(node: string): void {
+    const entry = this.newest.get(node);
+    if (entry === undefined) return;
+    this.newest.delete(node);
+    for (const key of Object.keys(entry.sample.traffic ?? {})) {
+      const entries = this.byService.get(key)!;
+      entries.delete(entry);
+      if (entries.size === 0) this.byService.delete(key);
+    }
   }
 
   private isFresh({ receivedMs }: Entry): boolean {
@@ -83,6 +114,6 @@ export class UsageCache {
   }
 
   private evictExpired(): void {
-    for (const [name, entry] of this.newest) if (!this.isFresh(entry)) this.newest.delete(name);
+    for (const [name, entry] of this.newest) if (!this.isFresh(entry)) this.remove(name);
   }
 }

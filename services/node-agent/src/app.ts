@@ -240,7 +240,8 @@ export class Agent {
       }),
     ).then((node) => {
       this.run(new Heartbeat(bus, name, clock));
-      this.run(new UsageSampler({ bus, node: name, cgroupParent, index, recorder: this.usage, clock, log }));
+      const sources = { cgroupParent, index, dir, traffic: network.traffic };
+      this.run(new UsageSampler({ ...sources, bus, node: name, recorder: this.usage, clock, log }));
       this.isReady = true;
       log.info("agent ready", { podCidr: node.spec?.podCIDR });
     });

@@ -110,7 +110,8 @@ export async function startHollowNode(host: Machine, token: JoinOptions, log: Lo
     network: { onNode: () => {}, problem: undefined },
   });
   const heartbeat = new Heartbeat(bus, name, clock);
-  const sampler = new UsageSampler({ ...shared, cgroupParent: host.cgroup, index: { running: () => [] } });
+  const idle = { index: { running: () => [] }, traffic: { sample: () => ({}) } };
+  const sampler = new UsageSampler({ ...shared, ...idle, cgroupParent: host.cgroup, dir: host.dir });
 
   cluster.start();
   drainer.start();

@@ -50,6 +50,8 @@ export interface RegexRoute extends Pick<IngressRoute, "host" | "rank" | "target
 export interface IngressTarget {
   /** Unique name made of letters, digits and `.:-_`. Starts with `NAMESPACE:` and its oldest Ingress. */
   readonly name: string;
+  /** `<namespace>/<name>` of the Service that the Ingress names, even if it does not exist. */
+  readonly service?: string;
   /** Undefined if the Service or port does not exist, or if the Ingress must not be served. */
   readonly backend?: { readonly service: Service; readonly port: ServicePort };
   readonly options: IngressOptions;
@@ -342,6 +344,7 @@ class Planner {
     const limit = isLimited ? { limitKey: `${namespace}:${name}` } : {};
     const target: IngressTarget = {
       name: id,
+      ...(wanted.name ? { service: `${namespace}/${wanted.name}` } : {}),
       options,
       ...captures,
       ...limit,

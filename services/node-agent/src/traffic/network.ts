@@ -141,6 +141,11 @@ export class Network {
     });
   }
 
+  /** The requests that the node's ingress proxy has served. */
+  get traffic(): IngressProxy["traffic"] {
+    return this.ingress.traffic;
+  }
+
   /** Why pods on some nodes are unreachable, or undefined if there is no known problem. */
   get problem(): string | undefined {
     return this.routes.problem;

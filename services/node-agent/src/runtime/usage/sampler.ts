@@ -1,6 +1,15 @@
 import { readFileSync } from "node:fs";
+import { statfs } from "node:fs/promises";
 import { type Clock, untilNextPeriod } from "@trireme/base";
-import { type Bus, type PodUsage, type Sample, type Usage, sampleCodec, sampleSubject } from "@trireme/bus";
+import {
+  type Bus,
+  type DiskUsage,
+  type PodUsage,
+  type Sample,
+  type Usage,
+  encodeSample,
+  sampleSubject,
+} from "@trireme/bus";
 import type { Logger } from "@trireme/telemetry";
 import { containerCgroup } from "../pod-cgroups.ts";
 import { type CgroupRoots, type Counters, findCgroupRoots, machineCounters, readCounters } from "./cgroup-files.ts";
@@ -8,6 +17,8 @@ import { type Rate, Rates } from "./rates.ts";
 
 /** Sampling interval. Autoscalers poll every few seconds, and a sample costs tens of microseconds per container. */
 const SAMPLE_MS = 2000;
+/** Interval between measurements of the disk. */
+const DISK_MS = 10_000;
 
 /** Key under which the machine-wide counters are tracked. */
 const MACHINE = "machine";
@@ -25,16 +36,22 @@ export interface UsageSamplerOptions {
   /** Parent cgroup of all pods. */
   readonly cgroupParent: string;
   readonly index: { running(): readonly SampledContainer[] };
+  /** The node's data directory. */
+  readonly dir: string;
+  readonly traffic: { sample(): Sample["traffic"] };
   /** Receives every sample, even while the bus is disconnected. */
   readonly recorder?: { add(sample: Sample): void };
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-/** Publishes the CPU and memory usage of the node and its pods on the bus. */
+/** Publishes the usage of the node and its pods, and its requests, on the bus. */
 export class UsageSampler {
   private readonly options: UsageSamplerOptions;
   private readonly rates = new Rates();
+  private disk: DiskUsage | undefined;
+  /** Infinite during a measurement, so that a hung disk blocks only one thread. */
+  private nextDiskMs = 0;
   private cancel = (): void => undefined;
 
   constructor(options: UsageSamplerOptions) {
@@ -57,12 +74,24 @@ export class UsageSampler {
     const read = (id: string, uid: string): Counters | undefined =>
       readCounters(roots, containerCgroup(cgroupParent, uid, id));
     const at = { wallMs: clock.now(), monotonicMs: clock.monotonic() };
-    const sample = takeSample(node, this.rates, index.running(), { read, readMachine }, at);
-    if (sample !== undefined) {
+    const usage = takeSample(node, this.rates, index.running(), { read, readMachine }, at);
+    const [traffic, { disk }] = [this.options.traffic.sample(), this];
+    if (at.monotonicMs >= this.nextDiskMs) void this.measureDisk();
+    if (usage !== undefined) {
+      const sample = { ...usage, ...(traffic && { traffic }), ...(disk && { disk }) };
       this.options.recorder?.add(sample);
-      if (bus.status() === "connected") bus.publish(sampleSubject(node), sampleCodec.encode(sample));
+      if (bus.status() === "connected") bus.publish(sampleSubject(node), encodeSample(sample));
     }
     this.cancel = clock.after(untilNextPeriod(clock, SAMPLE_MS), () => this.sample(roots));
+  }
+
+  /** The blocks that are reserved for root count as used, as they do for evictions. */
+  private async measureDisk(): Promise<void> {
+    this.nextDiskMs = Infinity;
+    const found = await statfs(this.options.dir).catch(() => undefined);
+    const bytes = (blocks: number): number => Math.min(Math.max(0, blocks) * found!.bsize, Number.MAX_SAFE_INTEGER);
+    this.disk = found && { usedBytes: bytes(found.blocks - found.bavail), capacityBytes: bytes(found.blocks) };
+    this.nextDiskMs = this.options.clock.monotonic() + DISK_MS;
   }
 }
 

@@ -15,6 +15,8 @@ const TIMEOUT_MS = 1000;
 const BATCH = 50;
 /** Far more than the state of all servers. */
 const MAX_OUTPUT = 64 * 1024 * 1024;
+/** Limit for the output of one `get var`. */
+const MAX_VARIABLE_OUTPUT = 128;
 const POLL_MS = 50;
 /** Worker startup timeout, long enough for a busy machine. */
 const START_MS = 15_000;
@@ -55,6 +57,11 @@ export class Haproxy {
 
   async servers(): Promise<ServerState> {
     return parseServerState(await this.request("show servers state"));
+  }
+
+  /** Returns the output of `get var` commands, which one worker has executed. */
+  variables(commands: readonly string[]): Promise<string> {
+    return this.request(commands.join(";"), { maxOutput: commands.length * MAX_VARIABLE_OUTPUT });
   }
 
   async run(commands: readonly string[]): Promise<void> {
@@ -150,7 +157,7 @@ export class Haproxy {
   async load({ structure }: ProxyFiles, isRunning: boolean, clock: Clock): Promise<void> {
     const deadline = clock.monotonic() + START_MS;
     // Since 2.7, haproxy responds only after the new worker has started.
-    if (isRunning) await this.request("reload", "master.sock", START_MS);
+    if (isRunning) await this.request("reload", { socket: "master.sock", timeoutMs: START_MS });
     while ((await this.structure()) !== structure) {
       if (clock.monotonic() > deadline) throw new TriremeError("Timeout", "haproxy has not loaded its configuration");
       await sleepOn(clock, POLL_MS);
@@ -164,10 +171,13 @@ export class Haproxy {
   }
 
   /** Throws `NotFound` if haproxy is not running. One that was started as root may have its sockets outside `run`. */
-  private async request(command: string, socket = "admin.sock", timeoutMs = TIMEOUT_MS): Promise<string> {
+  private async request(
+    command: string,
+    { socket = "admin.sock", timeoutMs = TIMEOUT_MS, maxOutput = MAX_OUTPUT } = {},
+  ): Promise<string> {
     for (const path of [join(this.dir, "run", socket), join(this.dir, socket)]) {
       try {
-        return await exchange(path, command, timeoutMs);
+        return await exchange(path, command, timeoutMs, maxOutput);
       } catch (cause) {
         if (NOT_RUNNING.has(codeOf(cause))) continue;
         throw new TriremeError("ServiceUnavailable", `haproxy is not responding on ${path}`, { cause });
@@ -177,7 +187,7 @@ export class Haproxy {
   }
 }
 
-async function exchange(path: string, command: string, timeoutMs: number): Promise<string> {
+async function exchange(path: string, command: string, timeoutMs: number, maxOutput: number): Promise<string> {
   // A connection by path would follow a link, for example to the socket of containerd.
   const descriptor = openSync(path, O_PATH | constants.O_NOFOLLOW);
   try {
@@ -186,7 +196,7 @@ async function exchange(path: string, command: string, timeoutMs: number): Promi
     let output = "";
     for await (const text of socket.end(`${command}\n`)) {
       output += text as string;
-      if (output.length > MAX_OUTPUT) throw new TriremeError("Invalid", "the response is too long");
+      if (output.length > maxOutput) throw new TriremeError("Invalid", "the response is too long");
     }
     return output;
   } finally {

@@ -36,6 +36,7 @@ import { Haproxy } from "./haproxy.ts";
 import { type CertificateFile, MAX_CONNECTIONS, type ProxyFiles, proxyFiles } from "./render.ts";
 import { Secrets } from "./secrets.ts";
 import { type ServerState, assignNamespace, serverCommands } from "./slots.ts";
+import { TrafficReader } from "./traffic-reader.ts";
 
 /** Minimum interval between updates. */
 const GAP_MS = 500;
@@ -69,6 +70,7 @@ export interface IngressProxyOptions {
 
 /** Configures this node's haproxy from the cluster's Ingresses. Haproxy runs only while an Ingress exists. */
 export class IngressProxy {
+  readonly traffic: TrafficReader;
   private readonly options: IngressProxyOptions;
   private readonly haproxy: Haproxy;
   private readonly files: ConfigFiles;
@@ -92,6 +94,7 @@ export class IngressProxy {
   constructor(options: IngressProxyOptions) {
     this.options = options;
     this.haproxy = new Haproxy(options.dir);
+    this.traffic = new TrafficReader(this.haproxy, options.clock, options.log);
     this.files = new ConfigFiles(options.dir);
     this.secrets = new Secrets(options.watcher, () => {
       this.rejected.clear();
@@ -179,6 +182,7 @@ export class IngressProxy {
     );
     if (managed.length === 0) return this.end();
     this.plan = this.planOf(managed);
+    this.traffic.follow(this.plan.targets);
     await this.readSecrets(this.plan);
     const present: ServerState = await this.haproxy.servers().catch(() => new Map());
     await this.probeIpv6();
@@ -259,7 +263,10 @@ export class IngressProxy {
   private async reload(files: ProxyFiles, isRunning: boolean): Promise<void> {
     const { clock, log } = this.options;
     this.reloadedAt = clock.monotonic();
+    // The new worker counts from 0.
+    if (isRunning) await this.traffic.read();
     await this.haproxy.load(files, isRunning, clock);
+    void this.traffic.read();
     log.info("ingress configuration loaded", { version: files.version });
   }
 
@@ -277,6 +284,7 @@ export class IngressProxy {
   private async end(): Promise<void> {
     this.plan = undefined;
     this.secrets.follow([]);
+    this.traffic.follow([]);
     const isRunning = (await this.haproxy.structure()) !== undefined;
     if (this.files.current === undefined && !isRunning) return;
     this.files.clear();

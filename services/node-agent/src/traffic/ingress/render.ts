@@ -11,6 +11,7 @@ import {
 } from "@trireme/extensions";
 import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, userSections } from "./basic-auth.ts";
 import { CLIENTS_SECTION, SCHEME, type TrustSettings, clientConditions, clientRules, removeAliases } from "./client.ts";
+import { WORKER_SETTING, countingRules } from "./counters.ts";
 import { AUTH_FILE, AUTH_SCRIPT, externalAuthentication } from "./external-auth.ts";
 import { PROXY_GID } from "../network/ingress-identity.ts";
 import { digestOf, keepAlive, processSettings, textOf } from "./process.ts";
@@ -115,6 +116,7 @@ export function proxyFiles(
 function globalSection(structure: string, { dir }: ProxyAddress, scripts: readonly string[]): string[] {
   return [
     ...processSettings(dir, structure, PROXY_GID),
+    WORKER_SETTING,
     // Required by normalize-uri.
     "  expose-experimental-directives",
     // Cap file descriptors, because haproxy reserves memory for every possible connection.
@@ -210,6 +212,7 @@ function backend(target: IngressTarget, slotsOf: (name: string) => Slots, users:
       `backend ${name}`,
       ...access(options),
       ...locations(options),
+      ...countingRules(target.service),
       `  http-request return status 503 content-type text/plain ${text}`,
     ];
   }
@@ -236,6 +239,7 @@ function backend(target: IngressTarget, slotsOf: (name: string) => Slots, users:
     ...timeouts(options),
     ...cookie(options),
     ...rewrite(target),
+    ...countingRules(target.service),
     ...(prefersLeastBusy(served.service) ? ["  balance leastconn"] : []),
     ...servers,
   ];

@@ -1,0 +1,45 @@
+import { type Sample, encodeSample, sampleCodec } from "@trireme/bus";
+import { expect, it } from "vitest";
+import { type Reading, parseReading, readCommands } from "./counters.ts";
+import { TrafficMeter } from "./traffic-meter.ts";
+
+const reading = (worker: number, requests: number, errors = 0, micros = 0): Reading => ({
+  worker,
+  respondedAt: 0,
+  counts: new Map([["n/web", { requests, errors, micros }]]),
+});
+
+function meterOf(...readings: Reading[]): TrafficMeter {
+  const meter = new TrafficMeter();
+  readings.forEach((one, index) => meter.add(one, index * 2000));
+  return meter;
+}
+
+it("reports the last 30 s", () => {
+  const meter = meterOf(...Array.from({ length: 51 }, (_, n) => reading(1, 10 * n, n, 25_000 * n)));
+  expect(meter.window(100_000)).toEqual({ "n/web": { windowMs: 30_000, requests: 150, errors: 15, latencyMs: 2.5 } });
+  expect(meter.totals.get("n/web")).toEqual({ requests: 500, errors: 50, micros: 1_250_000 });
+});
+
+it("takes no step back, and ignores a worker that has been replaced", () => {
+  const meter = meterOf(reading(1, 900), reading(1, 899), reading(2, 3), reading(1, 905), reading(2, 4));
+  expect(meter.totals.get("n/web")?.requests).toBe(4);
+});
+
+it("drops the totals of a Service that no Ingress names", () => {
+  expect(meterOf(reading(1, 0), reading(1, 5), { ...reading(2, 0), counts: new Map() }).totals.size).toBe(0);
+});
+
+it.each(["999999999999999999", "9".repeat(400), "-5", "NaN", "1e9"])(
+  "makes a valid sample of the counter %s",
+  (text) => {
+    const [worker, , requests, ...others] = readCommands(["n/web"]).map((command) => command.split(" ")[2]);
+    const line = (name: unknown, value: string): string => `${String(name)}: type=sint value=<${value}>\n`;
+    for (const count of ["1", text]) {
+      const output = line(worker, "2") + line(requests, count) + others.map((name) => line(name, text)).join("");
+      const traffic = meterOf(reading(1, 0), parseReading(output, ["n/web"])!).window(2000)!;
+      const sample: Sample = { v: 1, node: "n", atMs: 0, windowMs: 0, cpuMillis: 0, memoryBytes: 0, pods: {}, traffic };
+      expect(sampleCodec.decode(encodeSample(sample))).toEqual(sample);
+    }
+  },
+);

@@ -1,0 +1,246 @@
+/** Goal: the counts of requests, errors and time are true. Method: a real haproxy in front of a server with faults. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { hash } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer, request } from "node:http";
+import { connect } from "node:http2";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Ingress, Ipv4, Port, Service } from "@trireme/api";
+import { ManualClock, systemClock } from "@trireme/base";
+import { NGINX_PREFIX, planIngresses } from "@trireme/extensions";
+import { createCa } from "@trireme/pki";
+import { silentLogger } from "@trireme/telemetry";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { ConfigFiles } from "./config-files.ts";
+import type { Counts } from "./counters.ts";
+import { Haproxy } from "./haproxy.ts";
+import { type ProxyFiles, proxyFiles } from "./render.ts";
+import { assignSlots } from "./slots.ts";
+import { TrafficReader } from "./traffic-reader.ts";
+
+const LOCAL = "127.0.0.1" as Ipv4;
+const SLOW_MS = 200;
+const WEBSOCKET_KEY = Buffer.alloc(16).toString("base64");
+const dir = mkdtempSync(join(tmpdir(), "traffic-"));
+const haproxy = new Haproxy(dir);
+const configFiles = new ConfigFiles(dir);
+const clock = new ManualClock(0);
+const reader = new TrafficReader(haproxy, clock, silentLogger);
+let ports: number[];
+let pem: string;
+let master: ChildProcess;
+
+const app = createServer(({ socket, url = "" }, response) => {
+  if (url === "/reset") socket.destroy();
+  else if (url === "/slow") setTimeout(() => response.end(), SLOW_MS);
+  else if (url !== "/hang") response.writeHead(Number(url.slice(1))).end();
+}).on("upgrade", (_, socket) => {
+  const accept = hash("sha1", `${WEBSOCKET_KEY}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`, "base64");
+  socket.write(
+    `HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: ${accept}\r\n\r\n`,
+  );
+  setTimeout(() => socket.destroy(), SLOW_MS);
+});
+
+/** An Ingress with its name as the host. */
+const ingress = (name: string, service = name, options: Record<string, string> = {}): Ingress => {
+  const annotations = Object.fromEntries(Object.entries(options).map(([key, text]) => [NGINX_PREFIX + key, text]));
+  const paths = [{ path: "/", pathType: "Prefix", backend: { service: { name: service, port: { number: 80 } } } }];
+  return {
+    metadata: { name, namespace: "n", annotations },
+    spec: { rules: [{ host: name, http: { paths } }] },
+  } as never;
+};
+
+const plan = planIngresses(
+  [
+    // With these, the Services of the tests are read in a second batch.
+    ...Array.from({ length: 120 }, (_, index) => ingress(`a${index}`)),
+    ...["web", "empty", "missing"].map((name) => ingress(name)),
+    ingress("nameless", ""),
+    ingress("limited", "web", { "limit-rpm": "1", "limit-burst-multiplier": "1" }),
+    ingress("closed", "web", { "whitelist-source-range": "192.0.2.0/24" }),
+    ingress("moved", "web", { "permanent-redirect": "https://b.test" }),
+    ingress("impatient", "web", { "proxy-read-timeout": "1" }),
+  ],
+  (namespace, name) =>
+    ["missing", ""].includes(name)
+      ? undefined
+      : ({ metadata: { name, namespace }, spec: { ports: [{ port: 80 }] } } as Service),
+);
+
+async function configure(capacity: number): Promise<ProxyFiles> {
+  const endpoint = { ip: LOCAL, port: (app.address() as AddressInfo).port as Port };
+  const slots = new Map(
+    plan.targets.map(({ name, service }) => [name, assignSlots([], service === "n/empty" ? [] : [endpoint])]),
+  );
+  const trust = { "ingress.trusted-proxies": [], "ingress.trusted-proxy-protocol": "x-forwarded" } as const;
+  const proxy = { address: LOCAL, httpPort: ports[0]!, httpsPort: ports[1]!, dir, capacity, trust };
+  const files = proxyFiles(plan, slots, [{ pem, hosts: [] }], proxy, new Map());
+  await configFiles.replace(files, (path) => haproxy.check(path));
+  return files;
+}
+
+async function start(capacity: number): Promise<void> {
+  const files = await configure(capacity);
+  const options = ["-W", "-S", join(dir, "master.sock"), "-f", join(dir, "current/haproxy.cfg")];
+  master = spawn("haproxy", options, { stdio: "ignore" });
+  await haproxy.load(files, false, systemClock);
+}
+
+beforeAll(async () => {
+  const { cert, key } = await createCa("test");
+  pem = cert + key;
+  const spare = [createServer(), createServer()];
+  await Promise.all([app, ...spare].map((server) => once(server.listen(0, LOCAL), "listening")));
+  ports = spare.map((server) => (server.address() as AddressInfo).port);
+  for (const server of spare) server.close();
+  await start(100);
+  reader.follow(plan.targets);
+  await reader.read();
+});
+
+afterAll(() => {
+  master?.kill("SIGTERM");
+  app.close();
+  rmSync(dir, { recursive: true, force: true });
+});
+
+function send(host: string, path: string, headers = {}): Promise<number | undefined> {
+  return new Promise((resolve, reject) => {
+    request({ host: LOCAL, port: ports[0], path, headers: { host, ...headers }, agent: false })
+      .on("response", (response) => resolve(response.resume().statusCode))
+      .on("upgrade", ({ statusCode }, socket) => socket.resume().on("close", () => resolve(statusCode)))
+      .on("error", reject)
+      .end();
+  });
+}
+
+/** Returns the increase of a Service's totals during `act`. */
+async function counted(service: string, act: () => Promise<unknown>): Promise<Counts> {
+  const before = reader.totals.get(`n/${service}`)!;
+  await act();
+  await reader.read();
+  const { errors, micros, requests } = reader.totals.get(`n/${service}`)!;
+  return { requests: requests - before.requests, errors: errors - before.errors, micros: micros - before.micros };
+}
+
+it.each([
+  ["web", "/200", 200, "web", 1, 0],
+  ["web", "/404", 404, "web", 1, 0],
+  ["web", "/500", 500, "web", 1, 1],
+  ["web", "/reset", 502, "web", 1, 1],
+  ["impatient", "/hang", 504, "web", 1, 1],
+  ["empty", "/200", 503, "empty", 1, 1],
+  ["missing", "/200", 503, "missing", 1, 1],
+  ["closed", "/200", 403, "web", 0, 0],
+  ["moved", "/200", 301, "web", 0, 0],
+])("%s%s with status %i counts for %s as %i requests and %i errors", async (host, path, status, service, ...counts) => {
+  const { errors, requests } = await counted(service, async () => expect(await send(host, path)).toBe(status));
+  expect([requests, errors]).toEqual(counts);
+});
+
+it("has no entry for a backend without a name, which would invalidate the sample", async () => {
+  expect([await send("nameless", "/"), reader.totals.has("n/")]).toEqual([503, false]);
+});
+
+it("does not count the requests that a rate limit rejects", async () => {
+  const statuses: unknown[] = [];
+  const counts = await counted("web", async () => {
+    for (let n = 0; n < 4; n++) statuses.push(await send("limited", "/200"));
+  });
+  expect(statuses).toEqual([200, 200, 503, 503]);
+  expect(counts).toMatchObject({ requests: 2, errors: 0 });
+});
+
+it("counts a WebSocket's handshake, and neither its duration nor its end", async () => {
+  let elapsedMs = 0;
+  const counts = await counted("web", async () => {
+    const startMs = performance.now();
+    expect(
+      await send("web", "/", { connection: "upgrade", upgrade: "websocket", "sec-websocket-key": WEBSOCKET_KEY }),
+    ).toBe(101);
+    elapsedMs = performance.now() - startMs;
+  });
+  expect(counts).toMatchObject({ requests: 1, errors: 0 });
+  expect(counts.micros / 1000).toBeLessThan(elapsedMs - SLOW_MS / 2);
+});
+
+it("does not count a request that the client cancels", async () => {
+  const counts = await counted("web", async () => {
+    const session = connect(`http://${LOCAL}:${ports[0]}`);
+    const stream = session.request({ ":path": "/hang", ":authority": "web" }).on("error", () => {});
+    const [{ socket }] = await once(app, "request");
+    stream.close(8);
+    await new Promise((resolve) => socket.on("close", resolve));
+    session.destroy();
+  });
+  expect(counts).toEqual({ requests: 0, errors: 0, micros: 0 });
+});
+
+it("reports the latency of one slow request after many fast ones", async () => {
+  await counted("web", async () => {
+    for (let n = 0; n < 50; n++) await send("web", "/200");
+  });
+  clock.advance(31_000);
+  await reader.read();
+  const startMs = performance.now();
+  await send("web", "/slow");
+  const elapsedMs = performance.now() - startMs;
+  await reader.read();
+  const traffic = reader.sample();
+  await reader.read();
+  expect(traffic).toMatchObject({ "n/web": { requests: 1, errors: 0 } });
+  expect(Object.keys(traffic!)).toHaveLength(1);
+  expect(traffic!["n/web"]!.latencyMs).toBeGreaterThan(SLOW_MS - 10);
+  expect(traffic!["n/web"]!.latencyMs).toBeLessThan(elapsedMs + 10);
+});
+
+it("counts on after a reload and a restart", async () => {
+  const reloaded = await counted("web", async () => {
+    await haproxy.load(await configure(101), true, systemClock);
+    await send("web", "/500");
+  });
+  const restarted = await counted("web", async () => {
+    master.kill("SIGTERM");
+    await once(master, "exit");
+    await reader.read();
+    clock.advance(20_000);
+    expect(reader.sample()).toBeUndefined();
+    await start(102);
+    for (let n = 0; n < 3; n++) await send("web", "/200");
+  });
+  expect([reloaded, restarted]).toMatchObject([
+    { requests: 1, errors: 1 },
+    { requests: 3, errors: 0 },
+  ]);
+});
+
+it("does not report the past of a running haproxy after a restart of the agent", async () => {
+  const next = new TrafficReader(haproxy, clock, silentLogger);
+  expect(next.sample()).toBeUndefined();
+  next.follow(plan.targets);
+  await next.read();
+  await next.read();
+  expect(next.sample()).toEqual({});
+});
+
+it("reads nothing without an Ingress, and rarely and little without requests", async () => {
+  const variables = vi.fn<Haproxy["variables"]>((commands) => haproxy.variables(commands));
+  const idle = new TrafficReader({ variables }, clock, silentLogger);
+  idle.follow([]);
+  expect([idle.sample(), variables.mock.calls]).toEqual([{}, []]);
+  idle.follow(plan.targets);
+  await idle.read();
+  await idle.read();
+  variables.mockClear();
+  for (let n = 0; n < 3; n++) {
+    clock.advance(2000);
+    expect(idle.sample()).toEqual({});
+  }
+  await idle.read();
+  expect(variables.mock.calls.map(([{ length }]) => length)).toEqual([2]);
+});
