@@ -1,5 +1,5 @@
 import { type Deployment, type Ingress, type KubeObject, labelSelectorMatches } from "@trireme/api";
-import { SETTINGS_CONFIGMAP, usesAcme } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, backendServices, usesAcme } from "@trireme/extensions";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { type Facts, named, timeOf } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";
@@ -11,7 +11,7 @@ const UNREACHABLE = /\bE(?:CONN[A-Z]+|NOTFOUND|AI_AGAIN|TIMEDOUT|[A-Z]+UNREACH)\
 
 /** Explains the Services of an Ingress, and then its ACME certificates. */
 export function diagnoseIngress(facts: Facts, ingress: Ingress): Diagnosis {
-  const backends = backendsOf(ingress);
+  const backends = backendServices(ingress);
   const causes = backends.flatMap((name) => serviceProblem(facts, ingress, name) ?? []);
   if (causes.length > 0) return problem(ingress, "has a backend that does not work", { causes });
   const diagnosis = healthy(
@@ -32,7 +32,7 @@ export function withCertificates(facts: Facts, object: KubeObject, diagnosis: Di
   if (!diagnosis.healthy) return diagnosis;
   const services = servicesOf(facts, object);
   const causes = (facts.ingresses ?? [])
-    .filter((ingress) => backendsOf(ingress).some((name) => services.includes(name)))
+    .filter((ingress) => backendServices(ingress).some((name) => services.includes(name)))
     .flatMap((ingress) => certificateProblem(facts, ingress) ?? []);
   if (causes.length === 0) return diagnosis;
   const message = `${diagnosis.message}, but a certificate is missing`;
@@ -110,13 +110,6 @@ function checkHost(host: string): Fix {
     description: `Point ${host} at the nodes and open port 80, then check from another network`,
     command: sh`curl ${`http://${host}/.well-known/acme-challenge/probe`}`,
   };
-}
-
-/** Returns the names of the Services that an Ingress routes to. */
-function backendsOf({ spec }: Ingress): string[] {
-  const paths = (spec?.rules ?? []).flatMap(({ http }) => http?.paths ?? []);
-  const backends = [spec?.defaultBackend, ...paths.map(({ backend }) => backend)];
-  return [...new Set(backends.flatMap((backend) => backend?.service?.name ?? []))];
 }
 
 /** Returns the names of the Services that select a workload or pod, or the name of the Service itself. */

@@ -57,6 +57,19 @@ describe("workloads", () => {
     expect(container.resources).toEqual({ requests: { cpu: "100m" } });
   });
 
+  it("scales by requests only with an Ingress", () => {
+    const autoscale = "autoscale: {max: 5, requests_per_second: 50}";
+    const { container, find } = converted({ web: `x-trireme: {host: a.test, port: 80, ${autoscale}}` });
+    const object = {
+      describedObject: { kind: "Service", name: "web" },
+      metric: { name: "requests-per-second" },
+      target: { type: "AverageValue", averageValue: "50" },
+    };
+    expect(find("HorizontalPodAutoscaler")).toMatchObject({ spec: { metrics: [{ type: "Object", object }] } });
+    expect(container.resources).toBeUndefined();
+    expect(() => converted({ web: `x-trireme: {${autoscale}}` })).toThrow("through an Ingress");
+  });
+
   it.each([".env", "pw", "conf/a"])("keeps the content of %s out of the template, which changes with it", (file) => {
     const web = "environment: [DB_PASSWORD], secrets: [pw], volumes: [./conf:/conf:ro]";
     const files = { ".env": "DB_PASSWORD=a", pw: "a", "conf/a": "a" };

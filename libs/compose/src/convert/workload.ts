@@ -3,6 +3,7 @@ import {
   ON_FAILURE,
   ON_SUCCESS,
   POD_HOSTNAME,
+  REQUESTS_PER_SECOND,
   RESTARTS_WITH,
   WARM_UP_SECONDS,
   JOB_DEFINITION,
@@ -145,7 +146,7 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
     if (source.get(key) && !kinds.includes(kind)) note(key, "ignored", `it does not apply to a ${kind}`);
   }
   const autoscale = kind === "Job" || kind === "DaemonSet" ? undefined : source.get("x-trireme.autoscale");
-  const autoscaler = autoscale && autoscalerSpec(service, kind, autoscale);
+  const autoscaler = autoscale && autoscalerSpec(context, service, kind, autoscale);
   const writers = writersOf(context, service, kind);
   const sharing = writers && { [WRITERS]: writers };
   const spec = kind === "Job" ? jobSpec(service) : serverSpec(context, service, kind);
@@ -268,10 +269,29 @@ function rollingUpdate(step: number | string, stopsFirst: boolean): object {
   };
 }
 
-function autoscalerSpec({ name, note, pod, source }: Service, kind: WorkloadKind, options: Value): object {
+/** Returns a metric for each service of the pod that an Ingress routes to. */
+function requestMetrics(context: Context, { note, pod }: Service, target: Value): object[] {
+  const routed = [...context.services.values()].filter((one) => one.pod === pod && one.routed.length > 0);
+  if (routed.length === 0)
+    target.fail("only requests through an Ingress are counted, and the service has none", "add x-trireme.host");
+  if (context.isPortable)
+    note("x-trireme.autoscale", "adapted", `other clusters need a metrics adapter for ${REQUESTS_PER_SECOND}`);
+  return routed.map(({ name }) => ({
+    type: "Object",
+    object: {
+      describedObject: { apiVersion: "v1", kind: "Service", name },
+      metric: { name: REQUESTS_PER_SECOND },
+      target: { type: "AverageValue", averageValue: String(target.integer(1)) },
+    },
+  }));
+}
+
+function autoscalerSpec(context: Context, service: Service, kind: WorkloadKind, options: Value): object {
+  const { name, note, pod, source } = service;
+  const rate = options.given("requests_per_second");
   const minReplicas = options.given("min")?.integer(1) ?? Math.max(1, replicasOf(source));
   const wanted = (["cpu", "memory"] as const).filter((resource) => options.given(resource));
-  const metrics = (wanted.length > 0 ? wanted : (["cpu"] as const)).map((resource) => {
+  const metrics = (wanted.length > 0 || rate ? wanted : (["cpu"] as const)).map((resource) => {
     for (const container of pod.spec.containers) {
       const requests = ((container.resources ??= {}).requests ??= {});
       if ((requests[resource] ?? "0") !== "0") continue;
@@ -290,6 +310,6 @@ function autoscalerSpec({ name, note, pod, source }: Service, kind: WorkloadKind
     scaleTargetRef: { apiVersion: "apps/v1", kind, name },
     minReplicas,
     maxReplicas: options.require("max").integer(minReplicas),
-    metrics,
+    metrics: [...metrics, ...(rate ? requestMetrics(context, service, rate) : [])],
   };
 }

@@ -203,7 +203,7 @@ export const SERVICE = object({
   mem_reservation: honoured("requests"),
   "x-trireme": object({
     kind: honoured("kind of the workload"),
-    autoscale: honoured("HorizontalPodAutoscaler", object(all("min max cpu memory", text))),
+    autoscale: honoured("HorizontalPodAutoscaler", object(all("min max cpu memory requests_per_second", text))),
     ...all("schedule timezone", honoured("CronJob")),
     writers: honoured("one or many pods on its volumes"),
     host: honoured("Ingress", texts),

@@ -21,6 +21,16 @@ export const ACME_THUMBPRINT = "trireme.dev/acme-thumbprint";
 /** The body of the ingress proxy's own response with the status 404. */
 export const NO_INGRESS_TEXT = "no Ingress has this host and path";
 
+/** The metric of a Service that autoscalers can use without an adapter. */
+export const REQUESTS_PER_SECOND = "requests-per-second";
+
+/** Returns the names of the Services that an Ingress routes to. */
+export function backendServices({ spec }: Ingress): string[] {
+  const paths = (spec?.rules ?? []).flatMap(({ http }) => http?.paths ?? []);
+  const backends = [spec?.defaultBackend, ...paths.map(({ backend }) => backend)];
+  return [...new Set(backends.flatMap((backend) => backend?.service?.name ?? []))];
+}
+
 /** Returns the default IngressClass. If several are marked as the default, the newest wins. */
 export function defaultIngressClassOf(classes: readonly IngressClass[]): IngressClass | undefined {
   return newestOf(classes.filter(({ metadata }) => metadata.annotations?.[IS_DEFAULT_INGRESS_CLASS] === "true"));

@@ -1,5 +1,5 @@
 import { type EndpointSlice, INGRESS_PORTS, type Ingress, type Node, type Service } from "@trireme/api";
-import { INGRESS_SERVICE } from "@trireme/extensions";
+import { INGRESS_SERVICE, backendServices } from "@trireme/extensions";
 import { nodeEndpoints, sliceUpdate } from "../selectorless-services.ts";
 
 export const INGRESS_SLICE = "ingress-nodes";
@@ -58,14 +58,13 @@ export const BACKEND_WAIT_MS = 20_000;
  * clients and DNS controllers treat a published address as a sign of readiness.
  */
 export function awaitsBackend(
-  { metadata, spec }: Ingress,
+  ingress: Ingress,
   serviceOf: (namespace: string, name: string) => Service | undefined,
   now: number,
 ): boolean {
-  const paths = (spec?.rules ?? []).flatMap(({ http }) => http?.paths ?? []);
-  const backends = [spec?.defaultBackend, ...paths.map(({ backend }) => backend)];
+  const { metadata } = ingress;
   const isNew = now - Date.parse(metadata.creationTimestamp ?? "") < BACKEND_WAIT_MS;
-  return isNew && !backends.some((one) => one?.service && serviceOf(metadata.namespace ?? "", one.service.name));
+  return isNew && !backendServices(ingress).some((name) => serviceOf(metadata.namespace ?? "", name));
 }
 
 /** Returns the Ingresses whose addresses differ from the Service's, with updated status. */

@@ -2,6 +2,7 @@ import {
   HORIZONTALPODAUTOSCALERS,
   type HorizontalPodAutoscaler,
   type KubeObject,
+  type MetricSpec,
   type Scale,
   parseLabelSelector,
   requirementsMatch,
@@ -15,8 +16,10 @@ import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/co
 import { withKind } from "../../shared/ownership.ts";
 import { type History, NO_HISTORY, withScaling } from "./behavior.ts";
 import type { CustomResources, ServedResource } from "../../shared/custom-resources.ts";
+import type { Reading } from "./custom-metrics.ts";
 import { decideAutoscaler, unscalable } from "./decide.ts";
 import { MetricsClient } from "./metrics-client.ts";
+import { readRequestRate, requestedService } from "./request-rate.ts";
 
 /** Sync interval of an autoscaler. Usage samples arrive every two seconds. */
 const SYNC_MS = 3_000;
@@ -89,7 +92,7 @@ export class AutoscalerController implements ReconcilerSpec {
     }
     const specReplicas = scale.spec.replicas ?? 0;
     const selector = scale.status?.selector ?? "";
-    const readings = await this.metrics.read(autoscaler.spec.metrics ?? [], namespace, selector);
+    const { readings, usesAdapter } = await this.read(autoscaler.spec.metrics ?? [], namespace, selector);
     const pods = this.selected(namespace, selector);
     const statusReplicas = scale.status?.replicas ?? 0;
     const decision = decideAutoscaler(
@@ -109,7 +112,25 @@ export class AutoscalerController implements ReconcilerSpec {
       this.context.events.normal(self, "SuccessfulRescale", `New size: ${replicas}; reason: ${decision.reason}`);
     }
     await this.writeStatus(autoscaler, decision.status, state);
-    return { requeueAfterMs: readings.size === 0 ? SYNC_MS : ADAPTER_SYNC_MS };
+    return { requeueAfterMs: usesAdapter ? ADAPTER_SYNC_MS : SYNC_MS };
+  }
+
+  /** Reads the Pods, Object and External metrics. An adapter may have the requests of a Service without an Ingress. */
+  private async read(metrics: readonly MetricSpec[], namespace: string, selector: string) {
+    const readings = new Map<MetricSpec, Reading>();
+    for (const metric of metrics) {
+      const service = requestedService(metric);
+      const reading = service && readRequestRate(this.context.caches, this.usage, namespace, service);
+      if (reading) readings.set(metric, reading);
+    }
+    const others = metrics.filter((metric) => !readings.has(metric));
+    const adapted = await this.metrics.read(others, namespace, selector);
+    for (const [metric, reading] of adapted) {
+      const service = requestedService(metric);
+      const isUnrouted = service !== undefined && "error" in reading;
+      readings.set(metric, isUnrouted ? { error: `no Ingress routes to ${service}, and ${reading.error}` } : reading);
+    }
+    return { readings, usesAdapter: adapted.size > 0 };
   }
 
   /** Emits a warning event, unless a status condition already reports this reason. */

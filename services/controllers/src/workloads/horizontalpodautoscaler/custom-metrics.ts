@@ -16,8 +16,10 @@ export interface Sample {
   readonly milli: number;
 }
 
-/** The response of an adapter for one metric. */
-export type Reading = { readonly samples: readonly Sample[] } | { readonly error: string };
+/** The values of one metric. `incomplete` is the reason why they may be too low. */
+export type Reading =
+  | { readonly samples: readonly Sample[]; readonly incomplete?: string }
+  | { readonly error: string };
 
 interface Workload {
   readonly specReplicas: number;
@@ -28,7 +30,7 @@ interface Workload {
 /** A replica count with the measurement behind it, or the reason why there is none. */
 type Estimate = { readonly replicas: number; readonly current: MetricValueStatus } | string;
 
-/** Computes the recommended replica count from an adapter's reading, as Kubernetes does. */
+/** Computes the recommended replica count from a reading, as Kubernetes does. */
 export function recommendFromReading(
   spec: MetricSpec,
   reading: Reading,
@@ -49,6 +51,7 @@ export function recommendFromReading(
   const estimate = (pods === undefined ? fromTotal : fromPods)(reading.samples, target, workload, tolerances);
   if (typeof estimate === "string") return failed(estimate);
   const { replicas, current } = estimate;
+  if (reading.incomplete !== undefined && replicas < workload.specReplicas) return failed(reading.incomplete);
   if (object !== undefined) {
     return { replicas, name, status: { type, object: { metric, current, describedObject: object.describedObject } } };
   }
