@@ -4,7 +4,7 @@ import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
 import type { LogLine, LogQuery, PostMortem, UsageQuery } from "./node-records.ts";
 import { workloadsOf } from "./workloads.ts";
 
-/** Below this path of an agent, a POST of a {@link NodeQuery} to `logs`, `post-mortems` or `usage` returns the node's part. */
+/** Below this path of an agent, a POST of a {@link NodeQuery} to the last segment of such a path returns the node's part. */
 export const AGENT_RECORDS_PATH = "/records/";
 
 /** Maximum size of the lines or post-mortems in a response, as JSON. */
@@ -30,7 +30,7 @@ export interface UsageGrid {
 export interface NodeQuery extends LogQuery, UsageQuery {
   /** Maximum number of lines, post-mortems or series. */
   readonly limit: number;
-  /** Excludes the pods of an earlier namespace with the same name. */
+  /** Excludes the objects of an earlier namespace with the same name. */
   readonly createdSince?: number | undefined;
   readonly grid?: UsageGrid | undefined;
 }

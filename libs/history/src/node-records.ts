@@ -9,6 +9,12 @@ export const POST_MORTEMS_PATH = "/trireme/v1/post-mortems";
 /** GET with a {@link UsageQuery} returns a {@link UsageHistory}. Requires `list` on `pods` or `nodes` of `metrics.k8s.io`. */
 export const USAGE_PATH = "/trireme/v1/usage";
 
+/** GET with a {@link NamespaceQuery} returns a {@link TrafficHistory}. Requires the permission for the usage of pods. */
+export const TRAFFIC_PATH = "/trireme/v1/traffic";
+
+/** GET with a {@link NamespaceQuery} returns a {@link VolumeHistory}. Requires the permission for the usage of pods. */
+export const VOLUME_USAGE_PATH = "/trireme/v1/volume-usage";
+
 /** Selects present and past pods. */
 export interface PodQuery {
   /** All namespaces if unset. */
@@ -107,16 +113,26 @@ export interface UsageQuery extends PodQuery {
   readonly node?: string | undefined;
 }
 
-export interface UsageHistory {
+export interface SeriesHistory<Field extends string> {
   /** The time of the first value of every series. */
   readonly start: number;
   readonly stepMs: number;
-  /** One per pod or node, at most 100. Null where nothing was measured. */
-  readonly series: readonly {
+  /** At most 100. Values are null where nothing was measured. */
+  readonly series: readonly ({
     readonly namespace?: string | undefined;
     readonly name: string;
-    readonly cpuMillicores: readonly (number | null)[];
-    readonly memoryBytes: readonly (number | null)[];
-  }[];
+  } & Readonly<Record<Field, readonly (number | null)[]>>)[];
   readonly problems: readonly string[];
 }
+
+/** A series for each pod or node. */
+export type UsageHistory = SeriesHistory<"cpuMillicores" | "memoryBytes">;
+
+/** Selects the Services or claims of a namespace, or of all. */
+export type NamespaceQuery = Pick<PodQuery, "namespace" | "since" | "until">;
+
+/** A series for each Service that had requests through an Ingress. Errors are responses with a status from 500. */
+export type TrafficHistory = SeriesHistory<"requestsPerSecond" | "errorsPerSecond" | "latencyMs">;
+
+/** A series for each claim whose volume is on a node's own disk. */
+export type VolumeHistory = SeriesHistory<"usedBytes">;

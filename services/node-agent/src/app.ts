@@ -152,7 +152,7 @@ export class Agent {
     const own = { client, config, informers, servers, settings, drainer, watcher, events: proxyEvents };
     this.network = new Network({ ...shared, ...own });
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
-    this.usage = new UsageRecorder({ file: join(dir, "records/usage"), node, pods: informers.pods, clock, log });
+    this.usage = new UsageRecorder({ ...informers, file: join(dir, "records/usage"), node, clock, log });
     this.repositories = createRepositories({
       ...shared,
       node,
@@ -360,6 +360,7 @@ export class Agent {
         pods,
         prober,
         volumes,
+        traffic: this.network.traffic,
         machine,
         cgroupParent,
         now: () => clock.now(),

@@ -10,8 +10,6 @@ import {
   POST_MORTEMS_PATH,
   type PodQuery,
   type PostMortemList,
-  USAGE_PATH,
-  type UsageHistory,
   type UsageQuery,
   qualifiedResource,
 } from "@trireme/history";
@@ -73,12 +71,13 @@ export function usePostMortems(query: Recent<PodQuery> | undefined) {
 
 const metricsOf = (kind: Kind): Kind => ({ ...kind, apiVersion: "metrics.k8s.io/v1beta1" });
 
-export function useUsageHistory(query: Recent<UsageQuery>) {
+/** Reads the history of usage, traffic or volumes, which need the same permission. */
+export function useSeries<T>(path: string, query: Recent<UsageQuery>, isWanted = true) {
   const kind = metricsOf(query.node === undefined ? PODS : NODES);
   return useQuery({
-    queryKey: [USAGE_PATH, query],
-    queryFn: ({ signal }) => read<UsageHistory>(USAGE_PATH, query, signal),
-    enabled: useCan({ verb: "list", kind, namespace: query.namespace }) === true,
+    queryKey: [path, query],
+    queryFn: ({ signal }) => read<T>(path, query, signal),
+    enabled: useCan({ verb: "list", kind, namespace: query.namespace }) === true && isWanted,
     refetchInterval: 10_000,
     placeholderData: keepPreviousData,
   });

@@ -11,6 +11,8 @@ interface ChartProps {
   /** Horizontal lines, such as a limit. */
   readonly marks: readonly { readonly name: string; readonly value: number }[];
   readonly format: (value: number) => string;
+  /** The least value at the top of the axis. */
+  readonly least?: number | undefined;
   /** Whether ticks are powers of two. */
   readonly binary: boolean;
 }
@@ -40,7 +42,7 @@ export function Chart(props: ChartProps) {
   return <div className="chart" ref={parent} role="img" aria-label={label} />;
 }
 
-function optionsOf({ series, marks, format, binary }: ChartProps, element: HTMLElement): uPlot.Options {
+function optionsOf({ series, marks, format, least = 4, binary }: ChartProps, element: HTMLElement): uPlot.Options {
   // A canvas does not resolve variables.
   const colour = (name: string): string => {
     element.style.outlineColor = `var(--${name})`;
@@ -58,7 +60,7 @@ function optionsOf({ series, marks, format, binary }: ChartProps, element: HTMLE
     width: element.clientWidth,
     height: HEIGHT_PX,
     cursor: { y: false, drag: { x: false } },
-    scales: { y: { range: (_, __, max) => [0, Math.max(max ?? 0, 4) * 1.1] } },
+    scales: { y: { range: (_, __, max) => [0, Math.max(max ?? 0, least) * 1.1] } },
     axes: [
       {
         ...axis,

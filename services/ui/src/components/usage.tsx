@@ -1,32 +1,55 @@
-import type { UsageQuery } from "@trireme/history";
-import { useUsageHistory } from "../api/records.ts";
+import {
+  type SeriesHistory,
+  TRAFFIC_PATH,
+  type TrafficHistory,
+  USAGE_PATH,
+  type UsageHistory,
+  type UsageQuery,
+  VOLUME_USAGE_PATH,
+  type VolumeHistory,
+} from "@trireme/history";
+import { useTraffic } from "../api/lists.ts";
+import { useSeries } from "../api/records.ts";
 import { type Amounts, MEASURES } from "../model/amounts.ts";
+import { formatBytes } from "../model/format.ts";
+import { type Workload, referencedNames } from "../model/projects.ts";
+import { trafficTo } from "../model/traffic.ts";
 import { Chart } from "./deferred.tsx";
-import { Empty, Loading, PERIODS, type Period, Problems } from "./page.tsx";
+import { Card, Empty, Loading, PERIODS, type Period, Problems } from "./page.tsx";
 
 /** More lines cannot be distinguished. */
 const MAX_SERIES = 6;
 
-interface UsageProps {
-  readonly query: UsageQuery;
-  readonly period: Period;
-  /** Lines to compare with, by name. Zero is left out. */
-  readonly marks: Readonly<Record<string, Amounts>>;
+/** One chart, with a line for each series. */
+interface Measure<F extends string> {
+  readonly name: string;
+  readonly field: F;
+  readonly format: (value: number) => string;
+  /** The least value at the top of the axis. */
+  readonly least?: number;
+  readonly marks?: readonly { readonly name: string; readonly value: number }[];
 }
 
-/** Charts of the CPU and memory of pods or nodes. */
-export function UsageCharts({ query, period, marks }: UsageProps) {
-  const { data, error, isLoading } = useUsageHistory({ ...query, last: PERIODS[period] });
-  if (isLoading) return <Loading />;
-  if (data === undefined)
-    return error ? <Problems error={error} /> : <Empty title="You have no permission to read usage." />;
-  const count = data.series[0]?.cpuMillicores.length ?? 0;
-  const lastOf = ({ memoryBytes }: (typeof data.series)[number]): number =>
-    memoryBytes.findLastIndex((one) => one !== null);
+const short = (value: number): string =>
+  Number(value.toPrecision(3)).toLocaleString("en", { maximumFractionDigits: 3 });
+const formatMs = (ms: number): string => (ms < 1000 ? `${short(ms)} ms` : `${short(ms / 1000)} s`);
+
+const TRAFFIC = [
+  { name: "Requests per second", field: "requestsPerSecond", format: short, least: 0.1 },
+  { name: "Errors (5xx) per second", field: "errorsPerSecond", format: short, least: 0.1 },
+  { name: "Mean response time", field: "latencyMs", format: formatMs },
+] as const;
+const VOLUMES = [{ name: "Used space", field: "usedBytes", format: formatBytes }] as const;
+
+/** Returns undefined if there are too few values for a line. The first measure shows where a series has values. */
+function chartsOf<F extends string>(data: SeriesHistory<F>, measures: readonly Measure<F>[], period: Period) {
+  const valuesOf = (one: (typeof data.series)[number]) => one[measures[0]!.field];
+  const count = Math.max(0, ...data.series.map((one) => valuesOf(one).length));
+  const lastOf = (one: (typeof data.series)[number]): number => valuesOf(one).findLastIndex((value) => value !== null);
   const first = Math.min(
-    ...data.series.map(({ memoryBytes }) => memoryBytes.findIndex((one) => one !== null)).filter((at) => at >= 0),
+    ...data.series.map((one) => valuesOf(one).findIndex((value) => value !== null)).filter((at) => at >= 0),
   );
-  if (!(count - first >= 2)) return <Empty title="No usage has been measured yet." />;
+  if (!(count - first >= 2)) return undefined;
   const times = Array.from({ length: count }, (_, i) => data.start + i * data.stepMs).slice(first);
   const shown = data.series
     .toSorted((a, b) => lastOf(b) - lastOf(a))
@@ -36,8 +59,8 @@ export function UsageCharts({ query, period, marks }: UsageProps) {
     <>
       <Problems problems={data.problems} />
       <div className="charts">
-        {MEASURES.map(({ key, name, format }) => (
-          <div key={key}>
+        {measures.map(({ field, name, format, least, marks = [] }) => (
+          <div key={field}>
             <h3>
               {name}
               {shown.length < data.series.length && (
@@ -49,19 +72,61 @@ export function UsageCharts({ query, period, marks }: UsageProps) {
             </h3>
             <Chart
               label={`${name} in the last ${period}`}
-              {...{ times, format }}
-              binary={key === "memory"}
-              series={shown.map((one) => ({
-                name: one.name,
-                values: (key === "cpu" ? one.cpuMillicores : one.memoryBytes).slice(first),
-              }))}
-              marks={Object.entries(marks).flatMap(([mark, amounts]) =>
-                amounts[key] > 0 ? { name: mark, value: amounts[key] } : [],
-              )}
+              {...{ times, format, least, marks }}
+              binary={format === formatBytes}
+              series={shown.map((one) => ({ name: one.name, values: one[field].slice(first) }))}
             />
           </div>
         ))}
       </div>
     </>
   );
+}
+
+interface UsageProps {
+  readonly query: UsageQuery;
+  readonly period: Period;
+  /** Lines to compare with, by name. Zero is left out. */
+  readonly marks: Readonly<Record<string, Amounts>>;
+}
+
+/** Charts of the CPU and memory of pods or nodes. */
+export function UsageCharts({ query, period, marks }: UsageProps) {
+  const { data, error, isLoading } = useSeries<UsageHistory>(USAGE_PATH, { ...query, last: PERIODS[period] });
+  if (isLoading) return <Loading />;
+  if (data === undefined)
+    return error ? <Problems error={error} /> : <Empty title="You have no permission to read usage." />;
+  const measures = MEASURES.map(({ key, name, format }) => ({
+    name,
+    format,
+    field: key === "cpu" ? ("cpuMillicores" as const) : ("memoryBytes" as const),
+    marks: Object.entries(marks).flatMap(([mark, { [key]: value }]) => (value > 0 ? { name: mark, value } : [])),
+  }));
+  return chartsOf(data, measures, period) ?? <Empty title="No usage has been measured yet." />;
+}
+
+interface WorkloadsProps {
+  readonly namespace: string;
+  readonly workloads: readonly Workload[];
+  readonly period: Period;
+}
+
+/** A card with the requests that Ingresses route to the workloads. Absent if there were none. */
+export function RequestCharts({ namespace, workloads, period }: WorkloadsProps) {
+  const names = trafficTo(workloads, useTraffic()).services.map(({ metadata }) => metadata.name);
+  const { data } = useSeries<TrafficHistory>(TRAFFIC_PATH, { namespace, last: PERIODS[period] }, names.length > 0);
+  const charts = data && chartsOf(only(data, names), TRAFFIC, period);
+  return charts && <Card title="Requests">{charts}</Card>;
+}
+
+/** A card with the size of the workloads' volumes. Absent if none has been measured. */
+export function VolumeCharts({ namespace, workloads, period }: WorkloadsProps) {
+  const names = workloads.flatMap((one) => referencedNames(one).claims);
+  const { data } = useSeries<VolumeHistory>(VOLUME_USAGE_PATH, { namespace, last: PERIODS[period] }, names.length > 0);
+  const charts = data && chartsOf(only(data, names), VOLUMES, period);
+  return charts && <Card title="Volumes">{charts}</Card>;
+}
+
+function only<F extends string>(data: SeriesHistory<F>, names: readonly string[]): SeriesHistory<F> {
+  return { ...data, series: data.series.filter(({ name }) => names.includes(name)) };
 }

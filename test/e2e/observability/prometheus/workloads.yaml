@@ -60,6 +60,14 @@ kind: Service
 metadata: { name: data, namespace: prom-e2e }
 spec: { clusterIP: None, selector: { app: data }, ports: [{ port: 8080 }] }
 ---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: { name: data, namespace: prom-e2e }
+spec:
+  rules:
+    - host: prom-e2e.example
+      http: { paths: [{ path: /, pathType: Prefix, backend: { service: { name: data, port: { number: 8080 } } } }] }
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: data, namespace: prom-e2e }

@@ -11,7 +11,10 @@ import {
   type NodeQuery,
   type PostMortem,
   type PostMortemList,
+  type SeriesHistory,
+  type TrafficHistory,
   type UsageHistory,
+  type VolumeHistory,
   sizeOfRecord,
 } from "@trireme/history";
 
@@ -67,28 +70,65 @@ export function mergePostMortems(query: NodeQuery): Merge<PostMortemList> {
   };
 }
 
+/** The values of one series at one time. */
+type Point<F extends string> = Readonly<Record<F, number | null>>;
+
 /** Joins the series of pods with the same name, such as the successive pods of a StatefulSet. */
-export function mergeUsage(query: NodeQuery): Merge<UsageHistory> {
+export const mergeUsage = (query: NodeQuery): Merge<UsageHistory> =>
+  mergeSeries(query, ["memoryBytes", "cpuMillicores"], (first) => first);
+
+/** Joins the series of a claim whose volume has moved to another node. */
+export const mergeVolumes = (query: NodeQuery): Merge<VolumeHistory> =>
+  mergeSeries(query, ["usedBytes"], (first) => first);
+
+/** Adds up the requests through all nodes. */
+export function mergeTraffic(query: NodeQuery): Merge<TrafficHistory> {
+  return mergeSeries(query, ["requestsPerSecond", "errorsPerSecond", "latencyMs"], (a, b) => {
+    const sum = (of: (point: typeof a) => number | null): number => (of(a) ?? 0) + (of(b) ?? 0);
+    const requests = sum((one) => one.requestsPerSecond);
+    const waitMs = sum((one) => (one.latencyMs ?? 0) * one.requestsPerSecond!);
+    return {
+      requestsPerSecond: requests,
+      errorsPerSecond: sum((one) => one.errorsPerSecond),
+      latencyMs: requests === 0 ? null : waitMs / requests,
+    };
+  });
+}
+
+/** Joins series with the same name. A point is measured if its first field is, and `join` combines two such points. */
+function mergeSeries<F extends string>(
+  query: NodeQuery,
+  fields: readonly [F, ...F[]],
+  join: (first: Point<F>, second: Point<F>) => Point<F>,
+): Merge<SeriesHistory<F>> {
   const { start, stepMs, steps } = query.grid!;
-  type Series = UsageHistory["series"][number];
+  type Series = SeriesHistory<F>["series"][number];
   const kept = new Map<string, Series>();
   let isTruncated = false;
-  const join = (values: Series["memoryBytes"], known: Series["memoryBytes"] = []): (number | null)[] =>
-    Array.from({ length: steps }, (_, at) => known[at] ?? (Number.isFinite(values[at]) ? values[at]! : null));
-  const lastStep = ({ memoryBytes }: Series): number => memoryBytes.findLastIndex((value) => value !== null);
+  const byField = <T>(value: (field: F) => T) =>
+    Object.fromEntries(fields.map((field) => [field, value(field)])) as Record<F, T>;
+  const pointOf = (series: Series | undefined, at: number): Point<F> | undefined =>
+    series !== undefined && isAmount(series[fields[0]][at])
+      ? byField((field) => (isAmount(series[field][at]) ? series[field][at]! : null))
+      : undefined;
+  const lastStep = (series: Series): number => series[fields[0]].findLastIndex((value) => value !== null);
   return {
     add(response, node) {
-      const { series } = response as UsageHistory;
+      const { series } = response as SeriesHistory<F>;
       const own =
         query.node === undefined
           ? inNamespace(query, series).slice(0, query.limit)
           : series.slice(0, 1).map((one) => ({ ...one, namespace: undefined, name: node }));
-      for (const { cpuMillicores, memoryBytes, name, namespace } of own) {
+      for (const added of own) {
+        const { name, namespace } = added;
         check(areTexts(name, namespace ?? ""));
         const key = `${namespace}/${name}`;
         const known = kept.get(key);
-        const cpu = join(cpuMillicores, known?.cpuMillicores);
-        kept.set(key, { namespace, name, cpuMillicores: cpu, memoryBytes: join(memoryBytes, known?.memoryBytes) });
+        const points = Array.from({ length: steps }, (_, at) => {
+          const [first, second] = [pointOf(known, at), pointOf(added, at)];
+          return first && second ? join(first, second) : (first ?? second);
+        });
+        kept.set(key, { namespace, name, ...byField((field) => points.map((point) => point?.[field] ?? null)) });
       }
       for (const [key] of [...kept].toSorted(([, a], [, b]) => lastStep(b) - lastStep(a)).slice(MAX_SERIES)) {
         kept.delete(key);
@@ -103,6 +143,9 @@ export function mergeUsage(query: NodeQuery): Merge<UsageHistory> {
     }),
   };
 }
+
+const isAmount = (value: unknown): boolean =>
+  typeof value === "number" && value >= 0 && value <= Number.MAX_SAFE_INTEGER;
 
 function inNamespace<T extends { readonly namespace?: string | undefined }>(query: NodeQuery, all: readonly T[]): T[] {
   return all.filter(({ namespace }) => query.namespace === undefined || namespace === query.namespace);

@@ -1,7 +1,14 @@
 /** Goal: the routes authorize, call the right nodes and distrust their responses. Method: fake agents and caches. */
 import { NAMESPACES, NODES, type Resource } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
-import { LOGS_PATH, type NodeQuery, POST_MORTEMS_PATH, USAGE_PATH } from "@trireme/history";
+import {
+  LOGS_PATH,
+  type NodeQuery,
+  POST_MORTEMS_PATH,
+  TRAFFIC_PATH,
+  USAGE_PATH,
+  VOLUME_USAGE_PATH,
+} from "@trireme/history";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it } from "vitest";
 import type { Attributes } from "../../request/policy.ts";
@@ -12,6 +19,7 @@ import { type RecordRoutesParts, recordRoutes } from "./record-routes.ts";
 
 const CREATED = "2026-01-01T00:00:00Z";
 const HOUR = 3_600_000;
+const PATHS = [LOGS_PATH, POST_MORTEMS_PATH, USAGE_PATH, TRAFFIC_PATH, VOLUME_USAGE_PATH];
 const EMPTY = { lines: [], pods: [], items: [], series: [], truncated: false, problems: [] };
 
 const line = (second: number, namespace = "shop") => {
@@ -101,7 +109,7 @@ it("does not wait for a node that never responds", { timeout: 30_000 }, async ()
 
 it("hides an earlier namespace of the same name from all but administrators", async () => {
   const { get, sent } = create({ a: {} });
-  for (const path of [LOGS_PATH, POST_MORTEMS_PATH, USAGE_PATH]) {
+  for (const path of PATHS) {
     await get(path, "namespace=shop&createdSince=0");
     expect(sent.get("a")?.createdSince).toBe(Date.parse(CREATED));
     await get(path, "namespace=shop", "admin");
@@ -135,6 +143,24 @@ it("joins the usage of a pod's name, and lets a node report only its own", async
   expect((await get(USAGE_PATH, "node=b", "admin")).series).toMatchObject([{ name: "b" }]);
 });
 
+it("adds up the traffic of all nodes, also of those without pods", async () => {
+  const web = (requestsPerSecond: unknown[], latencyMs: unknown[], namespace = "shop") => ({
+    series: [{ namespace, name: "web", requestsPerSecond, errorsPerSecond: requestsPerSecond, latencyMs }],
+  });
+  const { get, time } = create({
+    a: web([1, 0], [10, null]),
+    b: web([3, null], [50, null]),
+    foreign: web([7, 7], [7, 7], "other"),
+    hostile: web([-1, "1"], [1e308, {}]),
+    old: new TriremeError("NotFound", ""),
+  });
+  time.now += HOUR;
+  expect(await get(TRAFFIC_PATH, `namespace=shop&node=a&since=${time.now - 15_000}`)).toMatchObject({
+    ...web([4, 0], [40, null]),
+    problems: ['node "old": it runs an older release, which does not keep these records'],
+  });
+});
+
 it("uses fine steps for the last hour, and coarse ones for at most a day", () => {
   const now = 1000 * HOUR;
   expect(gridOf({}, now)).toEqual({ start: now - HOUR, stepMs: 15_000, steps: 241 });
@@ -150,11 +176,12 @@ it("serves a tenant its own namespace, and nothing else", async () => {
     const body = { metadata: { name: "tenant" }, roleRef, subjects: [{ kind: "User", name: "tenant" }] };
     await send("/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings", { method: "POST", body });
     const statusOf = async (path: string) => (await send(path, { headers: { "impersonate-user": "tenant" } })).status;
-    for (const path of [LOGS_PATH, POST_MORTEMS_PATH, USAGE_PATH]) {
-      const queries = ["namespace=default", "namespace=kube-system", "", "namespace=default&labelSelector=%3D%3D("];
+    for (const path of PATHS) {
+      const queries = ["namespace=default", "namespace=kube-system", "", "namespace=default&since=x"];
       expect(await Promise.all(queries.map((query) => statusOf(`${path}?${query}`)))).toEqual([200, 403, 403, 400]);
       expect((await send(path)).status).toBe(200);
     }
+    expect(await statusOf(`${LOGS_PATH}?namespace=default&labelSelector=%3D%3D(`)).toBe(400);
     expect(await statusOf(`${USAGE_PATH}?namespace=default&node=*`)).toBe(403);
   } finally {
     await server.stop();

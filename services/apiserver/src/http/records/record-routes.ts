@@ -1,6 +1,13 @@
 import { basename } from "node:path";
 import { NAMESPACES, NODES, type Node, PODS, type Pod } from "@trireme/api";
-import { LOGS_PATH, type NodeQuery, POST_MORTEMS_PATH, USAGE_PATH } from "@trireme/history";
+import {
+  LOGS_PATH,
+  type NodeQuery,
+  POST_MORTEMS_PATH,
+  TRAFFIC_PATH,
+  USAGE_PATH,
+  VOLUME_USAGE_PATH,
+} from "@trireme/history";
 import type { Logger } from "@trireme/telemetry";
 import type { Authorizer } from "../../auth/authorizer.ts";
 import type { AccessControl } from "../../pipeline/access-control.ts";
@@ -11,7 +18,16 @@ import { type Exchange, sendJson } from "../exchange.ts";
 import type { PostToAgent } from "../images/agent-requests.ts";
 import { type Route, get } from "../routes.ts";
 import { FanOut } from "./fan-out.ts";
-import { type IsBound, MAX_SERIES, type Merge, mergeLogs, mergePostMortems, mergeUsage } from "./merges.ts";
+import {
+  type IsBound,
+  MAX_SERIES,
+  type Merge,
+  mergeLogs,
+  mergePostMortems,
+  mergeTraffic,
+  mergeUsage,
+  mergeVolumes,
+} from "./merges.ts";
 import { gridOf, parseQuery } from "./parse-query.ts";
 import { PodLocations, type PodLocationsParts } from "./pod-locations.ts";
 
@@ -29,9 +45,11 @@ interface RecordKind {
   readonly parse: (parameters: URLSearchParams) => NodeQuery;
   readonly permission: (query: NodeQuery) => Attributes;
   readonly merge: (query: NodeQuery) => Merge<object>;
+  /** Set if a node may have records without having had a pod. */
+  readonly isOnAllNodes?: boolean;
 }
 
-/** Returns the routes for the logs, post-mortems and usage that nodes keep. */
+/** Returns the routes for the logs, post-mortems, usage and traffic that nodes keep. */
 export function recordRoutes(parts: RecordRoutesParts): Route[] {
   const { access, authorizer, clock, log, objects, post } = parts;
   const fanOut = new FanOut(post, log);
@@ -47,12 +65,13 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
     return { ...query, createdSince: Date.parse(created?.creationTimestamp ?? "") || Number.MAX_SAFE_INTEGER };
   };
 
-  const serve = async ({ merge, parse, path, permission }: RecordKind, exchange: Exchange): Promise<void> => {
+  const serve = async (kind: RecordKind, exchange: Exchange): Promise<void> => {
+    const { isOnAllNodes, merge, parse, path, permission } = kind;
     const { caller, response, signal } = exchange;
     const parsed = parse(exchange.query);
     const query = restricted(parsed, permission(parsed), exchange);
     const { node = "*" } = query;
-    const mayHave = locations.filterFor(query);
+    const mayHave = isOnAllNodes ? () => true : locations.filterFor(query);
     const nodes = ([...objects.cachedIn(NODES)] as Node[]).filter(
       ({ metadata: { name } }) => (node === "*" || node === name) && mayHave(name),
     );
@@ -63,6 +82,11 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
 
   const isBound: IsBound = (namespace, name, node) =>
     (objects.cached({ resource: PODS, namespace, name })?.object as Pod | undefined)?.spec.nodeName === node;
+  const ofNamespace = {
+    parse: (parameters: URLSearchParams) => parseNamespaceQuery(parameters, clock.now()),
+    permission: usagePermission,
+    isOnAllNodes: true,
+  };
   const kinds: readonly RecordKind[] = [
     {
       path: LOGS_PATH,
@@ -82,6 +106,8 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
       permission: usagePermission,
       merge: mergeUsage,
     },
+    { ...ofNamespace, path: TRAFFIC_PATH, merge: mergeTraffic },
+    { ...ofNamespace, path: VOLUME_USAGE_PATH, merge: mergeVolumes },
   ];
   return kinds.map((kind) =>
     get(
@@ -99,6 +125,11 @@ function parseUsageQuery(parameters: URLSearchParams, now: number): NodeQuery {
   const grid = gridOf(query, now);
   const node = parameters.get("node") || undefined;
   return node === undefined ? { ...query, since: grid.start, limit, grid } : { node, limit, grid };
+}
+
+function parseNamespaceQuery(parameters: URLSearchParams, now: number): NodeQuery {
+  const own = [...parameters].filter(([name]) => ["namespace", "since", "until"].includes(name));
+  return parseUsageQuery(new URLSearchParams(own), now);
 }
 
 /** Has no name: a permission for one pod does not cover earlier pods with that name. */

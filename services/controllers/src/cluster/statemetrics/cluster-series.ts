@@ -8,7 +8,7 @@ import {
   type Service,
   parseQuantity,
 } from "@trireme/api";
-import { snapshotsOf } from "@trireme/extensions";
+import { snapshotsOf, usedBytesOf } from "@trireme/extensions";
 import type { Exposition, SampleLabels } from "@trireme/telemetry";
 import { addCondition, measured, perObject, sanitized, secondsOf } from "./series.ts";
 
@@ -144,6 +144,12 @@ function storage(
     const [last] = snapshotsOf(volume);
     const { namespace = "", name = "" } = volume.spec?.claimRef ?? {};
     if (last !== undefined && name !== "") add({ namespace, persistentvolumeclaim: name }, last.at / 1000);
+  });
+  // For a local volume, `kubelet_volume_stats_used_bytes` is that of the node's whole disk.
+  perObject(out, volumes, "tri_persistentvolumeclaim_used_bytes", "Size of a local volume's files.", (volume, add) => {
+    const { namespace = "", name = "" } = volume.spec?.claimRef ?? {};
+    const bytes = volume.status?.phase === "Bound" ? usedBytesOf(volume) : undefined;
+    if (bytes !== undefined) add({ namespace, persistentvolumeclaim: name }, bytes);
   });
   // Like kube-state-metrics with an empty label allowlist, export no object labels.
   perObject(out, claims, "kube_persistentvolumeclaim_labels", "The claim, without its labels.", (object, add) =>

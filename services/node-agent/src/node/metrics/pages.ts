@@ -6,11 +6,13 @@ import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import type { Prober } from "../../pods/probes/prober.ts";
 import { machineCounters } from "../../runtime/usage/cgroup-files.ts";
 import type { Volumes } from "../../storage/volumes/volumes.ts";
+import type { TrafficReader } from "../../traffic/ingress/traffic-reader.ts";
 import { type MachineSize, type PodInterfaces, renderCadvisor } from "./cadvisor.ts";
 import { type MeasuredContainer, UsageReader, podInterfaces } from "./measured.ts";
 import { renderProbes } from "./probe-page.ts";
 import { renderResource } from "./resource.ts";
 import { type MachineUsage, renderSummary } from "./summary.ts";
+import { renderTraffic } from "./traffic.ts";
 import { measureVolumes, renderVolumeStats } from "./volume-stats.ts";
 
 /** Data sources for {@link agentPages}. */
@@ -22,6 +24,7 @@ export interface PageSources {
   readonly pods: { get(namespace: string, name: string): Pod | undefined; list(): readonly Pod[] };
   readonly prober: Prober;
   readonly volumes: Volumes;
+  readonly traffic: Pick<TrafficReader, "totals">;
   readonly machine: MachineSize;
   readonly cgroupParent: string;
   /** Milliseconds since the epoch. */
@@ -30,10 +33,16 @@ export interface PageSources {
 
 /** Returns the read-only endpoints of kubelet and kube-proxy, by path. */
 export function agentPages(sources: PageSources): ReadonlyMap<string, Page> {
-  const { kubelet, machine, node, now, pods, prober, proxy, volumes } = sources;
+  const { kubelet, machine, node, now, pods, prober, proxy, traffic, volumes } = sources;
   const usage = new UsageReader(sources);
   return new Map<string, Page>([
-    ["/metrics", async () => `${await kubelet.render()}\n${await renderVolumeStats(volumes, pods.list())}`],
+    [
+      "/metrics",
+      async () =>
+        [await kubelet.render(), await renderVolumeStats(volumes, pods.list()), renderTraffic(traffic.totals)].join(
+          "\n",
+        ),
+    ],
     [
       "/metrics/cadvisor",
       async () => {

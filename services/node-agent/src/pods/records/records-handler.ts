@@ -15,7 +15,7 @@ const SEARCH_MS = 3000;
 
 export interface RecordsHandlerOptions {
   readonly archive: PodArchive;
-  readonly usage: Pick<UsageRecorder, "query">;
+  readonly usage: Pick<UsageRecorder, "query" | "queryTraffic" | "queryVolumes">;
   readonly nodes: { get(namespace: string, name: string): Node | undefined };
 }
 
@@ -46,6 +46,8 @@ export class RecordsHandler implements PathHandler {
     if (path === "logs") return queryLogs(archive, query, isCancelled);
     if (path === "post-mortems") return queryPostMortems(archive, query);
     if (path === "usage") return usage.query(query);
+    if (path === "traffic") return usage.queryTraffic(query);
+    if (path === "volume-usage") return usage.queryVolumes(query);
     throw new TriremeError("NotFound", `no such path: ${path}`);
   }
 }

@@ -1,8 +1,12 @@
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Pod } from "@trireme/api";
+import { serialize } from "node:v8";
+import { HOSTNAME_LABEL, type Pod } from "@trireme/api";
 import type { Clock } from "@trireme/base";
+import type { Traffic } from "@trireme/bus";
+import { USED_BYTES } from "@trireme/extensions";
+import { USAGE_RESOLUTIONS } from "@trireme/history";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, expect, it } from "vitest";
 import { UsageRecorder } from "./usage-recorder.ts";
@@ -11,10 +15,11 @@ const START = 6_000_000 * 300_000;
 const dir = mkdtempSync(join(tmpdir(), "trireme-usage-"));
 afterAll(() => rmSync(dir, { recursive: true }));
 
-async function open(file: string): Promise<UsageRecorder> {
+async function open(file: string, sources = {}): Promise<UsageRecorder> {
   const get = (namespace: string, name: string) => ({ metadata: { namespace, name, uid: name } }) as Pod;
   const clock = { now: () => START, after: () => () => undefined } as unknown as Clock;
-  const recorder = new UsageRecorder({ file: join(dir, file), node: "n1", pods: { get }, clock, log: silentLogger });
+  const informers = { pods: { get }, services: { get: get as never }, volumes: { list: () => [] }, ...sources };
+  const recorder = new UsageRecorder({ ...informers, file: join(dir, file), node: "n1", clock, log: silentLogger });
   await recorder.start();
   return recorder;
 }
@@ -56,4 +61,54 @@ it("drops the oldest pods of the namespace that has the most", async () => {
   for (let n = 0; n < 1010; n++) add(recorder, 1 + n / 1000, 1, `noisy/job-${n}`);
   const names = recorder.query(query(15_000, 1)).series.map(({ name }) => name);
   expect([names.length, names.includes("web"), names.includes("job-0")]).toEqual([1000, true, false]);
+});
+
+const TRAFFIC = { windowMs: 30_000, requests: 3, errors: 1, latencyMs: 20 };
+
+function addTraffic(recorder: UsageRecorder, seconds: number, traffic?: Record<string, Traffic>): void {
+  const usage = { cpuMillis: 0, memoryBytes: 0, windowMs: 1, pods: {} };
+  recorder.add({ v: 1, node: "n1", atMs: START + seconds * 1000, ...usage, ...(traffic && { traffic }) });
+}
+
+it("keeps the rates of a Service, with zero for no requests and a gap for unknown ones", async () => {
+  const recorder = await open("traffic");
+  addTraffic(recorder, 0, { "shop/web": TRAFFIC });
+  addTraffic(recorder, 2, { "shop/web": { ...TRAFFIC, requests: 9, errors: 2, latencyMs: 100 } });
+  addTraffic(recorder, 15, {});
+  addTraffic(recorder, 30);
+  const values = { requestsPerSecond: [0.2, 0, null], errorsPerSecond: [0.05, 0, null], latencyMs: [80, null, null] };
+  expect(recorder.queryTraffic(query(15_000, 3)).series).toEqual([{ namespace: "shop", name: "web", ...values }]);
+  expect(recorder.queryTraffic({ ...query(15_000, 3), namespace: "other" }).series).toEqual([]);
+});
+
+it("hides the Services and claims of an earlier namespace with the same name", async () => {
+  const service = { uid: "old", creationTimestamp: new Date(START).toISOString() };
+  const volumeOf = (uid: string, usedBytes: number, phase = "Bound", node = "n1") => ({
+    metadata: { labels: { [HOSTNAME_LABEL]: node }, annotations: { [USED_BYTES]: String(usedBytes) } },
+    spec: { claimRef: { namespace: "shop", name: "data", uid } },
+    status: { phase },
+  });
+  let volumes = [volumeOf("old", 1)];
+  const sources = { services: { get: () => ({ metadata: service }) }, volumes: { list: () => volumes } };
+  const recorder = await open("later", sources);
+  addTraffic(recorder, 0, { "shop/web": TRAFFIC });
+  Object.assign(service, { uid: "new", creationTimestamp: new Date(START + 10_000).toISOString() });
+  volumes = [volumeOf("new", 2), volumeOf("older", 3, "Released"), volumeOf("far", 4, "Bound", "n2")];
+  addTraffic(recorder, 15, { "shop/web": TRAFFIC });
+  const own = { ...query(15_000, 2), createdSince: START + 5000 };
+  expect(recorder.queryTraffic(own).series).toMatchObject([{ requestsPerSecond: [null, 0.1] }]);
+  expect(recorder.queryVolumes(own).series).toMatchObject([{ name: "data", usedBytes: [null, 2] }]);
+  expect(recorder.queryTraffic(query(15_000, 2)).series[1]?.requestsPerSecond).toEqual([0.1, null]);
+});
+
+it("reads the file of a release that kept only CPU and memory", async () => {
+  const rings = USAGE_RESOLUTIONS.map(({ stepMs, steps }) => {
+    const [cpuMillis, memoryBytes] = [5, 7].map((value) => new Float32Array(steps).fill(value));
+    return { stepMs, cpuMillis, memoryBytes, newest: START / stepMs, samples: 1 };
+  });
+  writeFileSync(join(dir, "earlier"), serialize({ format: 1, node: rings, pods: new Map() }));
+  const recorder = await open("earlier");
+  addTraffic(recorder, 15, { "shop/web": TRAFFIC });
+  expect(recorder.query({ ...query(15_000, 2), node: "*" }).series).toMatchObject([{ cpuMillicores: [5, 0] }]);
+  expect(recorder.queryTraffic(query(15_000, 2)).series).toHaveLength(1);
 });

@@ -1,53 +1,83 @@
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { deserialize, serialize } from "node:v8";
-import type { Pod } from "@trireme/api";
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod, type Service, splitKey } from "@trireme/api";
 import { type Clock, Semaphore, TriremeError } from "@trireme/base";
-import type { Sample, Usage } from "@trireme/bus";
-import { type NodeQuery, type PodIdentity, USAGE_RESOLUTIONS, type UsageHistory, podMatcher } from "@trireme/history";
+import type { Sample, Traffic, Usage } from "@trireme/bus";
+import { usedBytesOf } from "@trireme/extensions";
+import {
+  type NodeQuery,
+  type PodIdentity,
+  type SeriesHistory,
+  type TrafficHistory,
+  USAGE_RESOLUTIONS,
+  type UsageGrid,
+  type UsageHistory,
+  type VolumeHistory,
+  podMatcher,
+} from "@trireme/history";
 import type { Logger } from "@trireme/telemetry";
 import { overBudget } from "./fair-share.ts";
 import { keptIdentityOf } from "./pod-identity.ts";
-import { type UsageRing, addToRing, createRing, readRing } from "./usage-ring.ts";
+import { type Fields, type Ring, addToRings, createRings, readRings } from "./usage-ring.ts";
 
-/** Maximum number of pods. Each takes about 5 KiB. */
-const MAX_PODS = 1000;
+/** Maximum number of pods, and likewise of Services and of claims. Each takes about 2 KiB for each field. */
+const MAX_SERIES = 1000;
 /** Interval between saves, which is the most that a crash of the agent loses. */
 const SAVE_MS = 300_000;
 const DAY_MS = 86_400_000;
+
+/** Memory has the maximum, since a limit applies to the peak. */
+const USAGE = { cpuMillis: "mean", memoryBytes: "max" } as const;
+/** All are per second. The mean latency of a step is `waitMs / requests`. */
+const TRAFFIC = { requests: "mean", errors: "mean", waitMs: "mean" } as const;
+const VOLUME = { usedBytes: "max" } as const;
 
 export interface UsageRecorderOptions {
   readonly file: string;
   readonly node: string;
   readonly pods: { get(namespace: string, name: string): Pod | undefined };
+  readonly services: { get(namespace: string, name: string): Service | undefined };
+  readonly volumes: { list(): readonly PersistentVolume[] };
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-interface PodSeries {
+/** The values of one pod, Service or claim. */
+interface Series<F extends string> {
   readonly uid: string;
   readonly namespace: string;
   identity: PodIdentity;
-  /** The resourceVersion of `identity`. */
-  version: string | undefined;
-  /** The time of the last sample. */
+  /** The resourceVersion of a pod's `identity`. */
+  version?: string | undefined;
+  /** The time of the last sample. For a Service, that of the last one with requests. */
   time: number;
-  readonly rings: readonly UsageRing[];
+  readonly rings: readonly Ring<F>[];
 }
 
-/** Saved in the format of `node:v8`, which later versions of Node can read. */
+/** By uid. */
+type SeriesMap<T> = Map<string, Series<keyof T & string>>;
+
+/** Saved in the format of `node:v8`, which later versions of Node can read. Earlier releases lack the last two maps. */
 interface State {
   readonly format: 1;
-  readonly node: readonly UsageRing[];
-  /** By uid. */
-  readonly pods: Map<string, PodSeries>;
+  readonly node: readonly Ring<keyof typeof USAGE>[];
+  readonly pods: SeriesMap<typeof USAGE>;
+  readonly services: SeriesMap<typeof TRAFFIC>;
+  readonly claims: SeriesMap<typeof VOLUME>;
 }
 
-/** Keeps a day of the usage of the node and of its present and past pods. */
+/** Keeps a day of the usage of the node, of its present and past pods and volumes, and of the requests through it. */
 export class UsageRecorder {
   private readonly options: UsageRecorderOptions;
   private readonly saves = new Semaphore(1);
-  private state: State = { format: 1, node: USAGE_RESOLUTIONS.map(createRing), pods: new Map() };
+  private state: State = {
+    format: 1,
+    node: createRings(USAGE),
+    pods: new Map(),
+    services: new Map(),
+    claims: new Map(),
+  };
   private cancel = (): void => undefined;
 
   constructor(options: UsageRecorderOptions) {
@@ -59,7 +89,7 @@ export class UsageRecorder {
     const { file, log } = this.options;
     try {
       const saved = deserialize(await readFile(file)) as State;
-      if (saved.format === this.state.format) this.state = saved;
+      if (saved.format === this.state.format) this.state = { ...this.state, ...saved };
     } catch (err) {
       if ((err as NodeJS.ErrnoException).code !== "ENOENT") log.warn("failed to read saved usage", { err });
     }
@@ -72,53 +102,88 @@ export class UsageRecorder {
   }
 
   add(sample: Sample): void {
-    const { node, pods } = this.state;
-    for (const ring of node) addToRing(ring, sample.atMs, sample);
+    const { claims, node, pods, services } = this.state;
+    addToRings(node, USAGE, sample.atMs, sample);
     for (const [key, usage] of Object.entries(sample.pods)) {
-      const [namespace = "", name = ""] = key.split("/");
+      const { name, namespace } = splitKey(key);
       const pod = this.options.pods.get(namespace, name);
       if (pod !== undefined) this.addPod(pod, sample.atMs, usage);
     }
-    if (pods.size > MAX_PODS) for (const { uid } of overBudget([...pods.values()], MAX_PODS, () => 1)) pods.delete(uid);
+    if (sample.traffic !== undefined) this.addTraffic(sample.traffic, sample.atMs);
+    // Volumes are measured once a minute at most, so the first sample of each step suffices.
+    if (node[0]!.samples === 1) for (const volume of this.options.volumes.list()) this.addVolume(volume, sample.atMs);
+    for (const all of [pods, services, claims]) {
+      if (all.size <= MAX_SERIES) continue;
+      for (const { uid } of overBudget<Series<never>>([...all.values()], MAX_SERIES, () => 1)) all.delete(uid);
+    }
   }
 
-  /** Returns the series with values in the query's grid, most recently measured first. */
+  /** Returns the usage of the selected pods, or of the node. */
   query(query: NodeQuery): UsageHistory {
-    const { grid, limit } = query;
-    const resolution = USAGE_RESOLUTIONS.findIndex(({ stepMs }) => stepMs === grid?.stepMs);
-    if (grid === undefined || resolution < 0) throw new TriremeError("BadRequest", "grid.stepMs: unsupported step");
-    const read = (rings: readonly UsageRing[]) => {
-      const ring = rings[resolution]!;
-      return {
-        cpuMillicores: readRing(ring, ring.cpuMillis, grid),
-        memoryBytes: readRing(ring, ring.memoryBytes, grid),
-      };
-    };
-    const { start, stepMs, steps } = grid;
-    if (query.node !== undefined) {
-      return { start, stepMs, series: [{ name: this.options.node, ...read(this.state.node) }], problems: [] };
-    }
-    const matches = podMatcher(query);
-    const series = [...this.state.pods.values()]
-      .filter(({ identity, time }) => time >= start && identity.createdAt < start + steps * stepMs && matches(identity))
-      .toSorted((a, b) => b.time - a.time)
-      .slice(0, limit)
-      .map(({ identity: { name, namespace }, rings }) => ({ namespace, name, ...read(rings) }));
-    return { start, stepMs, series, problems: [] };
+    const read = (rings: State["node"], grid: UsageGrid) => ({
+      cpuMillicores: readRings(rings, "cpuMillis", grid),
+      memoryBytes: readRings(rings, "memoryBytes", grid),
+    });
+    if (query.node === undefined) return select(this.state.pods, query, read);
+    const grid = gridOf(query);
+    const series = [{ name: this.options.node, ...read(this.state.node, grid) }];
+    return { start: grid.start, stepMs: grid.stepMs, series, problems: [] };
+  }
+
+  queryTraffic(query: NodeQuery): TrafficHistory {
+    return select(this.state.services, query, (rings, grid) => {
+      const requestsPerSecond = readRings(rings, "requests", grid, roundRate);
+      const latencyMs = readRings(rings, "waitMs", grid, Number).map((waitMs, at) =>
+        requestsPerSecond[at] ? roundRate(waitMs! / requestsPerSecond[at]) : null,
+      );
+      return { requestsPerSecond, errorsPerSecond: readRings(rings, "errors", grid, roundRate), latencyMs };
+    });
+  }
+
+  queryVolumes(query: NodeQuery): VolumeHistory {
+    return select(this.state.claims, query, (rings, grid) => ({ usedBytes: readRings(rings, "usedBytes", grid) }));
   }
 
   private addPod(pod: Pod, time: number, usage: Usage): void {
-    const { namespace = "default", resourceVersion: version, uid = "" } = pod.metadata;
-    let series = this.state.pods.get(uid);
-    if (series === undefined) {
-      const rings = USAGE_RESOLUTIONS.map(createRing);
-      series = { uid, namespace, identity: keptIdentityOf(pod), version, time, rings };
-      this.state.pods.set(uid, series);
-    }
+    const { resourceVersion: version, uid = "" } = pod.metadata;
+    const series = touch(this.state.pods, USAGE, uid, time, () => keptIdentityOf(pod));
     if (series.version !== version) series.identity = keptIdentityOf(pod);
     series.version = version;
-    series.time = time;
-    for (const ring of series.rings) addToRing(ring, time, usage);
+    addToRings(series.rings, USAGE, time, usage);
+  }
+
+  /** A Service has a series from its first request on, with zeros for the times without any. */
+  private addTraffic(traffic: Readonly<Record<string, Traffic>>, time: number): void {
+    const { services } = this.options;
+    for (const key of Object.keys(traffic)) {
+      const { name, namespace } = splitKey(key);
+      const { creationTimestamp = "", uid } = services.get(namespace, name)?.metadata ?? {};
+      if (uid === undefined) continue;
+      const identity = { namespace, name, labels: {}, createdAt: Date.parse(creationTimestamp) || 0 };
+      touch(this.state.services, TRAFFIC, uid, time, () => identity);
+    }
+    for (const { identity, namespace, rings, uid } of this.state.services.values()) {
+      if (services.get(namespace, identity.name)?.metadata.uid !== uid) continue;
+      const { errors = 0, latencyMs = 0, requests = 0, windowMs = 1 } = traffic[`${namespace}/${identity.name}`] ?? {};
+      const rate = (count: number): number => (count * 1000) / windowMs;
+      const rates = { requests: rate(requests), errors: rate(errors), waitMs: rate(requests * latencyMs) };
+      addToRings(rings, TRAFFIC, time, rates);
+    }
+  }
+
+  private addVolume(volume: PersistentVolume, time: number): void {
+    if (volume.metadata.labels?.[HOSTNAME_LABEL] !== this.options.node || volume.status?.phase !== "Bound") return;
+    const { name = "", namespace = "", uid } = volume.spec.claimRef ?? {};
+    const usedBytes = usedBytesOf(volume);
+    if (uid === undefined || usedBytes === undefined) return;
+    // Agents do not watch claims. A bound one exists now, so it is older than any later namespace of the same name.
+    const series = touch(this.state.claims, VOLUME, uid, time, () => ({
+      namespace,
+      name,
+      labels: {},
+      createdAt: time,
+    }));
+    addToRings(series.rings, VOLUME, time, { usedBytes });
   }
 
   private scheduleSave(): void {
@@ -128,11 +193,13 @@ export class UsageRecorder {
     });
   }
 
-  /** Drops the pods that ended more than a day ago, and saves the rest. Logs errors. */
+  /** Drops the series that ended more than a day ago, and saves the rest. Logs errors. */
   private save(): Promise<void> {
     const { clock, file, log } = this.options;
-    const { pods } = this.state;
-    for (const { time, uid } of pods.values()) if (time < clock.now() - DAY_MS) pods.delete(uid);
+    const { claims, pods, services } = this.state;
+    for (const all of [pods, services, claims]) {
+      for (const { time, uid } of all.values()) if (time < clock.now() - DAY_MS) all.delete(uid);
+    }
     const write = async (): Promise<void> => {
       await mkdir(dirname(file), { recursive: true, mode: 0o700 });
       await writeFile(`${file}.new`, serialize(this.state), { mode: 0o600 });
@@ -140,4 +207,47 @@ export class UsageRecorder {
     };
     return this.saves.run(write).catch((err: unknown) => log.warn("failed to save usage", { err }));
   }
+}
+
+/** Returns the series of an object, which it creates if necessary, with `time` as that of its last sample. */
+function touch<F extends string>(
+  all: Map<string, Series<F>>,
+  fields: Fields<F>,
+  uid: string,
+  time: number,
+  identityOf: () => PodIdentity,
+): Series<F> {
+  let series = all.get(uid);
+  if (series === undefined) {
+    const identity = identityOf();
+    series = { uid, namespace: identity.namespace, identity, time, rings: createRings(fields) };
+    all.set(uid, series);
+  }
+  series.time = time;
+  return series;
+}
+
+/** Rounds a value that may be far below 1. */
+const roundRate = (value: number): number => Number(value.toPrecision(4));
+
+function gridOf({ grid }: NodeQuery): UsageGrid {
+  if (grid !== undefined && USAGE_RESOLUTIONS.some(({ stepMs }) => stepMs === grid.stepMs)) return grid;
+  throw new TriremeError("BadRequest", "grid.stepMs: unsupported step");
+}
+
+/** Returns the series with values in the query's grid, most recently measured first. */
+function select<F extends string, T extends string>(
+  all: ReadonlyMap<string, Series<F>>,
+  query: NodeQuery,
+  read: (rings: readonly Ring<F>[], grid: UsageGrid) => Record<T, (number | null)[]>,
+): SeriesHistory<T> {
+  const grid = gridOf(query);
+  const { start, stepMs, steps } = grid;
+  const matches = podMatcher(query);
+  const series = [...all.values()]
+    .filter(({ identity, time }) => time >= start && identity.createdAt < start + steps * stepMs && matches(identity))
+    .toSorted((a, b) => b.time - a.time)
+    .slice(0, query.limit)
+    .map(({ identity: { name, namespace }, rings }) => ({ namespace, name, ...read(rings, grid) }));
+  return { start, stepMs, series, problems: [] };
 }

@@ -26,8 +26,9 @@ it("takes no step back, and ignores a worker that has been replaced", () => {
   expect(meter.totals.get("n/web")?.requests).toBe(4);
 });
 
-it("drops the totals of a Service that no Ingress names", () => {
-  expect(meterOf(reading(1, 0), reading(1, 5), { ...reading(2, 0), counts: new Map() }).totals.size).toBe(0);
+it("drops the counts of a Service that no Ingress names", () => {
+  const meter = meterOf(reading(1, 0), reading(1, 5), { ...reading(2, 0), counts: new Map() });
+  expect([meter.totals.size, meter.window(4000)]).toEqual([0, {}]);
 });
 
 it.each(["999999999999999999", "9".repeat(400), "-5", "NaN", "1e9"])(

@@ -10,7 +10,7 @@ const NONE: Counts = { requests: 0, errors: 0, micros: 0 };
 interface Step {
   readonly fromMs: number;
   readonly toMs: number;
-  readonly counts: ReadonlyMap<string, Counts>;
+  readonly counts: Map<string, Counts>;
 }
 
 /** Converts readings of haproxy's counters to totals and to a moving window. Times are monotonic. Performs no I/O. */
@@ -34,7 +34,10 @@ export class TrafficMeter {
     const isSameWorker = reading.worker === last?.worker;
     if (!isSameWorker) this.replaced = last?.worker;
     this.last = { ...reading, atMs };
-    for (const service of this.totals.keys()) if (!reading.counts.has(service)) this.totals.delete(service);
+    // A later Service of the same name may belong to another tenant.
+    for (const service of [...this.totals.keys()].filter((one) => !reading.counts.has(one))) {
+      for (const kept of [this.totals, ...this.steps.map(({ counts }) => counts)]) kept.delete(service);
+    }
     const counts = new Map<string, Counts>();
     for (const [service, now] of reading.counts) {
       // A Service that the last reading lacks has no baseline either.

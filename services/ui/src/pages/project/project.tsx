@@ -10,7 +10,7 @@ import { Card, Loading, Notice, Page, type Period, PeriodChoice, Select, Tabs } 
 import { Shell } from "../../components/shell.tsx";
 import { StatusLabel } from "../../components/status.tsx";
 import { Timeline } from "../../components/timeline.tsx";
-import { UsageCharts } from "../../components/usage.tsx";
+import { RequestCharts, UsageCharts, VolumeCharts } from "../../components/usage.tsx";
 import { amountsOfPod } from "../../model/amounts.ts";
 import {
   type ProjectView,
@@ -190,11 +190,13 @@ function Usage({ project: { namespace }, workloads, choice }: View) {
         {choice}
         <PeriodChoice value={period} onChange={setPeriod} of={["15m", "1h", "6h", "24h"]} />
       </div>
+      <RequestCharts {...{ namespace, workloads, period }} />
       {workloads.slice(0, MAX_WORKLOADS).map((workload) => (
         <Card key={workload.object.metadata.uid} title={workload.object.metadata.name}>
           <UsageCharts query={{ namespace, ...podQueryOf([workload]) }} period={period} marks={marksOf(workload)} />
         </Card>
       ))}
+      <VolumeCharts {...{ namespace, workloads, period }} />
     </>
   );
 }

@@ -1,0 +1,106 @@
+/**
+ * Goal: the requests through an Ingress appear in the metrics and the records, and an autoscaler follows them. Method: a
+ * compose project, and a counted number of requests through all nodes.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { request } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { sleep } from "@trireme/base";
+import { TRAFFIC_PATH, VOLUME_USAGE_PATH } from "@trireme/history";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { type Any, type NodeStatus, ensureCluster, getJson, kubectl, leaveNamespace, triOk } from "../cluster.ts";
+import { eventually, within } from "../process.ts";
+
+const NAME = "traffic";
+const HOST = "traffic.example";
+const COMPOSE = `
+name: ${NAME}
+services:
+  web:
+    image: trireme.local/hello:1
+    x-trireme: { host: ${HOST}, port: 8080, https: false, autoscale: { max: 3, requests_per_second: 2 } }
+  empty:
+    image: trireme.local/hello:1
+    scale: 0
+    x-trireme: { host: ${HOST}/empty, port: 8080, https: false }
+  db:
+    image: trireme.local/hello:1
+    entrypoint: [sh, -c, "dd if=/dev/urandom of=/data/file bs=1M count=3; exec /bin/hello"]
+    volumes: [data:/data]
+volumes: { data: {} }
+`;
+
+const dir = mkdtempSync(join(tmpdir(), "traffic-"));
+let nodes: readonly NodeStatus[];
+
+function send({ address }: NodeStatus, path: string): Promise<number | undefined> {
+  return new Promise((resolve, reject) => {
+    request({ host: address, path, headers: { host: HOST }, agent: false, signal: AbortSignal.timeout(10_000) })
+      .on("response", (response) => resolve(response.resume().statusCode))
+      .on("error", reject)
+      .end();
+  });
+}
+
+/** Returns the sum of a counter over all nodes. */
+async function total(metric: string, service: string): Promise<number> {
+  const pages = await Promise.all(
+    nodes.map(({ name }) => kubectl("get", "--raw", `/api/v1/nodes/${name}/proxy/metrics`)),
+  );
+  const pattern = new RegExp(`^tri_ingress_${metric}_total{namespace="${NAME}",service="${service}"} (.+)$`, "m");
+  return pages.reduce((sum, page) => sum + Number(pattern.exec(page)?.[1]), 0);
+}
+
+async function seriesOf(path: string, name: string): Promise<Any> {
+  const { problems, series } = JSON.parse(await kubectl("get", "--raw", `${path}?namespace=${NAME}`));
+  expect(problems).toEqual([]);
+  return series.find((one: Any) => one.name === name);
+}
+
+const replicas = async (): Promise<number> => (await getJson("deployment", "web", "-n", NAME)).spec.replicas;
+
+beforeAll(async () => {
+  ({ nodes } = await ensureCluster());
+  writeFileSync(join(dir, "compose.yaml"), COMPOSE);
+  await triOk("apply", "-f", join(dir, "compose.yaml"));
+  for (const node of nodes) await eventually("the node serves", async () => expect(await send(node, "/")).toBe(200));
+  await eventually("the nodes count", async () => expect(await total("requests", "empty")).toBe(0));
+});
+
+afterAll(async () => {
+  rmSync(dir, { recursive: true });
+  await leaveNamespace(NAME);
+});
+
+it("counts each request and each error once", async () => {
+  for (const node of nodes) for (let n = 0; n < 5; n++) expect(await send(node, "/empty")).toBe(503);
+  await eventually("the counters have all requests", async () => {
+    const counts = [await total("requests", "empty"), await total("errors", "empty")];
+    expect(counts).toEqual([5 * nodes.length, 5 * nodes.length]);
+  });
+});
+
+it("scales up with the requests, records them, and scales down without them", async () => {
+  const eager = '{"spec":{"behavior":{"scaleDown":{"stabilizationWindowSeconds":0}}}}';
+  await kubectl("patch", "hpa", "web", "-n", NAME, "--type=merge", "-p", eager);
+  expect(await replicas()).toBe(1);
+  const deadline = performance.now() + 90_000;
+  for (let n = 0; (n % 20 > 0 || (await replicas()) < 3) && performance.now() < deadline; n++) {
+    await Promise.all([send(nodes[n % nodes.length]!, "/"), sleep(50)]);
+  }
+  expect(await replicas()).toBe(3);
+  expect(await total("latency_seconds", "web")).toBeGreaterThan(0);
+  await within(90_000, "the autoscaler has scaled down", async () => expect(await replicas()).toBe(1));
+  const [web, empty] = [await seriesOf(TRAFFIC_PATH, "web"), await seriesOf(TRAFFIC_PATH, "empty")];
+  expect(Math.max(...web.requestsPerSecond)).toBeGreaterThan(2);
+  expect(Math.max(...web.latencyMs)).toBeGreaterThan(0);
+  expect(Math.max(...empty.errorsPerSecond)).toBeGreaterThan(0);
+  expect(empty.errorsPerSecond).toEqual(empty.requestsPerSecond);
+}, 240_000);
+
+it("records the size of a volume", async () => {
+  await within(150_000, "the volume is measured", async () => {
+    expect(Math.round(Math.max(...(await seriesOf(VOLUME_USAGE_PATH, "data")).usedBytes) / 2 ** 20)).toBe(3);
+  });
+}, 180_000);
