@@ -18,22 +18,23 @@ export interface Counts {
 export interface Reading {
   /** Identifies the worker. */
   readonly worker: number;
-  /** The time of the worker's last response. The counters do not change without it. */
-  readonly respondedAt: number;
   readonly counts: ReadonlyMap<string, Counts>;
 }
 
+/** The variables of a Service. `respondedAt` is shared by one of 16 groups, so that a reading can skip idle ones. */
+export type Variables = Readonly<Record<keyof Counts | "respondedAt", string>>;
+
 const NOW = "date(0,us)";
-const [WORKER, RESPONDED_AT] = ["proc.worker", "proc.responded"];
-const FIELDS = ["requests", "errors", "micros"] as const;
+export const WORKER = "proc.worker";
 
 /** A line of the global section. */
 export const WORKER_SETTING = `  set-var ${WORKER} ${NOW}`;
 
-const variablesOf = (service: string): string[] => {
+export function variablesOf(service: string): Variables {
   const id = digestOf(service).slice(0, 20);
-  return FIELDS.map((field) => `proc.${field}_${id}`);
-};
+  const respondedAt = `proc.responded_${id[0]}`;
+  return { requests: `proc.requests_${id}`, errors: `proc.errors_${id}`, micros: `proc.micros_${id}`, respondedAt };
+}
 
 /**
  * Renders the rules of a backend. Only requests that pass its earlier rules count, so the proxy's redirects, denials
@@ -41,7 +42,7 @@ const variablesOf = (service: string): string[] => {
  */
 export function countingRules(service: string | undefined): string[] {
   if (service === undefined) return [];
-  const [requests, errors, micros] = variablesOf(service);
+  const { errors, micros, requests, respondedAt } = variablesOf(service);
   const isCounted = "if { var(txn.forwarded) -m found }";
   return [
     `  http-request set-var(txn.forwarded) ${NOW}`,
@@ -50,25 +51,13 @@ export function countingRules(service: string | undefined): string[] {
       `set-var(${micros}) var(${micros},0),add(txn.micros) ${isCounted}`,
       `set-var(${requests}) var(${requests},0),add(1) ${isCounted}`,
       `set-var(${errors}) var(${errors},0),add(1) ${isCounted} { status ge 500 }`,
-      `set-var(${RESPONDED_AT}) ${NOW} ${isCounted}`,
+      `set-var(${respondedAt}) ${NOW} ${isCounted}`,
     ].map((rule) => `  http-after-response ${rule}`),
   ];
 }
 
-/** Returns the commands whose output {@link parseReading} reads. */
-export function readCommands(services: readonly string[]): string[] {
-  return [WORKER, RESPONDED_AT, ...services.flatMap(variablesOf)].map((name) => `get var ${name}`);
-}
-
-/** Returns undefined if the worker has a configuration without counters. An unset or malformed counter is 0. */
-export function parseReading(output: string, services: readonly string[]): Reading | undefined {
+/** Parses the output of `get var` commands. Omits unset and malformed values. */
+export function parseVariables(output: string): Map<string, number> {
   const matches = output.matchAll(/^(proc\.\w{1,40}): type=sint value=<(\d{1,18})>$/gm);
-  const values = new Map([...matches].map(([, name, value]) => [name, Number(value)]));
-  const worker = values.get(WORKER);
-  if (worker === undefined) return undefined;
-  const counts = services.map((service): [string, Counts] => {
-    const [requests = 0, errors = 0, micros = 0] = variablesOf(service).map((name) => values.get(name));
-    return [service, { requests, errors, micros }];
-  });
-  return { worker, respondedAt: values.get(RESPONDED_AT) ?? 0, counts: new Map(counts) };
+  return new Map([...matches].map(([, name, value]) => [name!, Number(value)]));
 }

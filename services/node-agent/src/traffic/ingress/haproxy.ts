@@ -5,6 +5,7 @@ import { type Clock, TriremeError, sleepOn } from "@trireme/base";
 import type { BoundPort } from "@trireme/extensions";
 import { readLivePid, runTool, signalProcess } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
+import { parseVariables } from "./counters.ts";
 import { certificateChanges, hasEntries, linesOf, partsOf } from "./live-changes.ts";
 import { CERTIFICATE_LIST, CONFIG_FILE, type ProxyFiles } from "./render.ts";
 import { type ServerState, parseServerState } from "./slots.ts";
@@ -59,9 +60,10 @@ export class Haproxy {
     return parseServerState(await this.request("show servers state"));
   }
 
-  /** Returns the output of `get var` commands, which one worker has executed. */
-  variables(commands: readonly string[]): Promise<string> {
-    return this.request(commands.join(";"), { maxOutput: commands.length * MAX_VARIABLE_OUTPUT });
+  /** Returns the integer variables of one worker that are set. */
+  async variables(names: readonly string[]): Promise<Map<string, number>> {
+    const command = names.map((name) => `get var ${name}`).join(";");
+    return parseVariables(await this.request(command, { maxOutput: names.length * MAX_VARIABLE_OUTPUT }));
   }
 
   async run(commands: readonly string[]): Promise<void> {

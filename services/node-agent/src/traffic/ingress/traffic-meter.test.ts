@@ -1,11 +1,10 @@
 import { type Sample, encodeSample, sampleCodec } from "@trireme/bus";
 import { expect, it } from "vitest";
-import { type Reading, parseReading, readCommands } from "./counters.ts";
+import { type Reading, parseVariables } from "./counters.ts";
 import { TrafficMeter } from "./traffic-meter.ts";
 
 const reading = (worker: number, requests: number, errors = 0, micros = 0): Reading => ({
   worker,
-  respondedAt: 0,
   counts: new Map([["n/web", { requests, errors, micros }]]),
 });
 
@@ -31,16 +30,11 @@ it("drops the counts of a Service that no Ingress names", () => {
   expect([meter.totals.size, meter.window(4000)]).toEqual([0, {}]);
 });
 
-it.each(["999999999999999999", "9".repeat(400), "-5", "NaN", "1e9"])(
-  "makes a valid sample of the counter %s",
-  (text) => {
-    const [worker, , requests, ...others] = readCommands(["n/web"]).map((command) => command.split(" ")[2]);
-    const line = (name: unknown, value: string): string => `${String(name)}: type=sint value=<${value}>\n`;
-    for (const count of ["1", text]) {
-      const output = line(worker, "2") + line(requests, count) + others.map((name) => line(name, text)).join("");
-      const traffic = meterOf(reading(1, 0), parseReading(output, ["n/web"])!).window(2000)!;
-      const sample: Sample = { v: 1, node: "n", atMs: 0, windowMs: 0, cpuMillis: 0, memoryBytes: 0, pods: {}, traffic };
-      expect(sampleCodec.decode(encodeSample(sample))).toEqual(sample);
-    }
-  },
-);
+it.each(["9".repeat(18), "9".repeat(400), "-5", "NaN", "1e9"])("makes a valid sample of the counter %s", (text) => {
+  const value = parseVariables(`proc.a: type=sint value=<${text}>\n`).get("proc.a") ?? 0;
+  for (const requests of [1, value]) {
+    const traffic = meterOf(reading(1, 0), reading(2, requests, value, value)).window(2000)!;
+    const sample: Sample = { v: 1, node: "n", atMs: 0, windowMs: 0, cpuMillis: 0, memoryBytes: 0, pods: {}, traffic };
+    expect(sampleCodec.decode(encodeSample(sample))).toEqual(sample);
+  }
+});

@@ -57,7 +57,7 @@ const ingress = (name: string, service = name, options: Record<string, string> =
 
 const plan = planIngresses(
   [
-    // With these, the Services of the tests are read in a second batch.
+    // With these, the Services of the tests are read in a second batch after a reload.
     ...Array.from({ length: 120 }, (_, index) => ingress(`a${index}`)),
     ...["web", "empty", "missing"].map((name) => ingress(name)),
     ingress("nameless", ""),
@@ -229,7 +229,7 @@ it("does not report the past of a running haproxy after a restart of the agent",
 });
 
 it("reads nothing without an Ingress, and rarely and little without requests", async () => {
-  const variables = vi.fn<Haproxy["variables"]>((commands) => haproxy.variables(commands));
+  const variables = vi.fn<Haproxy["variables"]>((names) => haproxy.variables(names));
   const idle = new TrafficReader({ variables }, clock, silentLogger);
   idle.follow([]);
   expect([idle.sample(), variables.mock.calls]).toEqual([{}, []]);
@@ -242,5 +242,9 @@ it("reads nothing without an Ingress, and rarely and little without requests", a
     expect(idle.sample()).toEqual({});
   }
   await idle.read();
-  expect(variables.mock.calls.map(([{ length }]) => length)).toEqual([2]);
+  expect(variables.mock.calls.map(([{ length }]) => length)).toEqual([17]);
+  await send("web", "/200");
+  await idle.read();
+  expect(variables.mock.calls.flat(2).length).toBeLessThan(100);
+  expect(idle.totals.get("n/web")?.requests).toBe(1);
 });

@@ -2,7 +2,7 @@ import { type Clock } from "@trireme/base";
 import type { Traffic } from "@trireme/bus";
 import type { IngressPlan } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
-import { type Counts, type Reading, parseReading, readCommands } from "./counters.ts";
+import { type Counts, type Reading, type Variables, WORKER, variablesOf } from "./counters.ts";
 import type { Haproxy } from "./haproxy.ts";
 import { TrafficMeter } from "./traffic-meter.ts";
 
@@ -18,8 +18,8 @@ export class TrafficReader {
   private readonly log: Logger;
   private meter = new TrafficMeter();
   /** Undefined until the Ingresses are known. */
-  private services: readonly string[] | undefined;
-  private last: Reading | undefined;
+  private services: ReadonlyMap<string, Variables> | undefined;
+  private last: (Reading & { readonly head: ReadonlyMap<string, number> }) | undefined;
   private readAtMs = Number.NEGATIVE_INFINITY;
   private reading: Promise<void> | undefined;
 
@@ -35,16 +35,15 @@ export class TrafficReader {
   }
 
   follow(targets: IngressPlan["targets"]): void {
-    const services = [...new Set(targets.flatMap(({ service }) => service ?? []))];
-    if (services.join() !== this.services?.join()) this.last = undefined;
-    if (services.length === 0) this.meter = new TrafficMeter();
-    this.services = services;
+    const names = targets.flatMap(({ service }) => service ?? []);
+    this.services = new Map(names.map((name) => [name, this.services?.get(name) ?? variablesOf(name)]));
+    if (names.length === 0) this.meter = new TrafficMeter();
   }
 
   /** Returns the traffic up to the last reading, or undefined if it is unknown, and starts the next reading. */
   sample(): Record<string, Traffic> | undefined {
     if (this.services === undefined) return undefined;
-    if (this.services.length === 0) return {};
+    if (this.services.size === 0) return {};
     const now = this.clock.monotonic();
     if (!this.meter.isIdle || now - this.readAtMs >= IDLE_GAP_MS) void this.read();
     return this.meter.window(now);
@@ -53,29 +52,39 @@ export class TrafficReader {
   /** Reads the counters, or joins the reading in progress. Never rejects. */
   read(): Promise<void> {
     this.readAtMs = this.clock.monotonic();
-    this.reading ??= this.readAll(this.services ?? [])
-      .then((reading) => {
-        this.last = reading;
-        if (reading !== undefined) this.meter.add(reading, this.clock.monotonic());
-      })
+    this.reading ??= this.readAll(this.services ?? new Map())
+      .then((reading) => reading && this.meter.add(reading, this.clock.monotonic()))
       .catch((err: unknown) => this.log.debug("failed to read request counters", { err }))
       .finally(() => (this.reading = undefined));
     return this.reading;
   }
 
   /** Returns undefined if the worker has no counters, or has been replaced meanwhile. */
-  private async readAll(services: readonly string[]): Promise<Reading | undefined> {
-    const read = async (some: readonly string[]): Promise<Reading | undefined> =>
-      parseReading(await this.haproxy.variables(readCommands(some)), some);
-    const head = await read([]);
-    if (head === undefined) return undefined;
-    if (head.worker === this.last?.worker && head.respondedAt === this.last.respondedAt) return this.last;
+  private async readAll(services: ReadonlyMap<string, Variables>): Promise<Reading | undefined> {
+    const all = [...services.values()];
+    const head = await this.haproxy.variables([WORKER, ...new Set(all.map(({ respondedAt }) => respondedAt))]);
+    const worker = head.get(WORKER);
+    if (worker === undefined) return undefined;
+    const known = this.last?.worker === worker ? this.last : undefined;
     const counts = new Map<string, Counts>();
-    for (let start = 0; start < services.length; start += BATCH) {
-      const part = await read(services.slice(start, start + BATCH));
-      if (part?.worker !== head.worker) return undefined;
-      for (const [service, own] of part.counts) counts.set(service, own);
+    const changed: [string, Variables][] = [];
+    for (const [service, names] of services) {
+      const before = known?.counts.get(service);
+      if (before && known?.head.get(names.respondedAt) === head.get(names.respondedAt)) counts.set(service, before);
+      else changed.push([service, names]);
     }
-    return { ...head, counts };
+    for (let start = 0; start < changed.length; start += BATCH) {
+      const batch = changed.slice(start, start + BATCH);
+      const values = await this.haproxy.variables([
+        WORKER,
+        ...batch.flatMap(([, one]) => [one.requests, one.errors, one.micros]),
+      ]);
+      if (values.get(WORKER) !== worker) return undefined;
+      const of = (name: string): number => values.get(name) ?? 0;
+      for (const [service, { errors, micros, requests }] of batch)
+        counts.set(service, { requests: of(requests), errors: of(errors), micros: of(micros) });
+    }
+    this.last = { worker, counts, head };
+    return this.last;
   }
 }
