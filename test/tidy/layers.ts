@@ -2,7 +2,7 @@ import type { RepoFile, Violation } from "./repo.ts";
 
 /** The package layers, lowest first. A package may import its own layer's and lower packages. */
 const API = ["cel", "api", "extensions", "api-machinery"];
-const PURE = new Set([...API, "compose", "diagnosis", "history", "release", "raft", "mvcc", "scheduling"]);
+const PURE = new Set([...API, "compose", "diagnosis", "health", "history", "release", "raft", "mvcc", "scheduling"]);
 const RUNTIMES = new Set([
   "actor",
   "bus",

@@ -13,6 +13,7 @@ export const CONTROLLER_ACCOUNTS = [
   "endpointslice-controller",
   "ephemeral-volume-controller",
   "generic-garbage-collector",
+  "health-controller",
   "horizontal-pod-autoscaler",
   "ingress-controller",
   "job-controller",

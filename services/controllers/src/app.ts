@@ -29,6 +29,7 @@ import { MAX_CACHE_LAG_MS } from "./shared/freshness.ts";
 import { AttachDetachController } from "./storage/attachment/controller.ts";
 import { EphemeralVolumeController } from "./storage/ephemeral/controller.ts";
 import { GarbageCollector } from "./cluster/garbage/controller.ts";
+import { HealthController } from "./cluster/health/controller.ts";
 import { AutoscalerController } from "./workloads/horizontalpodautoscaler/controller.ts";
 import { type Informers, createInformers } from "./shared/informers.ts";
 import { IngressController } from "./network/ingress/controller.ts";
@@ -194,6 +195,7 @@ function createReconcilers(
   usage: UsageCache,
   { serviceCidr, rootCa }: ControllersOptions,
 ): readonly ReconcilerSpec[] {
+  const acme = new AcmeController(contextOf("acme-controller"));
   return [
     new DeploymentController(contextOf("deployment-controller")),
     new ReplicaSetController(contextOf("replicaset-controller")),
@@ -212,7 +214,11 @@ function createReconcilers(
     new ClusterDnsController(contextOf("cluster-dns-controller"), serviceCidr),
     new MonitoringController(contextOf("monitoring-controller")),
     new LoadBalancerController(contextOf("service-controller")),
-    new AcmeController(contextOf("acme-controller")),
+    acme,
+    new HealthController(contextOf("health-controller"), {
+      usage,
+      certificates: (namespace) => acme.overdue(namespace),
+    }),
     new IngressController(contextOf("ingress-controller")),
     new DisruptionController(contextOf("disruption-controller", "controllermanager")),
     new AutoscalerController(contextOf("horizontal-pod-autoscaler"), { custom, usage }),

@@ -70,6 +70,7 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ApplicationHealth.state": "What its visitors see.",
   "ApplicationHealth.since": "When it entered this state.",
   "ApplicationHealth.reason": "Cause of the state, as a clause.",
+  "ApplicationHealth.fix": "A command that fixes the cause, or else shows its details.",
   ServiceHealth: "The health of one workload.",
   "ServiceHealth.name": "Name of the workload.",
   "ServiceHealth.kind": "Kind of the workload.",

@@ -25,7 +25,11 @@ export function isBackedUpKind(volume: PersistentVolume): boolean {
 }
 
 /** Classifies the newest backup of a volume. `now` is in milliseconds since the epoch. */
-function backupVerdict(volume: PersistentVolume, settings: ClusterSettings, now: number): "none" | "late" | "fine" {
+export function backupVerdict(
+  volume: PersistentVolume,
+  settings: ClusterSettings,
+  now: number,
+): "none" | "late" | "fine" {
   const [last] = pastSnapshots(snapshotsOf(volume), now);
   if (last === undefined) return "none";
   if (!hasBackups(settings)) return "late";

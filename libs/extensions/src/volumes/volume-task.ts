@@ -18,6 +18,8 @@ export const VOLUME_TASK = "trireme.dev/volume-task";
 export const VOLUME_TASK_DONE = "trireme.dev/volume-task-done";
 /** PV annotation: why the last backup has reached only one of two destinations. */
 export const BACKUP_PROBLEM = "backup.trireme.dev/problem";
+/** PV annotation: why the last backup has failed. */
+export const BACKUP_FAILURE = "backup.trireme.dev/failure";
 /** Admin-only annotation that allows a volume to be restored from snapshots of the claim `NAMESPACE/NAME`. */
 export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
 /** Pod annotations with the commands that run before and after a backup, and their container (default: the first). */
@@ -36,6 +38,7 @@ export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [
   USED_BYTES,
   VOLUME_TASK_DONE,
   SNAPSHOTS,
+  BACKUP_FAILURE,
   BACKUP_PROBLEM,
   VOLUME_DISCARDED,
   VOLUME_HAS_DATA,

@@ -20,6 +20,7 @@ import { podSecurityLabels } from "./plugins/pod-security-labels.ts";
 import { type AuditedViolation, podSecurity } from "./plugins/pod-security.ts";
 import { portConflicts } from "./plugins/port-conflicts.ts";
 import { priority } from "./plugins/priority.ts";
+import { healthReportWriter } from "./health-reports.ts";
 import { projectAuthor, projectStatus, servesGate } from "./projects.ts";
 import { rbacEscalation } from "./plugins/rbac-escalation.ts";
 import { resourceQuota } from "./plugins/resource-quota.ts";
@@ -55,6 +56,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     projectHosts(authorizer),
     projectAuthor(authorizer),
     projectStatus(authorizer),
+    healthReportWriter(authorizer),
     paramPermissions(authorizer, parts.catalog),
     certificateApproval(authorizer),
     certificateSigning(authorizer),

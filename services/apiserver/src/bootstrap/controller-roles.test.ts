@@ -59,6 +59,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "delete rolebindings.rbac.authorization.k8s.io",
     "patch pods/status",
   ],
+  "health-controller": ["create healthreports.trireme.dev", "update healthreports.trireme.dev", "get pods/proxy"],
   "horizontal-pod-autoscaler": ["update deployments.apps/scale", "update horizontalpodautoscalers.autoscaling/status"],
   "ingress-controller": [
     "create services @kube-system",

@@ -67,6 +67,10 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
     ruleFor("delete deletecollection get list", "*", "*"),
     ruleFor("update", CORE, "namespaces/finalize", "namespaces/status"),
   ],
+  "health-controller": [
+    ruleFor("create delete update", "trireme.dev", "healthreports"),
+    ruleFor("get", CORE, "pods/proxy"),
+  ],
   "horizontal-pod-autoscaler": [
     ruleFor("get", "autoscaling", "horizontalpodautoscalers"),
     ruleFor("update", "autoscaling", "horizontalpodautoscalers/status"),

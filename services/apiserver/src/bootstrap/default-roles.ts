@@ -185,6 +185,10 @@ const USER_ROLES: readonly ClusterRole[] = [
   ]),
   // An apply chooses the access mode of a claim by its class.
   clusterRole("trireme:storage-class-viewer", [ruleFor(READ_VERBS, "storage.k8s.io", "storageclasses")]),
+  // A HealthReport is current only while the controllers have a leader.
+  clusterRole("trireme:health-viewer", [
+    { ...ruleFor("get", CORE, "componentstatuses"), resourceNames: ["controller-manager"] },
+  ]),
   clusterRole("system:discovery", [
     paths("/api", "/api/*", "/apis", "/apis/*", ...HEALTH, "/openapi", "/openapi/*", ...VERSION),
   ]),
@@ -316,6 +320,7 @@ const BINDINGS: readonly ClusterRoleBinding[] = [
   bindingOf("cluster-admin", group("system:masters")),
   bindingOf("system:basic-user", AUTHENTICATED),
   bindingOf("trireme:storage-class-viewer", group(`system:serviceaccounts:${USERS_NAMESPACE}`)),
+  bindingOf("trireme:health-viewer", AUTHENTICATED),
   bindingOf("system:discovery", AUTHENTICATED),
   bindingOf("system:public-info-viewer", AUTHENTICATED, group("system:unauthenticated")),
   bindingOf("system:monitoring", group("system:monitoring")),

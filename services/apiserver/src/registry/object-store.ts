@@ -1,5 +1,12 @@
 import { TriremeError, assert } from "@trireme/base";
-import { CUSTOMRESOURCEDEFINITIONS, type KubeObject, type Resource, alreadyExists, conflict } from "@trireme/api";
+import {
+  CUSTOMRESOURCEDEFINITIONS,
+  HEALTHREPORTS,
+  type KubeObject,
+  type Resource,
+  alreadyExists,
+  conflict,
+} from "@trireme/api";
 import type { Compare, KeyValue, StoreClient, TxnOp, TxnResult } from "@trireme/store-client";
 import { forbidden } from "./errors.ts";
 import { fenceCompare, fencedError } from "./fence.ts";
@@ -192,7 +199,10 @@ export class ObjectStore {
       failure: observedKeys.map((one) => ({ range: { key: one } })),
     };
     const { namespace = "" } = at;
-    const added = value === undefined ? 0 : Math.max(0, sizeOf(value) - (current?.size ?? 0));
+    // A namespace that has used up its budget still needs its alerts.
+    const isFree =
+      value === undefined || (at.resource.kind === HEALTHREPORTS.kind && at.resource.group === HEALTHREPORTS.group);
+    const added = isFree ? 0 : Math.max(0, sizeOf(value) - (current?.size ?? 0));
     const problem = this.budget.problemOf(namespace, kind, added);
     if (problem !== undefined) throw forbidden(at.resource, at.name, problem);
     this.budget.reserve(namespace, added);

@@ -34,6 +34,7 @@ export const UNRECORDED: ReadonlySet<string> = new Set([
   "core/endpoints",
   "discovery.k8s.io/endpointslices",
   "networking.k8s.io/ipaddresses",
+  "trireme.dev/healthreports",
   "trireme/credentials",
 ]);
 

@@ -4,6 +4,7 @@ import {
   CONTROLLERREVISIONS,
   CUSTOMRESOURCEDEFINITIONS,
   EVENTS,
+  HEALTHREPORTS,
   JOBS,
   type KubeObject,
   PODS,
@@ -307,7 +308,7 @@ export class WatchCache {
 
   private count({ resourceId: id, path }: ParsedKey, bytes: number): void {
     const end = path.indexOf("/");
-    if (end === -1 || id === resourceId(CREDENTIALS)) return;
+    if (end === -1 || id === resourceId(CREDENTIALS) || id === resourceId(HEALTHREPORTS)) return;
     const namespace = path.slice(0, end);
     const sum = this.bytesIn(namespace) + bytes;
     if (sum === 0) this.namespaceBytes.delete(namespace);

@@ -122,6 +122,7 @@ export async function withoutVolumes(client: ApiClient, targets: readonly Target
 const AUTOMATIC = new Set([
   "Event",
   "Endpoints",
+  "HealthReport",
   "PodMetrics",
   "serviceaccount/default",
   "configmap/kube-root-ca.crt",

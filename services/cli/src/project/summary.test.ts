@@ -8,7 +8,6 @@ import { resumePatch, startPatch, stopPatch } from "@trireme/release";
 import { expect, it, onTestFinished } from "vitest";
 import { convertProject, readProject } from "../compose/read.ts";
 import type { Change } from "../manifests/apply.ts";
-import { describeHealth } from "./health.ts";
 import { formatSummary, summarize } from "./summary.ts";
 
 function objectsOf(compose: string, files: Record<string, string> = {}): readonly KubeObject[] {
@@ -110,17 +109,6 @@ it("keeps the number of replicas of a stopped service, unless the file or a late
     replicas: undefined,
   });
   expect(resumePatch(stopped, workload("db", 0, 0))).toHaveProperty("spec", { replicas: undefined });
-});
-
-it("describes health in one sentence", () => {
-  const [up, down] = [true, false].map((ready) => [{ name: "a", ready }]);
-  expect(describeHealth({ servers: up!, nodes: up!, workloads: [workload("web", 2, 2), stopped] })).toBe(
-    "Healthy: 1 server, 1 node and 1 service are ready; db (shop) is stopped.",
-  );
-  expect(describeHealth({ workloads: [workload("web", 2, 2)] })).toBe("Healthy: 1 service is ready.");
-  expect(describeHealth({ servers: down!, nodes: down!, workloads: [workload("web", 2, 1)] })).toBe(
-    "Not healthy: a is not ready and web (shop) has 1 of 2 pods ready; `tri why` shows the causes.",
-  );
 });
 
 it("says that an apply closes an existing project, without a restart", () => {

@@ -10,6 +10,7 @@ import {
   ENDPOINTS,
   ENDPOINTSLICES,
   EVENTS,
+  type Event,
   HEALTHREPORTS,
   HORIZONTALPODAUTOSCALERS,
   INGRESSCLASSES,
@@ -39,11 +40,17 @@ import {
   VOLUMEATTACHMENTS,
 } from "@trireme/api";
 import type { Informer, InformerFactory } from "@trireme/controller";
-import { essentialMetadata, trimConfigMap } from "./transforms.ts";
+import { essentialMetadata, trimConfigMap, trimEvent } from "./transforms.ts";
 
 export type Informers = ReturnType<typeof createInformers>;
 
 const CRDS = CUSTOMRESOURCEDEFINITIONS as Resource;
+
+const FREQUENT_REASONS = ["BackOff", "FailedScheduling"];
+const WARNINGS = {
+  fieldSelector: ["type=Warning", ...FREQUENT_REASONS.map((reason) => `reason!=${reason}`)].join(),
+  matches: ({ type, reason = "" }: Event) => type === "Warning" && !FREQUENT_REASONS.includes(reason),
+};
 
 /** Creates the informers shared by all controllers. */
 export function createInformers(factory: InformerFactory) {
@@ -86,6 +93,8 @@ export function createInformers(factory: InformerFactory) {
     services: informer(SERVICES),
     statefulSets: informer(STATEFULSETS),
     volumes: informer(PERSISTENTVOLUMES),
+    /** The warnings that explain a pod's failure beyond its status. */
+    warnings: factory.informer<Event>(EVENTS, { ...WARNINGS, transform: trimEvent }),
     /** All resources that take part in garbage collection. Events have neither owners nor dependents. */
     collected: RESOURCES.filter((resource) => resource !== EVENTS).map((resource) => ({
       resource,

@@ -1,5 +1,5 @@
 // Transforms for informers. The leader caches all objects, so fields that no controller reads are removed first.
-import type { ConfigMap, KubeObject } from "@trireme/api";
+import type { ConfigMap, Event, KubeObject } from "@trireme/api";
 import { isSettingsConfigMap } from "@trireme/extensions";
 
 export const ROOT_CA_CONFIGMAP = "kube-root-ca.crt";
@@ -16,4 +16,9 @@ export function essentialMetadata<T extends KubeObject>({ apiVersion, kind, meta
 /** Keeps the data of the only ConfigMaps that controllers read. */
 export function trimConfigMap(map: ConfigMap): ConfigMap {
   return isSettingsConfigMap(map) || map.metadata.name === ROOT_CA_CONFIGMAP ? map : essentialMetadata(map);
+}
+
+/** The message of a legacy Event has no limit. */
+export function trimEvent(event: Event): Event {
+  return { ...event, metadata: essentialMetadata(event).metadata, message: event.message?.slice(0, 1024) ?? "" };
 }

@@ -6,6 +6,7 @@ import type { Problems } from "../../values/field-error.ts";
 import { valueAt } from "../../values/json-path.ts";
 import { dnsSubdomainProblems } from "../../values/names.ts";
 import { MEMBER_KINDS, PROJECTS } from "./resources.ts";
+import { HEALTH_BEHAVIOR } from "./health-behavior.ts";
 import type { Project } from "./schema.ts";
 
 const MAX_TIMEOUT_SECONDS = 86_400;
@@ -84,5 +85,6 @@ const projectPrinter = printer<Project>([
 ]);
 
 export const TRIREME_BEHAVIORS = [
+  HEALTH_BEHAVIOR,
   behavior(PROJECTS, { defaults: defaultProject, validate: validateProject, printer: projectPrinter }),
 ];

@@ -29,6 +29,7 @@ export const ApplicationHealth = trireme("ApplicationHealth", {
   since: time(3).always(),
   reason: str(4),
   services: list(5, ServiceHealth),
+  fix: str(6),
 });
 export interface ApplicationHealth extends Infer<typeof ApplicationHealth> {}
 

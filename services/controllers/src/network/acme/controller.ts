@@ -1,6 +1,6 @@
 import { X509Certificate } from "node:crypto";
 import { request } from "node:http";
-import { INGRESSES, INGRESS_PORTS, SECRETS, type Secret, internalIpv4, isNodeReady } from "@trireme/api";
+import { INGRESSES, INGRESS_PORTS, type Ingress, SECRETS, type Secret, internalIpv4, isNodeReady } from "@trireme/api";
 import { backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
 import {
   SETTINGS_CONFIGMAP,
@@ -9,6 +9,7 @@ import {
   managedIngresses,
   planIngresses,
 } from "@trireme/extensions";
+import type { Certificate } from "@trireme/health";
 import { createRequest, createSigningKey, servingPair } from "@trireme/pki";
 import {
   type ControllerContext,
@@ -33,6 +34,12 @@ const MAX_DELAY_MS = 24 * 3_600_000;
 const MAX_NAMESPACE_ORDERS = 100;
 const ORDER_WINDOW_MS = 3 * 3_600_000;
 
+interface Failure {
+  readonly count: number;
+  readonly retryAt: number;
+  readonly error: string;
+}
+
 /**
  * Orders and renews certificates for ACME-annotated Ingresses, using the issuer in the cluster settings. Queue keys
  * identify Secrets.
@@ -41,7 +48,9 @@ export class AcmeController implements ReconcilerSpec {
   readonly name = "acme";
   readonly workers = 4;
   private readonly context: ControllerContext;
-  private readonly failures = new Map<string, { readonly count: number; readonly retryAt: number }>();
+  private readonly failures = new Map<string, Failure>();
+  /** The certificates that are missing or due for renewal. */
+  private readonly due = new Map<string, WantedCertificate>();
   /** Namespaces that occupy a worker. An order can take minutes, so each gets only one. */
   private readonly busy = new Set<string>();
   /** The orders of the last ORDER_WINDOW_MS, oldest first. */
@@ -53,7 +62,8 @@ export class AcmeController implements ReconcilerSpec {
 
   watch(enqueue: (key: string) => void): () => void {
     const { configMaps, ingressClasses, ingresses, secrets } = this.context.caches;
-    const all = (): void => this.wanted().forEach(({ namespace, secret }) => enqueue(`${namespace}/${secret}`));
+    const keys = (): string[] => this.wanted().map(({ namespace, secret }) => `${namespace}/${secret}`);
+    const all = (): void => [...keys(), ...this.due.keys()].forEach((key) => enqueue(key));
     return combineSubscriptions(
       ingresses.onChange(all),
       ingressClasses.onChange(all),
@@ -64,6 +74,15 @@ export class AcmeController implements ReconcilerSpec {
       }),
       secrets.onChange(({ key, type }) => type === "deleted" && enqueue(key)),
     );
+  }
+
+  /** Returns the certificates of a namespace that should have been issued by now. */
+  overdue(namespace: string): Certificate[] {
+    return [...this.due].flatMap(([key, { hosts, secret, ...wanted }]) => {
+      if (wanted.namespace !== namespace) return [];
+      const [ingress] = this.usersOf({ namespace, secret });
+      return ingress ? { secret, hosts, ingress: ingress.metadata.name, error: this.failures.get(key)?.error } : [];
+    });
   }
 
   async reconcile(key: string): Promise<Outcome | void> {
@@ -79,12 +98,14 @@ export class AcmeController implements ReconcilerSpec {
     );
     const wanted = this.wanted().find(({ namespace, secret }) => `${namespace}/${secret}` === key);
     const directory = settings["ingress.acme-directory"];
+    this.due.delete(key);
     if (wanted === undefined || directory === "") return void this.failures.delete(key);
     const dueOf = (secret: Secret | undefined): number | undefined =>
       dueAt(wanted, secret, secret && presentCertificate(secret), directory);
     const due = dueOf(this.context.caches.secrets.get(wanted.namespace, wanted.secret));
     if (due === undefined) return;
     const { clock } = this.context;
+    if (due <= clock.now()) this.due.set(key, wanted);
     const delay = Math.max(due, this.failures.get(key)?.retryAt ?? 0) - clock.now();
     if (delay > 0) return { requeueAfterMs: Math.min(delay, MAX_DELAY_MS) };
     const limitedMs = this.untilNextOrder(wanted.namespace);
@@ -117,14 +138,16 @@ export class AcmeController implements ReconcilerSpec {
     try {
       await this.store(wanted, secret, client, directory);
       this.failures.delete(key);
+      this.due.delete(key);
       this.report(wanted, "normal", "CertificateIssued", `Secret ${wanted.secret} has a new certificate`);
       // The next reconciliation schedules the renewal.
       return { requeueAfterMs: PROXIES_MS };
     } catch (thrown) {
       const count = (this.failures.get(key)?.count ?? 0) + 1;
       const retryMs = backoffDelay(RETRY_BACKOFF, count - 1);
-      this.failures.set(key, { count, retryAt: clock.now() + retryMs });
-      const message = `failed to obtain a certificate for Secret ${wanted.secret}: ${errorFrom(thrown).message}`;
+      const error = errorFrom(thrown).message;
+      this.failures.set(key, { count, retryAt: clock.now() + retryMs, error });
+      const message = `failed to obtain a certificate for Secret ${wanted.secret}: ${error}`;
       this.report(wanted, "warning", "CertificateFailed", `${message}; next attempt in ${retryMs / 60_000} minutes`);
       return { requeueAfterMs: retryMs };
     }
@@ -186,18 +209,14 @@ export class AcmeController implements ReconcilerSpec {
     await (present === undefined ? secrets.create(secret) : secrets.update(withKind(SECRETS, secret)));
   }
 
-  private report(
-    { namespace, secret }: WantedCertificate,
-    type: "normal" | "warning",
-    reason: string,
-    message: string,
-  ): void {
-    for (const ingress of this.context.caches.ingresses.list()) {
-      const uses = ingress.spec?.tls?.some(({ secretName }) => secretName === secret) ?? false;
-      if (uses && ingress.metadata.namespace === namespace) {
-        this.context.events[type](withKind(INGRESSES, ingress), reason, message);
-      }
-    }
+  private report(wanted: WantedCertificate, type: "normal" | "warning", reason: string, message: string): void {
+    for (const ingress of this.usersOf(wanted))
+      this.context.events[type](withKind(INGRESSES, ingress), reason, message);
+  }
+
+  private usersOf({ namespace, secret }: Omit<WantedCertificate, "hosts">): Ingress[] {
+    const all = this.context.caches.ingresses.list(namespace);
+    return all.filter(({ spec }) => spec?.tls?.some(({ secretName }) => secretName === secret));
   }
 }
 

@@ -13,6 +13,7 @@ import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode } from "@tri
 import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import {
+  BACKUP_FAILURE,
   BACKUP_PROBLEM,
   type ClusterSettings,
   SNAPSHOTS,
@@ -58,6 +59,7 @@ const MAX_RUNNING = { total: 4, perGroup: 2 };
 const TIMEOUT_MS = 24 * 3600_000;
 /** Scheduled backups that keep succeeding have one event in this period. */
 const EVENT_MS = 3600_000;
+const MAX_FAILURE_LENGTH = 500;
 
 export interface VolumeBackupsOptions {
   readonly client: ApiClient;
@@ -313,6 +315,11 @@ export class VolumeBackups {
     if (isEarly) return;
     log.warn("failed to back up volume", { volume: name, err: error });
     events.warning(claimOf(volume), "VolumeBackupFailed", error.message);
+    const failure = error.message.slice(0, MAX_FAILURE_LENGTH);
+    if (volume.metadata.annotations?.[BACKUP_FAILURE] === failure) return;
+    this.annotate(volume, { [BACKUP_FAILURE]: failure }).catch((err: unknown) =>
+      log.warn("failed to record backup failure", { volume: name, err }),
+    );
   }
 
   /** Records the snapshots and marks the task as done. */
@@ -321,13 +328,16 @@ export class VolumeBackups {
     snapshots: readonly VolumeSnapshot[],
     problem?: string,
   ): Promise<void> {
-    const { name, uid, annotations } = volume.metadata;
-    const changes = {
+    await this.annotate(volume, {
       [SNAPSHOTS]: formatSnapshots(snapshots.slice(0, MAX_LISTED)),
       [BACKUP_PROBLEM]: problem ?? null,
-      ...(isRequested(volume) && { [VOLUME_TASK_DONE]: annotations?.[VOLUME_TASK] }),
-    };
-    const body = { metadata: { uid, annotations: changes } };
+      [BACKUP_FAILURE]: null,
+      ...(isRequested(volume) && { [VOLUME_TASK_DONE]: volume.metadata.annotations?.[VOLUME_TASK] }),
+    });
+  }
+
+  private async annotate({ metadata: { name, uid } }: PersistentVolume, annotations: object): Promise<void> {
+    const body = { metadata: { uid, annotations } };
     try {
       const api = this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
       this.written.set(name, await api.patch(name, { type: "merge", body }));

@@ -1,0 +1,195 @@
+import {
+  type ApplicationHealth,
+  HEALTH_STATES,
+  type HealthState,
+  type Pod,
+  formatTime,
+  labelSelectorMatches,
+  podTemplateOf,
+} from "@trireme/api";
+import { sh } from "@trireme/diagnosis";
+import { DEPENDS_ON, parseDependencies } from "@trireme/extensions";
+import type { Context, Explanation, Finding, Route } from "./facts.ts";
+import type { Application } from "./grouping.ts";
+import { MAINTENANCE_MS } from "./pod.ts";
+import { explain, isDatabase, subjectOf } from "./reason.ts";
+import { isReleasing, releaseCause } from "./release.ts";
+import { symptomOf } from "./routes.ts";
+import { type Service, assessService } from "./service.ts";
+import { isProblem } from "./verdict.ts";
+
+export interface ApplicationContext extends Context {
+  readonly previous: ApplicationHealth | undefined;
+  /** The usual latency of each route, in milliseconds. */
+  readonly usualMs: ReadonlyMap<string, number>;
+  /** Whether the cause of a problem may be diagnosed, which reads all pods of the namespace. */
+  readonly mayDiagnose: () => boolean;
+}
+
+interface Assessment extends Explanation {
+  readonly state: string;
+  /** The service that the reason names. */
+  readonly service?: Service | undefined;
+}
+
+/** Longer than the delay of a lost node, so that the cause is reported first. */
+const ALERT_DELAY_MS = 15_000;
+/** How long the figures of the proxies include the errors of an outage. */
+const TRAFFIC_WINDOW_MS = 40_000;
+
+export function assessApplication(context: ApplicationContext, application: Application) {
+  const { name } = application;
+  const { now, previous } = context;
+  const services = application.workloads.map((workload) => assessService(context, workload));
+  const assessed = excused(context, name, assess(context, name, services));
+  const { state, reason, fix, service } = assessed;
+  const since = previous?.state === state ? previous.since : formatTime(now);
+  const shown = services.map((one) => {
+    const isExcused = isProblem(one.state) && !isProblem(state);
+    const own = isExcused ? "Starting" : one === service && one.state === "Healthy" ? state : one.state;
+    return { name: one.name, kind: one.kind, state: own, ready: one.ready, desired: one.desired };
+  });
+  const health: ApplicationHealth = {
+    name,
+    state,
+    since,
+    ...(reason && { reason }),
+    ...(fix && { fix }),
+    services: shown,
+  };
+  // A scheduled job has its own alert.
+  if (!isProblem(state) || service?.kind === "CronJob") return { health, findings: [] };
+  const finding: Finding = {
+    id: `application/${name}`,
+    type: `Application${state}`,
+    severity: state === "Down" ? "Critical" : "Warning",
+    summary: `${name} is ${state.toLowerCase()}`,
+    reason,
+    fix,
+    cause: assessed.cause ?? releaseCause(context, name, since),
+    since,
+    // Responses are confirmed before they change the state.
+    delayMs: service?.state === "Healthy" ? 0 : ALERT_DELAY_MS,
+  };
+  return { health, findings: [finding] };
+}
+
+/** A release and a restart of the cluster interrupt services. Neither excuses a problem that was there before. */
+function excused(context: ApplicationContext, name: string, assessed: Assessment): Assessment {
+  const { previous, restartedAt, timers } = context;
+  if (!isProblem(assessed.state) || (previous && isProblem(previous.state) && previous.state !== "Degraded"))
+    return assessed;
+  const isPlanned =
+    timers.isRestarting(`failing/${name}`, restartedAt) ||
+    (isReleasing(context, name) && !assessed.service?.lostNode && !timers.hasLasted(`failing/${name}`, MAINTENANCE_MS));
+  if (!isPlanned) return assessed;
+  if (previous?.state === "Degraded") return kept(context, name, assessed.service);
+  return { state: assessed.state === "Down" ? "Starting" : "Healthy" };
+}
+
+function kept({ previous, raised }: ApplicationContext, name: string, service?: Service): Assessment {
+  const { state, reason, fix } = previous!;
+  return { state, reason, fix, service, cause: raised.get(`application/${name}`)?.cause };
+}
+
+function assess(context: ApplicationContext, name: string, services: readonly Service[]): Assessment {
+  const { previous, timers } = context;
+  const active = services.filter(({ state }) => state !== "Stopped");
+  if (active.length === 0) return { state: "Stopped" };
+  const fronts = context.routes.flatMap((route) => {
+    const service = active.find((one) => serves(one, route));
+    return service ? { route, service } : [];
+  });
+  const essential = essentialOf(
+    active,
+    fronts.map(({ service }) => service),
+  );
+  const lasting = active.filter(({ desired }) => desired > 0);
+  const isOut = (state: HealthState): boolean =>
+    essential.some((one) => one.state === state) ||
+    (lasting.some((one) => one.state === state) && lasting.every(({ ready }) => ready === 0));
+  const root = rootOf(active, essential);
+  const byRoot = (state: HealthState): Assessment => {
+    const subject = subjectOf(root!, services);
+    if (root!.kind === "CronJob") return { state, service: root, ...failedRun(root!) };
+    return { state, service: root, ...(context.mayDiagnose() && explain(context, root!, subject)) };
+  };
+  if (isOut("Down")) return byRoot("Down");
+  // An outage ends when the application serves again, not when its replacement starts.
+  if (isOut("Starting")) return previous?.state === "Down" ? kept(context, name) : { state: "Starting" };
+  const symptom = worstSymptom(context, fronts);
+  if (symptom?.state === "Down" && root?.state === "Down") return byRoot("Down");
+  if (symptom && (symptom.state === "Down" || !root || (root.desired === 0 && symptom.state === "Degraded"))) {
+    const { state, message, service } = symptom;
+    const fix = sh`tri logs ${`${service.kind.toLowerCase()}/${service.name}`} --tail 50 -n ${context.namespace}`;
+    return { state, service, reason: `${subjectOf(service, services)} ${message}`, fix };
+  }
+  // Replacements may still start, and a new leader has no responses yet.
+  const isOpen =
+    fronts.some(({ route }) => route.probes.some(({ statuses }) => statuses.length === 0)) ||
+    (!root && previous?.state === "Degraded" && lasting.some(({ ready, desired }) => ready < desired));
+  if (isOpen && previous && isProblem(previous.state) && !timers.hasLasted(`open/${name}`, MAINTENANCE_MS))
+    return kept(context, name, root);
+  if (root) return byRoot("Degraded");
+  return { state: active.some(({ state }) => state === "Starting") ? "Starting" : "Healthy" };
+}
+
+function failedRun({ name, workload }: Service): Explanation {
+  const fix = sh`tri describe ${`cronjob/${name}`} -n ${workload.object.metadata.namespace}`;
+  return { reason: `the last run of ${name} has failed`, fix };
+}
+
+function worstSymptom(context: ApplicationContext, fronts: readonly { route: Route; service: Service }[]) {
+  const { previous, timers } = context;
+  if (fronts.length === 0) return undefined;
+  const isKnown = (message: string): boolean => previous?.reason?.endsWith(message) ?? false;
+  const wasOut = previous?.state === "Down" || previous?.state === "Starting";
+  const isTrafficStale =
+    wasOut || (previous?.state === "Healthy" && !timers.hasPassed(Date.parse(previous.since) + TRAFFIC_WINDOW_MS));
+  const symptoms = fronts.flatMap(({ route, service }) => {
+    const { containers = [] } = templateOf(service)?.spec ?? {};
+    const hasHealthcheck = containers.every(({ readinessProbe }) => readinessProbe && !readinessProbe.tcpSocket);
+    const usualMs = context.usualMs.get(route.service);
+    const symptom = symptomOf({ ...context, isKnown, hasHealthcheck, isTrafficStale, usualMs }, route);
+    return symptom ? { ...symptom, service } : [];
+  });
+  return symptoms.toSorted((a, b) => urgencyOf(b) - urgencyOf(a))[0];
+}
+
+export const urgencyOf = ({ state }: { readonly state: string }): number => HEALTH_STATES.indexOf(state as HealthState);
+
+function templateOf({ workload: { object } }: Service) {
+  return object.kind === "Pod" ? (object as Pod) : podTemplateOf(object);
+}
+
+function serves(service: Service, { selector }: Route): boolean {
+  return service.desired > 0 && labelSelectorMatches({ matchLabels: selector }, templateOf(service)?.metadata?.labels);
+}
+
+function dependenciesOf(service: Service, all: readonly Service[]): Service[] {
+  const names = parseDependencies(templateOf(service)?.metadata?.annotations?.[DEPENDS_ON] ?? "") ?? [];
+  return names.flatMap((one) => all.find(({ name }) => name === one.service) ?? []);
+}
+
+/** Returns the services that visitors need: those that they reach, the dependencies of these, and databases. */
+function essentialOf(active: readonly Service[], fronts: readonly Service[]): Service[] {
+  const found = new Set([...fronts, ...active.filter(isDatabase)]);
+  for (const service of found) for (const other of dependenciesOf(service, active)) found.add(other);
+  return [...found];
+}
+
+/** Returns the service whose problem probably causes those of the others. */
+function rootOf(active: readonly Service[], essential: readonly Service[]): Service | undefined {
+  const impaired = active.filter(({ state }) => isProblem(state));
+  const rank = (one: Service): string =>
+    [
+      one.state === "Down",
+      essential.includes(one),
+      one.lostNode !== undefined,
+      isDatabase(one),
+      dependenciesOf(one, impaired).length === 0,
+      one.kind !== "CronJob",
+    ].join();
+  // The criteria apply in order, since "true" sorts after "false".
+  return impaired.map((one) => ({ one, rank: rank(one) })).toSorted((a, b) => b.rank.localeCompare(a.rank))[0]?.one;
+}

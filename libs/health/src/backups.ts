@@ -1,0 +1,117 @@
+import type { PersistentVolume, ProjectClone } from "@trireme/api";
+import { sh } from "@trireme/diagnosis";
+import {
+  BACKUP_FAILURE,
+  BACKUP_PROBLEM,
+  backupVerdict,
+  claimKeyOf,
+  clusterSettings,
+  hasBackups,
+  isBackedUpKind,
+  stateNotice,
+} from "@trireme/extensions";
+import type { Context, Finding } from "./facts.ts";
+import { homeOf, isLost } from "./pod.ts";
+import { quoted } from "./text.ts";
+
+const REPOSITORY = "backups/repository";
+/** The repository is reported before the volumes that fail because of it. */
+const DELAY_MS = { repository: 10_000, volume: 20_000, firstState: 600_000 };
+
+function errorOf({ metadata: { annotations } }: PersistentVolume): string | undefined {
+  return annotations?.[BACKUP_FAILURE] ?? annotations?.[BACKUP_PROBLEM];
+}
+
+const isSaved = (volume: PersistentVolume): boolean => volume.status?.phase === "Bound" && isBackedUpKind(volume);
+
+/** Returns the volumes of a namespace whose backups fail or are late. To have no backups is a choice, not a problem. */
+export function backupFindings(context: Context): Finding[] {
+  const { namespace, now } = context;
+  const settings = clusterSettings(context.settings?.data);
+  if (!hasBackups(settings)) return [];
+  const lostPeer = context.clusterAlerts.find(({ type }) => type === "NodeLost")?.id;
+  return context.volumes.filter(isSaved).flatMap((volume): Finding[] => {
+    const error = errorOf(volume);
+    if (error === undefined && backupVerdict(volume, settings, now) !== "late") return [];
+    const claim = volume.spec.claimRef?.name;
+    const home = homeOf(volume);
+    const isHomeLost = home !== undefined && isLost(context, home);
+    const hasCopy = error !== undefined && volume.metadata.annotations?.[BACKUP_FAILURE] === undefined;
+    return [
+      {
+        id: `backup/${claim}`,
+        type: error === undefined ? "BackupLate" : "BackupFailed",
+        severity: hasCopy ? "Warning" : "Critical",
+        summary: `the ${hasCopy ? "second copy" : "backup"} of volume ${claim} is ${error ? "failing" : "late"}`,
+        reason: isHomeLost ? `the volume is on ${home}` : error ? quoted(error) : "its scheduled backup has not ended",
+        fix: sh`tri volume backup ${claim} -n ${namespace}`,
+        cause: isHomeLost ? `node/${home}` : settings["backup.repository"] === "" ? lostPeer : REPOSITORY,
+        delayMs: DELAY_MS.volume,
+      },
+    ];
+  });
+}
+
+/** Returns the problems of the repository, and of the backup of the cluster's state. */
+export function repositoryFindings(context: Context, volumes: readonly PersistentVolume[]): Finding[] {
+  const { now, settings } = context;
+  if (settings === undefined || clusterSettings(settings.data)["backup.repository"] === "") return [];
+  const findings: Finding[] = [];
+  const saved = volumes.filter(isSaved).toSorted((a, b) => claimKeyOf(a).localeCompare(claimKeyOf(b)));
+  const failing = saved.filter(errorOf);
+  const witness =
+    failing.find((volume) => /repository/i.test(errorOf(volume)!)) ??
+    (failing.length > 1 && failing.length === saved.length ? failing[0] : undefined);
+  if (witness !== undefined) {
+    const { name, namespace } = witness.spec.claimRef!;
+    findings.push({
+      id: REPOSITORY,
+      type: "BackupFailed",
+      severity: "Critical",
+      summary: "backups to the repository are failing",
+      reason: quoted(errorOf(witness)),
+      fix: sh`tri volume backup ${name} -n ${namespace}`,
+      delayMs: DELAY_MS.repository,
+    });
+  }
+  if (stateNotice(settings, now) !== undefined) {
+    findings.push({
+      id: "backups/state",
+      type: "BackupLate",
+      severity: "Critical",
+      summary: "the backup of the cluster's state is late",
+      reason: "no server has saved it to the repository",
+      fix: "tri backup",
+      cause: REPOSITORY,
+      delayMs: DELAY_MS.firstState,
+    });
+  }
+  return findings;
+}
+
+/** Returns the problem of a namespace whose last finished verification has failed. */
+export function verificationFindings({ clones, namespace, raised }: Context): Finding[] {
+  const id = "backups/verification";
+  const verifications = clones.filter(({ spec }) => spec.verify);
+  const endOf = ({ status }: ProjectClone): string => status?.completionTime ?? "";
+  const last = verifications
+    .filter(({ status }) => status?.phase === "Verified" || status?.phase === "Failed")
+    .toSorted((a, b) => endOf(a).localeCompare(endOf(b)))
+    .at(-1);
+  const before = raised.get(id);
+  // A new verification may have replaced the failed one.
+  if (last === undefined) return before && verifications.length > 0 ? [{ ...before, delayMs: 0 }] : [];
+  if (last.status?.phase !== "Failed") return [];
+  return [
+    {
+      id,
+      type: "BackupVerificationFailed",
+      severity: "Critical",
+      summary: `the backups of ${namespace} fail their verification`,
+      reason: quoted(last.status.message),
+      fix: sh`tri backup verify -n ${namespace}`,
+      since: last.status.completionTime,
+      delayMs: 0,
+    },
+  ];
+}

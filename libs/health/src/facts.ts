@@ -1,0 +1,106 @@
+import type {
+  Alert,
+  ConfigMap,
+  EndpointSlice,
+  Event,
+  KubeObject,
+  Node,
+  PersistentVolume,
+  PersistentVolumeClaim,
+  Pod,
+  Project,
+  ProjectClone,
+  ReplicaSet,
+} from "@trireme/api";
+import type { Timers } from "./timers.ts";
+
+/** The namespace whose report also has the alerts of the cluster. */
+export const CLUSTER_NAMESPACE = "kube-system";
+
+/** The observed state of one namespace. Times are milliseconds since the epoch. */
+export interface HealthFacts {
+  readonly namespace: string;
+  readonly now: number;
+  /** When this server started, unless the cluster was created then. The other machines may be starting as well. */
+  readonly restartedAt?: number | undefined;
+  /** With their `kind`, like the pods. */
+  readonly workloads: readonly KubeObject[];
+  readonly pods: readonly Pod[];
+  readonly replicaSets: readonly ReplicaSet[];
+  readonly claims: readonly PersistentVolumeClaim[];
+  /** The volumes that are bound to the claims. */
+  readonly volumes: readonly PersistentVolume[];
+  /** Only warnings. */
+  readonly events: readonly Event[];
+  readonly project?: Project | undefined;
+  readonly clones: readonly ProjectClone[];
+  readonly routes: readonly Route[];
+  readonly certificates: readonly Certificate[];
+  readonly nodes: ReadonlyMap<string, Node>;
+  readonly settings?: ConfigMap | undefined;
+  /** The present alerts of {@link CLUSTER_NAMESPACE}. */
+  readonly clusterAlerts: readonly Alert[];
+  /** Only for {@link CLUSTER_NAMESPACE}. */
+  readonly cluster?: ClusterFacts | undefined;
+}
+
+export interface ClusterFacts {
+  readonly servers: NonNullable<EndpointSlice["endpoints"]>;
+  readonly disks: ReadonlyMap<string, Disk | undefined>;
+  readonly volumes: readonly PersistentVolume[];
+}
+
+interface Disk {
+  readonly usedBytes: number;
+  readonly capacityBytes: number;
+}
+
+/** A Service that visitors reach, through an Ingress or a published port. */
+export interface Route {
+  readonly service: string;
+  readonly selector: Readonly<Record<string, string>>;
+  /** The requests through the ingress proxies within about 30 s. */
+  readonly traffic?: { readonly requests: number; readonly errors: number; readonly latencyMs: number } | undefined;
+  readonly probes: readonly Probed[];
+}
+
+/** The latest requests of the controller for one path of a route. */
+export interface Probed {
+  readonly path: string;
+  /** One for each pod, up to the first below 500. It is 0 without a response. Empty until the first result. */
+  readonly statuses: readonly number[];
+  /** Whether the first pod has ever responded. Otherwise the port may have another protocol. */
+  readonly hasResponded: boolean;
+  /** Whether any pod has ever responded with a status below 500. */
+  readonly hasWorked: boolean;
+}
+
+/** An ACME certificate that is missing, or due for renewal. */
+export interface Certificate {
+  readonly secret: string;
+  readonly ingress: string;
+  readonly hosts: readonly string[];
+  /** Why its last order has failed. */
+  readonly error?: string | undefined;
+}
+
+/** The input of every check. */
+export interface Context extends HealthFacts {
+  readonly timers: Timers;
+  /** The alerts of the previous report, by id. */
+  readonly raised: ReadonlyMap<string, Alert>;
+}
+
+export interface Explanation {
+  readonly reason?: string | undefined;
+  readonly fix?: string | undefined;
+  /** The id of the alert that explains the problem, if that is raised. */
+  readonly cause?: string | undefined;
+}
+
+/** A problem that becomes an alert once it has lasted for `delayMs`. */
+export interface Finding extends Pick<Alert, "id" | "type" | "severity" | "summary">, Explanation {
+  readonly delayMs: number;
+  /** When the problem began, if that is before it was first observed. */
+  readonly since?: string | undefined;
+}

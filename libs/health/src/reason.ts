@@ -1,0 +1,68 @@
+/** Reduces the diagnosis of a service to one clause and one command. */
+import { type Deployment, type KubeObject, PODS, isConditionTrue, podSpecOf, resourceForKind } from "@trireme/api";
+import { type Diagnosis, diagnose, sh } from "@trireme/diagnosis";
+import { isDatabaseImage, snapshotsOf } from "@trireme/extensions";
+import type { Context, Explanation } from "./facts.ts";
+import { homeOf, volumesOf } from "./pod.ts";
+import type { Service } from "./service.ts";
+import { quoted } from "./text.ts";
+
+/** The fixes of a diagnosis that need no edit and no choice. */
+const COMPLETE_FIX = /^tri (?:uncordon|delete pod|rollout (?:resume|undo)|rollback) /;
+
+export function isDatabase({ name, workload }: Service): boolean {
+  const containers = podSpecOf(workload.object)?.containers ?? [];
+  return /^(?:db|database)$/.test(name) || containers.some(({ image }) => isDatabaseImage(image));
+}
+
+/** Returns the words for a service in a sentence about its application. */
+export function subjectOf(service: Service, services: readonly Service[]): string {
+  if (services.length === 1) return "it";
+  return isDatabase(service) && services.filter(isDatabase).length === 1 ? "its database" : service.name;
+}
+
+export function whyCommand({ kind = "", metadata }: KubeObject): string {
+  return sh`tri why ${`${kind.toLowerCase()}/${metadata.name}`} -n ${metadata.namespace}`;
+}
+
+export function explain(context: Context, service: Service, subject: string): Explanation {
+  const { culprit, lostNode, workload } = service;
+  const why = whyCommand(workload.object);
+  if (lostNode !== undefined) {
+    const volumes = volumesOf(context, culprit!).filter((volume) => homeOf(volume) === lostNode);
+    const isRestorable = volumes.length > 0 && volumes.every((volume) => snapshotsOf(volume).length > 0);
+    return {
+      reason: service.state === "Down" ? `${subject} was on ${lostNode}` : `${subject} had a replica on ${lostNode}`,
+      fix: isRestorable ? sh`tri node recover ${lostNode}` : why,
+      cause: `node/${lostNode}`,
+    };
+  }
+  const object = culprit ?? workload.object;
+  const resource = culprit ? PODS : resourceForKind(object.apiVersion ?? "", object.kind!)!;
+  const { claims, events, now, pods, replicaSets, volumes } = context;
+  const facts = { claims, events, now, pods, replicaSets, volumes, nodes: [...context.nodes.values()] };
+  const root = rootOf(diagnose(facts, resource, object));
+  // Other details change over time, or name the objects of other tenants.
+  const detail = /^(?:is not scheduled|cannot create pods)$/.test(root.message) ? `: ${quoted(root.details[0])}` : "";
+  const isOwn = !/^(?:persistentvolumeclaim|node)\//.test(root.object);
+  const isUpdate = service.ready >= service.desired && isUpdating(workload.object as Deployment);
+  const who = isUpdate ? `the new version of ${service.name}` : subject;
+  const command = root.fixes[0]?.command ?? "";
+  return {
+    reason: `${isOwn ? who : root.object} ${root.message}${detail}`,
+    fix: COMPLETE_FIX.test(command) ? command : why,
+    cause: fullDiskOf(context, service),
+  };
+}
+
+const rootOf = (diagnosis: Diagnosis): Diagnosis => (diagnosis.causes[0] ? rootOf(diagnosis.causes[0]) : diagnosis);
+
+const isUpdating = ({ status }: Deployment): boolean => (status?.updatedReplicas ?? 0) < (status?.replicas ?? 0);
+
+function fullDiskOf(context: Context, { culprit, workload }: Service): string | undefined {
+  const homes = culprit ? volumesOf(context, culprit).map(homeOf) : [];
+  const name = [...homes, ...workload.pods.map(({ spec }) => spec.nodeName)].find((one) =>
+    isConditionTrue(context.nodes.get(one ?? "")?.status, "DiskPressure"),
+  );
+  return name && `disk/${name}`;
+}

@@ -1,0 +1,51 @@
+import { type Project, findCondition } from "@trireme/api";
+import { sh } from "@trireme/diagnosis";
+import { lastGoodRevision } from "@trireme/release";
+import type { Context, Finding } from "./facts.ts";
+import { quoted } from "./text.ts";
+
+/** An outage that begins this soon after a failed release is its result. */
+const AFTERMATH_MS = 60_000;
+
+function isFinished({ metadata, status }: Project): boolean {
+  return status?.observedGeneration === metadata.generation && findCondition(status, "Finished")?.status === "True";
+}
+
+/** Whether a release of an application is under way. It reports its own failure. */
+export function isReleasing({ project }: Context, application: string): boolean {
+  return project?.metadata.name === application && !isFinished(project);
+}
+
+/** Returns the id of the alert for the failed release that has left an application broken since `since`. */
+export function releaseCause({ project, raised }: Context, application: string, since: string): string | undefined {
+  const id = `release/${application}`;
+  if (project?.metadata.name !== application) return undefined;
+  if (!isFinished(project)) return raised.get(`application/${application}`)?.cause === id ? id : undefined;
+  const failedAt = Date.parse(findCondition(project.status, "Finished")?.lastTransitionTime ?? "");
+  return project.status?.phase === "Failed" && Date.parse(since) <= failedAt + AFTERMATH_MS ? id : undefined;
+}
+
+/** A failed release is a problem until a release succeeds, or the project is removed. */
+export function releaseFindings({ project, raised }: Context): Finding[] {
+  if (project === undefined || project.spec.suspend) return [];
+  const { name } = project.metadata;
+  const { phase, problems = [], message, revisions = [] } = project.status ?? {};
+  const id = `release/${name}`;
+  const before = raised.get(id);
+  if (!isFinished(project) || phase === "Interrupted") return before ? [{ ...before, delayMs: 0 }] : [];
+  if (phase !== "Failed" && phase !== "RolledBack") return [];
+  const good = phase === "Failed" && message?.includes("`tri rollback ") ? lastGoodRevision(revisions) : undefined;
+  return [
+    {
+      id,
+      type: "ReleaseFailed",
+      severity: "Warning",
+      summary:
+        phase === "Failed" ? `the last release of ${name} has failed` : `the last release of ${name} is rolled back`,
+      reason: quoted(problems[0]?.message ?? message),
+      fix: good ? sh`tri rollback ${name} --to-revision ${good.revision}` : sh`tri describe project ${name} -n ${name}`,
+      since: findCondition(project.status, "Finished")?.lastTransitionTime,
+      delayMs: 0,
+    },
+  ];
+}

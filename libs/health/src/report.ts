@@ -1,0 +1,132 @@
+import { type Alert, type ApplicationHealth, type HealthReport, formatTime } from "@trireme/api";
+import { sh } from "@trireme/diagnosis";
+import { ONE_OFF } from "@trireme/extensions";
+import { assessApplication, urgencyOf } from "./application.ts";
+import { backupFindings, repositoryFindings, verificationFindings } from "./backups.ts";
+import type { Context, Finding, HealthFacts } from "./facts.ts";
+import { applicationsOf } from "./grouping.ts";
+import { jobFindings } from "./jobs.ts";
+import { machineFindings } from "./machines.ts";
+import { releaseFindings } from "./release.ts";
+import { MIN_REQUESTS } from "./routes.ts";
+import { bounded, listed, quoted } from "./text.ts";
+import { Timers } from "./timers.ts";
+
+/** The state between two decisions. A new leader starts without it, which only delays a change. */
+export interface Memory {
+  readonly timers: ReadonlyMap<string, number>;
+  /** The moving average of each route's latency, in milliseconds. */
+  readonly usualMs: ReadonlyMap<string, number>;
+  readonly at: number;
+}
+
+export interface Decision {
+  readonly applications: ApplicationHealth[];
+  readonly alerts: Alert[];
+  readonly memory: Memory;
+  /** When the report changes even if the facts do not. Infinity if never. */
+  readonly wakeAt: number;
+}
+
+/** Keep a report below 500 KB. The most urgent entries stay. */
+const MAX = { applications: 300, services: 1000, alerts: 100, diagnoses: 30, name: 253, text: 400 };
+/** How long a problem must be gone before its alert ends, so that one that returns is the same alert. */
+const CLEAR_MS = 10_000;
+/** The time constant of the usual latency. A route that stays slow becomes usual within about a quarter of it. */
+const USUAL_MS = 3_600_000;
+/** How long a certificate may be due without a failed order. */
+const ORDER_MS = 600_000;
+
+/** Returns the content of a namespace's report. */
+export function decideReport(facts: HealthFacts, previous: HealthReport | undefined, memory?: Memory): Decision {
+  const { cluster, now } = facts;
+  const timers = new Timers(memory?.timers ?? new Map(), now);
+  const context: Context = { ...facts, timers, raised: new Map(previous?.alerts?.map((one) => [one.id, one])) };
+  const before = new Map(previous?.applications?.map((one) => [one.name, one]));
+  const usualMs = usualLatencies(facts, memory);
+  let diagnoses = 0;
+  const mayDiagnose = (): boolean => diagnoses++ < MAX.diagnoses;
+  const pods = facts.pods.filter(({ metadata }) => metadata.labels?.[ONE_OFF] === undefined);
+  const applications = applicationsOf([...facts.workloads, ...pods]);
+  const assessed = applications.map((one) => {
+    const name = bounded(one.name, MAX.name);
+    return assessApplication({ ...context, previous: before.get(name), usualMs, mayDiagnose }, { ...one, name });
+  });
+  const alerts = decideAlerts(context, [
+    ...(cluster ? [...machineFindings(context, cluster), ...repositoryFindings(context, cluster.volumes)] : []),
+    ...releaseFindings(context),
+    ...assessed.flatMap(({ findings }) => findings),
+    ...applications.flatMap(({ workloads }) => workloads.flatMap((workload) => jobFindings(context, workload))),
+    ...backupFindings(context),
+    ...verificationFindings(context),
+    ...certificateFindings(context),
+  ]);
+  return {
+    applications: withinBounds(assessed.map(({ health }) => health)),
+    alerts,
+    memory: { timers: timers.started, usualMs, at: now },
+    wakeAt: timers.wakeAt,
+  };
+}
+
+function decideAlerts(context: Context, findings: readonly Finding[]): Alert[] {
+  const { clusterAlerts, raised, restartedAt, timers } = context;
+  const alerts = new Map<string, Omit<Finding, "delayMs"> & Pick<Alert, "since">>();
+  for (const { delayMs, ...finding } of findings) {
+    const { id } = finding;
+    const isDue =
+      raised.has(id) || (timers.hasLasted(id, delayMs) && !(delayMs > 0 && timers.isRestarting(id, restartedAt)));
+    if (isDue)
+      alerts.set(id, { ...finding, since: raised.get(id)?.since ?? finding.since ?? formatTime(timers.since(id)) });
+  }
+  for (const [id, alert] of raised)
+    if (!alerts.has(id) && !timers.hasLasted(`over/${id}`, CLEAR_MS)) alerts.set(id, alert);
+  const known = new Set([...alerts.keys(), ...clusterAlerts.map(({ id }) => id)]);
+  const rank = ({ id, severity, cause }: Alert): string => [cause !== undefined, severity, id].join();
+  return [...alerts.values()]
+    .map(({ reason, fix, cause, ...alert }) => ({
+      ...alert,
+      ...(reason && { reason: bounded(reason, MAX.text) }),
+      ...(fix && { fix }),
+      // The effects of a cause end after it.
+      ...(cause && (known.has(cause) || raised.get(alert.id)?.cause === cause) && { cause }),
+    }))
+    .toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1))
+    .slice(0, MAX.alerts);
+}
+
+function withinBounds(applications: readonly ApplicationHealth[]): ApplicationHealth[] {
+  let room = MAX.services;
+  return applications
+    .toSorted((a, b) => urgencyOf(b) - urgencyOf(a))
+    .slice(0, MAX.applications)
+    .map(({ reason, services = [], ...application }) => {
+      const shown = services.slice(0, Math.max(1, room));
+      room -= shown.length;
+      return { ...application, ...(reason && { reason: bounded(reason, MAX.text) }), services: shown };
+    })
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+function usualLatencies({ now, routes }: HealthFacts, memory: Memory | undefined): Map<string, number> {
+  const weight = Math.min(1, Math.max(0, now - (memory?.at ?? now)) / USUAL_MS);
+  const usualMs = new Map<string, number>();
+  for (const { service, traffic } of routes) {
+    const latestMs = traffic && traffic.requests >= MIN_REQUESTS ? traffic.latencyMs : undefined;
+    const beforeMs = memory?.usualMs.get(service) ?? latestMs;
+    if (beforeMs !== undefined) usualMs.set(service, beforeMs + weight * ((latestMs ?? beforeMs) - beforeMs));
+  }
+  return usualMs;
+}
+
+function certificateFindings({ certificates, namespace, raised }: Context): Finding[] {
+  return certificates.map(({ secret, ingress, hosts, error }) => ({
+    id: `certificate/${secret}`,
+    type: "CertificateFailed",
+    severity: "Warning",
+    summary: `the certificate for ${listed(hosts)} is overdue`,
+    reason: error ? quoted(error) : (raised.get(`certificate/${secret}`)?.reason ?? "its order does not complete"),
+    fix: sh`tri why ${`ingress/${ingress}`} -n ${namespace}`,
+    delayMs: error ? 0 : ORDER_MS,
+  }));
+}

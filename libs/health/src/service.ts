@@ -1,0 +1,90 @@
+import {
+  type CronJob,
+  type Deployment,
+  type HealthState,
+  type Job,
+  type Pod,
+  type ServiceHealth,
+  countsOf,
+  findCondition,
+  finishedCondition,
+} from "@trireme/api";
+import { isVolumeFailing } from "@trireme/diagnosis";
+import { isStopped } from "@trireme/extensions";
+import type { Context } from "./facts.ts";
+import type { Workload } from "./grouping.ts";
+import { lostNodeOf, podState } from "./pod.ts";
+
+/** The health of a workload. */
+export interface Service extends ServiceHealth {
+  readonly workload: Workload;
+  /** The pod that shows why it is down or degraded. */
+  readonly culprit?: Pod | undefined;
+  readonly lostNode?: string | undefined;
+}
+
+/** How long a workload may lack pods, as when a quota rejects them. */
+const CREATION_MS = 60_000;
+
+export function assessService(context: Context, workload: Workload): Service {
+  const { object, pods, jobs } = workload;
+  const base = { name: object.metadata.name, kind: object.kind!, workload, ready: 0, desired: 0 };
+  if (object.metadata.deletionTimestamp !== undefined || isStopped(object)) return { ...base, state: "Stopped" };
+  if (object.kind === "CronJob") {
+    const isIdle = (object as CronJob).spec.suspend;
+    return { ...base, state: isIdle ? "Stopped" : failedRunOf(object as CronJob, jobs) ? "Degraded" : "Healthy" };
+  }
+  if (object.kind === "Job") {
+    const end = finishedCondition((object as Job).status)?.type;
+    return {
+      ...base,
+      state: end === "Failed" ? "Degraded" : end || (object as Job).spec.suspend ? "Stopped" : "Healthy",
+    };
+  }
+  if (object.kind === "Pod" && (object as Pod).spec.restartPolicy !== "Always")
+    return { ...base, state: /Succeeded|Failed/.test(pods[0]!.status?.phase ?? "") ? "Stopped" : "Healthy" };
+  return { ...base, ...assessReplicas(context, workload) };
+}
+
+/** Returns the last run that has ended, if it has failed. */
+export function failedRunOf({ status }: CronJob, jobs: readonly Job[]): Job | undefined {
+  const createdAt = ({ metadata }: Job): string => metadata.creationTimestamp ?? "";
+  const last = jobs
+    .filter((job) => finishedCondition(job.status))
+    .toSorted((a, b) => createdAt(a).localeCompare(createdAt(b)))
+    .at(-1);
+  const end = finishedCondition(last?.status);
+  // The history may keep no successful run.
+  return end?.type === "Failed" && (status?.lastSuccessfulTime ?? "") <= (end.lastTransitionTime ?? "")
+    ? last
+    : undefined;
+}
+
+function assessReplicas(context: Context, { object, pods }: Workload) {
+  const desired = object.kind === "Pod" ? 1 : countsOf(object.kind!, object).wanted;
+  const byState = Object.groupBy(pods, (pod) => podState(context, pod));
+  const { serving = [], unstable = [], completed = [], starting = [], failing = [], lost = [] } = byState;
+  const ready = Math.min(desired, serving.length + unstable.length + completed.length);
+  const result = (state: HealthState, culprit?: Pod) => {
+    return { state, ready, desired, culprit, lostNode: culprit && lostNodeOf(context, culprit) };
+  };
+  if (desired === 0 || (completed.length >= desired && completed.length === pods.length)) return result("Stopped");
+  const impaired = ready === 0 ? "Down" : "Degraded";
+  // A pod stays on its lost node after it has been replaced.
+  const culprit = (ready < desired ? lost[0] : undefined) ?? failing[0] ?? unstable[0] ?? unmounted(context, serving);
+  if (culprit !== undefined) return result(impaired, culprit);
+  const isLacking = ready + starting.length < desired && byState.ended?.every(isFailed) !== false;
+  if (isLacking && starting.length === 0 && context.timers.hasLasted(`pods/${object.metadata.uid}`, CREATION_MS))
+    return result(impaired);
+  if (findCondition((object as Deployment).status, "Progressing")?.reason === "ProgressDeadlineExceeded")
+    return result(impaired);
+  return result(ready === 0 ? "Starting" : "Healthy");
+}
+
+const isFailed = ({ status }: Pod): boolean => status?.phase === "Failed";
+
+/** Returns a ready pod whose mounted volume fails. */
+function unmounted({ events, now }: Context, pods: readonly Pod[]): Pod | undefined {
+  const uids = new Set(events.filter((event) => isVolumeFailing(event, now)).map((one) => one.involvedObject.uid));
+  return uids.size === 0 ? undefined : pods.find(({ metadata }) => uids.has(metadata.uid));
+}

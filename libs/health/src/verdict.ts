@@ -1,0 +1,105 @@
+/** How clients show reports. */
+import type { Alert, ApplicationHealth, HealthReport, HealthState } from "@trireme/api";
+import { CLUSTER_NAMESPACE, type Explanation } from "./facts.ts";
+import { listed } from "./text.ts";
+
+/** An alert, or an application that is not well and may have no alert yet. */
+export interface Problem extends Pick<Alert, "id" | "severity" | "since" | "summary">, Omit<Explanation, "cause"> {
+  readonly namespace: string;
+}
+
+/** The health of all that a caller can see. */
+export interface Verdict {
+  /** Down only if an application is. Any other alert makes it Degraded. */
+  readonly state: HealthState;
+  /** A clause on the whole. */
+  readonly summary: string;
+  /** Applications first, the most urgent at the top. */
+  readonly problems: readonly Problem[];
+}
+
+/** The summary while the reports may be stale. */
+export const NO_LEADER = "no server runs the controllers, so health is not checked";
+
+const DAY_MS = 86_400_000;
+
+export const isProblem = (state: string): boolean => state === "Down" || state === "Degraded";
+
+/**
+ * Returns a sentence such as "blog is down since 14:02: its database was on node1", without a full stop. A time that is
+ * more than a day before `now` has its date. `timeZone` defaults to the local one.
+ */
+export function sentenceOf(
+  { summary, since, reason }: Pick<Problem, "summary" | "since" | "reason">,
+  now: number,
+  timeZone?: string,
+): string {
+  const at = new Date(since);
+  const day = now - at.getTime() < DAY_MS ? {} : ({ day: "numeric", month: "short" } as const);
+  const time = at.toLocaleString("en-GB", { ...day, hour: "2-digit", minute: "2-digit", timeZone });
+  return `${summary} since ${time}${reason ? `: ${reason}` : ""}`;
+}
+
+/** Returns the verdict if the reports cannot be read, or may be stale. */
+export function unknownVerdict(summary: string): Verdict {
+  return { state: "Unknown", summary, problems: [] };
+}
+
+export function verdictOf(reports: readonly HealthReport[]): Verdict {
+  const all = reports.flatMap(({ metadata: { name: namespace }, applications = [] }) =>
+    applications.map((one) => ({ ...one, namespace, label: labelOf(one.name, namespace, reports.length) })),
+  );
+  const inState = (state: HealthState) => all.filter((one) => one.state === state);
+  const clause = (state: HealthState): string[] => {
+    const names = inState(state).map(({ label }) => label);
+    const word = state === "Healthy" ? "up" : state.toLowerCase();
+    return names.length === 0 ? [] : [`${listed(names)} ${names.length === 1 ? "is" : "are"} ${word}`];
+  };
+  const alerts = reports
+    .flatMap(({ metadata: { name: namespace }, alerts: own = [] }) => own.map((alert) => ({ ...alert, namespace })))
+    // The state of an application is more recent than its alert.
+    .filter(({ id }) => !id.startsWith("application/"))
+    .toSorted(
+      (a, b) => Number(a.cause !== undefined) - Number(b.cause !== undefined) || a.severity.localeCompare(b.severity),
+    );
+  const problems: Problem[] = [
+    ...(["Down", "Degraded", "Slow"] as const).flatMap(inState).map(problemOf),
+    ...alerts.map(({ id, namespace, severity, since, summary, reason, fix }) => {
+      const isNamed = reports.length === 1 || namespace === CLUSTER_NAMESPACE || summary.includes(` ${namespace} `);
+      return {
+        id,
+        namespace,
+        severity,
+        since,
+        summary: isNamed ? summary : `in ${namespace}, ${summary}`,
+        reason,
+        fix,
+      };
+    }),
+  ];
+  const worst = (["Down", "Degraded"] as const).find((state) => inState(state).length > 0);
+  if (worst !== undefined) return { state: worst, summary: clause(worst)[0]!, problems };
+  if (alerts.length > 0)
+    return { state: "Degraded", summary: problems.find(({ id }) => id === alerts[0]!.id)!.summary, problems };
+  const state = (["Slow", "Starting"] as const).find((one) => inState(one).length > 0) ?? "Healthy";
+  const summary = (["Slow", "Starting", "Healthy", "Stopped"] as const).flatMap(clause).join("; ");
+  return { state, summary: summary || "no application is running", problems };
+}
+
+function labelOf(name: string, namespace: string, namespaces: number): string {
+  return namespaces === 1 || namespace === name || namespace === "default" ? name : `${name} (${namespace})`;
+}
+
+function problemOf(application: ApplicationHealth & { namespace: string; label: string }): Problem {
+  const { name, namespace, label, state, since, reason, fix } = application;
+  const severity = state === "Down" ? "Critical" : "Warning";
+  return {
+    id: `application/${name}`,
+    namespace,
+    severity,
+    since,
+    summary: `${label} is ${state.toLowerCase()}`,
+    reason,
+    fix,
+  };
+}

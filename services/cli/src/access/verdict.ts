@@ -1,0 +1,41 @@
+import { COMPONENTSTATUSES, type ComponentStatus, HEALTHREPORTS, type HealthReport } from "@trireme/api";
+import { errorFrom, hasCode } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { NO_LEADER, type Problem, type Verdict, sentenceOf, unknownVerdict, verdictOf } from "@trireme/health";
+import { type Paint, plainLine } from "../colour.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
+
+const MAX_PROBLEMS = 20;
+
+/** Returns the cluster's verdict on one namespace, or on all. */
+export async function readVerdict(client: ApiClient, namespace: string | undefined): Promise<Verdict> {
+  try {
+    const [{ items }, controllers] = await Promise.all([
+      client.resource<HealthReport>(HEALTHREPORTS, namespace).list(),
+      ignoreForbidden(client.resource<ComponentStatus>(COMPONENTSTATUSES).get("controller-manager")),
+    ]);
+    return controllers?.conditions?.[0]?.status === "False" ? unknownVerdict(NO_LEADER) : verdictOf(items);
+  } catch (thrown) {
+    if (hasCode(thrown, "NotFound"))
+      return unknownVerdict("this cluster is too old to report its health; `tri why -A` checks its services");
+    return unknownVerdict(errorFrom(thrown).message);
+  }
+}
+
+/** Returns the problems with their fixes, or else one line on the whole. */
+export function formatVerdict({ state, summary, problems }: Verdict, paint: Paint): string[] {
+  return problems.length > 0 ? formatProblems(problems, paint) : [plainLine(`${state}: ${summary}.`)];
+}
+
+export function formatProblems(problems: readonly Problem[], paint: Paint): string[] {
+  const more = problems.length - MAX_PROBLEMS;
+  return [
+    ...problems
+      .slice(0, MAX_PROBLEMS)
+      .flatMap((problem) => [
+        paint(problem.severity === "Critical" ? "red" : "yellow", plainLine(sentenceOf(problem, Date.now()))),
+        ...(problem.fix ? [`  ${paint("cyan", plainLine(problem.fix))}`] : []),
+      ]),
+    ...(more > 0 ? [`and ${more} more; \`tri get health -A -o yaml\` lists all`] : []),
+  ];
+}

@@ -1,0 +1,203 @@
+import {
+  CRONJOBS,
+  DAEMONSETS,
+  DEPLOYMENTS,
+  HEALTHREPORTS,
+  type HealthReport,
+  JOBS,
+  type KubeObject,
+  type Node,
+  PERSISTENTVOLUMECLAIMS,
+  PODS,
+  REPLICASETS,
+  type Resource,
+  STATEFULSETS,
+  isNodeReady,
+  jsonEqual,
+} from "@trireme/api";
+import { ignoring } from "@trireme/base";
+import type { UsageCache } from "@trireme/bus";
+import type { Change, Informer } from "@trireme/controller";
+import { SETTINGS_CONFIGMAP, isSettingsConfigMap } from "@trireme/extensions";
+import { CLUSTER_NAMESPACE, type Certificate, type HealthFacts, type Memory, decideReport } from "@trireme/health";
+import {
+  type ControllerContext,
+  type Outcome,
+  type ReconcilerSpec,
+  combineSubscriptions,
+} from "../../shared/context.ts";
+import { withKind } from "../../shared/ownership.ts";
+import { Prober } from "./prober.ts";
+import { routesOf } from "./routes.ts";
+
+export interface HealthSources {
+  readonly usage: Pick<UsageCache, "node" | "traffic">;
+  readonly certificates: (namespace: string) => readonly Certificate[];
+}
+
+/** The changes of this time share one decision and one write for each namespace. It grows with the number of pods. */
+const BATCH = { minMs: 1_000, maxMs: 10_000, msPerPod: 2 };
+/** How often facts without events are read: responses and disks, and the age of backups and certificates. */
+const RECHECK_MS = { failing: 5_000, samples: 10_000, other: 30_000 };
+/** A server that starts this soon after the creation of the cluster is not restarting. */
+const CREATION_MS = 30_000;
+
+/** Writes the HealthReport of each namespace. Queue keys are namespaces. */
+export class HealthController implements ReconcilerSpec {
+  readonly name = "health";
+  readonly workers = 2;
+  private readonly context: ControllerContext;
+  private readonly sources: HealthSources;
+  private readonly prober: Prober;
+  private readonly startedAt: number;
+  private readonly memories = new Map<string, Memory>();
+  /** Cached until a node changes. */
+  private nodes: ReadonlyMap<string, Node> | undefined;
+  private enqueue: (namespace: string) => void = () => undefined;
+
+  constructor(context: ControllerContext, sources: HealthSources) {
+    this.context = context;
+    this.sources = sources;
+    this.prober = new Prober(context);
+    this.startedAt = context.clock.now();
+  }
+
+  watch(enqueue: (key: string) => void): () => void {
+    const { caches, clock } = this.context;
+    const changed = new Set<string>();
+    let cancel: (() => void) | undefined;
+    const flush = (): void => {
+      cancel = undefined;
+      for (const namespace of changed) enqueue(namespace);
+      changed.clear();
+    };
+    const mark = (namespace = CLUSTER_NAMESPACE): void => {
+      changed.add(namespace);
+      cancel ??= clock.after(
+        Math.min(BATCH.maxMs, Math.max(BATCH.minMs, BATCH.msPerPod * caches.pods.list().length)),
+        flush,
+      );
+    };
+    const markAll = (): void => [CLUSTER_NAMESPACE, ...this.memories.keys()].forEach((one) => mark(one));
+    const { clones, cronJobs, daemonSets, deployments, healthReports, ingresses, jobs, pods, projects } = caches;
+    const local = [clones, cronJobs, daemonSets, deployments, healthReports, ingresses, jobs, pods, projects];
+    this.enqueue = enqueue;
+    return combineSubscriptions(
+      ...[...local, caches.services, caches.statefulSets, caches.warnings].map((informer: Informer<KubeObject>) =>
+        informer.onChange(({ object }) => mark(object.metadata.namespace)),
+      ),
+      caches.volumes.onChange(({ object }) =>
+        [object.spec.claimRef?.namespace, CLUSTER_NAMESPACE].forEach((one) => mark(one)),
+      ),
+      caches.nodes.onChange((change) => {
+        if (!isRelevant(change)) return;
+        this.nodes = undefined;
+        markAll();
+      }),
+      caches.endpointSlices.onChange(({ key }) => key === "default/kubernetes" && mark()),
+      caches.configMaps.onChange(({ object }) => isSettingsConfigMap(object) && markAll()),
+      // Alerts refer to those of the cluster.
+      healthReports.onChange(({ object, old }) => {
+        if (object.metadata.name === CLUSTER_NAMESPACE && !jsonEqual(object.alerts, old?.alerts)) markAll();
+      }),
+      () => {
+        cancel?.();
+        this.enqueue = () => undefined;
+        this.nodes = undefined;
+        this.memories.clear();
+        this.prober.clear();
+      },
+    );
+  }
+
+  async reconcile(namespace: string): Promise<Outcome | void> {
+    const { healthReports, namespaces } = this.context.caches;
+    const metadata = namespaces.get("", namespace)?.metadata;
+    // The namespace controller deletes the report.
+    if (metadata === undefined || metadata.deletionTimestamp !== undefined) {
+      this.prober.results(namespace, [], () => undefined);
+      return void this.memories.delete(namespace);
+    }
+    const previous = healthReports.get(namespace, namespace);
+    const facts = this.factsOf(namespace);
+    const { applications, alerts, memory, wakeAt } = decideReport(facts, previous, this.memories.get(namespace));
+    this.memories.set(namespace, memory);
+    if (!jsonEqual([applications, alerts], [previous?.applications ?? [], previous?.alerts ?? []])) {
+      const report = { metadata: previous?.metadata ?? { name: namespace, namespace }, applications, alerts };
+      // The watch event of a conflicting write requeues the namespace.
+      await ignoring(["AlreadyExists", "Conflict", "NotFound"], this.write(withKind(HEALTHREPORTS, report)));
+    }
+    const delayMs = Math.min(wakeAt - facts.now, recheckMs(facts));
+    return delayMs === Infinity ? undefined : { requeueAfterMs: Math.min(delayMs, 3_600_000) };
+  }
+
+  private async write(report: HealthReport): Promise<unknown> {
+    const { name, resourceVersion } = report.metadata;
+    const reports = this.context.client.resource<HealthReport>(HEALTHREPORTS, name);
+    if (resourceVersion === undefined) return reports.create(report);
+    const isEmpty = report.applications?.length === 0 && report.alerts?.length === 0;
+    return isEmpty ? reports.delete(name, { preconditions: { resourceVersion } }) : reports.update(report);
+  }
+
+  private factsOf(namespace: string): HealthFacts {
+    const { caches, clock } = this.context;
+    const { certificates, usage } = this.sources;
+    const list = <T extends KubeObject>(resource: Resource<T>, informer: Informer<T>): T[] =>
+      informer.list(namespace).map((one) => (one.kind === resource.kind ? one : withKind(resource, one)));
+    const nodes = (this.nodes ??= new Map(caches.nodes.list().map((node) => [node.metadata.name, node])));
+    const claims = list(PERSISTENTVOLUMECLAIMS, caches.claims);
+    const createdAt = Date.parse(caches.namespaces.get("", CLUSTER_NAMESPACE)?.metadata.creationTimestamp ?? "");
+    return {
+      namespace,
+      now: clock.now(),
+      restartedAt: this.startedAt > createdAt + CREATION_MS ? this.startedAt : undefined,
+      workloads: [
+        ...list(DEPLOYMENTS, caches.deployments),
+        ...list(STATEFULSETS, caches.statefulSets),
+        ...list(DAEMONSETS, caches.daemonSets),
+        ...list(CRONJOBS, caches.cronJobs),
+        ...list(JOBS, caches.jobs),
+      ],
+      pods: list(PODS, caches.pods),
+      replicaSets: list(REPLICASETS, caches.replicaSets),
+      claims,
+      volumes: claims.flatMap(({ metadata, spec }) => {
+        // A claim can name the volume of another tenant.
+        const volume = caches.volumes.get("", spec.volumeName ?? "");
+        return volume !== undefined && volume.spec.claimRef?.uid === metadata.uid ? volume : [];
+      }),
+      events: caches.warnings.list(namespace),
+      project: caches.projects.get(namespace, namespace),
+      clones: caches.clones.list(namespace),
+      routes: routesOf({ caches, usage, prober: this.prober }, namespace, () => this.enqueue(namespace)),
+      certificates: certificates(namespace),
+      nodes,
+      settings: caches.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name),
+      clusterAlerts: caches.healthReports.get(CLUSTER_NAMESPACE, CLUSTER_NAMESPACE)?.alerts ?? [],
+      ...(namespace === CLUSTER_NAMESPACE && {
+        cluster: {
+          servers: caches.endpointSlices.get("default", "kubernetes")?.endpoints ?? [],
+          disks: new Map(Array.from(nodes.keys(), (name) => [name, usage.node(name)?.disk])),
+          volumes: caches.volumes.list(),
+        },
+      }),
+    };
+  }
+}
+
+function recheckMs({ certificates, cluster, events, routes, volumes }: HealthFacts): number {
+  if (routes.some(({ probes }) => probes.some(({ statuses: [status = 0] }) => status >= 500)))
+    return RECHECK_MS.failing;
+  if (cluster !== undefined || routes.length > 0 || certificates.length > 0) return RECHECK_MS.samples;
+  return volumes.length + events.length > 0 ? RECHECK_MS.other : Infinity;
+}
+
+/** Nodes also write their status when nothing has changed. */
+function isRelevant({ type, object, old }: Change<Node>): boolean {
+  const outline = (node: Node): unknown => [
+    isNodeReady(node),
+    node.spec?.unschedulable ?? false,
+    node.status?.conditions?.map(({ status, reason }) => `${status} ${reason}`) ?? [],
+  ];
+  return type !== "modified" || !jsonEqual(outline(object), outline(old!));
+}
