@@ -16,7 +16,7 @@ export interface Application {
   readonly workloads: readonly Workload[];
 }
 
-const HELM_RELEASE = "meta.helm.sh/release-name";
+export const HELM_RELEASE = "meta.helm.sh/release-name";
 const INSTANCE_LABEL = "app.kubernetes.io/instance";
 
 /** Returns the name of the application that an object is labelled with. */

@@ -103,3 +103,6 @@ function problemOf(application: ApplicationHealth & { namespace: string; label: 
     fix,
   };
 }
+
+/** Whether a problem is about backups. A general warning of missing backups would then repeat it. */
+export const hasBackupAlert = ({ problems }: Verdict): boolean => problems.some(({ id }) => /^backups?\//.test(id));

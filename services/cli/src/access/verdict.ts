@@ -27,7 +27,20 @@ export function formatVerdict({ state, summary, problems }: Verdict, paint: Pain
   return problems.length > 0 ? formatProblems(problems, paint) : [plainLine(`${state}: ${summary}.`)];
 }
 
-export function formatProblems(problems: readonly Problem[], paint: Paint): string[] {
+/** Returns the lines that `ps` and `why` add to their output, without the fixes that start with `command`. */
+export async function readProblems(
+  client: ApiClient,
+  namespace: string | undefined,
+  paint: Paint,
+  command?: string,
+): Promise<string[]> {
+  const verdict = await readVerdict(client, namespace);
+  if (verdict.summary === NO_LEADER) return formatVerdict(verdict, paint);
+  const problems = verdict.problems.map((one) => (command && one.fix?.startsWith(command) ? { ...one, fix: "" } : one));
+  return formatProblems(problems, paint);
+}
+
+function formatProblems(problems: readonly Problem[], paint: Paint): string[] {
   const more = problems.length - MAX_PROBLEMS;
   return [
     ...problems

@@ -1,10 +1,11 @@
-import type { KubeObject } from "@trireme/api";
+import type { HealthReport, KubeObject } from "@trireme/api";
 import { useMemo, useSyncExternalStore } from "react";
 import { type ProjectView, WORKLOAD_KINDS, projectsOf } from "../model/projects.ts";
-import { INGRESSES, type Kind, SERVICES } from "../model/kinds.ts";
+import { INGRESSES, type Kind, REPORTS, SERVICES } from "../model/kinds.ts";
 import type { Traffic } from "../model/traffic.ts";
 import { can, useScope } from "./access.ts";
 import { Collection, type Listed, type Selection } from "./collection.ts";
+import { useControllersProblem } from "./records.ts";
 import { useNow } from "./store.ts";
 
 const collections = new Map<string, Collection>();
@@ -69,11 +70,23 @@ const STATUS_STEP_MS = 10_000;
 
 export function useProjects(): Listed<ProjectView> {
   const listed = useLists(WORKLOAD_KINDS.map((kind) => ({ kind })));
+  const { items: reports, state } = useReports();
   const now = useNow(STATUS_STEP_MS);
-  return useMemo(
-    () => ({ ...listed, items: listed.state === "ready" ? projectsOf(listed.items, now) : [] }),
-    [listed, now],
-  );
+  return useMemo(() => {
+    if (listed.state === "ready" && state !== "loading")
+      return { ...listed, items: projectsOf(listed.items, reports, now) };
+    return { ...listed, items: [], state: state === "loading" ? state : listed.state };
+  }, [listed, reports, state, now]);
+}
+
+const NO_REPORTS: readonly HealthReport[] = [];
+
+/** Returns the HealthReports, or none and the reason while they may be stale. */
+export function useReports(): Listed<HealthReport> & { readonly doubt?: string } {
+  const listed = useList(REPORTS);
+  const doubt =
+    useControllersProblem() ?? (listed.state === "forbidden" ? "you may not read HealthReports" : undefined);
+  return doubt === undefined ? listed : { ...listed, items: NO_REPORTS, doubt };
 }
 
 export function useTraffic(): Traffic {

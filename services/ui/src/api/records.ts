@@ -1,8 +1,9 @@
 /** Reads of endpoints that have no watch. They are repeated while a page shows them and its tab is visible. */
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
-import type { KubeObject } from "@trireme/api";
+import type { ComponentStatus, KubeObject } from "@trireme/api";
 import type { Diagnosis } from "@trireme/diagnosis";
 import { CLUSTER_PATH, type ClusterStatus, WHY_PATH } from "@trireme/extensions";
+import { NO_LEADER } from "@trireme/health";
 import {
   HISTORY_PATH,
   type HistoryPage,
@@ -132,4 +133,18 @@ export function useCluster(intervalMs: number) {
     refetchInterval: intervalMs,
     retry: false,
   });
+}
+
+const CONTROLLERS_PATH = "/api/v1/componentstatuses/controller-manager";
+
+/** Returns why nothing updates the HealthReports. The request fails without a quorum. */
+export function useControllersProblem(): string | undefined {
+  const { data, isError } = useQuery({
+    queryKey: [CONTROLLERS_PATH],
+    queryFn: ({ signal }) => request<ComponentStatus>(CONTROLLERS_PATH, { signal, timeoutMs: 8000 }),
+    refetchInterval: 5000,
+    retry: 1,
+  });
+  if (isError) return "the cluster does not respond";
+  return data?.conditions?.[0]?.status === "False" ? NO_LEADER : undefined;
 }

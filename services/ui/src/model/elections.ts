@@ -1,5 +1,28 @@
 import type { ServerStatus } from "@trireme/extensions";
+import { counted, listed } from "./format.ts";
 import type { Status } from "./status.ts";
+
+/** Whether a server has responded, but its store has taken too long. */
+export const isSlow = ({ version, problem = "" }: ServerStatus): boolean =>
+  version !== undefined && problem.includes("no response within");
+
+/** Returns how many more servers may fail before the store loses its quorum, as a sentence. */
+export function quorumOf(servers: readonly ServerStatus[]): Status {
+  const voters = servers.filter(({ isLearner }) => !isLearner);
+  const slow = voters.filter(isSlow).map(({ name }) => name);
+  const up = voters.filter(({ raft }) => raft !== undefined).length + slow.length;
+  const needed = Math.floor(voters.length / 2) + 1;
+  if (up < needed) {
+    const label = `No quorum: ${up} of ${voters.length} servers respond, and ${needed} ${needed === 1 ? "is" : "are"} needed.`;
+    return { tone: "failed", label };
+  }
+  if (slow.length > 0) return { tone: "warning", label: `${listed(slow)} ${slow.length === 1 ? "is" : "are"} slow.` };
+  if (!voters.some(({ raft }) => raft?.role === "leader")) return { tone: "busy", label: "Electing a leader." };
+  if (voters.length === 1) return { tone: "ok", label: "The cluster depends on its only server." };
+  const tone = up === voters.length ? "ok" : "warning";
+  if (up > needed) return { tone, label: `The cluster can lose ${counted(up - needed, "server")}.` };
+  return { tone, label: `The cluster cannot lose ${up === voters.length ? "a" : "another"} server.` };
+}
 
 /** Returns what has happened to the servers between two observations, in the probable order. */
 export function transitionsOf(before: readonly ServerStatus[], after: readonly ServerStatus[]): Status[] {

@@ -5,9 +5,8 @@ import { describe, expect, it } from "vitest";
 import { projectsOf, podQueryOf } from "./projects.ts";
 import { previewDrain } from "./drain.ts";
 import { desiredOf, masked, mergePatch } from "./editing.ts";
-import { transitionsOf } from "./elections.ts";
+import { quorumOf, transitionsOf } from "./elections.ts";
 import { formatUser, printable } from "./format.ts";
-import { healthOf, quorumOf } from "./health.ts";
 import { DEPLOYMENTS, PODS, pathOf } from "./kinds.ts";
 import { command } from "./links.ts";
 import { MAX_LINES, withLines } from "./log-tail.ts";
@@ -50,35 +49,33 @@ describe("projects", () => {
   const partOf = { "app.kubernetes.io/part-of": "shop" };
 
   it("groups workloads by label, with their pods, and puts failures first", () => {
+    const services = [{ name: "api", kind: "Deployment", state: "Down", ready: 0, desired: 1 }];
+    const applications = [
+      { name: "shop", state: "Down", since: "", services },
+      { name: "admin", state: "Healthy", since: "" },
+    ];
     const projects = projectsOf(
       [
         ...[deployment("admin", 1, 1), deployment("web", 1, 1, partOf), deployment("api", 1, 0, partOf)],
         ...[pod("web-abc-1", "ReplicaSet/web-abc", READY), pod("api-abc-1", "ReplicaSet/api-abc", CRASHING)],
         pod("debug", undefined, READY),
       ],
+      [{ metadata: { name: "shop" }, applications }],
       NOW,
     );
     expect(projects.map(({ name, status }) => `${name} ${status.label}`)).toEqual([
-      "shop Failing",
+      "shop Down",
       "admin Healthy",
-      "debug Running",
+      "debug Unknown",
     ]);
     expect(projects[0]!.workloads.map(({ pods }) => pods.length)).toEqual([1, 1]);
     expect(podQueryOf(projects[0]!.workloads)).toEqual({ labelSelector: ["app=api", "app=web"] });
-    expect(healthOf({ projects, nodes: [], servers: [] })).toEqual({ tone: "failed", label: "shop is failing." });
-  });
-
-  it("reports a pod that does not become ready only after two minutes", () => {
-    const objects = [deployment("web", 2, 1), pod("web-abc-1", "ReplicaSet/web-abc", { phase: "Pending" })];
-    expect([NOW, NOW + 100_000].map((now) => projectsOf(objects, now)[0]!.status.label)).toEqual([
-      "Updating",
-      "Degraded",
-    ]);
+    expect(projects[0]!.workloads.map(({ status }) => status.tone)).toEqual(["failed", "idle"]);
   });
 
   it("groups the pods of an unknown controller by its name", () => {
     const pods = ["db-1", "db-2"].map((name) => pod(name, "Cluster/db", READY));
-    expect(projectsOf(pods, NOW).map(({ name, workloads }) => [name, workloads.length])).toEqual([["db", 2]]);
+    expect(projectsOf(pods, [], NOW).map(({ name, workloads }) => [name, workloads.length])).toEqual([["db", 2]]);
   });
 });
 
@@ -88,6 +85,7 @@ describe("servers", () => {
     [servers("leader", "follower", undefined), "The cluster cannot lose another server."],
     [servers("candidate", "candidate", undefined), "Electing a leader."],
     [servers("candidate", undefined, undefined), "No quorum: 1 of 3 servers respond, and 2 are needed."],
+    [[{ ...servers(undefined)[0]!, version: "1", problem: "store: no response within 500 ms" }], "s1 is slow."],
   ])("states the quorum", (all, label) => expect(quorumOf(all).label).toBe(label));
 
   it("reports an election that has happened between two observations", () => {

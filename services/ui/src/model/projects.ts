@@ -1,22 +1,23 @@
 import {
+  type ApplicationHealth,
   type CronJob,
   type Deployment,
-  type Job,
+  type HealthReport,
   type KubeObject,
   type Pod,
   type PodTemplateSpec,
   type ReferencedKind,
   claimsOf,
-  controllerOf,
   countsOf,
   formatLabelSelector,
   referenceKey,
   referencesOf,
 } from "@trireme/api";
-import { COMPOSE_MANAGER, PART_OF_LABEL } from "@trireme/extensions";
+import { COMPOSE_MANAGER } from "@trireme/extensions";
+import { HELM_RELEASE, applicationsOf } from "@trireme/health";
 import { qualifiedResource } from "@trireme/history";
 import { CRONJOBS, DAEMONSETS, DEPLOYMENTS, JOBS, type Kind, PODS, STATEFULSETS } from "./kinds.ts";
-import { type Status, podStatus, urgencyOf, workloadStatus } from "./status.ts";
+import { type Status, healthStatus, isProblem, podStatus } from "./status.ts";
 
 export interface PodView {
   readonly pod: Pod;
@@ -39,54 +40,39 @@ export interface ProjectView {
   readonly name: string;
   readonly source: "compose" | "helm" | "manifest";
   readonly workloads: readonly Workload[];
-  /** That of its most urgent workload. */
   readonly status: Status;
 }
 
 export const WORKLOAD_KINDS: readonly Kind[] = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, CRONJOBS, JOBS, PODS];
 
-const HELM_RELEASE = "meta.helm.sh/release-name";
-const INSTANCE_LABEL = "app.kubernetes.io/instance";
-
-/** Returns the name of the project that an object is labelled with. */
-export function projectNameOf({ labels, annotations }: KubeObject["metadata"]): string | undefined {
-  return annotations?.[HELM_RELEASE] || labels?.[PART_OF_LABEL] || labels?.[INSTANCE_LABEL] || undefined;
-}
-
-/** Groups objects of {@link WORKLOAD_KINDS} into projects, the most urgent first. */
-export function projectsOf(objects: readonly KubeObject[], now: number): ProjectView[] {
-  const known = new Set(objects.map(keyOf));
-  const owned = Map.groupBy(objects, (object) => {
-    const owner = ownerKeyOf(object);
-    // A workload of an operator, or a pod of an unknown kind of controller, stands for itself.
-    return owner !== undefined && known.has(owner) ? owner : undefined;
-  });
-  const workloads = (owned.get(undefined) ?? [])
-    // The pods of a deleted workload take a moment to end.
-    .filter((object) => object.kind !== "Pod" || !object.metadata.deletionTimestamp || !controllerOf(object))
-    .map((object): Workload => {
-      const children = owned.get(keyOf(object)) ?? [];
-      const jobs = children.filter(({ kind }) => kind === "Job") as Job[];
-      const all = [object, ...children, ...jobs.flatMap((job) => owned.get(keyOf(job)) ?? [])];
-      const pods = (all.filter(({ kind }) => kind === "Pod") as Pod[]).map((pod) => viewOf(pod, now));
-      return toWorkload(object, pods, jobs);
-    });
-  const nameOf = ({ object }: Workload): string =>
-    projectNameOf(object.metadata) ??
-    (object.kind === "Pod" ? ownerOf(object)?.name : undefined) ??
-    object.metadata.name;
-  return [...Map.groupBy(workloads, (one) => `${one.object.metadata.namespace}/${nameOf(one)}`).values()]
-    .map((group): ProjectView => {
-      const { metadata } = group[0]!.object;
-      const isCompose = group.some((one) =>
-        one.object.metadata.managedFields?.some((it) => it.manager === COMPOSE_MANAGER),
-      );
+/** Groups objects of {@link WORKLOAD_KINDS} into projects with their reported health, the most urgent first. */
+export function projectsOf(
+  objects: readonly KubeObject[],
+  reports: readonly HealthReport[],
+  now: number,
+): ProjectView[] {
+  const reported = new Map(
+    reports.flatMap(({ metadata, applications = [] }) =>
+      applications.map((one) => [`${metadata.name}/${one.name}`, one]),
+    ),
+  );
+  return applicationsOf(objects)
+    .map(({ namespace, name, workloads }): ProjectView => {
+      const health = reported.get(`${namespace}/${name}`);
+      const all = workloads.map(({ object }) => object.metadata);
+      const isCompose = all.some(({ managedFields }) => managedFields?.some((it) => it.manager === COMPOSE_MANAGER));
       return {
-        namespace: metadata.namespace ?? "",
-        name: nameOf(group[0]!),
-        source: isCompose ? "compose" : metadata.annotations?.[HELM_RELEASE] ? "helm" : "manifest",
-        workloads: group.toSorted((a, b) => compare(a.object.metadata.name, b.object.metadata.name)),
-        status: group.map(({ status }) => status).reduce((a, b) => (urgencyOf(b) > urgencyOf(a) ? b : a)),
+        namespace,
+        name,
+        source: isCompose ? "compose" : all[0]!.annotations?.[HELM_RELEASE] ? "helm" : "manifest",
+        workloads: workloads.map(({ object, pods }) =>
+          toWorkload(
+            object,
+            pods.map((pod) => viewOf(pod, now)),
+            health,
+          ),
+        ),
+        status: healthStatus(health?.state),
       };
     })
     .toSorted((a, b) => rankOf(b) - rankOf(a) || compare(a.name, b.name) || compare(a.namespace, b.namespace));
@@ -95,7 +81,6 @@ export function projectsOf(objects: readonly KubeObject[], now: number): Project
 /** Only problems change the order, so that rows do not move during a rollout. */
 const rankOf = ({ status }: ProjectView): number => ["warning", "failed"].indexOf(status.tone);
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
-const keyOf = ({ kind, metadata }: KubeObject): string => `${metadata.namespace}/${kind}/${metadata.name}`;
 
 /** Views of ready pods, which do not depend on the time. */
 const views = new WeakMap<Pod, PodView>();
@@ -106,27 +91,20 @@ function viewOf(pod: Pod, now: number): PodView {
   return view;
 }
 
-/** Returns the controller of an object. The Deployment of a pod follows from its ReplicaSet's name. */
-function ownerOf(object: KubeObject): { kind: string; name: string } | undefined {
-  const owner = controllerOf(object);
-  const suffix = `-${object.metadata.labels?.["pod-template-hash"]}`;
-  const isDeployed = owner?.kind === "ReplicaSet" && owner.name.endsWith(suffix);
-  return isDeployed ? { kind: "Deployment", name: owner.name.slice(0, -suffix.length) } : owner;
-}
-
-function ownerKeyOf(object: KubeObject): string | undefined {
-  const owner = ownerOf(object);
-  return owner && `${object.metadata.namespace}/${owner.kind}/${owner.name}`;
-}
-
-function toWorkload(object: KubeObject, pods: readonly PodView[], jobs: readonly Job[]): Workload {
+function toWorkload(object: KubeObject, pods: readonly PodView[], health: ApplicationHealth | undefined): Workload {
   const kind = WORKLOAD_KINDS.find((one) => one.kind === object.kind)!;
-  const statuses = pods.map(({ status }) => status);
-  const status = workloadStatus(object, statuses, jobs);
-  const ready = statuses.filter(({ tone }) => tone === "ok").length;
-  const active = statuses.filter(({ tone }) => tone !== "idle").length;
-  const wanted = hasRollouts(kind) && status.label !== "Completed" ? countsOf(kind.kind, object).wanted : active;
-  return { kind, object, template: templateOf(object), pods, status, ready, wanted };
+  const { state } = health?.services?.find((one) => one.kind === kind.kind && one.name === object.metadata.name) ?? {};
+  const ready = pods.filter(({ status }) => status.tone === "ok").length;
+  const active = pods.filter(({ status }) => status.tone !== "idle").length;
+  const wanted = hasRollouts(kind) && state !== "Stopped" ? countsOf(kind.kind, object).wanted : active;
+  return { kind, object, template: templateOf(object), pods, status: healthStatus(state, kind.kind), ready, wanted };
+}
+
+/** Whether a workload has a problem that its pods explain, unlike errors in its responses. */
+export function hasFailingPods({ status, pods, ready, wanted }: Workload): boolean {
+  const hasCrashed = ({ pod }: PodView) =>
+    pod.status?.containerStatuses?.some(({ restartCount = 0 }) => restartCount > 1);
+  return isProblem(status) && (ready < wanted || pods.some((one) => isProblem(one.status) || hasCrashed(one)));
 }
 
 function templateOf(object: KubeObject): PodTemplateSpec {

@@ -1,16 +1,10 @@
 import {
-  type CronJob,
-  type Deployment,
-  type Job,
-  type KubeObject,
+  type HealthState,
   type Node,
   type Pod,
-  countsOf,
   findCondition,
-  isConditionTrue,
   isNodeReady,
   isPodReady,
-  rolloutState,
   summarizePod,
 } from "@trireme/api";
 import { isPodCompleted } from "@trireme/extensions";
@@ -63,49 +57,22 @@ export function nodeStatus(node: Node): Status {
   return node.spec?.unschedulable ? { tone: "idle", label: "Cordoned" } : { tone: "ok", label: "Ready" };
 }
 
-/** Returns the status of a workload. `pods` are the statuses of its pods, and `jobs` those of a CronJob. */
-export function workloadStatus(workload: KubeObject, pods: readonly Status[], jobs: readonly Job[] = []): Status {
-  switch (workload.kind) {
-    case "Pod":
-      return pods[0]!;
-    case "Job":
-      return jobStatus(workload as Job, pods);
-    case "CronJob": {
-      if ((workload as CronJob).spec.suspend) return { tone: "idle", label: "Suspended" };
-      const created = ({ metadata }: Job): string => metadata.creationTimestamp ?? "";
-      const last = jobs.toSorted((a, b) => created(a).localeCompare(created(b))).at(-1);
-      const hasFailed = last !== undefined && jobStatus(last, []).tone === "failed";
-      return hasFailed ? { tone: "warning", label: "Last run failed" } : { tone: "ok", label: "Scheduled" };
-    }
-    default:
-      return replicatedStatus(workload as Deployment, pods);
-  }
-}
+const HEALTH_TONES: Readonly<Record<HealthState, Tone>> = {
+  Stopped: "idle",
+  Healthy: "ok",
+  Starting: "busy",
+  Unknown: "idle",
+  Slow: "warning",
+  Degraded: "warning",
+  Down: "failed",
+};
+const HEALTH_LABELS: Readonly<Record<string, string>> = {
+  "Job Stopped": "Completed",
+  "CronJob Healthy": "Scheduled",
+  "CronJob Degraded": "Last run failed",
+};
 
-function jobStatus({ status }: Job, pods: readonly Status[]): Status {
-  const has = (type: string): boolean => isConditionTrue(status, type);
-  if (has("Complete")) return { tone: "idle", label: "Completed" };
-  if (has("Failed")) return { tone: "failed", label: "Failed" };
-  if (has("Suspended")) return { tone: "idle", label: "Suspended" };
-  const isStuck = pods.some(isProblem) && !pods.some(({ tone }) => tone === "ok");
-  return isStuck ? { tone: "warning", label: "Retrying" } : { tone: "busy", label: "Running" };
-}
-
-function replicatedStatus(workload: Deployment, pods: readonly Status[]): Status {
-  const kind = workload.kind ?? "";
-  const { wanted, available = 0 } = countsOf(kind, workload);
-  if (wanted === 0) return { tone: "idle", label: "Stopped" };
-  if (pods.filter(({ tone }) => tone === "idle").length === wanted && pods.length === wanted) {
-    return { tone: "idle", label: "Completed" };
-  }
-  if (rolloutState(kind, workload) === undefined) return { tone: "ok", label: "Healthy" };
-  const isStuck = workload.status?.conditions?.some(
-    ({ type, reason }) => type === "ReplicaFailure" || reason === "ProgressDeadlineExceeded",
-  );
-  if (isStuck || pods.some(isProblem)) {
-    if (available === 0) return { tone: "failed", label: "Failing" };
-    return { tone: "warning", label: available >= wanted ? "Update failing" : "Degraded" };
-  }
-  if (workload.spec.paused) return { tone: "idle", label: "Paused" };
-  return { tone: "busy", label: available === 0 ? "Starting" : "Updating" };
+/** Returns the status for a state in a HealthReport. `kind` is that of a workload. */
+export function healthStatus(state = "Unknown", kind = ""): Status {
+  return { tone: HEALTH_TONES[state as HealthState] ?? "idle", label: HEALTH_LABELS[`${kind} ${state}`] ?? state };
 }

@@ -1,23 +1,25 @@
 import { Link } from "@tanstack/react-router";
 import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
 import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, stateNotice } from "@trireme/extensions";
+import { type Verdict, hasBackupAlert, unknownVerdict, verdictOf } from "@trireme/health";
 import { groupByCommand } from "@trireme/history";
-import { useProjects, useList } from "../api/lists.ts";
+import { useProjects, useList, useReports } from "../api/lists.ts";
 import { useCluster, useHistory, useUsage } from "../api/records.ts";
 import { useNow } from "../api/store.ts";
 import { ProjectTable, NoProjects } from "../components/project-table.tsx";
+import { Alerts, describeProblem } from "../components/alerts.tsx";
 import { Capacity } from "../components/capacity.tsx";
 import { ChangeLine } from "../components/change.tsx";
 import { Card, Command, Empty, Loading, Notice, Page, Problems } from "../components/page.tsx";
 import { Problem, WorkloadProblem } from "../components/problem.tsx";
 import { Shape } from "../components/status.tsx";
 import { allocatableOf, amountsOfPod, sum } from "../model/amounts.ts";
-import type { ProjectView } from "../model/projects.ts";
-import { counted } from "../model/format.ts";
-import { healthOf, quorumOf } from "../model/health.ts";
+import { type ProjectView, hasFailingPods } from "../model/projects.ts";
+import { counted, printable } from "../model/format.ts";
+import { quorumOf } from "../model/elections.ts";
 import { CONFIGMAPS, NODES, VOLUMES } from "../model/kinds.ts";
 import { objectLink } from "../model/links.ts";
-import { isProblem, nodeStatus } from "../model/status.ts";
+import { type Status, healthStatus, isProblem, nodeStatus } from "../model/status.ts";
 
 /** Each problem makes requests of its own. */
 const MAX_PROBLEMS = 4;
@@ -29,7 +31,12 @@ export function OverviewPage() {
   const nodes = useList(NODES).items;
   const servers = useCluster(3000).data?.servers ?? [];
   const isLoading = state === "loading";
-  const health = healthOf({ projects, nodes, servers });
+  const { items: reports, doubt } = useReports();
+  const verdict = doubt === undefined ? verdictOf(reports) : unknownVerdict(doubt);
+  const [first, ...others] = verdict.problems;
+  const quorum = servers.length > 0 ? quorumOf(servers) : undefined;
+  const health =
+    quorum?.tone === "failed" ? { ...quorum, label: "Unknown: the cluster has no quorum." } : bannerOf(verdict);
   const workloads = projects.flatMap((project) => project.workloads.map((workload) => ({ project, workload })));
   const problems = [
     ...nodes
@@ -44,7 +51,7 @@ export function OverviewPage() {
         />
       )),
     ...workloads
-      .filter(({ workload }) => isProblem(workload.status))
+      .filter(({ workload }) => hasFailingPods(workload))
       .map((one) => <WorkloadProblem key={one.workload.object.metadata.uid} {...one} />),
   ];
   const count = (key: "ready" | "wanted"): number =>
@@ -54,7 +61,7 @@ export function OverviewPage() {
       count("wanted") > 0 &&
       `${count("ready").toLocaleString("en")} of ${counted(count("wanted"), "pod")} ready.`,
     nodes.length > 0 && `${nodes.filter(isNodeReady).length} of ${counted(nodes.length, "node")} ready.`,
-    servers.length > 0 && quorumOf(servers).label,
+    quorum?.label,
   ];
   return (
     <Page title="Overview" command={problems.length > 0 ? "tri why -A" : "tri status"}>
@@ -64,9 +71,11 @@ export function OverviewPage() {
           {isLoading ? "Reading the state of the cluster…" : health.label}
         </p>
         <p className="muted">{facts.filter(Boolean).join(" ")}</p>
+        {first?.fix && <Command text={first.fix} />}
       </div>
+      <Alerts problems={others} />
       <Problems error={error} />
-      {nodes.length > 0 && <MissingBackups />}
+      {nodes.length > 0 && !hasBackupAlert(verdict) && <MissingBackups />}
       <div className="columns">
         <div className="stack">
           {problems.length > 0 && (
@@ -99,6 +108,15 @@ export function OverviewPage() {
       </div>
     </Page>
   );
+}
+
+function bannerOf({ state, summary, problems: [first] }: Verdict): Status {
+  if (first === undefined)
+    return {
+      tone: state === "Unknown" ? "warning" : healthStatus(state).tone,
+      label: `${state}: ${printable(summary)}.`,
+    };
+  return { tone: first.severity === "Critical" ? "failed" : "warning", label: describeProblem(first) };
 }
 
 function MissingBackups() {

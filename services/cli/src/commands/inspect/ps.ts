@@ -1,5 +1,7 @@
 import { type KubeObject, PODS, type Pod, scheduleOf } from "@trireme/api";
 import { Command } from "commander";
+import { readProblems } from "../../access/verdict.ts";
+import { painter } from "../../colour.ts";
 import { podUrls } from "../../manifests/pod-urls.ts";
 import {
   type OutputOptions,
@@ -63,6 +65,8 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
         ? "All pods have completed; -a lists them."
         : `No pods found${scope.namespace ? "; -A includes all namespaces" : ""}.`,
     );
+  if (isListing)
+    for (const line of await readProblems(scope.client, scope.namespace, painter(process.stderr))) printNote(line);
 }
 
 async function tableOf(

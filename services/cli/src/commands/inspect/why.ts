@@ -5,6 +5,7 @@ import { type Diagnosis, type Fix, diagnose, gatherFacts, nodesToCheck, withNetw
 import type { NetworkCheck } from "@trireme/extensions";
 import type { PodQuery } from "@trireme/history";
 import { Command, Option } from "commander";
+import { readProblems } from "../../access/verdict.ts";
 import { type Paint, painter, plainLine } from "../../colour.ts";
 import { checkNodeNetwork } from "../../doctor/network.ts";
 import { formatYaml, printNote } from "../../objects/output.ts";
@@ -57,7 +58,13 @@ export function whyCommand(): Command {
         for (const problem of failures.problems) printNote(`Failures may be missing: ${plainLine(problem)}`);
         if (options.output === "json") process.stdout.write(`${JSON.stringify(diagnoses, null, 2)}\n`);
         else if (options.output === "yaml") process.stdout.write(formatYaml(diagnoses));
-        else process.stdout.write(diagnoses.map((one) => render(one, painter(process.stdout))).join("\n"));
+        else {
+          // Ready pods can serve errors. The problems of other services are only a note beside named objects.
+          const stream = words.length > 0 ? process.stderr : process.stdout;
+          const problems = await readProblems(scope.client, scope.namespace, painter(stream), "tri why ");
+          if (problems.length > 0) stream.write(`${problems.join("\n")}\n\n`);
+          process.stdout.write(diagnoses.map((one) => render(one, painter(process.stdout))).join("\n"));
+        }
       }),
   );
 }

@@ -1,7 +1,7 @@
 import { DEPLOYMENTS, NODES, type Node } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { type Verdict, unknownVerdict } from "@trireme/health";
+import { type Verdict, hasBackupAlert, unknownVerdict } from "@trireme/health";
 import { Command } from "commander";
 import { describeApiStatus, readApiStatus } from "../../access/api-status.ts";
 import { formatVerdict, readVerdict } from "../../access/verdict.ts";
@@ -59,7 +59,7 @@ export function statusCommand(): Command {
       const status = await (isLimited ? ignoreForbidden(request) : request);
       if (status !== undefined) {
         const verdict = await readVerdict(client, undefined);
-        const notes = isJson ? "" : await notesOf(client, status.servers);
+        const notes = isJson ? "" : await notesOf(client, verdict, status.servers);
         return print({ verdict, notes }, status, `\n${describeApiStatus(status)}`);
       }
       // Throws for a user without access to the namespace.
@@ -70,11 +70,15 @@ export function statusCommand(): Command {
   });
 }
 
-async function notesOf(client: ApiClient, servers: Parameters<typeof readLosses>[1]): Promise<string> {
+async function notesOf(
+  client: ApiClient,
+  verdict: Verdict,
+  servers: Parameters<typeof readLosses>[1],
+): Promise<string> {
   const nodes = (await client.resource<Node>(NODES).list()).items;
   const escapes = checkNodeEscapes(nodes).map(({ message }) => plainLine(`warning: ${message}; see \`tri doctor\``));
   const ofKey = (await ignoreForbidden(recoveryKeyWarnings(client))) ?? [];
-  const warnings = [...escapes, ...ofKey, ...(await backupWarnings(client))];
+  const warnings = [...escapes, ...ofKey, ...(hasBackupAlert(verdict) ? [] : await backupWarnings(client))];
   return warnings.map((line) => `\n${line}`).join("") + formatLosses(await readLosses(client, servers));
 }
 
@@ -94,7 +98,7 @@ async function localHealth(plan: ClusterPlan, isJson: boolean): Promise<Health> 
     // A server that is down leaves the endpoints of the API.
     const ready = ({ address }: HostPlan): boolean => servers.some((it) => it.ready && it.address === address);
     const machines = plan.servers.map((it) => ({ ...it, ready: isRunning(it) && ready(it) }));
-    return { verdict, notes: await notesOf(client, machines) };
+    return { verdict, notes: await notesOf(client, verdict, machines) };
   } catch (thrown) {
     return { verdict: unknownVerdict(errorFrom(thrown).message) };
   } finally {

@@ -3,6 +3,7 @@ import { expect, it } from "vitest";
 import { type StateSource, renderState, statePage } from "./page.ts";
 
 const NONE: StateSource = {
+  reports: [],
   pods: [],
   deployments: [],
   replicaSets: [],

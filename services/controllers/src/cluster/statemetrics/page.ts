@@ -1,14 +1,16 @@
-import type { Pod } from "@trireme/api";
+import type { HealthReport, Pod } from "@trireme/api";
 import type { ApiReads } from "@trireme/controller";
 import type { Informers } from "../../shared/informers.ts";
 import { Exposition, type Page } from "@trireme/telemetry";
 import { type ClusterObjects, clusterSeries } from "./cluster-series.ts";
+import { healthSeries } from "./health-series.ts";
 import { podSeries } from "./pod-series.ts";
 import { type Workloads, workloadSeries } from "./workload-series.ts";
 
 /** The objects and counters that the kube_* metrics are computed from. */
 export interface StateSource extends Workloads, ClusterObjects {
   readonly pods: readonly Pod[];
+  readonly reports: readonly HealthReport[];
   readonly reads: readonly ApiReads[];
 }
 
@@ -30,6 +32,7 @@ export function readState(informers: Informers, reads: readonly ApiReads[]): Sta
     claims: informers.claims.list(),
     budgets: informers.budgets.list(),
     quotas: informers.quotas.list(),
+    reports: informers.healthReports.list(),
     reads,
   };
 }
@@ -47,6 +50,7 @@ export function renderState(source: StateSource): string {
   podSeries(out, source.pods);
   workloadSeries(out, source);
   clusterSeries(out, source);
+  healthSeries(out, source.reports);
   for (const [kind, field] of [
     ["list", "lists"],
     ["watch", "watches"],

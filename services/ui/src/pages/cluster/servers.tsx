@@ -3,9 +3,8 @@ import { useEffect, useRef, useState } from "react";
 import { useList } from "../../api/lists.ts";
 import { Age, Card, Empty, Facts } from "../../components/page.tsx";
 import { Shape, StatusLabel } from "../../components/status.tsx";
-import { transitionsOf } from "../../model/elections.ts";
+import { isSlow, quorumOf, transitionsOf } from "../../model/elections.ts";
 import { formatBytes } from "../../model/format.ts";
-import { quorumOf } from "../../model/health.ts";
 import { LEASES } from "../../model/kinds.ts";
 import type { Status } from "../../model/status.ts";
 
@@ -91,29 +90,24 @@ export function Servers({
   );
 }
 
-const ROLES = {
+const STATES = {
   leader: { tone: "ok", label: "Leader" },
   follower: { tone: "ok", label: "Follower" },
   candidate: { tone: "busy", label: "Candidate" },
   learner: { tone: "busy", label: "Learner" },
+  slow: { tone: "warning", label: "Slow" },
+  down: { tone: "failed", label: "Down" },
 } as const;
 
-function Server({
-  server: { name, address, version, raft, problem },
-  runs,
-}: {
-  server: ServerStatus;
-  runs: readonly string[];
-}) {
+function Server({ server, runs }: { server: ServerStatus; runs: readonly string[] }) {
+  const { name, address, version, raft, problem } = server;
+  const state = raft?.role ?? (isSlow(server) ? "slow" : "down");
   const figures = { Term: raft?.term, Committed: raft?.commitIndex, Applied: raft?.appliedIndex };
   return (
-    <section className={`card server ${raft?.role ?? "down"}`} aria-label={name}>
+    <section className={`card server ${state}`} aria-label={name}>
       <div className="card-head">
         <h2>{name}</h2>
-        <StatusLabel
-          status={raft ? ROLES[raft.role] : { tone: "failed", label: "Down" }}
-          pill={raft?.role !== "follower"}
-        />
+        <StatusLabel status={STATES[state]} pill={raft?.role !== "follower"} />
       </div>
       <dl className="figures">
         {Object.entries(figures).map(([label, value]) => (

@@ -1,8 +1,10 @@
 import { Link, useSearch } from "@tanstack/react-router";
 import { type Project, isConditionTrue } from "@trireme/api";
+import { applicationNameOf, verdictOf } from "@trireme/health";
 import type { HistoryEntry } from "@trireme/history";
 import { type ReactNode, useState } from "react";
-import { useList, useProjects } from "../../api/lists.ts";
+import { useList, useProjects, useReports } from "../../api/lists.ts";
+import { Alerts } from "../../components/alerts.tsx";
 import { Urls, describeSource } from "../../components/project-table.tsx";
 import { ObjectEditor } from "../../components/deferred.tsx";
 import { Logs } from "../../components/logs.tsx";
@@ -12,14 +14,7 @@ import { StatusLabel } from "../../components/status.tsx";
 import { Timeline } from "../../components/timeline.tsx";
 import { UsageCharts } from "../../components/usage.tsx";
 import { amountsOfPod } from "../../model/amounts.ts";
-import {
-  type ProjectView,
-  type Workload,
-  projectNameOf,
-  hasRollouts,
-  podQueryOf,
-  referencedNames,
-} from "../../model/projects.ts";
+import { type ProjectView, type Workload, hasRollouts, podQueryOf, referencedNames } from "../../model/projects.ts";
 import { projectLink, command, triCommand } from "../../model/links.ts";
 import { PROJECTS } from "../../model/kinds.ts";
 import { LatestRelease, Releases } from "./releases.tsx";
@@ -70,6 +65,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
       command={triCommand(verb, namespace)}
       subtitle={<Subtitle of={project} />}
     >
+      <ProjectAlerts of={project} />
       <Tabs
         tabs={TABS.map((label, i) => ({
           label,
@@ -141,6 +137,14 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
 
 const referenceTo = ({ kind, object }: Workload): string => `${kind.kind.toLowerCase()}/${object.metadata.name}`;
 
+/** The problems of a project, and those of its namespace if it has that name. A release has a notice of its own. */
+function ProjectAlerts({ of: { namespace, name } }: { of: ProjectView }) {
+  const { problems } = verdictOf(useReports().items.filter(({ metadata }) => metadata.name === namespace));
+  const isOwn = (id: string): boolean =>
+    id === `application/${name}` || (name === namespace && !/^(?:application|release)\//.test(id));
+  return <Alerts problems={problems.filter(({ id }) => isOwn(id))} />;
+}
+
 function Subtitle({ of }: { of: ProjectView }) {
   return (
     <>
@@ -172,7 +176,7 @@ function concerns({ name, workloads }: ProjectView): (entry: HistoryEntry) => bo
   const own = [name, ...workloads.map(({ object }) => object.metadata.name)];
   const names = new Set([...own, ...workloads.flatMap((one) => Object.values(referencedNames(one)).flat())]);
   return (entry) => {
-    const label = entry.type === "change" ? projectNameOf({ name, labels: entry.labels }) : undefined;
+    const label = entry.type === "change" ? applicationNameOf({ name, labels: entry.labels }) : undefined;
     if (label === name || names.has(entry.object.name)) return true;
     return label === undefined && own.some((prefix) => entry.object.name.startsWith(`${prefix}-`));
   };

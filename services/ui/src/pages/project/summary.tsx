@@ -8,10 +8,9 @@ import { WorkloadProblem } from "../../components/problem.tsx";
 import { PodCount, StatusLabel } from "../../components/status.tsx";
 import { type Column, Table } from "../../components/table.tsx";
 import { WorkloadActions } from "../../components/workload-actions.tsx";
-import { type ProjectView, type Workload, referencedNames } from "../../model/projects.ts";
+import { type ProjectView, type Workload, hasFailingPods, referencedNames } from "../../model/projects.ts";
 import { CLAIMS, CONFIGMAPS, INGRESSES, type Kind, PODS, SECRETS, SERVICES } from "../../model/kinds.ts";
 import { objectLink } from "../../model/links.ts";
-import { isProblem } from "../../model/status.ts";
 import { trafficTo } from "../../model/traffic.ts";
 
 const MAX_PROBLEMS = 4;
@@ -36,17 +35,22 @@ const COLUMNS: readonly Column<Workload>[] = [
       </>
     ),
   },
-  { name: "Status", width: "8.5rem", className: "optional", cell: ({ status }) => <StatusLabel status={status} /> },
+  { name: "Status", width: "8.5rem", cell: ({ status }) => <StatusLabel status={status} /> },
   { name: "Pods", width: "13rem", className: "optional", cell: (workload) => <PodCount {...workload} /> },
   { name: "Image", className: "optional", cell: ({ template }) => <code>{imagesOf(template)}</code> },
-  { name: "Actions", width: "10.5rem", className: "number", cell: (workload) => <WorkloadActions {...workload} /> },
+  {
+    name: "Actions",
+    width: "10.5rem",
+    className: "number optional",
+    cell: (workload) => <WorkloadActions {...workload} />,
+  },
 ];
 
 export function Summary({ project }: { project: ProjectView }) {
   const { namespace, workloads } = project;
   const usage = useUsage(PODS, namespace);
   const { services, ingresses } = trafficTo(workloads, useTraffic());
-  const problems = workloads.filter(({ status }) => isProblem(status)).slice(0, MAX_PROBLEMS);
+  const problems = workloads.filter(hasFailingPods).slice(0, MAX_PROBLEMS);
   const pods = workloads.flatMap((one) => one.pods);
   const references = workloads.map(referencedNames);
   const links = (kind: Kind, names: readonly string[]) =>
