@@ -99,36 +99,13 @@ groups:
           runbook: >-
             Delete or move data. A volume of class local-path is a directory on the node's disk, which it shares with other claims,
             images and logs.
-      - alert: TriremeVolumeBackupOld
-        expr: time() - tri_persistentvolumeclaim_last_backup_timestamp_seconds{job="kube-state-metrics"} > 2 * 86400
-        labels: { severity: warning }
-        annotations:
-          summary: The last backup of claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} is {{ $value | humanizeDuration }} old.
-          description: Scheduled backups of the volume fail. Later changes would be lost with its node.
-          runbook: >-
-            `kubectl events -n {{ $labels.namespace }} --for pvc/{{ $labels.persistentvolumeclaim }}` has the reason. Raise the threshold if
-            `backup.schedule` is less frequent than daily.
-  - name: workloads
+  - name: health
     rules:
-      - alert: TriremePodCrashLooping
-        expr: |
-          max_over_time(kube_pod_container_status_waiting_reason{job="kube-state-metrics", reason="CrashLoopBackOff"}[5m]) >= 1
-        for: 5m
-        labels: { severity: warning }
+      - alert: TriremeHealth
+        # An alert with a cause is the effect of another one. Lost machines have the rules above.
+        expr: max by (namespace, id, type, severity) (tri_alert{job="kube-state-metrics", cause="", type!~"NodeLost|ServerLost"})
         annotations:
-          summary: Container {{ $labels.container }} of pod {{ $labels.namespace }}/{{ $labels.pod }} crashes repeatedly.
-          description: It exits soon after each start, and is restarted with increasing delays.
+          summary: "{{ $labels.type }}: {{ $labels.id }} in namespace {{ $labels.namespace }}."
+          description: An application, release, scheduled job, backup, disk or certificate needs a person.
           runbook: >-
-            `kubectl logs -n {{ $labels.namespace }} {{ $labels.pod }} -c {{ $labels.container }} --previous`, and the exit
-            code in `kubectl describe pod`. 137 with OOMKilled requires a higher memory limit.
-      - alert: TriremeDeploymentStuck
-        expr: |
-          kube_deployment_status_condition{job="kube-state-metrics", condition="Progressing", status="false"} == 1
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: The rollout of {{ $labels.namespace }}/{{ $labels.deployment }} does not progress.
-          description: No new pod became available within the Deployment's progress deadline. The old pods continue to run.
-          runbook: >-
-            `kubectl rollout status`, and `kubectl describe` its newest pods: an image that cannot be pulled, a failing readiness probe,
-            or no node with enough resources. `kubectl rollout undo` returns to the previous version.
+            `tri status` shows the reason and the fix.

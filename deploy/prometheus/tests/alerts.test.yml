@@ -170,41 +170,6 @@ tests:
         eval_time: 3m30s
         exp_samples: [{ labels: '{node="n1"}', value: 1 }]
 
-  - name: pod crash looping
-    interval: 15s
-    input_series:
-      # The container runs briefly between two restarts; the alert must continue.
-      - series: 'kube_pod_container_status_waiting_reason{job="kube-state-metrics", namespace="x", pod="p", container="c", reason="CrashLoopBackOff"}'
-        values: "1x6 stale _x3 1x6 stale _x3 1x20"
-      - series: 'kube_pod_container_status_waiting_reason{job="kube-state-metrics", namespace="x", pod="q", container="c", reason="ContainerCreating"}'
-        values: "1x60"
-    promql_expr_test:
-      - {
-          expr: 'count(ALERTS{alertname="TriremePodCrashLooping", alertstate="firing"})',
-          eval_time: 4m45s,
-          exp_samples: [],
-        }
-      - expr: count by (pod) (ALERTS{alertname="TriremePodCrashLooping", alertstate="firing"})
-        eval_time: 5m30s
-        exp_samples: [{ labels: '{pod="p"}', value: 1 }]
-
-  - name: deployment stuck
-    interval: 15s
-    input_series:
-      - series: 'kube_deployment_status_condition{job="kube-state-metrics", namespace="x", deployment="d", condition="Progressing", status="false"}'
-        values: "0x4 1x40"
-      - series: 'kube_deployment_status_condition{job="kube-state-metrics", namespace="x", deployment="e", condition="Available", status="false"}'
-        values: "1x60"
-    promql_expr_test:
-      - {
-          expr: 'count(ALERTS{alertname="TriremeDeploymentStuck", alertstate="firing"})',
-          eval_time: 6m,
-          exp_samples: [],
-        }
-      - expr: count by (deployment) (ALERTS{alertname="TriremeDeploymentStuck", alertstate="firing"})
-        eval_time: 6m30s
-        exp_samples: [{ labels: '{deployment="d"}', value: 1 }]
-
   - name: volume full
     interval: 15s
     input_series:
@@ -222,20 +187,14 @@ tests:
         eval_time: 2m30s
         exp_samples: [{ labels: '{persistentvolumeclaim="full"}', value: 1 }]
 
-  - name: volume backup old
+  - name: health
     interval: 15s
     input_series:
-      # Test time starts at the Unix epoch, so this backup is two days old at 2m.
-      - series: 'tri_persistentvolumeclaim_last_backup_timestamp_seconds{job="kube-state-metrics", namespace="x", persistentvolumeclaim="old"}'
-        values: "-172680x20"
-      - series: 'tri_persistentvolumeclaim_last_backup_timestamp_seconds{job="kube-state-metrics", namespace="x", persistentvolumeclaim="new"}'
-        values: "-86400x20"
+      - series: 'tri_alert{job="kube-state-metrics", namespace="x", id="application/x", type="ApplicationDown", severity="critical"}'
+        values: "1x20"
+      - series: 'tri_alert{job="kube-state-metrics", namespace="y", id="application/y", type="ApplicationDown", severity="critical", cause="node/n1"}'
+        values: "1x20"
     promql_expr_test:
-      - {
-          expr: 'count(ALERTS{alertname="TriremeVolumeBackupOld", alertstate="firing"})',
-          eval_time: 2m,
-          exp_samples: [],
-        }
-      - expr: count by (persistentvolumeclaim) (ALERTS{alertname="TriremeVolumeBackupOld", alertstate="firing"})
-        eval_time: 2m30s
-        exp_samples: [{ labels: '{persistentvolumeclaim="old"}', value: 1 }]
+      - expr: count by (id, severity) (ALERTS{alertname="TriremeHealth", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{id="application/x", severity="critical"}', value: 1 }]

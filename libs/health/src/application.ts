@@ -30,12 +30,12 @@ interface Assessment extends Explanation {
   readonly state: string;
   /** The service that the reason names. */
   readonly service?: Service | undefined;
+  /** Whether the state raises no alert. A scheduled job has its own. */
+  readonly isQuiet?: boolean;
 }
 
 /** Longer than the delay of a lost node, so that the cause is reported first. */
 const ALERT_DELAY_MS = 15_000;
-/** How long the figures of the proxies include the errors of an outage. */
-const TRAFFIC_WINDOW_MS = 40_000;
 
 export function assessApplication(context: ApplicationContext, application: Application) {
   const { name } = application;
@@ -45,7 +45,7 @@ export function assessApplication(context: ApplicationContext, application: Appl
   const { state, reason, fix, service } = assessed;
   const since = previous?.state === state ? previous.since : formatTime(now);
   const shown = services.map((one) => {
-    const isExcused = isProblem(one.state) && !isProblem(state);
+    const isExcused = isProblem(one.state) && !isProblem(state) && one.desired > 0;
     const own = isExcused ? "Starting" : one === service && one.state === "Healthy" ? state : one.state;
     return { name: one.name, kind: one.kind, state: own, ready: one.ready, desired: one.desired };
   });
@@ -57,8 +57,7 @@ export function assessApplication(context: ApplicationContext, application: Appl
     ...(fix && { fix }),
     services: shown,
   };
-  // A scheduled job has its own alert.
-  if (!isProblem(state) || service?.kind === "CronJob") return { health, findings: [] };
+  if (!isProblem(state) || assessed.isQuiet) return { health, findings: [] };
   const finding: Finding = {
     id: `application/${name}`,
     type: `Application${state}`,
@@ -77,19 +76,19 @@ export function assessApplication(context: ApplicationContext, application: Appl
 /** A release and a restart of the cluster interrupt services. Neither excuses a problem that was there before. */
 function excused(context: ApplicationContext, name: string, assessed: Assessment): Assessment {
   const { previous, restartedAt, timers } = context;
-  if (!isProblem(assessed.state) || (previous && isProblem(previous.state) && previous.state !== "Degraded"))
-    return assessed;
+  if (!isProblem(assessed.state) || previous?.state === "Down") return assessed;
   const isPlanned =
     timers.isRestarting(`failing/${name}`, restartedAt) ||
     (isReleasing(context, name) && !assessed.service?.lostNode && !timers.hasLasted(`failing/${name}`, MAINTENANCE_MS));
   if (!isPlanned) return assessed;
-  if (previous?.state === "Degraded") return kept(context, name, assessed.service);
+  if (previous?.state === "Degraded") return kept(context, name);
   return { state: assessed.state === "Down" ? "Starting" : "Healthy" };
 }
 
-function kept({ previous, raised }: ApplicationContext, name: string, service?: Service): Assessment {
+function kept({ previous, raised }: ApplicationContext, name: string): Assessment {
   const { state, reason, fix } = previous!;
-  return { state, reason, fix, service, cause: raised.get(`application/${name}`)?.cause };
+  const alert = raised.get(`application/${name}`);
+  return { state, reason, fix, cause: alert?.cause, isQuiet: state === "Degraded" && alert === undefined };
 }
 
 function assess(context: ApplicationContext, name: string, services: readonly Service[]): Assessment {
@@ -111,10 +110,12 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
   const root = rootOf(active, essential);
   const byRoot = (state: HealthState): Assessment => {
     const subject = subjectOf(root!, services);
-    if (root!.kind === "CronJob") return { state, service: root, ...failedRun(root!) };
+    if (root!.kind === "CronJob") return { state, service: root, isQuiet: true, ...failedRun(root!) };
     return { state, service: root, ...(context.mayDiagnose() && explain(context, root!, subject)) };
   };
-  if (isOut("Down")) return byRoot("Down");
+  // Programs may crash while their database restarts.
+  const isWaiting = !root?.lostNode && active.some((one) => one.state === "Starting" && isDatabase(one));
+  if (isOut("Down") && !isWaiting) return byRoot("Down");
   // An outage ends when the application serves again, not when its replacement starts.
   if (isOut("Starting")) return previous?.state === "Down" ? kept(context, name) : { state: "Starting" };
   const symptom = worstSymptom(context, fronts);
@@ -129,7 +130,7 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
     fronts.some(({ route }) => route.probes.some(({ statuses }) => statuses.length === 0)) ||
     (!root && previous?.state === "Degraded" && lasting.some(({ ready, desired }) => ready < desired));
   if (isOpen && previous && isProblem(previous.state) && !timers.hasLasted(`open/${name}`, MAINTENANCE_MS))
-    return kept(context, name, root);
+    return kept(context, name);
   if (root) return byRoot("Degraded");
   return { state: active.some(({ state }) => state === "Starting") ? "Starting" : "Healthy" };
 }
@@ -140,17 +141,13 @@ function failedRun({ name, workload }: Service): Explanation {
 }
 
 function worstSymptom(context: ApplicationContext, fronts: readonly { route: Route; service: Service }[]) {
-  const { previous, timers } = context;
-  if (fronts.length === 0) return undefined;
+  const { previous } = context;
   const isKnown = (message: string): boolean => previous?.reason?.endsWith(message) ?? false;
-  const wasOut = previous?.state === "Down" || previous?.state === "Starting";
-  const isTrafficStale =
-    wasOut || (previous?.state === "Healthy" && !timers.hasPassed(Date.parse(previous.since) + TRAFFIC_WINDOW_MS));
   const symptoms = fronts.flatMap(({ route, service }) => {
     const { containers = [] } = templateOf(service)?.spec ?? {};
     const hasHealthcheck = containers.every(({ readinessProbe }) => readinessProbe && !readinessProbe.tcpSocket);
     const usualMs = context.usualMs.get(route.service);
-    const symptom = symptomOf({ ...context, isKnown, hasHealthcheck, isTrafficStale, usualMs }, route);
+    const symptom = symptomOf({ ...context, isKnown, hasHealthcheck, usualMs }, route);
     return symptom ? { ...symptom, service } : [];
   });
   return symptoms.toSorted((a, b) => urgencyOf(b) - urgencyOf(a))[0];

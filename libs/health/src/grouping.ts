@@ -21,7 +21,9 @@ const INSTANCE_LABEL = "app.kubernetes.io/instance";
 
 /** Returns the name of the application that an object is labelled with. */
 export function applicationNameOf({ labels, annotations }: KubeObject["metadata"]): string | undefined {
-  return annotations?.[HELM_RELEASE] || labels?.[PART_OF_LABEL] || labels?.[INSTANCE_LABEL] || undefined;
+  // Unlike a label, an annotation can hold any text.
+  const [release] = /^[a-z\d.-]{1,63}$/.exec(annotations?.[HELM_RELEASE] ?? "") ?? [];
+  return release || labels?.[PART_OF_LABEL] || labels?.[INSTANCE_LABEL] || undefined;
 }
 
 /** Groups workloads and pods, which must have their `kind`, into applications. Their workloads are sorted by name. */

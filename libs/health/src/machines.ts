@@ -11,6 +11,8 @@ const DELAY_MS = { node: 10_000, server: 15_000, disk: 10_000, joining: 180_000 
 const FREE = { share: 0.15, bytes: 8 * 2 ** 30 };
 /** The factor by which the free space must exceed the limits to end an alert. */
 const HYSTERESIS = 1.2;
+/** How long an alert outlasts the samples of its node, which are lost with the bus. */
+const SAMPLE_MS = 60_000;
 
 export function machineFindings(context: Context, cluster: ClusterFacts): Finding[] {
   const nodes = [...context.nodes.values()];
@@ -56,13 +58,18 @@ function nodeFinding({ volumes }: ClusterFacts, nodes: readonly Node[], node: No
   };
 }
 
-function diskFinding({ raised }: Context, { disks }: ClusterFacts, { metadata: { name }, status }: Node): Finding[] {
+function diskFinding(
+  { raised, timers }: Context,
+  { disks }: ClusterFacts,
+  { metadata: { name }, status }: Node,
+): Finding[] {
   const id = `disk/${name}`;
   const pressure = findCondition(status, "DiskPressure", "True");
   const disk = disks.get(name);
   const limit = disk && Math.min(FREE.bytes, FREE.share * disk.capacityBytes) * (raised.has(id) ? HYSTERESIS : 1);
-  // Samples are lost with the bus.
-  const isLow = disk ? disk.capacityBytes - disk.usedBytes < limit! : raised.has(id);
+  const isLow = disk
+    ? disk.capacityBytes - disk.usedBytes < limit!
+    : raised.has(id) && !timers.hasLasted(`sample/${name}`, SAMPLE_MS);
   if (pressure === undefined && !isLow) return [];
   const isFull = pressure !== undefined && pressure.reason !== DISK_IS_LOW;
   return [

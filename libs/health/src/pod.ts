@@ -3,6 +3,7 @@ import {
   HOSTNAME_LABEL,
   type PersistentVolume,
   type Pod,
+  controllerOf,
   findCondition,
   isNodeReady,
   isPodReady,
@@ -29,7 +30,8 @@ export function podState(context: Context, pod: Pod): PodState {
   const { metadata, status } = pod;
   if (status?.phase === "Succeeded" || isPodCompleted(pod)) return "completed";
   if (status?.phase === "Failed") return "ended";
-  if (lostNodeOf(context, pod) !== undefined) return "lost";
+  const lostNode = lostNodeOf(context, pod);
+  if (lostNode !== undefined) return awaitsDrainedNode(context, pod, lostNode) ? "starting" : "lost";
   if (metadata.deletionTimestamp !== undefined) return "ended";
   const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
   const crashes = containers.map((one) => crashLoopOf(context, one));
@@ -45,6 +47,13 @@ export function lostNodeOf(context: Context, pod: Pod): string | undefined {
   const { nodeName } = pod.spec;
   const names = nodeName ? [nodeName] : volumesOf(context, pod).flatMap((volume) => homeOf(volume) ?? []);
   return names.find((name) => isLost(context, name));
+}
+
+/** A drained node is expected to restart. It keeps only the pods of DaemonSets. */
+function awaitsDrainedNode({ nodes, timers }: Context, pod: Pod, name: string): boolean {
+  const { spec, status } = nodes.get(name) ?? {};
+  if (!spec?.unschedulable || (pod.spec.nodeName && controllerOf(pod)?.kind !== "DaemonSet")) return false;
+  return !timers.hasPassed(Date.parse(findCondition(status, "Ready")?.lastTransitionTime ?? "") + MAINTENANCE_MS);
 }
 
 export function isLost({ nodes }: Context, name: string): boolean {

@@ -29,7 +29,7 @@ export interface Decision {
 }
 
 /** Keep a report below 500 KB. The most urgent entries stay. */
-const MAX = { applications: 300, services: 1000, alerts: 100, diagnoses: 30, name: 253, text: 400 };
+const MAX = { applications: 300, services: 1000, alerts: 100, diagnoses: 30, text: 400 };
 /** How long a problem must be gone before its alert ends, so that one that returns is the same alert. */
 const CLEAR_MS = 10_000;
 /** The time constant of the usual latency. A route that stays slow becomes usual within about a quarter of it. */
@@ -48,10 +48,9 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
   const mayDiagnose = (): boolean => diagnoses++ < MAX.diagnoses;
   const pods = facts.pods.filter(({ metadata }) => metadata.labels?.[ONE_OFF] === undefined);
   const applications = applicationsOf([...facts.workloads, ...pods]);
-  const assessed = applications.map((one) => {
-    const name = bounded(one.name, MAX.name);
-    return assessApplication({ ...context, previous: before.get(name), usualMs, mayDiagnose }, { ...one, name });
-  });
+  const assessed = applications.map((one) =>
+    assessApplication({ ...context, previous: before.get(one.name), usualMs, mayDiagnose }, one),
+  );
   const alerts = decideAlerts(context, [
     ...(cluster ? [...machineFindings(context, cluster), ...repositoryFindings(context, cluster.volumes)] : []),
     ...releaseFindings(context),

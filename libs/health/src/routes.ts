@@ -11,8 +11,6 @@ export interface RouteContext extends Context {
   /** Whether the previous report has this symptom. It then needs no confirmation, and has a lower threshold. */
   readonly isKnown: (message: string) => boolean;
   readonly hasHealthcheck: boolean;
-  /** Whether the figures of the proxies may still include an outage that is over. */
-  readonly isTrafficStale: boolean;
   /** The usual latency of the route, in milliseconds. */
   readonly usualMs: number | undefined;
 }
@@ -21,25 +19,25 @@ export interface RouteContext extends Context {
 export const MIN_REQUESTS = 10;
 const ERROR_SHARE = { raise: 0.25, keep: 0.1 };
 /** How long a symptom must last. One burst of errors stays in the figures for 30 s. */
-const CONFIRM_MS = { status: 8_000, silence: 25_000, errors: 35_000, slow: 60_000 };
+const CONFIRM_MS = { status: 8_000, silence: 15_000, errors: 35_000, slow: 60_000 };
 /** A route is slow above both this latency and this multiple of its usual one. */
 const SLOW = { ms: 2_000, factor: 5 };
 
 export function symptomOf(context: RouteContext, route: Route): Symptom | undefined {
-  const { isKnown, isTrafficStale, timers, usualMs } = context;
+  const { isKnown, timers, usualMs } = context;
   const confirmed = (type: keyof typeof CONFIRM_MS, symptom: Symptom): Symptom | undefined =>
     timers.hasLasted(`${type}/${route.service}`, CONFIRM_MS[type]) || isKnown(symptom.message) ? symptom : undefined;
   const { requests = 0, errors = 0, latencyMs = 0 } = route.traffic ?? {};
   const isBusy = requests >= MIN_REQUESTS;
-  const broken = route.probes.flatMap((probe) => probeSymptom(context, probe) ?? []);
-  // A path that no visitor requests may fail.
-  const isServed = isBusy && errors === 0;
-  if (broken.length > 0 && !(isServed && broken[0]!.type === "status")) {
-    const isTotal = broken.length === route.probes.length && broken.every((one) => one.isTotal) && !isServed;
+  // Visitors outweigh the probes, whose path or way through the API may be the only one that fails.
+  const isServed = isBusy && errors / requests < ERROR_SHARE.keep;
+  const broken = isServed ? [] : route.probes.flatMap((probe) => probeSymptom(context, probe) ?? []);
+  if (broken.length > 0) {
+    const isTotal = broken.length === route.probes.length && broken.every((one) => one.isTotal);
     const symptom = confirmed(broken[0]!.type, { state: isTotal ? "Down" : "Degraded", message: broken[0]!.message });
     if (symptom !== undefined) return symptom;
   }
-  if (!isBusy || isTrafficStale) return undefined;
+  if (!isBusy) return undefined;
   // One visitor or one node can produce these figures, so they never make an application down.
   const failing = "responds to many requests with server errors";
   if (errors / requests >= ERROR_SHARE[isKnown(failing) ? "keep" : "raise"])

@@ -23,8 +23,8 @@ export interface Service extends ServiceHealth {
   readonly lostNode?: string | undefined;
 }
 
-/** How long a workload may lack pods, as when a quota rejects them. */
-const CREATION_MS = 60_000;
+/** How long a workload may lack pods: while it waits for an old one to end, and otherwise, as when a quota rejects them. */
+const LACKING_MS = { ending: 300_000, other: 30_000 };
 
 export function assessService(context: Context, workload: Workload): Service {
   const { object, pods, jobs } = workload;
@@ -73,15 +73,18 @@ function assessReplicas(context: Context, { object, pods }: Workload) {
   // A pod stays on its lost node after it has been replaced.
   const culprit = (ready < desired ? lost[0] : undefined) ?? failing[0] ?? unstable[0] ?? unmounted(context, serving);
   if (culprit !== undefined) return result(impaired, culprit);
-  const isLacking = ready + starting.length < desired && byState.ended?.every(isFailed) !== false;
-  if (isLacking && starting.length === 0 && context.timers.hasLasted(`pods/${object.metadata.uid}`, CREATION_MS))
+  const isEnding = byState.ended?.some(({ status }) => status?.phase !== "Failed");
+  const why = isEnding ? "ending" : "other";
+  if (
+    ready < desired &&
+    starting.length === 0 &&
+    context.timers.hasLasted(`${why}/${object.metadata.uid}`, LACKING_MS[why])
+  )
     return result(impaired);
   if (findCondition((object as Deployment).status, "Progressing")?.reason === "ProgressDeadlineExceeded")
     return result(impaired);
   return result(ready === 0 ? "Starting" : "Healthy");
 }
-
-const isFailed = ({ status }: Pod): boolean => status?.phase === "Failed";
 
 /** Returns a ready pod whose mounted volume fails. */
 function unmounted({ events, now }: Context, pods: readonly Pod[]): Pod | undefined {

@@ -196,5 +196,5 @@ it.each([[[]], [["--server-side"]]])(
 it("removes only the project with down", async () => {
   await ok("down -v");
   expect(await livePods("", NS)).toEqual([]);
-  expect((await ok("status")).stdout).toMatch(/^(?:Healthy|Not healthy): /);
+  expect(JSON.parse((await ok("status", "-o", "json")).stdout).health.state).not.toBe("Unknown");
 }, 300_000);

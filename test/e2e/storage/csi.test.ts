@@ -74,11 +74,13 @@ it("reports a pod whose mount is lost, and advises its deletion", async () => {
   await kubectl("wait", "pod/writer", "-n", NS, "--for=condition=Ready", "--timeout=90s");
   await must("umount", [mountsOn("node1").find((path) => path.includes("/pods/"))!]);
   await eventually("status names the pod", async () =>
-    expect((await tri(["status"])).stdout).toContain("writer (csi) cannot use a volume"),
+    expect((await tri(["status"])).stdout).toMatch(/^writer \(csi\) is degraded since .* cannot use/m),
   );
   expect((await tri(["why", "writer", "-n", NS])).stdout).toContain("tri delete pod writer");
   await kubectl("delete", "pod/writer", "-n", NS);
-  expect((await tri(["status"])).stdout).not.toContain("cannot use a volume");
+  await eventually("status no longer names it", async () =>
+    expect((await tri(["status"])).stdout).not.toContain("cannot use"),
+  );
 });
 
 it("unmounts, detaches and deletes the volume with its claim", async () => {

@@ -127,10 +127,10 @@ it("loads its first page in less than 400 kB", async () => {
 
 it("leads from a failing project to the log of its removed pod, to the change, and to its undo", async () => {
   const health = page.getByRole("status", { name: "Health" });
-  await shows("healthy", health);
+  await shows("Healthy:", health);
   const removed = await breakCheckout();
   await kubectl("delete", "pod", "-n", SHOP, removed);
-  await shows(`${SHOP} is failing`, health);
+  await shows(`${SHOP} is d`, health);
   await activate(anchor(/^Read the log of checkout/));
   const pods = page.getByRole("combobox", { name: "Pod" });
   await page.getByRole("option", { name: `${removed} (removed)` }).waitFor({ state: "attached" });
@@ -151,7 +151,7 @@ it("leads from a failing project to the log of its removed pod, to the change, a
   await activate(button("Undo…"));
   await shows("Change Deployment checkout");
   await activate(button("Undo"));
-  await shows("healthy", health);
+  await shows("Healthy:", health);
 });
 
 it("edits a ConfigMap after it has shown the diff", async () => {

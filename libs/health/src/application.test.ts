@@ -1,0 +1,164 @@
+import type { Alert, Pod } from "@trireme/api";
+import { describe, expect, it } from "vitest";
+import {
+  BACKING_OFF,
+  BETWEEN_CRASHES,
+  CREATING,
+  START,
+  World,
+  at,
+  deployment,
+  node,
+  pod,
+  project,
+  route,
+} from "../testing/world.ts";
+import { sentenceOf, verdictOf } from "./verdict.ts";
+
+const WEB = pod("web", "node2");
+const DB = pod("db", "node1");
+const LOST = new Map([node("node1", "Unknown"), node("node2")]);
+const traffic = (requests: number, errors: number, latencyMs = 10) => ({ requests, errors, latencyMs });
+
+describe("pods", () => {
+  it("a site whose node has died is down, until its replacement serves", () => {
+    const world = new World().run(0).run(15, { nodes: LOST, clusterAlerts: [{ id: "node/node1" } as Alert] });
+    const [problem] = verdictOf([world.report]).problems;
+    expect(sentenceOf(problem!, START, "UTC")).toBe("blog is down since 14:02: its database was on node1");
+    expect(problem!.fix).toBe("tri why deployment/db -n blog");
+    world.run(60, { pods: [WEB, pod("db", "node2", CREATING, 15)], clusterAlerts: [] });
+    expect(world.report.alerts).toMatchObject([{ type: "ApplicationDown", since: at(0), cause: "node/node1" }]);
+    world.run(10, { pods: [WEB, DB, pod("db", "node2")] });
+    expect([world.state, world.report.alerts, world.begun]).toEqual(["Healthy", [], ["application/blog<node/node1"]]);
+  });
+
+  it("a lost replica or worker only degrades it", () => {
+    const replicas = { workloads: [deployment("web", 2)], pods: [WEB, pod("web", "node1")], nodes: LOST };
+    expect(new World().run(0, replicas).state).toBe("Degraded: it had a replica on node1");
+    const worker = { workloads: [deployment("web"), deployment("mail")], pods: [WEB, pod("mail", "node1")] };
+    expect(new World().run(0, { ...worker, nodes: LOST }).state).toBe("Degraded: mail was on node1");
+  });
+
+  it("a crash loop is one alert, although its container is ready between the crashes", () => {
+    const world = new World();
+    for (const backOff of [10, 20, 40]) {
+      world.run(backOff, { pods: [WEB, pod("db", "node1", BACKING_OFF)] });
+      world.run(3, { pods: [WEB, pod("db", "node1", BETWEEN_CRASHES, world.seconds)] }).changeLeader();
+      expect(world.state).toBe('Down: its database keeps restarting: container "db" exited with code 3');
+    }
+    expect(world.report.alerts).toMatchObject([{ since: at(0) }]);
+    expect([world.run(30).state, world.report.alerts, world.begun]).toEqual(["Healthy", [], ["application/blog"]]);
+  });
+
+  it("a pod that never starts is down after three minutes, and one whose probe begins to fail at once", () => {
+    const world = new World().run(179, { pods: [WEB, pod("db", "node1", CREATING, 0)] });
+    expect([world.state, world.run(1).state]).toEqual(["Starting", expect.stringMatching(/^Down: /)]);
+    const unready = pod("db", "node1", { ready: false, state: { running: { startedAt: at(-60) } } }, 0);
+    expect(new World().run(0, { pods: [WEB, unready] }).state).toMatch(/^Down/);
+  });
+
+  const unschedulable = {
+    ...pod("db", undefined, {}, 0),
+    status: {
+      conditions: [{ type: "PodScheduled", status: "False", reason: "Unschedulable", message: "no\u001b room" }],
+    },
+  } as Pod;
+
+  it("quotes the scheduler without control characters", () => {
+    const { state } = new World().run(30, { pods: [WEB, unschedulable] });
+    expect(state).toBe('Down: its database is not scheduled: "no room"');
+  });
+
+  it.each([
+    ["a stop", "Stopped", { workloads: [deployment("web", 0), deployment("db", 0)], pods: [] }],
+    ["a rolling update", "Healthy", { pods: [WEB, DB, pod("web", "node1", CREATING, 0)] }],
+    [
+      "a restart of the database",
+      "Starting",
+      { pods: [pod("web", "node2", BACKING_OFF), pod("db", "node1", CREATING, 0)] },
+    ],
+    ["a release", "Starting", { project: project("Verifying"), pods: [WEB, pod("db", "node1", BACKING_OFF)] }],
+    ["a restart of the cluster", "Starting", { restartedAt: START, nodes: LOST }],
+    [
+      "a drain",
+      "Starting",
+      { pods: [WEB, unschedulable], nodes: new Map([node("node1", "True", { unschedulable: true }), node("node2")]) },
+    ],
+  ])("%s raises no alert", (_, state, change) => {
+    const world = new World().run(0).run(140, change);
+    expect([world.state, world.begun]).toEqual([state, []]);
+  });
+
+  it("neither a restart nor a release excuses a node for long", () => {
+    expect(new World().run(170, { restartedAt: START, nodes: LOST }).begun).toEqual(["application/blog"]);
+    expect(new World().run(15, { project: project("Verifying"), nodes: LOST }).begun).toEqual(["application/blog"]);
+  });
+});
+
+describe("responses", () => {
+  it("a site that responds with 500 is down, also for a new leader that has no response yet", () => {
+    const world = new World().run(0).run(8, { routes: [route([500])] });
+    expect([world.state, world.begun]).toEqual(["Down: web responds to / with HTTP 500", ["application/blog"]]);
+    const { report } = world;
+    world.changeLeader().run(20, { routes: [route([])] });
+    expect(world.run(20, { routes: [route([500])] }).report).toEqual(report);
+    expect(world.run(10, { routes: [route([200], traffic(100, 90))] }).report.alerts).toEqual([]);
+  });
+
+  it.each([
+    ["one pod of two fails", route([500, 200]), "Degraded"],
+    ["it has stopped responding", route([0]), "Down"],
+    ["its port has another protocol", route([0], undefined, { hasResponded: false }), "Healthy"],
+    ["visitors are served", route([500], traffic(100, 1)), "Healthy"],
+    ["only visitors or a node report errors", route([200], traffic(1e6, 1e6)), "Degraded"],
+    ["few requests fail", route([200], traffic(9, 9)), "Healthy"],
+    ["it is always slow", route([200], traffic(50, 0, 30_000)), "Healthy"],
+  ])("if %s", (_, one, state) => {
+    expect(new World().run(90, { routes: [one] }).state.split(":")[0]).toBe(state);
+  });
+
+  it("a burst of errors raises no alert", () => {
+    const world = new World().run(30, { routes: [route([200], traffic(500, 500))] });
+    expect(world.run(5, { routes: [route([500])] }).run(60, { routes: [route([200])] }).begun).toEqual([]);
+  });
+
+  it("is slow only far above its usual latency, without an alert", () => {
+    const world = new World().run(10, { routes: [route([200], traffic(50, 0, 20))] });
+    expect(world.run(90, { routes: [route([200], traffic(50, 0, 1500))] }).state).toBe("Healthy");
+    expect(world.run(60, { routes: [route([200], traffic(50, 0, 4000))] }).state).toMatch(/^Slow/);
+    expect(world.begun).toEqual([]);
+  });
+});
+
+describe("releases", () => {
+  const problems = [{ id: "not-ready", message: "deployment.apps/db did not start\nlast log line: secret" }];
+  const broken = [WEB, pod("db", "node1", BACKING_OFF)];
+
+  it("a rollback is one alert, until the next good release", () => {
+    const world = new World().run(40, { project: project("Verifying"), pods: broken });
+    world.run(20, { project: project("RollingBack") });
+    world.run(60, { project: project("RolledBack", { problems }), pods: [WEB, DB] });
+    world.run(60, { project: project("Verifying") });
+    expect(world.report.alerts).toMatchObject([
+      { type: "ReleaseFailed", reason: '"deployment.apps/db did not start"' },
+    ]);
+    expect(world.run(10, { project: project("Succeeded") }).report.alerts).toEqual([]);
+    expect(world.begun).toEqual(["release/blog"]);
+  });
+
+  it("a release that stays explains the outage that follows it, but no later one", () => {
+    const failed = project("Failed", { problems });
+    expect(new World().run(20, { project: failed, pods: broken }).begun[1]).toBe("application/blog<release/blog");
+    expect(new World().run(90, { project: failed }).run(20, { pods: broken }).begun[1]).toBe("application/blog");
+  });
+});
+
+it("bounds a report, and keeps the applications that are down", () => {
+  const workloads = Array.from({ length: 400 }, (_, i) => {
+    const one = deployment(`app${i}`, i === 399 ? 1 : 0);
+    return { ...one, metadata: { ...one.metadata, labels: {} } };
+  });
+  const { applications } = new World().run(0, { workloads, pods: [pod("app399", "node1", BACKING_OFF)] }).report;
+  expect(applications).toHaveLength(300);
+  expect(applications!.filter(({ state }) => state === "Down")).toHaveLength(1);
+});

@@ -1,0 +1,126 @@
+import { type Alert, HOSTNAME_LABEL, type KubeObject, type PersistentVolume, type ProjectClone } from "@trireme/api";
+import { BACKUP_FAILURE, CLUSTER_SAVED, LOCAL_PATH_PROVISIONER, SNAPSHOTS } from "@trireme/extensions";
+import { describe, expect, it } from "vitest";
+import { START, World, at, node } from "../testing/world.ts";
+import type { ClusterFacts } from "./facts.ts";
+import { verdictOf } from "./verdict.ts";
+
+const GIB = 2 ** 30;
+const LOST = new Map([node("node1", "Unknown"), node("node2")]);
+const cluster = (facts: Partial<ClusterFacts> = {}) => ({ servers: [], disks: new Map(), volumes: [], ...facts });
+const empty = (): World => new World().run(0, { workloads: [], pods: [], routes: [] });
+
+function volume(claim: string, savedAt: number, failure?: string): PersistentVolume {
+  const annotations = {
+    "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER,
+    [SNAPSHOTS]: `abc@${at(savedAt)}`,
+    ...(failure && { [BACKUP_FAILURE]: failure }),
+  };
+  return {
+    metadata: { name: claim, annotations, labels: { [HOSTNAME_LABEL]: "node1" } },
+    spec: { claimRef: { namespace: "blog", name: claim }, nodeAffinity: {} },
+    status: { phase: "Bound" },
+  };
+}
+
+describe("machines", () => {
+  const servers = [{ addresses: ["10.0.0.1"], hostname: "node1", conditions: { ready: false } }];
+
+  it("a dead machine is one cause, and is recovered only if its volumes have backups", () => {
+    const world = empty().run(15, { nodes: LOST, cluster: cluster({ servers }) });
+    expect(world.begun).toEqual(["node/node1", "server/node1<node/node1"]);
+    expect(world.report.alerts![0]!.fix).toBe("tri why node/node1");
+    world.run(0, { cluster: cluster({ volumes: [volume("data", 0)] }) });
+    expect(world.report.alerts![0]!.fix).toBe("tri node recover node1");
+    expect(verdictOf([world.report])).toMatchObject({ state: "Degraded", summary: "node node1 is down" });
+  });
+
+  it("a drained node, and the nodes of a cluster that restarts, may be down for a while", () => {
+    const drained = new Map([node("node1", "Unknown", { unschedulable: true })]);
+    expect(empty().run(800, { nodes: drained, cluster: cluster({ servers }) }).begun).toEqual([]);
+    const restarting = empty().run(149, { nodes: LOST, cluster: cluster(), restartedAt: START });
+    expect([[...restarting.begun], restarting.run(1).begun]).toEqual([[], ["node/node1"]]);
+  });
+
+  it("a disk at the limit is one alert", () => {
+    const free = (gib: number) => {
+      return {
+        cluster: cluster({ disks: new Map([["node1", { capacityBytes: 100 * GIB, usedBytes: (100 - gib) * GIB }]]) }),
+      };
+    };
+    const world = empty().run(60, free(9));
+    expect(world.begun).toEqual([]);
+    for (const gib of [7, 9, 7, 20]) world.run(60, free(gib));
+    expect([world.begun, world.report.alerts]).toEqual([["disk/node1"], []]);
+  });
+});
+
+describe("backups", () => {
+  const data = { "backup.repository": "/backups", "backup.schedule": "0 * * * *" };
+  const settings = { metadata: { name: "settings", annotations: { [CLUSTER_SAVED]: at(0) } }, data };
+  const alert = (id: string) => ({ clusterAlerts: [{ id } as Alert] });
+
+  it("are late only while they are on, and then because of a lost node", () => {
+    const volumes = [volume("data", -3 * 3600), volume("fresh", -60)];
+    expect(empty().run(60, { volumes }).begun).toEqual([]);
+    expect(empty().run(20, { volumes, settings }).begun).toEqual(["backup/data"]);
+    const lost = empty().run(20, { volumes, settings, nodes: LOST, ...alert("node/node1") });
+    expect(lost.begun).toEqual(["backup/data<node/node1"]);
+  });
+
+  it("a dead repository is the cause for all volumes, and one volume's own failure is not", () => {
+    const volumes = [volume("data", 0, "unable to open repository"), volume("files", 0)];
+    expect(empty().run(10, { settings, cluster: cluster({ volumes }) }).begun).toEqual(["backups/repository"]);
+    const effects = empty().run(20, { settings, volumes, ...alert("backups/repository") });
+    expect(effects.begun).toEqual(["backup/data<backups/repository"]);
+    const own = [volume("data", 0, "/data does not exist"), volume("files", 0)];
+    expect(empty().run(60, { settings, cluster: cluster({ volumes: own }) }).begun).toEqual([]);
+  });
+
+  it("a failed verification lasts until a newer one succeeds", () => {
+    const clone = (phase: string, seconds: number): ProjectClone => {
+      return { metadata: { name: phase }, spec: { verify: true }, status: { phase, completionTime: at(seconds) } };
+    };
+    const world = empty().run(0, { clones: [clone("Verified", -9), clone("Failed", 0)] });
+    expect(world.run(60, { clones: [clone("Restoring", 0)] }).report.alerts).toMatchObject([
+      { fix: "tri backup verify -n blog" },
+    ]);
+    expect(world.run(10, { clones: [clone("Failed", 0), clone("Verified", 60)] }).report.alerts).toEqual([]);
+  });
+});
+
+describe("scheduled jobs", () => {
+  const metadata = { name: "report", namespace: "blog", creationTimestamp: at(-60) };
+  const cronJob = { kind: "CronJob", metadata, spec: { schedule: "5 * * * *" } } as KubeObject;
+  const run = (seconds: number, type: string) =>
+    ({
+      kind: "Job",
+      metadata: {
+        ...metadata,
+        name: `report${seconds}`,
+        creationTimestamp: at(seconds),
+        ownerReferences: [{ kind: "CronJob", name: "report", controller: true }],
+      },
+      status: { conditions: [{ type, status: "True", lastTransitionTime: at(seconds) }] },
+    }) as KubeObject;
+
+  it("a failed run is one alert, until a run succeeds", () => {
+    const world = empty().run(60, { workloads: [cronJob, run(0, "Failed")] });
+    expect([world.state, world.begun]).toEqual(["Degraded: the last run of report has failed", ["job/report"]]);
+    expect(world.run(10, { workloads: [cronJob, run(0, "Failed"), run(60, "Complete")] }).report.alerts).toEqual([]);
+  });
+
+  it("is late five minutes after its time", () => {
+    const world = empty().run(470, { workloads: [cronJob] });
+    expect([world.report.alerts, world.run(30).report.alerts]).toMatchObject([[], [{ type: "JobLate" }]]);
+  });
+});
+
+it("a certificate is overdue after a failed order, or after ten minutes", () => {
+  const certificate = { secret: "tls", ingress: "web", hosts: ["blog.example"] };
+  expect(empty().run(599, { certificates: [certificate] }).begun).toEqual([]);
+  expect(empty().run(600, { certificates: [certificate] }).begun).toEqual(["certificate/tls"]);
+  expect(empty().run(0, { certificates: [{ ...certificate, error: "refused" }] }).report.alerts).toMatchObject([
+    { reason: '"refused"', fix: "tri why ingress/web -n blog" },
+  ]);
+});

@@ -1,0 +1,97 @@
+import {
+  DEPLOYMENTS,
+  type HealthReport,
+  type KubeObject,
+  NAMESPACES,
+  NODES,
+  PODS,
+  PROJECTS,
+  SERVICES,
+} from "@trireme/api";
+import { beforeEach, expect, it } from "vitest";
+import { FakeCluster } from "../../../testing/fake-api.ts";
+import { HealthController } from "./controller.ts";
+
+const READY = { phase: "Running", conditions: [{ type: "Ready", status: "True" }] };
+const labels = { app: "web" };
+const named = (name: string, rest: object = {}, metadata: object = {}) =>
+  ({ metadata: { name, namespace: "blog", ...metadata }, ...rest }) as KubeObject;
+
+let cluster: FakeCluster;
+let controller: HealthController;
+let queued: string[];
+let probes: string[];
+let status: string;
+
+function putPod(annotations = {}): void {
+  const ownerReferences = [{ kind: "Deployment", name: "web", controller: true }];
+  const spec = { nodeName: "node1", containers: [{ name: "web" }] };
+  cluster.put(PODS, named("web-1", { spec, status: READY }, { labels, annotations, ownerReferences }));
+}
+
+/** Reconciles every second, which is more often than the controller requests. */
+async function run(seconds: number): Promise<HealthReport | undefined> {
+  for (let i = 0; i < seconds; i++) {
+    cluster.deliver();
+    await controller.reconcile("blog");
+    await new Promise((resolve) => setImmediate(resolve));
+    cluster.clock.advance(1000);
+  }
+  return cluster.list("healthreports")[0];
+}
+
+beforeEach(() => {
+  cluster = new FakeCluster();
+  [queued, probes, status] = [[], [], "200"];
+  const raw = async (_: string, path: string) => (probes.push(path), { status: 200, body: Buffer.from(status) });
+  Object.assign(cluster.context.client, { raw });
+  const usage = { node: () => undefined, traffic: () => undefined };
+  controller = new HealthController(cluster.context, { usage, certificates: () => [] });
+  controller.watch((key) => queued.push(key));
+  cluster.put(NAMESPACES, { metadata: { name: "blog" } });
+  cluster.put(NODES, { metadata: { name: "node1" }, status: READY } as KubeObject);
+  cluster.put(PROJECTS, named("blog", { spec: {} }));
+  cluster.put(DEPLOYMENTS, named("web", { spec: { template: { metadata: { labels }, spec: { containers: [{}] } } } }));
+  const spec = { type: "LoadBalancer", selector: labels, ports: [{ port: 80, targetPort: 8080 }] };
+  cluster.put(SERVICES, named("web", { spec }));
+  putPod();
+});
+
+it("queues a namespace once for many changes", () => {
+  for (let i = 0; i < 100; i++) putPod();
+  cluster.deliver();
+  expect(queued).toEqual([]);
+  cluster.clock.advance(1000);
+  expect(queued.toSorted()).toEqual(["blog", "kube-system"]);
+});
+
+it("writes a report only when it changes, probes rarely, and deletes an empty report", async () => {
+  expect((await run(60))?.applications).toMatchObject([{ name: "web", state: "Healthy" }]);
+  expect(cluster.requests).toEqual(["create healthreports"]);
+  expect(probes).toEqual(Array.from({ length: 3 }, () => "/api/v1/namespaces/blog/pods/http:web-1:8080/proxy/"));
+  cluster.remove(PODS, "blog", "web-1");
+  cluster.remove(DEPLOYMENTS, "blog", "web");
+  expect(await run(2)).toBeUndefined();
+});
+
+it("finds server errors without visitors within 35 s", async () => {
+  await run(1);
+  status = "500";
+  expect((await run(35))?.alerts).toMatchObject([
+    { type: "ApplicationDown", reason: "it responds to / with HTTP 500" },
+  ]);
+});
+
+it("backs off from a port that does not speak HTTP, and spares a pod that opts out", async () => {
+  status = "";
+  expect((await run(300))?.alerts).toEqual([]);
+  expect(probes).toHaveLength(6);
+  putPod({ "trireme.dev/health-probe": "false" });
+  await run(60);
+  expect(probes).toHaveLength(6);
+});
+
+it("writes nothing into a namespace that is being deleted", async () => {
+  cluster.put(NAMESPACES, { metadata: { name: "blog", deletionTimestamp: "2026-11-22T10:00:00Z" } });
+  expect(await run(2)).toBeUndefined();
+});
