@@ -1,8 +1,8 @@
 /**
  * Goal: an unmodified Prometheus finds all components of a cluster under the names that common dashboards use, and each
- * of the ten alerts fires for its fault and no other. Method: Debian's Prometheus is built without Kubernetes
+ * of the alerts fires for its fault and no other. Method: Debian's Prometheus is built without Kubernetes
  * discovery, so it uses the targets from `tri metrics prometheus-config --static` with the labels that discovery would
- * set. Rule durations are scaled and thresholds are not; promtool checks both. All ten faults are real: crashing pods,
+ * set. Rule durations are scaled and thresholds are not; promtool checks both. All faults are real: crashing pods,
  * a rollout that cannot complete, a full file system, a killed node, a killed server, a frozen nats-server, syncs
  * delayed by strace (one member: slow disk; two: slow API), and two frozen stores (no leader; writes fail meanwhile).
  */
@@ -169,14 +169,17 @@ describe("the alerts", () => {
     undo.push(() => kubectl("delete", "-n", NS, "pod/crashing", "deployment/stuck", "--wait=false"));
     undo.push(() => Promise.all([triOk("host", "start", killed!.name), triOk("host", "start", node)]));
     await Promise.all([triOk("host", "kill", killed!.name), triOk("host", "kill", node)]);
-    await fires([
-      "DeploymentStuck stuck",
-      `NATSDown ${frozen.address}:7777`,
-      `NodeNotReady ${node}`,
-      "PodCrashLooping crashing",
-      `StoreMemberDown ${killed!.address}:2382`,
-      "VolumeFull disk-data-0",
-    ]);
+    await fires(
+      [
+        "Health application/crashing",
+        "Health application/stuck",
+        `NATSDown ${frozen.address}:7777`,
+        `NodeNotReady ${node}`,
+        `StoreMemberDown ${killed!.address}:2382`,
+        "VolumeFull disk-data-0",
+      ],
+      /^Health /,
+    );
   });
 
   it("fire for one slow disk, and for a slow API with two", async () => {
@@ -186,11 +189,11 @@ describe("the alerts", () => {
     const [one, two] = followers;
     undo.push(await slowSyncs(one!.pids.store, 0.6));
     // Requests to that member's apiserver are delayed too, so latency alerts are allowed.
-    await fires([`StoreFsyncSlow ${one!.address}:2382`], /^APILatency/);
+    await fires([`StoreFsyncSlow ${one!.address}:2382`], /^APILatency|^Health /);
     await undo.pop()!();
     for (const { pids } of [one!, two!]) undo.push(await slowSyncs(pids.store, 1.5));
     const slow = [one!, two!].map(({ address }) => `StoreFsyncSlow ${address}:2382`);
-    await fires([...slow, "APILatency POST"], /^APILatency/);
+    await fires([...slow, "APILatency POST"], /^APILatency|^Health /);
   });
 
   it("fire for a missing leader and for API errors", async () => {
@@ -206,7 +209,7 @@ describe("the alerts", () => {
         `StoreNoLeader ${left!.address}:2382`,
         ...stopped.map(({ address }) => `StoreMemberDown ${address}:2382`),
       ],
-      /^APILatency/,
+      /^APILatency|^Health /,
     );
   });
 });

@@ -112,7 +112,6 @@ function nameOf({ labels, annotations }: Any): string {
     if (!annotations[key]) throw new Error(`${labels.alertname} has no ${key}`);
   }
   const about = labels.node && labels.alertname === "TriremeNodeNotReady" ? labels.node : undefined;
-  const what =
-    about ?? labels.pod ?? labels.deployment ?? labels.persistentvolumeclaim ?? labels.verb ?? labels.instance ?? "";
+  const what = about ?? labels.id ?? labels.persistentvolumeclaim ?? labels.verb ?? labels.instance ?? "";
   return `${labels.alertname.replace("Trireme", "")} ${what}`.trim();
 }

@@ -1,0 +1,125 @@
+/**
+ * Goal: each fault has one true verdict, one alert and a fix that works, and good releases have none. Method: a site
+ * with a database and no visitors gets real faults.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Alert, HealthReport } from "@trireme/api";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { ensureCluster, getJson, kubectl, leaveNamespace, tri, triOk, tryKubectl } from "../cluster.ts";
+import { eventually, within } from "../process.ts";
+
+const NS = "health";
+const PAGE = String.raw`#!/bin/sh
+[ -e /tmp/broken ] && printf 'HTTP/1.0 500 Broken\r\n'
+printf 'Content-Type: text/plain\r\n\r\nhello'
+`;
+const DATABASE = "exec sleep 9999";
+const dir = mkdtempSync(join(tmpdir(), "health-"));
+
+function apply(version: number, database = DATABASE) {
+  const common = {
+    image: "trireme.local/hello:1",
+    restart: "always",
+    stop_grace_period: "1s",
+    environment: { version },
+  };
+  const serve =
+    "mkdir -p /tmp/www/cgi-bin; cd /tmp/www; cp /page cgi-bin/index.cgi; chmod +x cgi-bin/*; exec httpd -f -p 8080";
+  const web = { entrypoint: ["sh", "-c", serve], ports: ["18431:8080"], depends_on: ["db"], configs: ["page"] };
+  const db = { entrypoint: ["sh", "-c", database], volumes: ["data:/data"] };
+  const services = { web: { ...common, ...web }, db: { ...common, ...db } };
+  const file = { name: NS, services, volumes: { data: {} }, configs: { page: { content: PAGE } } };
+  writeFileSync(join(dir, "compose.yaml"), JSON.stringify(file));
+  return tri(["apply", "-f", join(dir, "compose.yaml")]);
+}
+
+const report = (namespace = NS): Promise<HealthReport> => getJson("healthreport", namespace, "-n", namespace);
+const alerts = async (namespace = NS): Promise<Alert[]> => (await report(namespace)).alerts ?? [];
+const typed = (fix: string | undefined): Promise<string> => triOk(...fix!.split(" ").slice(1));
+
+/** Waits for the only alert of the project, which messages need within a minute. */
+function onlyAlert(type: string): Promise<Alert> {
+  return within(60_000, `an alert ${type}`, async () => {
+    const found = await alerts();
+    expect(found).toMatchObject([{ type }]);
+    return found[0]!;
+  });
+}
+
+function recovered(): Promise<void> {
+  return eventually("it is healthy, without alerts", async () => {
+    const { applications, alerts: left = [] } = await report();
+    expect([applications?.map(({ state }) => state), left]).toEqual([["Healthy"], []]);
+  });
+}
+
+beforeAll(async () => {
+  await ensureCluster();
+  expect(await apply(1)).toMatchObject({ code: 0 });
+}, 300_000);
+
+afterAll(async () => {
+  await leaveNamespace(NS);
+  rmSync(dir, { recursive: true });
+});
+
+it("a good release of the database, a stop and a start raise no alert", async () => {
+  await recovered();
+  expect(await apply(2)).toMatchObject({ code: 0 });
+  await triOk("stop", "-n", NS, "web", "db");
+  await eventually("it is stopped", async () =>
+    expect(await kubectl("get", "health", "-n", NS)).toMatch(/Stopped +1 +0/),
+  );
+  await triOk("start", "-n", NS, "web", "db");
+  // An alert outlasts its problem by ten seconds.
+  expect(await alerts()).toEqual([]);
+  await recovered();
+}, 180_000);
+
+it("status, ps and why show a site without visitors that responds with 500", async () => {
+  await kubectl("exec", "-n", NS, "deployment/web", "--", "touch", "/tmp/broken");
+  const { fix } = await onlyAlert("ApplicationDown");
+  const sentence = /^health is down since \d\d:\d\d: web responds to \/ with HTTP 500$/m;
+  expect(await tri(["status"])).toMatchObject({ code: 1, stdout: expect.stringMatching(sentence) });
+  expect(JSON.parse(await triOk("status", "-o", "json")).health.state).toBe("Down");
+  expect((await tri(["ps", "-n", NS])).stderr).toMatch(sentence);
+  expect(await triOk("why", "-n", NS)).toMatch(sentence);
+  await typed(fix);
+  await kubectl("exec", "-n", NS, "deployment/web", "--", "rm", "/tmp/broken");
+  await recovered();
+}, 180_000);
+
+it("a release that is rolled back is one alert, until the next good one", async () => {
+  expect((await apply(2, "sleep 1; exit 3")).stderr).toContain("rolled back");
+  expect(await typed((await onlyAlert("ReleaseFailed")).fix)).toContain("did not start");
+  expect(await apply(2)).toMatchObject({ code: 0 });
+  await recovered();
+}, 240_000);
+
+it("a dead node is the one cause of the site's outage", async () => {
+  const { nodeName: node } = (await getJson("pod", "db-0", "-n", NS)).spec;
+  await triOk("host", "kill", node);
+  onTestFinished(async () => void (await triOk("host", "start", node)));
+  const alert = await onlyAlert("ApplicationDown");
+  expect(alert).toMatchObject({ reason: `its database was on ${node}`, cause: `node/${node}` });
+  expect(await typed(alert.fix)).toContain(node);
+  const cause = (await alerts("kube-system")).find(({ id }) => id === alert.cause);
+  expect(await typed(cause!.fix)).toContain(`tri host start ${node}`);
+  await triOk("host", "start", node);
+  await recovered();
+}, 240_000);
+
+it("no role in its namespace may write a report, and down removes that namespace", async () => {
+  await kubectl("create", "rolebinding", "owner", "-n", NS, "--clusterrole=cluster-admin", "--user=owner");
+  for (const words of [["delete"], ["patch", "--type=merge", "-p", '{"applications":null}']]) {
+    const { stderr } = await tryKubectl([...words, "healthreport", NS, "-n", NS, "--as=owner"]);
+    expect(stderr).toContain("only the health controller writes it");
+  }
+  await kubectl("get", "componentstatus", "controller-manager", "--as=owner");
+  expect(await triOk("history", "-n", NS)).not.toMatch(/healthreport/i);
+  await kubectl("delete", "rolebinding", "owner", "-n", NS);
+  await triOk("down", "-f", join(dir, "compose.yaml"), "--volumes");
+  expect(await kubectl("get", "namespace", NS, "--ignore-not-found")).toBe("");
+}, 180_000);
