@@ -13,6 +13,7 @@ const RUNTIMES = new Set([
   "cri",
   "telemetry",
   "config",
+  "notify",
   "overload",
   "pki",
   "proto",
@@ -31,6 +32,7 @@ const ISOLATED: Readonly<Record<string, string>> = {
   "age-encryption": "services/cli",
   "@scure/base": "services/cli",
   commander: "services/cli",
+  nodemailer: "libs/notify",
   re2js: "libs/cel",
 };
 

@@ -20,6 +20,7 @@ export const CONTROLLER_ACCOUNTS = [
   "monitoring-controller",
   "namespace-controller",
   "node-controller",
+  "notification-controller",
   "persistent-volume-binder",
   "project-controller",
   "replicaset-controller",

@@ -16,6 +16,8 @@ export {
 export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
 export * from "./images/databases.ts";
 export * from "./nodes/disk-pressure.ts";
+export * from "./notifications/channels.ts";
+export * from "./notifications/destination.ts";
 export * from "./volumes/used-bytes.ts";
 export * from "./volumes/writers.ts";
 export * from "./compose/converted.ts";

@@ -127,6 +127,7 @@ export interface Apiserver {
   holderOf(election: string): string;
   /** Returns the cached objects whose `NAMESPACE/NAME` begins with `prefix`. Reading `object` may decode it. */
   cached(resource: Resource, prefix: string): { readonly revision: number; readonly object: KubeObject }[];
+  readonly clusterStatus: WebInterface["clusterStatus"];
   /** Calls `listener` with the addresses of all servers and nodes whenever a host record changes. */
   onMachines(listener: (addresses: readonly string[]) => void): void;
   /** Starts listening. Resolves when the cache has synced and the default objects exist. */
@@ -207,6 +208,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
       return (lease?.object as Lease | undefined)?.spec.holderIdentity ?? "";
     },
     cached: (resource, prefix) => [...cache.of(resource).range(prefix)],
+    clusterStatus: servers.clusterStatus,
     onMachines: (listener) => subscribeHosts(cache, () => listener(cachedHosts(cache).map(({ address }) => address))),
     async start() {
       const ports = await servers.start();
@@ -299,6 +301,7 @@ function createServers(context: Context, usage: UsageCache) {
     ...metricsEndpoints.map(({ port, page }) => ({ port, pages: new Map([["/metrics", page]]) })),
   ].map(({ port, pages }) => ({ port, server: new MetricsServer({ tls, pages, problems, authorize, log }) }));
   return {
+    clusterStatus: web.clusterStatus,
     async start(): Promise<ListeningPorts> {
       for (const { port, server } of metricsServers) await server.listen(port, config.address);
       return {

@@ -9,7 +9,7 @@ import { type Logger, type Registry, createRegistry } from "@trireme/telemetry";
 import { type Apiserver, type ApiserverDeps, createApiserver } from "./app.ts";
 import type { ApiserverConfig } from "./config.ts";
 
-export interface ConnectedApiserver extends Pick<Apiserver, "cached" | "holderOf" | "onMachines"> {
+export interface ConnectedApiserver extends Pick<Apiserver, "cached" | "clusterStatus" | "holderOf" | "onMachines"> {
   start(): Promise<void>;
   /** Stops the apiserver and closes its connections. */
   stop(): Promise<void>;
@@ -47,6 +47,7 @@ export async function connectApiserver(
   return {
     holderOf: (election) => apiserver.holderOf(election),
     cached: (resource, prefix) => apiserver.cached(resource, prefix),
+    clusterStatus: () => apiserver.clusterStatus(),
     onMachines: (listener) => apiserver.onMachines(listener),
     start: async () => void (await apiserver.start()),
     async stop() {

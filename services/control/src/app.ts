@@ -3,9 +3,11 @@ import { pathToFileURL } from "node:url";
 import { type MetricsEndpoint, connectApiserver } from "@trireme/apiserver";
 import { sleep, systemClock } from "@trireme/base";
 import { writeMachines } from "@trireme/machine";
+import { deliver } from "@trireme/notify";
 import type { Logger } from "@trireme/telemetry";
 import { runBackupJob } from "./backup-job/client.ts";
 import type { ControlConfig } from "./config.ts";
+import { MajorityReporter } from "./majority.ts";
 import { natsPage } from "./nats-page.ts";
 import { startStateBackups } from "./state-backups.ts";
 import { storePage } from "./store-page.ts";
@@ -55,6 +57,16 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
     }
   });
   const stopBackups = startStateBackups(config, apiserver, log);
+  const file = hostDir && join(hostDir, "majority-lost.json");
+  const majority = new MajorityReporter({
+    apiserver,
+    file,
+    cluster: config.clusterName,
+    deliver,
+    clock: systemClock,
+    log,
+  });
+  majority.start();
   return {
     async start() {
       // Start the apiserver first: the workers need it, and threads that start concurrently slow each other down. If it
@@ -69,6 +81,7 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
     },
     async stop() {
       stopBackups();
+      majority.stop();
       // Stop the workers first: they release their Leases through an apiserver, preferably the local one.
       await Promise.all(workers.map((worker) => worker.stop()));
       await apiserver.stop();
@@ -92,7 +105,7 @@ export function workerSpec(name: string, config: ControlConfig): WorkerSpec {
     `--api-servers=${config.apiServers.join(",")}`,
     ...(config.natsUrls.length === 0 ? [] : [`--nats-urls=${config.natsUrls.join(",")}`]),
     ...(config.serversFile === undefined ? [] : [`--servers-file=${config.serversFile}`]),
-    ...(name === "controllers" ? [`--service-cidr=${config.serviceCidr}`] : []),
+    ...(name === "controllers" ? [`--service-cidr=${config.serviceCidr}`, `--cluster-name=${config.clusterName}`] : []),
   ];
   return { name, program, argv };
 }

@@ -39,6 +39,7 @@ import { LoadBalancerController } from "./network/loadbalancer/controller.ts";
 import { MonitoringController } from "./cluster/monitoring/controller.ts";
 import { NamespaceController } from "./cluster/namespace/controller.ts";
 import { NodeController } from "./cluster/node/controller.ts";
+import { NotificationController } from "./cluster/notification/controller.ts";
 import { TokenController } from "./cluster/serviceaccount/token-controller.ts";
 import { createVolumeControllers } from "./storage/persistentvolume/controller.ts";
 import { type ActorHost, ProjectController } from "./workloads/project/controller.ts";
@@ -59,6 +60,7 @@ export interface ControllersOptions {
   /** Lease client for leader election. Its writes carry no fencing token. */
   readonly leases: LeasePort;
   readonly bus: Bus | undefined;
+  readonly clusterName?: string;
   readonly serviceCidr: string;
   readonly rootCa: RootCa;
   readonly defaultTolerationSeconds: number;
@@ -178,7 +180,7 @@ function createControllers(
       name: reconciler.name,
       workers: reconciler.workers,
       sources: [{ synced, subscribe: (enqueue) => reconciler.watch(enqueue) }],
-      reconcile: (key) => reconciler.reconcile(key).catch(reportFenced),
+      reconcile: (key, signal) => reconciler.reconcile(key, signal).catch(reportFenced),
       system,
       clock,
       log,
@@ -193,7 +195,7 @@ function createReconcilers(
   custom: CustomResources,
   nodes: NodeController,
   usage: UsageCache,
-  { serviceCidr, rootCa }: ControllersOptions,
+  { clusterName = "", serviceCidr, rootCa }: ControllersOptions,
 ): readonly ReconcilerSpec[] {
   const acme = new AcmeController(contextOf("acme-controller"));
   return [
@@ -210,6 +212,7 @@ function createReconcilers(
     new EndpointsController(contextOf("endpoint-controller")),
     nodes,
     new GarbageCollector(contextOf("generic-garbage-collector"), informers.collected, custom),
+    new NotificationController(contextOf("notification-controller"), { clusterName, serviceCidr }),
     new NamespaceController(contextOf("namespace-controller")),
     new ClusterDnsController(contextOf("cluster-dns-controller"), serviceCidr),
     new MonitoringController(contextOf("monitoring-controller")),

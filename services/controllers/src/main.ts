@@ -8,11 +8,11 @@ import { controllersFlags } from "./config.ts";
 const config = parseConfigOrExit("trireme-controllers", controllersFlags);
 const log = createLogger("controllers", { keys: { host: config.name } });
 const clients = openComponentClients("controllers", config, log);
-const { serviceCidr, defaultTolerationSeconds } = config;
+const { clusterName, serviceCidr, defaultTolerationSeconds } = config;
 const rootCa = new LiveIdentity({ dir: config.pkiDir, name: "controllers" }, (err) => {
   log.error("failed to reload the CA certificate, keeping the previous one", { err });
 });
-const app = createControllersApp({ ...clients, rootCa, serviceCidr, defaultTolerationSeconds });
+const app = createControllersApp({ ...clients, rootCa, clusterName, serviceCidr, defaultTolerationSeconds });
 
 registerPage("state", app.state);
 runComponent(app, clients);

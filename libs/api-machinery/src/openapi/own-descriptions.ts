@@ -98,7 +98,6 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "NotificationChannelStatus.lastSentTime": "Time of the last delivered message.",
   "NotificationChannelStatus.error": "Why the last attempt has failed.",
   "NotificationChannelStatus.testID": "The testID of the last attempted test.",
-  "NotificationChannelStatus.conditions": "Ready is false while messages cannot be delivered.",
   "NotificationChannelStatus.sent": "The reported problems that are not over. Its format is internal.",
 
   ProjectClone: "A copy of the project of its namespace, started from backups. The copy has the name of this object.",

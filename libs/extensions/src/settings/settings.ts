@@ -154,6 +154,11 @@ export const CLUSTER_SETTINGS = {
     "x-forwarded",
     "How ingress.trusted-proxies report their clients: with X-Forwarded-* headers, or with the PROXY protocol.",
   ),
+  "notifications.allowed-networks": names(
+    (text) => parseSourceRange(text) !== undefined,
+    "IP addresses or CIDRs",
+    "Private networks that the notification channels of projects may reach. The cluster's own addresses stay closed.",
+  ),
   "audit.policy": yamlFile("An audit.k8s.io/v1 Policy that replaces the default: writes, and reads of Secrets."),
   "history.keep-days": integer(1, 365, 7, "Days for which changes and events are kept in the history."),
   "history.changes-mib": integer(1, 4096, 256, "Disk space for the history of changes on each server, in MiB."),

@@ -68,7 +68,7 @@ const ACCESS: Partial<Record<keyof typeof USERS, Omit<Sandbox, "user" | "dir">>>
   control: {
     owns: ["pki", "audit", "history"],
     reads: ["jobs"],
-    outputs: ["admin.kubeconfig", "servers.json", "machines.json"],
+    outputs: ["admin.kubeconfig", "servers.json", "machines.json", "majority-lost.json"],
   },
   store: {
     owns: ["store"],

@@ -13,6 +13,7 @@ import { defaultIngressClass } from "./plugins/ingress-class.ts";
 import { ingressHosts, projectHosts } from "./plugins/ingress-hosts.ts";
 import { namespaceLifecycle } from "./plugins/namespace-lifecycle.ts";
 import { nodeRestriction } from "./plugins/node-restriction.ts";
+import { notificationChannels } from "./notifications.ts";
 import { type AdmissionChain, admissionChain } from "./plugin.ts";
 import { paramPermissions } from "./policies/param-permissions.ts";
 import { type PolicyParts, validatingPolicies } from "./policies/validating-policies.ts";
@@ -58,6 +59,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     projectStatus(authorizer),
     healthReportWriter(authorizer),
     paramPermissions(authorizer, parts.catalog),
+    notificationChannels(authorizer),
     certificateApproval(authorizer),
     certificateSigning(authorizer),
     serviceAccount,

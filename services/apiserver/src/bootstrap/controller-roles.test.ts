@@ -82,6 +82,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "update namespaces/finalize",
   ],
   "node-controller": ["patch nodes", "patch nodes/status", "patch pods/status", "delete pods"],
+  "notification-controller": ["update notificationchannels.trireme.dev/status"],
   "persistent-volume-binder": [
     "create persistentvolumes",
     "patch persistentvolumes",

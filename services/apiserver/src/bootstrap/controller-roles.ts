@@ -80,6 +80,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   ],
   "ingress-controller": [ruleFor("update", "networking.k8s.io", "ingresses/status")],
   "job-controller": [ruleFor("delete get", "batch", "jobs"), ruleFor("update", "batch", "jobs/status"), PODS_OF_OWNER],
+  "notification-controller": [ruleFor("update", "trireme.dev", "notificationchannels/status")],
   "node-controller": [
     ruleFor("get patch", CORE, "nodes"),
     ruleFor("patch", CORE, "nodes/status", "pods/status"),

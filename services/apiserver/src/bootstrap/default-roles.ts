@@ -153,6 +153,7 @@ const EDIT: readonly PolicyRule[] = [
   ruleFor(WRITE, "batch", "cronjobs", "jobs"),
   ruleFor(WRITE, "policy", "poddisruptionbudgets"),
   ruleFor(WRITE, "networking.k8s.io", "ingresses", "networkpolicies"),
+  ruleFor(WRITE, "trireme.dev", "notificationchannels"),
   ruleFor(READ_WRITE, "coordination.k8s.io", "leases"),
   ruleFor(WRITE, "trireme.dev", "projects"),
   ruleFor("create delete list", IMAGES_RESOURCE.group, IMAGES_RESOURCE.resource),

@@ -177,7 +177,7 @@ const OBJECTS: readonly [string, string, object, object?][] = [
   ],
   ["trireme.dev/v1", "Project", { metadata: { name: "default" }, spec: { cause: "apply" } }],
   ["trireme.dev/v1", "HealthReport", { metadata: { name: "default" } }],
-  ["trireme.dev/v1", "NotificationChannel", { spec: { secretName: "url" } }],
+  ["trireme.dev/v1", "NotificationChannel", { spec: { secretName: "url" } }, { error: "refused" }],
   ["trireme.dev/v1", "ProjectClone", { spec: { ttlSeconds: 3600 } }],
   ["node.k8s.io/v1", "RuntimeClass", { handler: "runc" }],
   ["flowcontrol.apiserver.k8s.io/v1", "FlowSchema", { spec: flows }],

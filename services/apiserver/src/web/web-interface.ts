@@ -27,6 +27,8 @@ export interface WebInterface {
   readonly routes: readonly Route[];
   readonly certificate: SharedCertificate;
   findPage(path: string): Route | undefined;
+  /** Returns the status of all servers. Needs no quorum. */
+  readonly clusterStatus: ClusterStatusReader["read"];
   /** Closes the watch sockets, so that their pages move to another server. */
   close(): void;
 }
@@ -58,6 +60,7 @@ export function createWebInterface(parts: WebParts): WebInterface {
       ...cluster.routes(),
     ],
     certificate,
+    clusterStatus: () => cluster.read(),
     findPage: (path) => pages.find(path),
     close() {
       isClosed = true;

@@ -34,6 +34,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["compose"], load: async () => [(await import("./deploy/compose.ts")).composeCommand()] },
   { names: ["user"], load: async () => [(await import("./team/user.ts")).userCommand()] },
   { names: ["secret"], load: async () => [(await import("./team/secret.ts")).secretCommand()] },
+  { names: ["notify"], load: async () => [(await import("./team/notify.ts")).notifyCommand()] },
   { names: ["secrets"], load: async () => [(await import("./data/secrets.ts")).secretsCommand()] },
   { names: ["get"], load: async () => [(await import("./inspect/get.ts")).getCommand()] },
   { names: ["ps"], load: async () => [(await import("./inspect/ps.ts")).psCommand()] },

@@ -159,6 +159,14 @@ export const CLUSTER_ERRORS = {
       "`tri watch` copies and deletes files with tar and rm of the image, as the container's user. It keeps " +
       "watching after a failure, and sends the files again with the next change.",
   },
+  "not-delivered": {
+    code: "ServiceUnavailable",
+    title: "a test message was not delivered",
+    fix: "check the URL, and that the servers can reach its host",
+    details:
+      "The server that leads the controllers sends the messages. The channel of a project reaches only public " +
+      "addresses, and the networks of the setting notifications.allowed-networks.",
+  },
   conflict: {
     code: "Conflict",
     title: "the request conflicts with the current state",

@@ -4,6 +4,7 @@
  */
 export const PACKAGES = {
   "/usr/bin/python3": "python3",
+  "/usr/lib/python3/dist-packages/aiosmtpd": "python3-aiosmtpd",
   "/usr/share/doc/qemu-block-extra": "qemu-block-extra",
   "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf": "fonts-dejavu-core",
   age: "age",

@@ -42,8 +42,8 @@ export interface ReconcilerSpec {
   readonly workers: number;
   /** Enqueues the keys of all existing objects and of every later change. Returns an unsubscribe function. */
   watch(enqueue: (key: string) => void): () => void;
-  /** Reconciles one object. If it throws, the key is retried. */
-  reconcile(key: string): Promise<Outcome | void>;
+  /** Reconciles one object. If it throws, the key is retried. `signal` aborts at the end of the leader's term. */
+  reconcile(key: string, signal?: AbortSignal): Promise<Outcome | void>;
 }
 
 /** Combines several unsubscribe functions into one. */

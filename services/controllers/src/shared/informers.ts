@@ -67,7 +67,7 @@ export function createInformers(factory: InformerFactory) {
     classes: informer(STORAGECLASSES),
     clones: informer(PROJECTCLONES),
     clusterRoles: informer(CLUSTERROLES),
-    /** Only the settings and the root CA have their data; see {@link trimConfigMap}. */
+    /** Only the settings, the host records and the root CA have their data; see {@link trimConfigMap}. */
     configMaps,
     cronJobs: informer(CRONJOBS),
     daemonSets: informer(DAEMONSETS),

@@ -1,6 +1,7 @@
 // Transforms for informers. The leader caches all objects, so fields that no controller reads are removed first.
 import type { ConfigMap, Event, KubeObject } from "@trireme/api";
 import { isSettingsConfigMap } from "@trireme/extensions";
+import { HOST_LABEL } from "@trireme/pki";
 
 export const ROOT_CA_CONFIGMAP = "kube-root-ca.crt";
 
@@ -15,7 +16,10 @@ export function essentialMetadata<T extends KubeObject>({ apiVersion, kind, meta
 
 /** Keeps the data of the only ConfigMaps that controllers read. */
 export function trimConfigMap(map: ConfigMap): ConfigMap {
-  return isSettingsConfigMap(map) || map.metadata.name === ROOT_CA_CONFIGMAP ? map : essentialMetadata(map);
+  const isHostRecord = map.metadata.namespace === "kube-system" && map.metadata.labels?.[HOST_LABEL] !== undefined;
+  return isSettingsConfigMap(map) || isHostRecord || map.metadata.name === ROOT_CA_CONFIGMAP
+    ? map
+    : essentialMetadata(map);
 }
 
 /** The message of a legacy Event has no limit. */

@@ -1,6 +1,6 @@
 /** Destinations of messages. `kubectl explain notificationchannel` describes the fields. */
-import { type Infer, anything, bool, list, packageOf, ref, str, time } from "../../schema/message.ts";
-import { Condition, ObjectMeta } from "../../schema/meta.ts";
+import { type Infer, anything, bool, packageOf, ref, str, time } from "../../schema/message.ts";
+import { ObjectMeta } from "../../schema/meta.ts";
 
 const trireme = packageOf("dev.trireme.v1", "trireme.dev", "v1");
 
@@ -18,7 +18,6 @@ export const NotificationChannelStatus = trireme("NotificationChannelStatus", {
   error: str(3),
   testID: str(4),
   sent: anything(5),
-  conditions: list(6, Condition).by("type"),
 });
 export interface NotificationChannelStatus extends Infer<typeof NotificationChannelStatus> {}
 

@@ -1,5 +1,3 @@
-import { createInterface } from "node:readline/promises";
-import { Writable } from "node:stream";
 import { PODS, type Pod, SECRETS, type Secret, referenceKey, referencesOf } from "@trireme/api";
 import { SECRET_LABEL, dnsLabel } from "@trireme/compose";
 import { PART_OF_LABEL } from "@trireme/extensions";
@@ -9,7 +7,7 @@ import { currentProject } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
 import { formatRows, printLine, printNote } from "../../objects/output.ts";
 import { listManagedSecrets } from "../../project/secrets.ts";
-import { readInput } from "../../stdin.ts";
+import { promptHidden, readInput } from "../../stdin.ts";
 import { createNamespace } from "../../users/accounts.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
@@ -85,17 +83,6 @@ async function readValue(name: string, { fromFile }: SecretOptions): Promise<Buf
     );
   if (value.length > 0) return value;
   throw cliError("usage", `the value of ${name} is empty`, { fix: "pass it on stdin or with --from-file" });
-}
-
-async function promptHidden(question: string): Promise<string> {
-  const output = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const reader = createInterface({ input: process.stdin, output, terminal: true });
-  process.stderr.write(question);
-  // Ctrl-C and Ctrl-D close the reader.
-  const line = await reader[Symbol.asyncIterator]().next();
-  reader.close();
-  process.stderr.write("\n");
-  return line.value ?? "";
 }
 
 async function setSecret({ client }: Access, project: string, name: string, value: Buffer): Promise<void> {

@@ -1,7 +1,7 @@
 import { createHash, createPrivateKey, createPublicKey, sign } from "node:crypto";
 import { Agent, request } from "node:https";
 import { rootCertificates } from "node:tls";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, proxyVariables } from "@trireme/base";
 
 /** Request timeout. */
 const TIMEOUT_MS = 15_000;
@@ -169,12 +169,6 @@ export class AcmeClient {
       sent.on("error", fail).end(body);
     });
   }
-}
-
-/** Adds the scheme that curl and Go assume for a proxy without one. Node would reject or ignore it. */
-function proxyVariables(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  const proxy = env["https_proxy"] || env["HTTPS_PROXY"];
-  return proxy && !proxy.includes("://") ? { ...env, https_proxy: `http://${proxy}` } : env;
 }
 
 function detailOf({ body, status }: Response): string {

@@ -1,0 +1,134 @@
+/**
+ * Reports a lost majority. No controller runs then and nothing can be written, so each server decides for itself, takes
+ * the channels from its watch cache, and records its messages in a file.
+ */
+import { readFileSync } from "node:fs";
+import {
+  type Alert,
+  LEASES,
+  NOTIFICATIONCHANNELS,
+  type NotificationChannel,
+  type NotificationChannelStatus,
+  SECRETS,
+  type Secret,
+  formatTime,
+} from "@trireme/api";
+import type { ConnectedApiserver } from "@trireme/apiserver";
+import { untilNextPeriod } from "@trireme/base";
+import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
+import { CLUSTER_CHANNELS, type ClusterStatus, isHeartbeat } from "@trireme/extensions";
+import { writeIfChanged } from "@trireme/machine";
+import { Notifier, type NotifierParts } from "@trireme/notify";
+
+const CHECK_MS = 5000;
+/** Consecutive checks without a write and without a majority. Counted, so that a stall of this process is only one. */
+const LOST_CHECKS = 5;
+
+/** Returns the alert if fewer than a majority of the voters respond. `reporter` is the first server that does. Pure. */
+export function lostMajority({ server, servers }: ClusterStatus, since: string) {
+  const voters = servers.filter(({ isLearner }) => !isLearner);
+  const lost = voters.filter(({ raft }) => raft === undefined).map(({ name }) => name);
+  if (lost.length * 2 < voters.length) return undefined;
+  const names = lost.join(", ");
+  const alert: Alert = {
+    id: "cluster/majority",
+    type: "MajorityLost",
+    severity: "Critical",
+    since,
+    summary: "the majority of the servers is lost",
+    reason: `${server} gets no response from the store of ${names}; containers keep running, but nothing can change`,
+    fix: lost.includes(server)
+      ? `run \`tri doctor\` on ${server}`
+      : `start or reconnect ${names}; only if they are lost for good, run \`tri server recover\` on ${server}`,
+  };
+  return { alert, reporter: servers.find(({ version }) => version !== undefined)?.name };
+}
+
+export interface MajorityParts extends NotifierParts {
+  readonly apiserver: Pick<ConnectedApiserver, "cached" | "clusterStatus">;
+  /** Keeps the sent messages across the restart that a recovery needs. */
+  readonly file: string | undefined;
+}
+
+export class MajorityReporter {
+  private readonly parts: MajorityParts;
+  private readonly stopping = new AbortController();
+  /** By the uid of the channel. Empty unless this server reports an outage or its end. */
+  private notifiers = new Map<string, Notifier>();
+  private saved = "[]";
+  private revision: number | undefined;
+  private writtenAt = 0;
+  private lostChecks = 0;
+  private alert: Alert | undefined;
+  private cancel: (() => void) | undefined;
+
+  constructor(parts: MajorityParts) {
+    this.parts = parts;
+    try {
+      if (parts.file !== undefined) this.saved = readFileSync(parts.file, "utf8");
+      const statuses = JSON.parse(this.saved) as [string, NotificationChannelStatus][];
+      for (const [uid, status] of statuses) this.notifiers.set(uid, new Notifier(parts, status));
+    } catch {
+      // The file is missing before the first outage.
+    }
+  }
+
+  start(): void {
+    const { clock, log } = this.parts;
+    if (this.stopping.signal.aborted) return;
+    this.cancel = clock.after(untilNextPeriod(clock, CHECK_MS), () => {
+      void this.check()
+        .catch((err: unknown) => log.warn("failed to report a lost majority", { err }))
+        .then(() => this.start());
+    });
+  }
+
+  stop(): void {
+    this.stopping.abort();
+    this.cancel?.();
+  }
+
+  private async check(): Promise<void> {
+    const { apiserver } = this.parts;
+    // The leader renews its Lease every few seconds, which takes a majority.
+    const [lease] = apiserver.cached(LEASES, `${ELECTION_NAMESPACE}/${electionLeaseName("controllers")}`);
+    if (lease === undefined) return;
+    const channels = (): NotificationChannel[] =>
+      apiserver
+        .cached(NOTIFICATIONCHANNELS, `${CLUSTER_CHANNELS}/`)
+        .map(({ object }) => object as NotificationChannel)
+        .filter((channel) => !isHeartbeat(channel));
+    if (lease.revision !== this.revision) {
+      [this.revision, this.writtenAt] = [lease.revision, this.parts.clock.now()];
+      [this.alert, this.lostChecks] = [undefined, 0];
+    } else if (this.alert === undefined && channels().length > 0) {
+      const status = await apiserver.clusterStatus();
+      const lost = lostMajority(status, formatTime(this.writtenAt));
+      this.lostChecks = lost === undefined ? 0 : this.lostChecks + 1;
+      if (this.lostChecks >= LOST_CHECKS && lost?.reporter === status.server) this.alert = lost.alert;
+    }
+    if (this.alert !== undefined || this.notifiers.size > 0) await this.report(channels());
+  }
+
+  private async report(channels: readonly NotificationChannel[]): Promise<void> {
+    const { apiserver, file } = this.parts;
+    const reports = [{ metadata: { name: CLUSTER_CHANNELS }, alerts: this.alert ? [this.alert] : [] }];
+    const steps = channels.map(async (channel) => {
+      const { uid = "" } = channel.metadata;
+      const notifier = this.notifiers.get(uid) ?? new Notifier(this.parts);
+      const secret = apiserver
+        .cached(SECRETS, `${CLUSTER_CHANNELS}/${channel.spec.secretName}`)
+        .map(({ object }) => object as Secret)
+        .find(({ metadata }) => metadata.name === channel.spec.secretName);
+      await notifier.step({ channel, secret, reports }, { signal: this.stopping.signal });
+      return [uid, notifier] as const;
+    });
+    const all = await Promise.all(steps);
+    const open = all.filter(([, { sent }]) => sent.length > 0);
+    this.notifiers = new Map(this.alert ? all : open);
+    const text = JSON.stringify(open.map(([uid, { sent }]) => [uid, { sent }]));
+    if (text === this.saved || file === undefined) return;
+    this.saved = text;
+    writeIfChanged(file, text);
+  }
+}
