@@ -4,7 +4,7 @@
  * `groups/` declares each kind once, as a schema (value) and a type of the same name.
  */
 export { parseDuration } from "@trireme/cel";
-export { channelState } from "./groups/trireme/notification-behavior.ts";
+export { channelState } from "./groups/trireme/channel-state.ts";
 export * from "./kinds.ts";
 export * from "./resources.ts";
 export { type Behavior, behavior, groupKind } from "./behavior/behavior.ts";

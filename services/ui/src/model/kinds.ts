@@ -35,6 +35,11 @@ export const CLASSES = define<api.StorageClass>("storage.k8s.io/v1", "StorageCla
 export const POLICIES = define<api.NetworkPolicy>("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies");
 export const PROJECTS = define<api.Project>("trireme.dev/v1", "Project", "projects");
 export const REPORTS = define<api.HealthReport>("trireme.dev/v1", "HealthReport", "healthreports");
+export const CHANNELS = define<api.NotificationChannel>(
+  "trireme.dev/v1",
+  "NotificationChannel",
+  "notificationchannels",
+);
 export const LEASES = define<api.Lease>("coordination.k8s.io/v1", "Lease", "leases");
 
 /** A kind, or a reference to an object, which has the same fields. */

@@ -1,8 +1,8 @@
 import { behavior } from "../../behavior/behavior.ts";
 import { AGE, NAME, orNone, printer, text } from "../../behavior/column.ts";
-import { humanDuration } from "../../values/age.ts";
 import type { Problems } from "../../values/field-error.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../values/names.ts";
+import { channelState } from "./channel-state.ts";
 import type { NotificationChannel } from "./notification.ts";
 import { NOTIFICATIONCHANNELS } from "./resources.ts";
 
@@ -15,14 +15,6 @@ function validateChannel({ metadata: { name, namespace }, spec }: NotificationCh
     problems.forbidden("spec.allNamespaces", "may be set only in the namespace kube-system");
   }
   if ((spec.testID ?? "").length > MAX_TEST_ID_LENGTH) problems.tooLong("spec.testID", MAX_TEST_ID_LENGTH);
-}
-
-/** Returns "Ready", "Pending", "Muted for 2h", or "Failing: " and the reason. */
-export function channelState({ spec, status }: NotificationChannel, now: number): string {
-  const mutedMs = Date.parse(spec.mutedUntil ?? "") - now;
-  if (status?.error) return `Failing: ${status.error}`;
-  if (mutedMs > 0) return `Muted for ${humanDuration(mutedMs)}`;
-  return status?.destination ? "Ready" : "Pending";
 }
 
 export const CHANNEL_BEHAVIOR = behavior(NOTIFICATIONCHANNELS, {

@@ -6,6 +6,7 @@ import { Command } from "commander";
 import { describeApiStatus, readApiStatus } from "../../access/api-status.ts";
 import { formatVerdict, readVerdict } from "../../access/verdict.ts";
 import { painter, plainLine } from "../../colour.ts";
+import { channelWarnings } from "../../access/failing-channels.ts";
 import { recoveryKeyWarnings } from "../../backup/recovery-files.ts";
 import { checkNodeEscapes } from "../../doctor/escapes.ts";
 import { formatLosses, readLosses } from "../../forecast/losses.ts";
@@ -65,7 +66,8 @@ export function statusCommand(): Command {
       // Throws for a user without access to the namespace.
       await client.resource(DEPLOYMENTS, namespace).list();
       const scope = `This covers project ${namespace}; only an administrator can see the servers and nodes.\n`;
-      print({ verdict: await readVerdict(client, namespace) }, {}, scope);
+      const notes = (await channelWarnings(client, namespace)).map((line) => `\n${line}`).join("");
+      print({ verdict: await readVerdict(client, namespace), notes }, {}, scope);
     });
   });
 }
@@ -79,6 +81,7 @@ async function notesOf(
   const escapes = checkNodeEscapes(nodes).map(({ message }) => plainLine(`warning: ${message}; see \`tri doctor\``));
   const ofKey = (await ignoreForbidden(recoveryKeyWarnings(client))) ?? [];
   const warnings = [...escapes, ...ofKey, ...(hasBackupAlert(verdict) ? [] : await backupWarnings(client))];
+  warnings.push(...(await channelWarnings(client)));
   return warnings.map((line) => `\n${line}`).join("") + formatLosses(await readLosses(client, servers));
 }
 

@@ -3,6 +3,7 @@ import type { ReactNode } from "react";
 import { describeDenial, useCan } from "../../api/access.ts";
 import { useCluster } from "../../api/records.ts";
 import { Empty, Loading, Notice, Page, Problems, Tabs } from "../../components/page.tsx";
+import { Notifications } from "../notifications/channels.tsx";
 import { Actors, AuditLog, Backups, Certificates, Users } from "./lists.tsx";
 import { Servers, useTransitions } from "./servers.tsx";
 
@@ -18,6 +19,7 @@ export function ClusterPage({ tab = "servers" }: { tab?: string }) {
     ["Actors", "tri status -o json", <Actors servers={servers} />],
     ["Certificates", "tri doctor", <Certificates servers={servers} />],
     ["Backups", "tri backup status", <Backups />],
+    ["Notifications", "tri notify list", <Notifications />],
     ["Users", "tri user list", <Users />],
     ["Audit", "tri audit", <AuditLog />],
   ];

@@ -17,11 +17,12 @@ import { amountsOfPod } from "../../model/amounts.ts";
 import { type ProjectView, type Workload, hasRollouts, podQueryOf, referencedNames } from "../../model/projects.ts";
 import { projectLink, command, triCommand } from "../../model/links.ts";
 import { PROJECTS } from "../../model/kinds.ts";
+import { Notifications } from "../notifications/channels.tsx";
 import { LatestRelease, Releases } from "./releases.tsx";
 import { Rollout } from "./rollout.tsx";
 import { Summary } from "./summary.tsx";
 
-const TABS = ["Summary", "Logs", "Usage", "Releases", "Timeline", "YAML", "Terminal"];
+const TABS = ["Summary", "Logs", "Usage", "Releases", "Timeline", "Notifications", "YAML", "Terminal"];
 const PARENT = { to: "/projects", label: "Projects" };
 /** Each has requests and charts of its own. */
 const MAX_WORKLOADS = 8;
@@ -120,6 +121,8 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
         content: <Timeline query={{ namespace }} pods={pods} includes={concerns(project)} />,
       };
     }
+    case "notifications":
+      return { verb: ["notify", "list"], content: <Notifications namespace={namespace} /> };
     case "yaml":
       return {
         verb: ["get", ...targets, "-o", "yaml"],

@@ -8,17 +8,17 @@ import {
   testChannel,
 } from "@trireme/extensions";
 import { useState } from "react";
-import { describeDenial } from "../api/access.ts";
-import { patch, request } from "../api/http.ts";
-import { useList } from "../api/lists.ts";
-import { useNow } from "../api/store.ts";
-import { printable } from "../model/format.ts";
-import { CHANNELS, SECRETS, pathOf } from "../model/kinds.ts";
-import { command, inNamespace } from "../model/links.ts";
-import type { Tone } from "../model/status.ts";
-import { Confirm, type ConfirmProps, DialogButton, Modal } from "./action.tsx";
-import { Age, Card, Command, Empty, Loading, Problems, Select } from "./page.tsx";
-import { StatusLabel } from "./status.tsx";
+import { describeDenial } from "../../api/access.ts";
+import { patch, request } from "../../api/http.ts";
+import { useList } from "../../api/lists.ts";
+import { useNow } from "../../api/store.ts";
+import { printable } from "../../model/format.ts";
+import { CHANNELS, SECRETS, pathOf } from "../../model/kinds.ts";
+import { command, inNamespace } from "../../model/links.ts";
+import type { Tone } from "../../model/status.ts";
+import { Confirm, type ConfirmProps, DialogButton, Modal } from "../../components/action.tsx";
+import { Age, Card, Command, Empty, Loading, Problems, Select } from "../../components/page.tsx";
+import { StatusLabel } from "../../components/status.tsx";
 
 const HOUR_MS = 3_600_000;
 const MUTE_OPTIONS = [
