@@ -54,6 +54,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/kubectl-times.test.ts": ["unzip"],
   // With privileges, it also runs with and without nats-server.
   "test/integration/loopback.test.ts": process.getuid?.() === 0 ? ["mount", "nats-server"] : [],
+  "test/integration/notify.test.ts": ["/usr/lib/python3/dist-packages/aiosmtpd", "openssl"],
   "test/integration/repositories.test.ts": ["containers", "mount", "openssl", "rclone", "restic"],
   "test/integration/repositories-links.test.ts": ["containers", "mount", "restic"],
   "test/integration/repositories-forged.test.ts": ["containers", "mount", "rclone", "restic"],

@@ -140,7 +140,7 @@ const REASONS: Readonly<Record<string, string>> = {
   EAUTH: "the mail server has rejected the user name or the password",
   EENVELOPE: "the mail server has rejected the sender or a recipient",
   EMESSAGE: "the mail server has rejected the message",
-  ETLS: "the mail server offers no STARTTLS, which a password requires",
+  ETLS: "the mail server has rejected STARTTLS, which a password requires",
 };
 
 function reasonOf({ code, message = "", statusCode, responseCode }: Failure): string {

@@ -72,18 +72,23 @@ export class Notifier {
     const { reports } = state;
     const { sent, memory, next, wakeAt } = decide({ reports, sent: this.sent, memory: this.memory, notBefore, now });
     this.memory = memory;
-    this.status = { ...this.status, sent };
+    this.record(sent);
     if (next === undefined) return wakeAt;
     if (await this.send(destination, next.message, state, options)) {
       this.limit.take(now);
-      this.status = { ...this.status, sent: next.sent };
+      this.record(next.sent);
     }
     return now;
   }
 
   get sent(): readonly Sent[] {
-    const { sent } = this.status;
-    return Array.isArray(sent) ? sent.filter(isSent) : [];
+    const problems = this.status.sent?.["problems"];
+    return Array.isArray(problems) ? problems.filter(isSent) : [];
+  }
+
+  private record(problems: readonly Sent[]): void {
+    const { sent: _, ...status } = this.status;
+    this.status = problems.length === 0 ? status : { ...status, sent: { problems } };
   }
 
   private destinationOf({ channel, secret }: ChannelState): Destination | undefined {

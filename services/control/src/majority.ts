@@ -126,7 +126,7 @@ export class MajorityReporter {
     const all = await Promise.all(steps);
     const open = all.filter(([, { sent }]) => sent.length > 0);
     this.notifiers = new Map(this.alert ? all : open);
-    const text = JSON.stringify(open.map(([uid, { sent }]) => [uid, { sent }]));
+    const text = JSON.stringify(open.map(([uid, { status }]) => [uid, { sent: status.sent }]));
     if (text === this.saved || file === undefined) return;
     this.saved = text;
     writeIfChanged(file, text);

@@ -1,5 +1,6 @@
 import type { ConfigMap } from "@trireme/api";
 import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { HOST_LABEL } from "@trireme/pki";
 import { expect, it } from "vitest";
 import { ROOT_CA_CONFIGMAP, trimConfigMap } from "./transforms.ts";
 
@@ -9,7 +10,8 @@ const mapOf = (metadata: ConfigMap["metadata"]): ConfigMap => ({
 });
 
 it("keeps the ConfigMaps that controllers read", () => {
-  for (const map of [mapOf(SETTINGS_CONFIGMAP), mapOf({ name: ROOT_CA_CONFIGMAP, namespace: "shop" })]) {
+  const host = mapOf({ name: "host", namespace: "kube-system", labels: { [HOST_LABEL]: "server" } });
+  for (const map of [host, mapOf(SETTINGS_CONFIGMAP), mapOf({ name: ROOT_CA_CONFIGMAP, namespace: "shop" })]) {
     expect(trimConfigMap(map)).toEqual(map);
   }
 });

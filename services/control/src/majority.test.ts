@@ -1,0 +1,77 @@
+/** Goal: one survivor reports a lost majority, once. Method: a manual clock and a fake watch cache. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setImmediate } from "node:timers/promises";
+import { ManualClock } from "@trireme/base";
+import type { ServerStatus } from "@trireme/extensions";
+import { silentLogger } from "@trireme/telemetry";
+import { afterEach, beforeEach, expect, it } from "vitest";
+import { type MajorityParts, MajorityReporter } from "./majority.ts";
+
+const OBJECTS: Record<string, object> = {
+  notificationchannels: { metadata: { name: "ops", namespace: "kube-system", uid: "1" }, spec: { secretName: "url" } },
+  secrets: { metadata: { name: "url" }, data: { url: btoa("https://example.com/") } },
+};
+
+let dir: string;
+let clock: ManualClock;
+let texts: string[];
+let revision: number;
+let probes: number;
+/** One letter per server: up, down, or a learner that is down. */
+let states: string;
+
+function start(server: string): MajorityReporter {
+  const statusOf = (state: string, i: number) =>
+    ({ name: `s${i + 1}`, isLearner: state === "l", ...(state === "u" && { version: "1", raft: {} }) }) as ServerStatus;
+  const apiserver = {
+    cached: ({ resource }: { resource: string }) => [{ revision, object: OBJECTS[resource] }],
+    clusterStatus: async () => (probes++, { server, servers: states.split("").map(statusOf) }),
+  } as MajorityParts["apiserver"];
+  const deliver: MajorityParts["deliver"] = async (_, { text }) => void texts.push(text);
+  const parts = { apiserver, deliver, clock, file: join(dir, server), cluster: "prod", log: silentLogger };
+  const reporter = new MajorityReporter(parts);
+  reporter.start();
+  return reporter;
+}
+
+async function run(seconds: number, servers: string, { writes = false } = {}): Promise<void> {
+  states = servers;
+  for (let i = 0; i < seconds; i++) {
+    if (writes) revision++;
+    clock.advance(1000);
+    await setImmediate();
+  }
+}
+
+beforeEach(() => {
+  dir = mkdtempSync(join(tmpdir(), "majority-"));
+  [clock, texts, revision, probes] = [new ManualClock(1_000_000), [], 1, 0];
+});
+afterEach(() => rmSync(dir, { recursive: true }));
+
+it("reports from one survivor within a minute, and the end even after a restart", async () => {
+  const [reporter] = ["s4", "s5"].map(start);
+  await run(45, "ddduu");
+  expect(texts).toEqual([expect.stringMatching(/majority of the servers is lost.*`tri server recover` on s4/s)]);
+  await run(600, "ddduu");
+  reporter!.stop();
+  start("s4");
+  await run(600, "ddduu", { writes: true });
+  expect(texts.slice(1)).toEqual([expect.stringMatching(/^Resolved after \d+m: the majority/)]);
+});
+
+it("probes nothing while writes succeed, however slow the other servers respond", async () => {
+  start("s1");
+  await run(600, "udd", { writes: true });
+  expect([texts, probes]).toEqual([[], 0]);
+});
+
+it("sends nothing for a long election, a short outage or learners that are down", async () => {
+  start("s1");
+  await run(600, "uud");
+  await run(600, "ull");
+  for (let i = 0; i < 5; i++) [await run(30, "udd"), await run(5, "uuu", { writes: true })];
+  expect(texts).toEqual([]);
+});
