@@ -282,9 +282,11 @@ export async function cachedStatus(): Promise<ClusterStatus> {
   return cached;
 }
 
-/** Returns the admin's credentials from the kubeconfig. */
-export async function adminCredentials(): Promise<{ server: string; ca: Buffer; cert: Buffer; key: Buffer }> {
-  const config = parse(readFileSync(await kubeconfig(), "utf8")) as Any;
+/** Returns the admin's credentials from a kubeconfig, by default that of the shared cluster. */
+export async function adminCredentials(
+  path?: string,
+): Promise<{ server: string; ca: Buffer; cert: Buffer; key: Buffer }> {
+  const config = parse(readFileSync(path ?? (await kubeconfig()), "utf8")) as Any;
   const decode = (text: string): Buffer => Buffer.from(text, "base64");
   const user = config.users[0].user;
   return {

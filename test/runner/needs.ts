@@ -10,6 +10,7 @@ const E2E: readonly Need[] = [...CLUSTER, "curl", "etcdctl", "openssl", "ps", "s
 const STORES: readonly Need[] = ["containers", "etcdctl", "ip", "nft", "strace"];
 const BROWSER: readonly Need[] = ["chromium", "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf"];
 const LAB: readonly Need[] = [...E2E, "debootstrap", "git", "pebble", "rclone", "restic", "rsync", "ssh"];
+const AIOSMTPD = "/usr/lib/python3/dist-packages/aiosmtpd";
 const hasEngine = process.env.DOCKER_HOST !== undefined || existsSync("/var/run/docker.sock");
 
 /**
@@ -70,7 +71,8 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/compose/images.test.ts": [...E2E, "docker-registry"],
   "test/e2e/examples/blog.test.ts": [...E2E, ...BROWSER],
   "test/e2e/examples/shop.test.ts": [...E2E, "pebble", "restic", "rsync"],
-  "test/e2e/observability/notifications.test.ts": [...E2E, "/usr/lib/python3/dist-packages/aiosmtpd"],
+  "test/e2e/observability/faults.test.ts": [...E2E, AIOSMTPD, "mkfs.ext4", "pebble", "restic", "rsync"],
+  "test/e2e/observability/notifications.test.ts": [...E2E, AIOSMTPD],
   "test/e2e/observability/prometheus.test.ts": [...E2E, "prometheus"],
   "test/e2e/observability/scrape.test.ts": [...E2E, "prometheus"],
   "test/e2e/operations/": [...E2E, "git", "mkfs.ext4", "restic", "rsync"],

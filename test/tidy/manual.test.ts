@@ -121,6 +121,15 @@ describe("documented commands", () => {
     expect((await Promise.all(manual.map(errorsOf))).flat()).toEqual([]);
   });
 
+  it("are also accepted if an alert names them", async () => {
+    const sources = files.filter(({ path }) => /^libs\/health\/src\/\w+\.ts$/.test(path));
+    // The placeholder stands for a name as well as for a number.
+    const code = sources.map(({ text }) => text.replaceAll(/\$\{(?:`.*?`|.*?)\}/g, "1")).join("");
+    const commands = code.match(/(?<=sh`|fix: ")tri [^`"]*/g)!;
+    expect(commands.length).toBeGreaterThan(10);
+    expect(await errorsOf(planted(shell(commands.join("\n"))))).toEqual([]);
+  });
+
   it.each(["tri statsu", "./tri ps --bogus", "A=1 tri token mint", "ls | tri logs \\\n  --bogus", "tri explain a b"])(
     "detect a planted violation: %s",
     async (command) => {

@@ -117,6 +117,11 @@ describe("responses", () => {
     expect(new World().run(90, { routes: [one] }).state.split(":")[0]).toBe(state);
   });
 
+  it("names the logs of a site with errors, and the restart of one that hangs", () => {
+    const fixes = [500, 0].map((status) => new World().run(15, { routes: [route([status])] }).report.alerts![0]!.fix);
+    expect(fixes).toEqual(["tri logs deployment/web --tail 50 -n blog", "tri restart deployment/web -n blog"]);
+  });
+
   it("a burst of errors raises no alert", () => {
     const world = new World().run(30, { routes: [route([200], traffic(500, 500))] });
     expect(world.run(5, { routes: [route([500])] }).run(60, { routes: [route([200])] }).begun).toEqual([]);

@@ -121,8 +121,12 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
   const symptom = worstSymptom(context, fronts);
   if (symptom?.state === "Down" && root?.state === "Down") return byRoot("Down");
   if (symptom && (symptom.state === "Down" || !root || (root.desired === 0 && symptom.state === "Degraded"))) {
-    const { state, message, service } = symptom;
-    const fix = sh`tri logs ${`${service.kind.toLowerCase()}/${service.name}`} --tail 50 -n ${context.namespace}`;
+    const { state, message, service, isSilent } = symptom;
+    const target = `${service.kind.toLowerCase()}/${service.name}`;
+    const fix =
+      isSilent && service.kind !== "Pod"
+        ? sh`tri restart ${target} -n ${context.namespace}`
+        : sh`tri logs ${target} --tail 50 -n ${context.namespace}`;
     return { state, service, reason: `${subjectOf(service, services)} ${message}`, fix };
   }
   // Replacements may still start, and a new leader has no responses yet.

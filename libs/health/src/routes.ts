@@ -5,6 +5,8 @@ export interface Symptom {
   readonly state: "Down" | "Degraded" | "Slow";
   /** Continues a sentence that starts with the service. */
   readonly message: string;
+  /** Whether requests get no response. Logs then show nothing, and a restart helps. */
+  readonly isSilent?: boolean;
 }
 
 export interface RouteContext extends Context {
@@ -34,7 +36,8 @@ export function symptomOf(context: RouteContext, route: Route): Symptom | undefi
   const broken = isServed ? [] : route.probes.flatMap((probe) => probeSymptom(context, probe) ?? []);
   if (broken.length > 0) {
     const isTotal = broken.length === route.probes.length && broken.every((one) => one.isTotal);
-    const symptom = confirmed(broken[0]!.type, { state: isTotal ? "Down" : "Degraded", message: broken[0]!.message });
+    const { type, message } = broken[0]!;
+    const symptom = confirmed(type, { state: isTotal ? "Down" : "Degraded", message, isSilent: type === "silence" });
     if (symptom !== undefined) return symptom;
   }
   if (!isBusy) return undefined;

@@ -14,6 +14,8 @@ export interface Received {
   readonly to: string;
   readonly title: string;
   readonly text: string;
+  /** When it arrived, in milliseconds since the epoch. */
+  readonly at: number;
   /** Only of a webhook. */
   readonly alerts?: readonly (Alert & { readonly namespace: string })[];
 }
@@ -48,7 +50,7 @@ export class Receivers {
     createInterface({ input: this.child.stdout! }).on("line", (line) => {
       const value = JSON.parse(line) as Received | Pick<Receivers, "ports">;
       if ("ports" in value) this.ports = value.ports;
-      else this.received.push(value);
+      else this.received.push({ ...value, at: Date.now() });
     });
   }
 

@@ -6,6 +6,7 @@ import { type Paint, plainLine } from "../colour.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 
 const MAX_PROBLEMS = 20;
+const TOO_OLD = "this cluster is too old to report its health; `tri why -A` checks its services";
 
 /** Returns the cluster's verdict on one namespace, or on all. */
 export async function readVerdict(client: ApiClient, namespace: string | undefined): Promise<Verdict> {
@@ -16,10 +17,13 @@ export async function readVerdict(client: ApiClient, namespace: string | undefin
     ]);
     return controllers?.conditions?.[0]?.status === "False" ? unknownVerdict(NO_LEADER) : verdictOf(items);
   } catch (thrown) {
-    if (hasCode(thrown, "NotFound"))
-      return unknownVerdict("this cluster is too old to report its health; `tri why -A` checks its services");
-    return unknownVerdict(errorFrom(thrown).message);
+    return unknownVerdict(hasCode(thrown, "NotFound") ? TOO_OLD : errorFrom(thrown).message);
   }
+}
+
+/** Whether an application is down, or the cluster has failed to report its health. */
+export function isFailure({ state, summary }: Verdict): boolean {
+  return state === "Down" || (state === "Unknown" && summary !== TOO_OLD);
 }
 
 /** Returns the problems with their fixes, or else one line on the whole. */

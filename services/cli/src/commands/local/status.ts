@@ -4,11 +4,12 @@ import type { ApiClient } from "@trireme/client";
 import { type Verdict, hasBackupAlert, unknownVerdict } from "@trireme/health";
 import { Command } from "commander";
 import { describeApiStatus, readApiStatus } from "../../access/api-status.ts";
-import { formatVerdict, readVerdict } from "../../access/verdict.ts";
+import { formatVerdict, isFailure, readVerdict } from "../../access/verdict.ts";
 import { painter, plainLine } from "../../colour.ts";
 import { channelWarnings } from "../../access/failing-channels.ts";
 import { recoveryKeyWarnings } from "../../backup/recovery-files.ts";
 import { checkNodeEscapes } from "../../doctor/escapes.ts";
+import { isMember } from "../../doctor/quorum.ts";
 import { formatLosses, readLosses } from "../../forecast/losses.ts";
 import { observeActors } from "../../local/actors.ts";
 import { adminAccess, tryGetText } from "../../local/api.ts";
@@ -35,13 +36,13 @@ export function statusCommand(): Command {
   const command = new Command("status")
     .description("show the health of the cluster and its services, with servers, nodes and addresses")
     .option("-o, --output <format>", "output format: json or text (default)")
-    .addHelpText("after", "\nThe text form exits with 1 while an application is down.");
+    .addHelpText("after", "\nThe text form exits with 1 while an application is down, or the cluster does not respond.");
   return withAccess(command).action(async (options: AccessOptions & { output?: string }) => {
     const isJson = options.output === "json";
     const print = ({ verdict, notes = "" }: Health, status: object, text: string): void => {
       if (isJson) return printLine(JSON.stringify({ ...status, health: verdict }, null, 2));
       process.stdout.write(`${formatVerdict(verdict, painter(process.stdout)).join("\n")}${notes}\n${text}`);
-      if (verdict.state === "Down") process.exitCode = 1;
+      if (isFailure(verdict)) process.exitCode = 1;
     };
     const plan = selectedLocalCluster(options, command.getOptionValueSource("dataDir") === "cli");
     if (plan !== undefined) {
@@ -93,8 +94,12 @@ async function localHealth(plan: ClusterPlan, isJson: boolean): Promise<Health> 
   }
   const { client } = adminAccess(plan);
   try {
-    if ((await tryGetText(client, "/readyz", API_TIMEOUT_MS)) === undefined)
-      return { verdict: unknownVerdict("the API does not respond; `tri up` starts the hosts that are down") };
+    if ((await tryGetText(client, "/readyz", API_TIMEOUT_MS)) === undefined) {
+      const members = plan.servers.filter(({ dir }) => isMember(dir));
+      const hasMajority = members.filter(isRunning).length > members.length / 2;
+      const problem = hasMajority ? "the API does not respond" : "the majority of the servers is lost";
+      return { verdict: unknownVerdict(`${problem}; \`tri up\` starts the hosts that are down`) };
+    }
     const verdict = await readVerdict(client, undefined);
     if (isJson) return { verdict };
     const { servers } = await readApiStatus(client);
