@@ -40,6 +40,7 @@ function convertBackupCommands({ container, pod, source }: Service): void {
   for (const [key, annotation] of [
     ["before", BACKUP_HOOKS.pre],
     ["after", BACKUP_HOOKS.post],
+    ["check", BACKUP_HOOKS.check],
   ] as const) {
     const command = source.given(`x-trireme.backup.${key}`);
     if (command === undefined) continue;

@@ -211,7 +211,7 @@ export const SERVICE = object({
     restart_unhealthy: honoured("a failing healthcheck restarts the container"),
     copy_files: honoured("read-only files are copies, which a rollback restores"),
     ready_port: honoured("the port that shows readiness"),
-    backup: honoured("commands around each backup", object(all("before after", words))),
+    backup: honoured("commands around each backup, and for its verification", object(all("before after check", words))),
     host_access: honoured("false forbids access to the node"),
   }),
   logging: ignored("the nodes store and rotate logs"),

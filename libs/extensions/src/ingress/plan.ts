@@ -83,7 +83,7 @@ export interface IngressProblem {
 }
 
 /** Annotations that enable automatic ACME certificates for an Ingress. */
-const TLS_ACME = ["kubernetes.io/tls-acme", "trireme.dev/tls-acme"];
+export const TLS_ACME = ["kubernetes.io/tls-acme", "trireme.dev/tls-acme"];
 
 /** Whether an Ingress requests its certificates from the cluster's ACME issuer. */
 export function usesAcme({ metadata }: Ingress): boolean {

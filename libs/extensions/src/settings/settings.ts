@@ -169,6 +169,8 @@ export const CLUSTER_SETTINGS = {
   "backup.repository": BACKUP_REPOSITORY,
   "backup.schedule": BACKUP_SCHEDULE,
   "backup.keep-days": BACKUP_KEEP_DAYS,
+  "backup.verify-days": integer(0, 365, 7, "Days between the verifications of each project's backups. 0: none."),
+  "clones.max-per-project": integer(0, 100, 3, "Copies that a project may have at once, besides one verification."),
   "backup.max-pause-seconds": seconds(3600, 30, "How long one backup may pause the pods that write its volumes.", 1),
 } as const satisfies Readonly<Record<string, Setting<unknown>>>;
 

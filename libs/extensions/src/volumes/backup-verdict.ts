@@ -1,4 +1,5 @@
 import { type ConfigMap, type PersistentVolume, humanDuration, nextStart, parseCronSchedule } from "@trireme/api";
+import { copyMarkOf } from "../copies/mark.ts";
 import { type ClusterSettings, clusterSettings } from "../settings/settings.ts";
 import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
 import { hasBackups } from "./repositories.ts";
@@ -17,8 +18,9 @@ export interface BackupNotice {
   readonly command: string;
 }
 
-/** Whether backups cover a volume. They omit excluded ones, block devices, and folders or shares that no pod writes. */
+/** Whether backups cover a volume. They omit excluded ones, copies, block devices, and folders that no pod writes. */
 export function isBackedUpKind(volume: PersistentVolume): boolean {
+  if (copyMarkOf(volume) !== undefined) return false;
   if (isSavedDriverVolume(volume)) return backupNodeOf(volume) !== undefined;
   const isLocalPath = volume.metadata.annotations?.["pv.kubernetes.io/provisioned-by"] === LOCAL_PATH_PROVISIONER;
   return isLocalPath || savedFolderOf(volume) !== undefined;

@@ -26,6 +26,8 @@ export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
 export const BACKUP_HOOKS = {
   pre: "backup.trireme.dev/pre-command",
   post: "backup.trireme.dev/post-command",
+  /** Runs in a verification of the backups, once the copy is healthy. */
+  check: "backup.trireme.dev/check-command",
   container: "backup.trireme.dev/container",
 } as const;
 /** PV annotation. With "true", the node in the label of a hostPath volume backs it up. "false" excludes a driver volume. */
@@ -50,6 +52,17 @@ export type VolumeTask =
   /** The other tasks were assigned by release 0.2.0. */
   | { readonly type: "archive"; readonly request: string }
   | { readonly type: "restore" | "extract"; readonly snapshot: string };
+
+/** Parses a hook command, either a JSON array or a shell command line, into argv. */
+export function hookCommand(text: string): readonly string[] {
+  try {
+    const parsed: unknown = JSON.parse(text);
+    if (Array.isArray(parsed) && parsed.every((one) => typeof one === "string")) return parsed;
+  } catch {
+    // Not JSON: treat it as a shell command line.
+  }
+  return ["/bin/sh", "-c", text];
+}
 
 /** Returns the path of a hostPath volume that is backed up, or undefined for all other volumes. */
 export function savedFolderOf({ metadata, spec }: PersistentVolume): string | undefined {

@@ -6,6 +6,7 @@ import { convertedProjects } from "./plugins/converted.ts";
 import { dependsOn } from "./plugins/depends-on.ts";
 import { deprecations } from "./plugins/deprecations.ts";
 import { deviceAdminAccess } from "./plugins/device-admin-access.ts";
+import { cloneAuthor, copies, copyMarks } from "./copies.ts";
 import { tenantGrants } from "./grants.ts";
 import { hostPorts } from "./plugins/host-ports.ts";
 import { limitRanger } from "./plugins/limit-ranger.ts";
@@ -54,6 +55,9 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     schemaFields,
     nodeRestriction,
     rbacEscalation(authorizer),
+    cloneAuthor(authorizer),
+    copyMarks,
+    copies,
     projectHosts(authorizer),
     projectAuthor(authorizer),
     projectStatus(authorizer),

@@ -1,4 +1,5 @@
 import {
+  PROJECTCLONES,
   PROJECTS,
   type Pod,
   type Project,
@@ -60,15 +61,16 @@ export function projectAuthor(authorizer: Authorizer): AdmissionPlugin {
   };
 }
 
-/** Components trust the status of a Project, so no permission within its namespace suffices to write it. */
+/** Components trust the status of a Project or a ProjectClone, so no permission within its namespace suffices to write it. */
 export function projectStatus(authorizer: Authorizer): AdmissionPlugin {
   return {
     name: "ProjectStatus",
-    appliesTo: ({ resource, subresource }) => isProject(resource) && subresource === "status",
+    appliesTo: ({ resource, subresource }) =>
+      (isProject(resource) || groupResource(resource) === groupResource(PROJECTCLONES)) && subresource === "status",
     validate({ object, resource, subresource, user }) {
       const everywhere = { verb: "update", group: resource.group, resource: resource.resource, subresource };
       if (authorizer.authorize(user, everywhere).allowed) return [];
-      throw forbidden(resource, object.metadata.name, "only the project controller writes the status");
+      throw forbidden(resource, object.metadata.name, "only its controller writes the status");
     },
   };
 }

@@ -13,6 +13,16 @@ import type { Attributes } from "../request/policy.ts";
 const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
   "acme-controller": ["create secrets", "get secrets", "update secrets"],
   "attachdetach-controller": ["create volumeattachments.storage.k8s.io", "update nodes/status"],
+  // Admission limits these to copies.
+  "clone-controller": [
+    ...["configmaps", "jobs.batch", "persistentvolumes", "pods/exec", "services"].map((one) => `create ${one}`),
+    ...["persistentvolumeclaims", "rolebindings.rbac.authorization.k8s.io", "secrets"].flatMap((one) => [
+      `create ${one}`,
+      `delete ${one}`,
+    ]),
+    ...["delete jobs.batch", "delete pods", "get pods/proxy", "get secrets", "list pods", "list secrets"],
+    ...["patch deployments.apps", "patch persistentvolumeclaims", "patch persistentvolumes", "update secrets"],
+  ],
   "cluster-dns-controller": ["create services @kube-system", "update endpointslices.discovery.k8s.io @kube-system"],
   "clusterrole-aggregation-controller": [
     "update clusterroles.rbac.authorization.k8s.io",

@@ -4,7 +4,8 @@
  * omitted, because the shared informers run as the controller manager.
  */
 import type { PolicyRule } from "@trireme/api";
-import { type ControllerAccount, INGRESS_SERVICE } from "@trireme/extensions";
+import { COPIED_ROLES, type ControllerAccount, INGRESS_SERVICE } from "@trireme/extensions";
+import { PROJECT_RULES } from "../auth/project-user.ts";
 import { ruleFor } from "../auth/rbac/rules.ts";
 
 const CORE = "";
@@ -32,6 +33,19 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   "attachdetach-controller": [
     ruleFor("create delete", "storage.k8s.io", "volumeattachments"),
     ruleFor("update", CORE, "nodes/status"),
+  ],
+  // Admission rejects its writes outside of copies (admission/copies.ts).
+  "clone-controller": [
+    ...PROJECT_RULES,
+    ruleFor("create", "trireme.dev", "projects"),
+    ruleFor("create delete get", "trireme.dev", "projectclones"),
+    ruleFor("update", "trireme.dev", "projectclones/status"),
+    ruleFor("create delete get patch", CORE, "namespaces", "persistentvolumes"),
+    ruleFor("create", CORE, "limitranges", "resourcequotas"),
+    ruleFor("create get", CORE, "pods/exec"),
+    ruleFor("patch", CORE, "serviceaccounts"),
+    ruleFor("create delete", "rbac.authorization.k8s.io", "rolebindings"),
+    { ...ruleFor("bind", "rbac.authorization.k8s.io", "clusterroles"), resourceNames: [...COPIED_ROLES] },
   ],
   // Needed to aggregate permissions that the controller does not hold.
   "clusterrole-aggregation-controller": [

@@ -156,6 +156,7 @@ const EDIT: readonly PolicyRule[] = [
   ruleFor(WRITE, "trireme.dev", "notificationchannels"),
   ruleFor(READ_WRITE, "coordination.k8s.io", "leases"),
   ruleFor(WRITE, "trireme.dev", "projects"),
+  ruleFor(WRITE, "trireme.dev", "projectclones"),
   ruleFor("create delete list", IMAGES_RESOURCE.group, IMAGES_RESOURCE.resource),
 ];
 

@@ -5,6 +5,7 @@ import { apiVersionOf } from "../../schema/resource.ts";
 import type { Problems } from "../../values/field-error.ts";
 import { valueAt } from "../../values/json-path.ts";
 import { dnsSubdomainProblems } from "../../values/names.ts";
+import { CLONE_BEHAVIOR } from "./clone-behavior.ts";
 import { CHANNEL_BEHAVIOR } from "./notification-behavior.ts";
 import { MEMBER_KINDS, PROJECTS } from "./resources.ts";
 import { HEALTH_BEHAVIOR } from "./health-behavior.ts";
@@ -89,4 +90,5 @@ export const TRIREME_BEHAVIORS = [
   HEALTH_BEHAVIOR,
   CHANNEL_BEHAVIOR,
   behavior(PROJECTS, { defaults: defaultProject, validate: validateProject, printer: projectPrinter }),
+  CLONE_BEHAVIOR,
 ];

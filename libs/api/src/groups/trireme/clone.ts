@@ -1,5 +1,5 @@
 /** Copies of projects. `kubectl explain projectclone` describes the fields. */
-import { type Infer, bool, int32, list, packageOf, ref, str, time } from "../../schema/message.ts";
+import { type Infer, bool, int32, int64, list, packageOf, ref, str, time } from "../../schema/message.ts";
 import { Condition, ObjectMeta } from "../../schema/meta.ts";
 
 const trireme = packageOf("dev.trireme.v1", "trireme.dev", "v1");
@@ -8,8 +8,20 @@ export const ProjectCloneSpec = trireme("ProjectCloneSpec", {
   at: time(1),
   ttlSeconds: int32(2),
   verify: bool(3),
+  allow: list(4, "string"),
 });
 export interface ProjectCloneSpec extends Infer<typeof ProjectCloneSpec> {}
+
+/** The values of `spec.allow`. */
+export const CLONE_ALLOWANCES = ["egress", "schedules", "certificates"] as const;
+
+export const ProjectCloneVolume = trireme("ProjectCloneVolume", {
+  name: str(1).neverOmitted().always(),
+  snapshot: str(2),
+  time: time(3),
+  node: str(4),
+});
+export interface ProjectCloneVolume extends Infer<typeof ProjectCloneVolume> {}
 
 export const ProjectCloneStatus = trireme("ProjectCloneStatus", {
   phase: str(1),
@@ -17,6 +29,9 @@ export const ProjectCloneStatus = trireme("ProjectCloneStatus", {
   startTime: time(3),
   completionTime: time(4),
   conditions: list(5, Condition).by("type"),
+  revision: int64(6),
+  volumes: list(7, ProjectCloneVolume),
+  namespaceUID: str(8),
 });
 export interface ProjectCloneStatus extends Infer<typeof ProjectCloneStatus> {}
 

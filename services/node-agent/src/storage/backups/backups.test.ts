@@ -1,7 +1,8 @@
 import { type PersistentVolume, type Pod, VOLUME_REPLACEMENT, parseCronSchedule } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { dueTask } from "./due-task.ts";
-import { BackupHooks, commandOf } from "./hooks.ts";
+import { hookCommand } from "@trireme/extensions";
+import { BackupHooks } from "./hooks.ts";
 
 const NIGHTLY = parseCronSchedule("0 2 * * *");
 if (typeof NIGHTLY === "string") throw new Error(NIGHTLY);
@@ -103,7 +104,7 @@ describe("the commands of a backup", () => {
   });
 
   it("are arrays of arguments or lines for the shell", () => {
-    expect(commandOf('["pg_dump","-f","x"]')).toEqual(["pg_dump", "-f", "x"]);
-    expect(commandOf("[ -e /x ] && sync")).toEqual(["/bin/sh", "-c", "[ -e /x ] && sync"]);
+    expect(hookCommand('["pg_dump","-f","x"]')).toEqual(["pg_dump", "-f", "x"]);
+    expect(hookCommand("[ -e /x ] && sync")).toEqual(["/bin/sh", "-c", "[ -e /x ] && sync"]);
   });
 });

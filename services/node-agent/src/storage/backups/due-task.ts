@@ -2,6 +2,7 @@ import { type CronSchedule, type PersistentVolume, nextStart, parseTime } from "
 import {
   type VolumeTask,
   backupNodeOf,
+  copyMarkOf,
   isKeptForUndo,
   isVolumeTaskDone,
   mayBackUp,
@@ -14,6 +15,7 @@ import {
 
 export function isSavedBy(volume: PersistentVolume, node: string): boolean {
   if (backupNodeOf(volume) !== node || volume.metadata.deletionTimestamp !== undefined) return false;
+  if (copyMarkOf(volume) !== undefined) return false;
   // Snapshots are stored by the name of the claim, which a new claim may have by now.
   return volume.spec.claimRef?.uid !== undefined && !isKeptForUndo(volume) && volume.status?.phase !== "Released";
 }

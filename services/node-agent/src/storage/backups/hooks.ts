@@ -1,22 +1,11 @@
 import type { Pod } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { BACKUP_HOOKS } from "@trireme/extensions";
+import { BACKUP_HOOKS, hookCommand } from "@trireme/extensions";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 
 const TIMEOUT_SECONDS = 600;
 const MAX_OUTPUT_BYTES = 1024;
-
-/** Parses a hook command, either a JSON array or a shell command line, into argv. */
-export function commandOf(text: string): readonly string[] {
-  try {
-    const parsed: unknown = JSON.parse(text);
-    if (Array.isArray(parsed) && parsed.every((one) => typeof one === "string")) return parsed;
-  } catch {
-    // Not JSON: treat it as a shell command line.
-  }
-  return ["/bin/sh", "-c", text];
-}
 
 /** Runs pods' pre- and post-backup hooks. */
 export class BackupHooks {
@@ -51,7 +40,7 @@ export class BackupHooks {
       new TriremeError("InternalError", `${BACKUP_HOOKS[when]} of pod "${podName}" failed: ${reason}`);
     if (container?.state !== "running") throw failed(`container "${name}" is not running`);
     const { exitCode, stdout, stderr } = await this.cri
-      .execSync(container.id, commandOf(text), TIMEOUT_SECONDS)
+      .execSync(container.id, hookCommand(text), TIMEOUT_SECONDS)
       .catch((error: unknown) => {
         throw failed(errorFrom(error).message);
       });

@@ -1,0 +1,110 @@
+/** The form that objects have in a copy. Admission enforces it, and clients use it to show true plans. Pure. */
+import {
+  type CronJob,
+  type Ingress,
+  type KubeObject,
+  type NetworkPolicy,
+  type PersistentVolumeClaim,
+  type Pod,
+  type PodLike,
+  type Service,
+  describeViolations,
+  podSecurityViolations,
+} from "@trireme/api";
+import { NETWORKS, VOLUME_ANNOTATIONS } from "../compose/labels.ts";
+import { HOST_IP } from "../compose/published-ports.ts";
+import { TLS_ACME } from "../ingress/plan.ts";
+import { LOCAL_PATH_CLASS } from "../volumes/local-path.ts";
+import { type CopyMark, ISOLATION_POLICY } from "./mark.ts";
+
+const NETWORK_LABEL = "network.trireme.dev/";
+const OWN_VOLUMES = [
+  "name",
+  "configMap",
+  "downwardAPI",
+  "emptyDir",
+  "ephemeral",
+  "image",
+  "persistentVolumeClaim",
+  "projected",
+  "secret",
+];
+
+/** Returns why a pod could leave the isolation of a copy, or undefined if it cannot. */
+export function copyPodProblem(pod: PodLike): string | undefined {
+  const violations = podSecurityViolations({ level: "baseline", version: "latest" }, pod);
+  if (violations.length > 0) return `a copy has no access to its node: ${describeViolations(violations)}`;
+  const shared = pod.spec.volumes?.find((volume) => Object.keys(volume).some((key) => !OWN_VOLUMES.includes(key)));
+  return shared && `a copy shares no storage, as volume "${shared.name}" would`;
+}
+
+/** Returns the name of the volume through which a copy reads a read-only folder of its project. */
+export const sharedFolderName = ({ uid }: CopyMark, claim: string): string => `copy-${uid}.${claim}`;
+
+/** Returns an object without what would reach out of a copy. `old` is its stored form. Idempotent. */
+export function confined(mark: CopyMark, kind: string | undefined, object: KubeObject, old?: KubeObject): KubeObject {
+  const next = structuredClone(object);
+  const { spec } = next as { spec?: object };
+  if (spec === undefined) return object;
+  if (kind === "Service") confineService(mark, next as Service, old as Service | undefined);
+  else if (kind === "Ingress") confineIngress(mark, next as Ingress);
+  else if (kind === "PersistentVolumeClaim")
+    confineClaim(mark, next as PersistentVolumeClaim, old as PersistentVolumeClaim | undefined);
+  else if (kind === "CronJob" && !mark.allow.includes("schedules")) (next as CronJob).spec.suspend = true;
+  // Policies add up, so any other rule could open the copy.
+  else if (kind === "NetworkPolicy" && !mark.allow.includes("egress") && next.metadata.name !== ISOLATION_POLICY)
+    delete (next as NetworkPolicy).spec.egress;
+  else if (kind === "Pod") {
+    const { labels = {} } = (next as Pod).metadata;
+    for (const key of Object.keys(labels)) if (key.startsWith(NETWORK_LABEL)) delete labels[key];
+  }
+  return next;
+}
+
+function dropAnnotations({ metadata }: KubeObject, keys: readonly string[]): void {
+  for (const key of keys) delete metadata.annotations?.[key];
+}
+
+/** A port on all addresses becomes an allocated node port. One with fewer clients is not published. */
+function confineService({ verify }: CopyMark, service: Service, old: Service | undefined): void {
+  const { spec } = service;
+  const isPublic = ["LoadBalancer", "NodePort"].includes(spec.type ?? "") && !spec.loadBalancerSourceRanges?.length;
+  const isPublished = isPublic && !spec.loadBalancerClass && !verify;
+  dropAnnotations(service, isPublished ? [NETWORKS] : [NETWORKS, HOST_IP]);
+  if (spec.type === "ExternalName") return;
+  spec.type = isPublished ? "NodePort" : "ClusterIP";
+  for (const key of Object.keys(spec) as (keyof typeof spec)[])
+    if (/^(?:externalIPs|healthCheckNodePort)$|loadBalancer/i.test(key)) delete spec[key];
+  if (!isPublished) delete spec.externalTrafficPolicy;
+  for (const port of spec.ports ?? []) {
+    const { nodePort } = old?.spec.ports?.find(({ name }) => name === port.name) ?? {};
+    if (isPublished && nodePort) port.nodePort = nodePort;
+    else delete port.nodePort;
+  }
+}
+
+/** `blog.example.com` becomes `NAME.blog.example.com`, and a rule for all hosts one for `NAME.localhost`. */
+function confineIngress({ allow, name }: CopyMark, ingress: Ingress): void {
+  const rename = (host: string | undefined): string =>
+    (host || "localhost").replace(new RegExp(String.raw`^(\*\.)?(?:${name}\.)?`), `$1${name}.`);
+  const { rules = [], tls = [] } = ingress.spec!;
+  for (const rule of rules) rule.host = rename(rule.host);
+  for (const one of tls) one.hosts &&= one.hosts.map(rename);
+  delete ingress.spec!.defaultBackend;
+  // An issuer counts these orders against the limits of the project's own domain.
+  if (!allow.includes("certificates")) dropAnnotations(ingress, TLS_ACME);
+}
+
+/** A claim gets a new folder of a node, unless it is that of a shared read-only folder. */
+function confineClaim(mark: CopyMark, claim: PersistentVolumeClaim, old: PersistentVolumeClaim | undefined): void {
+  const { metadata, spec } = claim;
+  if (old?.spec.volumeName) spec.volumeName = old.spec.volumeName;
+  const isShared = spec.volumeName === sharedFolderName(mark, metadata.name);
+  // The update that binds a claim names its volume. A volume of anyone else cannot be bound to a copy.
+  if (old === undefined && !isShared) delete spec.volumeName;
+  spec.storageClassName = isShared ? "" : LOCAL_PATH_CLASS;
+  spec.accessModes = ["ReadWriteOnce"];
+  for (const key of ["dataSource", "dataSourceRef", "selector", "volumeAttributesClassName"] as const) delete spec[key];
+  const { folder, nfs, node } = VOLUME_ANNOTATIONS;
+  if (!isShared) dropAnnotations(claim, [folder, nfs, node]);
+}

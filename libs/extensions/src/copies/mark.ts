@@ -1,0 +1,35 @@
+/** A copy is the namespace that the controller creates for a ProjectClone. */
+import { type KubeObject, type ProjectClone, parseTime } from "@trireme/api";
+
+/** Annotation of a copy's Namespace and PersistentVolumes: a {@link CopyMark}. Admission keeps it from changing. */
+export const COPY_MARK = "trireme.dev/copy";
+/** Namespace annotation that the controller removes once a copy has its data. Until then, admission rejects its pods. */
+export const COPY_RESTORING = "trireme.dev/copy-restoring";
+/** The NetworkPolicy that limits the outgoing connections of a copy. */
+export const ISOLATION_POLICY = "tri.isolation";
+/** The ClusterRoles whose bindings in a project also apply to its copies. */
+export const COPIED_ROLES: readonly string[] = ["admin", "edit", "view"];
+
+export interface CopyMark {
+  /** The project, and the name and uid of its ProjectClone. */
+  readonly source: string;
+  readonly name: string;
+  readonly uid: string;
+  readonly allow: readonly string[];
+  readonly verify: boolean;
+}
+
+export function copyMarkFor({ metadata: { name, namespace = "", uid = "" }, spec }: ProjectClone): CopyMark {
+  return { source: namespace, name, uid, allow: spec.allow ?? [], verify: spec.verify === true };
+}
+
+/** Returns undefined unless a Namespace is a copy, or a PersistentVolume belongs to one. */
+export function copyMarkOf(object: KubeObject | undefined): CopyMark | undefined {
+  const text = object?.metadata.annotations?.[COPY_MARK];
+  return text === undefined ? undefined : (JSON.parse(text) as CopyMark);
+}
+
+/** Returns the time at which a copy is removed, in milliseconds since the epoch. */
+export function expiryOf({ metadata, spec }: ProjectClone): number {
+  return (parseTime(metadata.creationTimestamp ?? "") ?? 0) + (spec.ttlSeconds ?? 0) * 1000;
+}

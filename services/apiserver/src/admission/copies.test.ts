@@ -1,0 +1,136 @@
+/** Goal: a copy stays isolated whoever writes to it, and its author gains nothing. Method: requests to a pipeline. */
+import { type KubeObject, type Resource, resourceForKind } from "@trireme/api";
+import { COPY_MARK, COPY_RESTORING, ISOLATION_POLICY, NETWORKS, controllerUser } from "@trireme/extensions";
+import { afterEach, beforeEach, expect, it } from "vitest";
+import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../testing/fixture.ts";
+
+// oxlint-disable-next-line typescript/no-explicit-any
+type Any = any;
+
+const RBAC = "rbac.authorization.k8s.io";
+const VERSIONS: Record<string, string> = {
+  ClusterRoleBinding: `${RBAC}/v1`,
+  CronJob: "batch/v1",
+  Ingress: "networking.k8s.io/v1",
+  NetworkPolicy: "networking.k8s.io/v1",
+  ProjectClone: "trireme.dev/v1",
+  RoleBinding: `${RBAC}/v1`,
+};
+const CONTROLLER = callerNamed(controllerUser("clone-controller"));
+const MARK = JSON.stringify({ source: "blog", name: "copy", uid: "1", allow: [], verify: false });
+const POD = { containers: [{ name: "c", image: "x:1" }] };
+const STORAGE = { accessModes: ["ReadWriteOnce"], capacity: { storage: "1Gi" } };
+
+let fixture: Fixture;
+
+function create(kind: string, path: string, { metadata, ...content }: Any = {}, caller = ADMIN): Promise<Any> {
+  const [name, namespace] = path.split("/").toReversed();
+  const object = { apiVersion: VERSIONS[kind] ?? "v1", kind, metadata: { name, namespace, ...metadata }, ...content };
+  return fixture.create(object as KubeObject, caller);
+}
+
+function target(kind: string, path: string) {
+  const [name, namespace] = path.split("/").toReversed();
+  return { resource: resourceForKind(VERSIONS[kind] ?? "v1", kind) as Resource, namespace, name };
+}
+
+async function patch(kind: string, path: string, body: object, caller = ADMIN): Promise<Any> {
+  return (await fixture.pipeline.patch(caller, target(kind, path), { type: "merge", body })).object;
+}
+
+const binding = (role: string, subject: object) => ({
+  roleRef: { apiGroup: RBAC, kind: "ClusterRole", name: role },
+  subjects: [subject],
+});
+
+beforeEach(async () => {
+  fixture = await startPipeline();
+  await create("Namespace", "blog");
+  await create("Namespace", "copy", { metadata: { annotations: { [COPY_MARK]: MARK } } }, CONTROLLER);
+});
+afterEach(() => fixture.stop());
+
+it("limits a tenant to unprivileged names with its prefix, and needs the right to release", async () => {
+  await create("RoleBinding", "blog/ci", binding("edit", { apiGroup: RBAC, kind: "User", name: "ci" }));
+  await create("ClusterRoleBinding", "a", binding("admin", { kind: "ServiceAccount", namespace: "blog-ops", name: "a" }));
+  const clone = (path: string, user = "ci") => create("ProjectClone", path, { spec: {} }, callerNamed(user));
+  expect((await clone("blog/blog-pr-1")).spec).toEqual({ ttlSeconds: 86_400 });
+  await expect(clone("blog/shop")).rejects.toThrow('must begin with "blog-"');
+  await expect(clone("blog/blog-ops")).rejects.toThrow("is reserved");
+  await expect(create("ProjectClone", "blog/blog-x", { spec: {} }, callerNamed("viewer"))).rejects.toThrow();
+  await expect(create("ProjectClone", "copy/copy-1", { spec: {} })).rejects.toThrow("is a copy");
+  await expect(patch("ProjectClone", "blog/blog-pr-1", { spec: { allow: ["egress"] } })).rejects.toThrow("immutable");
+});
+
+it("lets nobody add, change or remove the mark of a namespace", async () => {
+  const marked = { metadata: { annotations: { [COPY_MARK]: MARK } } };
+  expect((await create("Namespace", "forged", marked)).metadata.annotations?.[COPY_MARK]).toBeUndefined();
+  expect((await patch("Namespace", "blog", marked)).metadata.annotations?.[COPY_MARK]).toBeUndefined();
+  const unmarked = await patch("Namespace", "copy", { metadata: { annotations: { [COPY_MARK]: null } } });
+  expect(unmarked.metadata.annotations[COPY_MARK]).toBe(MARK);
+});
+
+it("keeps the controller out of all that is not a copy", async () => {
+  await create("PersistentVolume", "data", { spec: { ...STORAGE, hostPath: { path: "/data" } } });
+  for (const request of [
+    () => create("Secret", "blog/a", {}, CONTROLLER),
+    () => patch("PersistentVolume", "data", { metadata: { annotations: { [COPY_MARK]: MARK } } }, CONTROLLER),
+    () => fixture.pipeline.delete(CONTROLLER, target("Namespace", "blog"), {}),
+    () => fixture.pipeline.delete(CONTROLLER, target("PersistentVolume", "data"), {}),
+  ])
+    await expect(request()).rejects.toThrow("changes only copies");
+  await fixture.pipeline.delete(CONTROLLER, target("Namespace", "copy"), {});
+});
+
+it("admits no pod before the data is there, and none with access to its node", async () => {
+  await patch("Namespace", "copy", { metadata: { annotations: { [COPY_RESTORING]: "true" } } });
+  await expect(create("Pod", "copy/a", { spec: POD })).rejects.toThrow("does not have its data yet");
+  await patch("Namespace", "copy", { metadata: { annotations: { [COPY_RESTORING]: null } } });
+  const labels = { app: "a", "network.trireme.dev/proxy": "true" };
+  expect((await create("Pod", "copy/a", { metadata: { labels }, spec: POD })).metadata.labels).toEqual({ app: "a" });
+  await expect(create("Pod", "copy/b", { spec: { ...POD, hostNetwork: true } })).rejects.toThrow("hostNetwork");
+  const volumes = [{ name: "disk", csi: { driver: "a.example" } }];
+  await expect(create("Pod", "copy/b", { spec: { ...POD, volumes } })).rejects.toThrow("shares no storage");
+});
+
+it("keeps the isolation, and lets no other policy open it", async () => {
+  const spec = { podSelector: {}, policyTypes: ["Egress"], egress: [{}] };
+  expect((await create("NetworkPolicy", "copy/open", { spec })).spec.egress).toBeUndefined();
+  const path = `copy/${ISOLATION_POLICY}`;
+  await create("NetworkPolicy", path, { spec: { ...spec, egress: [] } }, CONTROLLER);
+  await expect(patch("NetworkPolicy", path, { spec })).rejects.toThrow("isolates");
+  await expect(fixture.pipeline.delete(ADMIN, target("NetworkPolicy", path), {})).rejects.toThrow("isolates");
+});
+
+it("gives a copy other hosts and ports, and suspends its schedules", async () => {
+  const service = {
+    metadata: { annotations: { [NETWORKS]: "proxy" } },
+    spec: { type: "LoadBalancer", externalIPs: ["10.1.1.1"], ports: [{ name: "a", port: 80, nodePort: 30_080 }] },
+  };
+  const { metadata, spec } = await create("Service", "copy/web", service);
+  expect([spec.type, spec.externalIPs, metadata.annotations?.[NETWORKS]]).toEqual(["NodePort", undefined, undefined]);
+  expect(spec.ports[0].nodePort).not.toBe(30_080);
+  expect((await patch("Service", "copy/web", service)).spec.ports).toEqual(spec.ports);
+
+  const hosts = ["blog.example", "*.blog.example", "copy.blog.example"];
+  const ingress = await create("Ingress", "copy/web", {
+    metadata: { annotations: { "kubernetes.io/tls-acme": "true" } },
+    spec: { rules: [...hosts.map((host) => ({ host })), {}], tls: [{ hosts: ["blog.example"] }] },
+  });
+  const renamed = ["copy.blog.example", "*.copy.blog.example", "copy.blog.example", "copy.localhost"];
+  expect(ingress.spec.rules.map(({ host }: Any) => host)).toEqual(renamed);
+  expect([ingress.spec.tls[0].hosts, ingress.metadata.annotations ?? {}]).toEqual([["copy.blog.example"], {}]);
+
+  const jobTemplate = { spec: { template: { spec: { ...POD, restartPolicy: "Never" } } } };
+  expect((await create("CronJob", "copy/a", { spec: { schedule: "* * * * *", jobTemplate } })).spec.suspend).toBe(true);
+});
+
+it("binds no folder or volume of anyone else to a copy", async () => {
+  const wanted = { accessModes: ["ReadWriteMany"], resources: { requests: STORAGE.capacity }, volumeName: "data" };
+  const { spec } = await create("PersistentVolumeClaim", "copy/data", { spec: { ...wanted, storageClassName: "nfs" } });
+  expect([spec.storageClassName, spec.volumeName]).toEqual(["local-path", undefined]);
+  const [folder, claimRef] = [{ ...STORAGE, hostPath: { path: "/data" } }, { namespace: "copy", name: "data" }];
+  await expect(create("PersistentVolume", "new", { spec: { ...folder, claimRef } })).rejects.toThrow("shares no folder");
+  await create("PersistentVolume", "old", { spec: folder });
+  await expect(patch("PersistentVolume", "old", { spec: { claimRef } })).rejects.toThrow("shares no folder");
+});
