@@ -41,6 +41,7 @@ Pods with their temporary volumes, and other objects without data:
   - services/cli/src/{access/remove,project/stop,recovery/cluster}.ts
   - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
   - services/controllers/src/network/**/*.ts
+  - services/controllers/src/workloads/clone/copier.ts
   - services/controllers/src/workloads/{cronjob/controller,deployment/controller,pod-controller,revisions}.ts
   - services/node-agent/src/{pods/runner/pod-volumes,pods/status/status-writer,storage/volumes/bind,storage/volumes/volumes}.ts
 
@@ -48,7 +49,7 @@ Carries out the decision of a listed file, or of a client:
   - libs/client/src/client.ts
   - libs/pki/src/files.ts
   - services/apiserver/src/{grpc/manifest-service,http/resource-handler,memory-api}.ts
-  - services/cli/src/{docker/driver,volumes/docker}.ts
+  - services/cli/src/{clones/copies,docker/driver,volumes/docker}.ts
   - services/controllers/src/workloads/project/controller.ts
 
 Has a guard without a unit test:

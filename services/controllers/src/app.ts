@@ -18,6 +18,8 @@ import { ClusterDnsController } from "./network/clusterdns/controller.ts";
 import { AggregationController } from "./cluster/clusterrole/controller.ts";
 import { type ControllerContext, type ReconcilerSpec, addIndexes } from "./shared/context.ts";
 import { CustomResources } from "./shared/custom-resources.ts";
+import { CloneController } from "./workloads/clone/controller.ts";
+import { VerificationScheduler } from "./workloads/clone/scheduler.ts";
 import { CronJobController } from "./workloads/cronjob/controller.ts";
 import { DaemonSetController } from "./workloads/daemonset/controller.ts";
 import { DependencyController } from "./workloads/dependency/controller.ts";
@@ -207,6 +209,8 @@ function createReconcilers(
     new JobController(contextOf("job-controller")),
     new OrphanedJobPods(contextOf("job-controller")),
     new CronJobController(contextOf("cronjob-controller")),
+    new CloneController(contextOf("clone-controller")),
+    new VerificationScheduler(contextOf("clone-controller"), usage),
     new DependencyController(contextOf("dependency-controller")),
     new EndpointSliceController(contextOf("endpointslice-controller"), usage),
     new EndpointsController(contextOf("endpoint-controller")),

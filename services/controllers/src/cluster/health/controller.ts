@@ -18,7 +18,7 @@ import {
 import { ignoring } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Change, Informer } from "@trireme/controller";
-import { SETTINGS_CONFIGMAP, isSettingsConfigMap } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, isSettingsConfigMap, copyMarkOf } from "@trireme/extensions";
 import { CLUSTER_NAMESPACE, type Certificate, type HealthFacts, type Memory, decideReport } from "@trireme/health";
 import {
   type ControllerContext,
@@ -120,7 +120,9 @@ export class HealthController implements ReconcilerSpec {
     }
     const previous = healthReports.get(namespace, namespace);
     const facts = this.factsOf(namespace);
-    const { applications, alerts, memory, wakeAt } = decideReport(facts, previous, this.memories.get(namespace));
+    const { applications, memory, wakeAt, ...found } = decideReport(facts, previous, this.memories.get(namespace));
+    // A copy needs no person.
+    const alerts = copyMarkOf({ metadata }) === undefined ? found.alerts : [];
     this.memories.set(namespace, memory);
     if (!jsonEqual([applications, alerts], [previous?.applications ?? [], previous?.alerts ?? []])) {
       const report = { metadata: previous?.metadata ?? { name: namespace, namespace }, applications, alerts };

@@ -1,0 +1,70 @@
+/** The checks of a verification, once its copy is healthy. */
+import { PODS, type Pod, type Status, claimsOf, containersOf } from "@trireme/api";
+import { type ApiClient, type StreamingClient, errorFromResponse, objectPath } from "@trireme/client";
+import { BACKUP_HOOKS, NAME_LABEL, hookCommand } from "@trireme/extensions";
+
+/** What initdb and the images of MySQL and MariaDB print when they find no database. */
+const INITIALIZED =
+  /The files belonging to this database system will be owned by|Initializing database files|Installing MariaDB\/MySQL system tables/;
+const LOG_BYTES = 65_536;
+const TIMEOUT_MS = 600_000;
+const OUTPUT_LENGTH = 2000;
+const STATUS_CHANNEL = 3;
+
+/** Returns why the pods of a copy do not prove its backups, or undefined if they do. */
+export async function checkCopy(client: ApiClient, pods: readonly Pod[], signal: AbortSignal): Promise<string | undefined> {
+  const serviceOf = ({ metadata }: Pod): string => metadata.labels?.[NAME_LABEL] ?? metadata.name;
+  const live = pods.filter(({ metadata, status }) => !metadata.deletionTimestamp && status?.phase !== "Pending");
+  for (const pod of live.filter(({ spec }) => claimsOf(spec).length > 0)) {
+    const [line] = INITIALIZED.exec(await logsOf(client, pod, signal)) ?? [];
+    if (line === undefined) continue;
+    const fix = "check that the database keeps its files in a volume, and back it up again";
+    return `${serviceOf(pod)} found no database in the backup, and created an empty one\nlog line: ${line}\nfix: ${fix}`;
+  }
+  const checked = live.filter(({ metadata }) => metadata.annotations?.[BACKUP_HOOKS.check] !== undefined);
+  for (const pod of checked) {
+    const { status, output } = await runCheck(client, pod, AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]));
+    if (status.status === "Success") continue;
+    const lines = output.split("\n").flatMap((one) => (one.trim() ? `  ${one.replaceAll(/\p{Cc}/gu, " ")}` : []));
+    return [`the check of ${serviceOf(pod)} failed: ${status.message}`, ...lines].join("\n");
+  }
+  return undefined;
+}
+
+/** Returns the beginning of the log of each container, and of its previous run. */
+async function logsOf(client: ApiClient, pod: Pod, signal: AbortSignal): Promise<string> {
+  const path = objectPath(PODS, pod.metadata.namespace, pod.metadata.name, "log");
+  let text = "";
+  for (const { name } of containersOf(pod)) {
+    const hasRestarted = pod.status?.containerStatuses?.some((one) => one.name === name && one.restartCount > 0);
+    for (const previous of hasRestarted ? [false, true] : [false]) {
+      const query = `container=${name}&previous=${previous}&limitBytes=${LOG_BYTES}`;
+      const { status, body } = await client.raw("GET", `${path}?${query}`, { signal });
+      if (status !== 200 && !previous) throw errorFromResponse(status, body);
+      text += body.toString();
+    }
+  }
+  return text;
+}
+
+async function runCheck(client: ApiClient, pod: Pod, signal: AbortSignal): Promise<{ status: Status; output: string }> {
+  const { annotations = {}, name, namespace } = pod.metadata;
+  const container = annotations[BACKUP_HOOKS.container] ?? pod.spec.containers[0]!.name;
+  const query = new URLSearchParams({ container, stdout: "true", stderr: "true" });
+  for (const word of hookCommand(annotations[BACKUP_HOOKS.check]!)) query.append("command", word);
+  const { WebSocket } = await import("ws");
+  signal.throwIfAborted();
+  const url = `wss://${client.currentServer}${objectPath(PODS, namespace, name, "exec")}?${query}`;
+  const socket = new WebSocket(url, "v4.channel.k8s.io", (client as ApiClient & StreamingClient).upgradeOptions() as object);
+  let output = "";
+  const ended = new Promise<string>((resolve, reject) => {
+    signal.addEventListener("abort", () => reject(new Error("the check did not end within ten minutes")));
+    socket.on("error", reject).on("close", () => reject(new Error("the connection to the pod was lost")));
+    socket.on("message", (data: Buffer) => {
+      const text = data.subarray(1).toString();
+      if (data[0] !== STATUS_CHANNEL) output = (output + text).slice(-OUTPUT_LENGTH);
+      else if (text !== "") resolve(text);
+    });
+  });
+  return { status: JSON.parse(await ended.finally(() => socket.terminate())) as Status, output };
+}

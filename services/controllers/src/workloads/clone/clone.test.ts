@@ -1,0 +1,211 @@
+/** Goal: a copy starts only from complete backups, and its removal touches nothing else. Method: examples. */
+import {
+  type KubeObject,
+  NAMESPACES,
+  type Node,
+  PERSISTENTVOLUMES,
+  PROJECTCLONES,
+  type PersistentVolume,
+  type Project,
+  type ProjectClone,
+  type Resource,
+  formatTime,
+} from "@trireme/api";
+import {
+  COPY_MARK,
+  READ_ONLY_FOLDER,
+  RESTORE_SOURCE,
+  SNAPSHOTS,
+  USED_BYTES,
+  copyMarkFor,
+  verificationText,
+} from "@trireme/extensions";
+import { describe, expect, it } from "vitest";
+import { FakeCluster } from "../../../testing/fake-api.ts";
+import { CloneController } from "./controller.ts";
+import { type Observed, decideClone } from "./decide.ts";
+import { neededBy, versionFor } from "./objects.ts";
+import { type Bound, planCopy } from "./plan.ts";
+import { type Scheduling, nextVerification } from "./schedule.ts";
+
+const NOW = Date.parse("2026-11-22T10:00:00Z");
+const [HOUR, DAY] = [3_600_000, 86_400_000];
+const ago = (ms: number): string => formatTime(NOW - ms);
+
+function cloneOf(spec = {}, status?: ProjectClone["status"], uid = "c1", ageMs = 0): ProjectClone {
+  const metadata = { namespace: "blog", name: "copy", uid, creationTimestamp: ago(ageMs) };
+  return { metadata, spec: { ttlSeconds: 3600, ...spec }, ...(status && { status }) };
+}
+
+const marked = (name: string, clone: ProjectClone, more = {}): KubeObject => ({
+  metadata: { name, uid: `uid-${name}`, annotations: { [COPY_MARK]: JSON.stringify(copyMarkFor(clone)) } },
+  ...more,
+});
+
+function bound(annotations: Record<string, string>, claim = {}, spec = {}): Bound {
+  const provisioned = { "pv.kubernetes.io/provisioned-by": "trireme.dev/local-path" };
+  const metadata = { name: "v", labels: { "kubernetes.io/hostname": "n1" }, annotations: { ...provisioned, ...annotations } };
+  const volume = { metadata, spec: { claimRef: { namespace: "blog" }, ...spec }, status: { phase: "Bound" } };
+  return { claim: { metadata: { name: "c" }, spec: {}, ...claim }, volume };
+}
+
+const saved = (...hours: number[]): Bound =>
+  bound({ [SNAPSHOTS]: hours.map((hour) => `s${hour}@${ago(hour * HOUR)}@100`).join() });
+
+describe("the plan", () => {
+  const nodes = [{ metadata: { name: "n1" }, status: { conditions: [{ type: "Ready", status: "True" }] } } as Node];
+  function plan(claims: Record<string, Bound>, spec = {}, pod = {}) {
+    const volumes = Object.keys(claims).map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+    const template = { spec: { containers: [], volumes, ...pod } };
+    const objects = [{ kind: "StatefulSet", metadata: { name: "db" }, spec: { template } }];
+    const state = { objects, claims: new Map(Object.entries(claims)), nodes, hasBackups: true, now: NOW };
+    const result = planCopy({ clone: cloneOf(spec), ...state });
+    return "phase" in result ? `${result.phase}: ${result.message}` : result.volumes.map(({ snapshot }) => snapshot);
+  }
+
+  it("takes the newest instant that all volumes of a service have, before `at`", () => {
+    expect(plan({ a: saved(1, 2, 3), b: saved(2, 3) })).toEqual(["s2", "s2"]);
+    expect(plan({ a: saved(1, 2, 3), b: saved(2, 3) }, { at: ago(2.5 * HOUR) })).toEqual(["s3", "s3"]);
+    expect(plan({ a: saved(1), b: saved(2) })).toContain("no backup of one instant");
+    expect(plan({ a: saved(1) }, { at: ago(DAY) })).toContain("its oldest is of");
+  });
+
+  it("refuses a volume without a backup and a pod with access to its node, and shares a read-only folder", () => {
+    expect(plan({ a: saved(1), b: saved() })).toMatch(/^Refused: volume b has no backup\n.*tri volume backup b -n blog/);
+    expect(plan({ a: saved(1) }, {}, { hostNetwork: true })).toMatch(/^Refused: service db .*hostNetwork/);
+    const folder = bound({ [READ_ONLY_FOLDER]: "true" }, {}, { hostPath: { path: "/etc/app" } });
+    expect(plan({ a: folder, b: saved(1) })).toEqual([undefined, "s1"]);
+  });
+
+  it("verifies no empty backup", () => {
+    const empty = { [SNAPSHOTS]: `s@${ago(HOUR)}@0` };
+    expect(plan({ a: bound({ ...empty, [USED_BYTES]: "50000000" }) }, { verify: true })).toMatch(/^Failed: .*is empty/);
+    expect(plan({ a: bound(empty) }, { verify: true })).toMatch(/^Refused: .*no data/);
+  });
+});
+
+describe("the steps", () => {
+  const restoring = { phase: "Restoring", startTime: ago(0), namespaceUID: "uid-copy", volumes: [{ name: "a", snapshot: "s1" }] };
+  function step(clone: ProjectClone, state: Partial<Observed> = {}): string {
+    const empty = { volumes: [], claims: new Map(), project: undefined, siblings: [], maxCopies: 1, now: NOW };
+    const { actions, status } = decideClone({ source: "blog", clone, namespace: marked("copy", clone), ...empty, ...state });
+    return [...actions.map((one) => ("from" in one ? `grant ${one.from}` : one.type)), status?.phase ?? []].flat().join();
+  }
+
+  it("releases only once each volume is filled and has lost its grant", () => {
+    const at = (annotations: Record<string, string>, reason?: string): string => {
+      const status = reason && { conditions: [{ type: "Replaced", reason, message: "copy: text" }] };
+      return step(cloneOf({}, restoring), { claims: new Map([["a", bound(annotations, { status })]]) });
+    };
+    const granted = { [RESTORE_SOURCE]: "blog/a" };
+    expect(step(cloneOf({}, restoring))).toBe("createClaim");
+    const steps = [at({}), at(granted), at(granted, "Preparing"), at(granted, "Done"), at({}, "Done"), at(granted, "Failed")];
+    expect(steps).toEqual(["grant blog/a", "restore", "", "grant null", "release,Starting", "Failed"]);
+  });
+
+  it("refuses a namespace of someone else, and a copy beyond the limit", () => {
+    expect(step(cloneOf({}, restoring), { namespace: { metadata: { name: "copy" } } })).toBe("deleteClone");
+    expect(step(cloneOf(), { namespace: { metadata: { name: "copy" } } })).toBe("Refused");
+    const siblings = [cloneOf({}, undefined, "c0"), cloneOf({}, undefined, "c2")];
+    expect(step(cloneOf(), { namespace: undefined, siblings })).toBe("Refused");
+    expect(step(cloneOf(), { namespace: undefined, siblings: siblings.slice(1) })).toBe("plan");
+  });
+
+  it("checks a verification only after a successful release, and fails it when its time is up", () => {
+    const status = { ...restoring, phase: "Starting", conditions: [{ type: "Restored", status: "True" }] };
+    const clone = cloneOf({ verify: true }, status as ProjectClone["status"]);
+    const after = (phase: string): Partial<Observed> => {
+      const finished = { observedGeneration: 1, phase, conditions: [{ type: "Finished", status: "True" }] };
+      return { project: { metadata: { name: "copy", generation: 1 }, spec: {}, status: finished } as Project };
+    };
+    const steps = [step(clone), step(clone, after("Succeeded")), step(clone, after("Failed")), step(clone, { now: NOW + DAY })];
+    expect(steps).toEqual(["Starting", "check", "Failed", "Failed"]);
+  });
+});
+
+describe("the removal", () => {
+  async function left(clone: ProjectClone | undefined, namespace: KubeObject, volumes: KubeObject[] = [], uid = "") {
+    const cluster = new FakeCluster();
+    const controller = new CloneController(cluster.context);
+    if (clone) cluster.put(PROJECTCLONES as Resource, clone);
+    cluster.put(NAMESPACES as Resource, namespace);
+    for (const volume of volumes) cluster.put(PERSISTENTVOLUMES as Resource, volume);
+    cluster.deliver();
+    if (uid !== "") {
+      cluster.remove(PERSISTENTVOLUMES as Resource, "", "a");
+      cluster.put(PERSISTENTVOLUMES as Resource, { metadata: { name: "a", uid } });
+    }
+    for (let i = 0; i < 2; i++) await controller.reconcile("blog/copy");
+    return ["namespaces", "persistentvolumes"].flatMap((kind) => cluster.list(kind).map(({ metadata }) => metadata.name));
+  }
+  const volume = (name: string, phase: string): KubeObject => marked(name, cloneOf(), { spec: {}, status: { phase } });
+
+  it("follows the deletion, the expiry or the end of a verification", async () => {
+    for (const clone of [undefined, cloneOf({}, undefined, "c1", DAY), cloneOf({ verify: true }, { completionTime: ago(0) })])
+      expect(await left(clone, marked("copy", cloneOf()), [volume("a", "Released"), volume("b", "Bound")])).toEqual(["b"]);
+  });
+
+  it("spares a live copy", async () => {
+    const clone = cloneOf({}, { phase: "Failed" });
+    expect(await left(clone, marked("copy", clone), [volume("a", "Released")])).toEqual(["copy", "a"]);
+  });
+
+  it("spares a namespace that it has not created, and the copy of another project", async () => {
+    expect(await left(undefined, { metadata: { name: "copy" } })).toEqual(["copy"]);
+    const other = { ...cloneOf(), metadata: { name: "copy", namespace: "shop", uid: "c9" } };
+    expect(await left(undefined, marked("copy", other))).toEqual(["copy"]);
+  });
+
+  it("spares a volume that has replaced its own", async () => {
+    expect(await left(undefined, marked("copy", cloneOf()), [volume("a", "Released")], "new")).toEqual(["a"]);
+  });
+});
+
+it("renames a version, and copies no Secret that it does not need", () => {
+  const labels = { "app.kubernetes.io/part-of": "blog", "app.kubernetes.io/name": "blog" };
+  const containers = [{ name: "blog", image: "blog.trireme.local/web:1", envFrom: [{ secretRef: { name: "used" } }] }];
+  const objects = [
+    { kind: "Deployment", metadata: { name: "blog", labels }, spec: { template: { spec: { containers } } } },
+    { kind: "Ingress", metadata: { name: "web" }, spec: { tls: [{ secretName: "web-tls" }] } },
+  ];
+  const version = { name: "blog", objects, inactive: [], images: {} };
+  expect(versionFor(copyMarkFor(cloneOf({ verify: true })), version).objects).toMatchObject([
+    {
+      metadata: { name: "blog", namespace: "copy", labels: { ...labels, "app.kubernetes.io/part-of": "copy" } },
+      spec: { template: { spec: { containers: [{ name: "blog", image: "copy.trireme.local/web:1" }] } } },
+    },
+  ]);
+  const secrets = ["used", "web-tls", "webhook"].map((name) => ({ metadata: { name } }));
+  expect(neededBy(version, "Secret", secrets)).toEqual([{ metadata: { name: "used" } }]);
+});
+
+it("schedules a verification once it is due, alone, and where there is room", () => {
+  const project = (ageMs: number): Project => ({ metadata: { name: "blog", creationTimestamp: ago(ageMs) }, spec: {} });
+  const nodes = (usedBytes: number, memoryBytes: number) => {
+    const sample = { memoryBytes, pods: { "blog/db": { memoryBytes: 100 } }, disk: { usedBytes, capacityBytes: 1000 } };
+    return [{ name: "n1", memory: 1000, sample }] as unknown as Scheduling["nodes"];
+  };
+  const done = (ageMs: number) => cloneOf({ verify: true }, { phase: "Verified", completionTime: ago(ageMs) }, "c", ageMs);
+  const volumes = [saved(1).volume as PersistentVolume];
+  const next = (change: Partial<Scheduling>) =>
+    nextVerification({ projects: [project(30 * DAY)], clones: [], volumes, nodes: nodes(0, 0), days: 7, now: NOW, ...change });
+  expect([next({}), next({ clones: [done(8 * DAY)] })]).toEqual(["blog", "blog"]);
+  const running = { ...cloneOf({ verify: true }), metadata: { name: "other", namespace: "shop" } };
+  for (const change of [
+    { projects: [project(HOUR)] },
+    { clones: [done(6 * DAY)] },
+    { clones: [running] },
+    { volumes: [] },
+    { nodes: nodes(700, 0) },
+    { nodes: nodes(0, 700) },
+  ])
+    expect(next(change), JSON.stringify(change)).toBeUndefined();
+});
+
+it("describes the last verification", () => {
+  const status = { phase: "Verified", startTime: ago(2 * DAY + 41_000), completionTime: ago(2 * DAY) };
+  const clones = [cloneOf({ verify: true }, status), cloneOf({ verify: true }, { phase: "Restoring" })];
+  expect(verificationText(clones, NOW)).toBe("restored successfully 2 days ago, in 41 s");
+  clones.push(cloneOf({ verify: true }, { phase: "Failed", message: "no\nmore", completionTime: ago(HOUR) }));
+  expect(verificationText(clones, NOW)).toBe("failed to restore 1 hour ago: no");
+});

@@ -1,0 +1,212 @@
+import {
+  CONFIGMAPS,
+  type ConfigMap,
+  type KubeObject,
+  LIMITRANGES,
+  NAMESPACES,
+  NETWORKPOLICIES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PROJECTS,
+  type ProjectClone,
+  type ProjectCloneStatus,
+  type ProjectCloneVolume,
+  type ProjectRevision,
+  RESOURCEQUOTAS,
+  ROLEBINDINGS,
+  type RoleBinding,
+  SECRETS,
+  SERVICEACCOUNTS,
+  formatTime,
+  jsonEqual,
+  podSecurityPolicy,
+} from "@trireme/api";
+import { TriremeError, ignoring } from "@trireme/base";
+import { type ResourceRef, projectStore } from "@trireme/client";
+import type { ProjectVersion } from "@trireme/compose";
+import {
+  COPIED_ROLES,
+  COPY_RESTORING,
+  type ClusterSettings,
+  type CopyMark,
+  PUSHED_IMAGES_CONFIGMAP,
+  REPLACE_REQUEST,
+  type ReplaceRequest,
+  SETTINGS_CONFIGMAP,
+  clusterSettings,
+  copyMarkFor,
+  defaultPodSecurity,
+  hasBackups,
+  isReadOnlyFolder,
+} from "@trireme/extensions";
+import { decodeVersion, lastGoodRevision, listVersionSecrets, projectManifest, writeVersion } from "@trireme/release";
+import type { ControllerContext } from "../../shared/context.ts";
+import type { Informers } from "../../shared/informers.ts";
+import { RESTORE_ID, inPhase } from "./decide.ts";
+import {
+  claimFor,
+  imagesFor,
+  isolationPolicy,
+  moved,
+  namespaceFor,
+  neededBy,
+  sharedFolderFor,
+  versionFor,
+} from "./objects.ts";
+import { type Bound, planCopy } from "./plan.ts";
+
+/** The label of the RoleBindings that follow those of the project. */
+const INHERITED = "trireme.dev/inherited";
+/** The part of the list of pushed images that namespaces may fill. */
+const MAX_LIST_BYTES = 768 * 1024;
+
+export function settingsIn({ configMaps }: Informers): ClusterSettings {
+  return clusterSettings(configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name)?.data);
+}
+
+/** Returns the claims of a namespace by name. A tenant can name any volume in a claim, so the volume must agree. */
+export function boundClaims({ claims, volumes }: Informers, namespace: string): Map<string, Bound> {
+  return new Map(
+    claims.list(namespace).map((claim) => {
+      const volume = volumes.get("", claim.spec.volumeName ?? "");
+      return [claim.metadata.name, { claim, volume: volume?.spec.claimRef?.uid === claim.metadata.uid ? volume : undefined }];
+    }),
+  );
+}
+
+/** The requests that fill one copy. Each method is idempotent. */
+export class Copier {
+  private readonly context: ControllerContext;
+  private readonly clone: ProjectClone;
+  private readonly mark: CopyMark;
+
+  constructor(context: ControllerContext, clone: ProjectClone) {
+    this.context = context;
+    this.clone = clone;
+    this.mark = copyMarkFor(clone);
+  }
+
+  async plan(): Promise<ProjectCloneStatus> {
+    const { caches, clock } = this.context;
+    const { clone, mark } = this;
+    const now = clock.now();
+    // The command before this one may have made a backup.
+    await this.context.catchUp([{ resource: PERSISTENTVOLUMES, informer: caches.volumes }]);
+    const revision = lastGoodRevision(await this.revisions());
+    const version = await this.read(revision);
+    if (typeof version === "string") return inPhase(clone, "Refused", version, now);
+    // A claim that no pod has used has no data.
+    const claims = new Map([...boundClaims(caches, mark.source)].filter(([, { claim }]) => claim.spec.volumeName));
+    const cluster = { nodes: caches.nodes.list(), hasBackups: hasBackups(settingsIn(caches)) };
+    const plan = planCopy({ clone, objects: version.objects, claims, now, ...cluster });
+    if ("phase" in plan) return inPhase(clone, plan.phase, plan.message, now);
+    return { ...inPhase(clone, "Restoring", "", now), ...plan, revision: revision!.revision, startTime: formatTime(now) };
+  }
+
+  async createNamespace(): Promise<void> {
+    const { caches } = this.context;
+    const source = caches.namespaces.get("", this.mark.source)!;
+    const { policy } = podSecurityPolicy(source.metadata.labels, defaultPodSecurity(settingsIn(caches)));
+    await this.create(NAMESPACES, namespaceFor(this.mark, source, policy.enforce.level));
+  }
+
+  async createClaim({ name, node }: ProjectCloneVolume): Promise<void> {
+    const { claim, volume } = boundClaims(this.context.caches, this.mark.source).get(name) ?? {};
+    if (!claim || !volume || (node === undefined && !isReadOnlyFolder(volume)))
+      throw new TriremeError("Invalid", `volume ${name} has changed in ${this.mark.source}`);
+    // The nodes have the policy long before the first pod.
+    await this.isolate();
+    if (node === undefined) await this.create(PERSISTENTVOLUMES, sharedFolderFor(this.mark, name, volume));
+    await this.create(PERSISTENTVOLUMECLAIMS, claimFor(this.mark, claim, node));
+  }
+
+  async restore({ name, snapshot }: ProjectCloneVolume): Promise<void> {
+    const { caches, client } = this.context;
+    const { resourceVersion } = caches.claims.get(this.mark.name, name)!.metadata;
+    const request: ReplaceRequest = { id: RESTORE_ID, source: "snapshot", ref: snapshot, ifEmpty: true };
+    const body = { metadata: { resourceVersion, annotations: { [REPLACE_REQUEST]: JSON.stringify(request) } } };
+    const claims = client.resource(PERSISTENTVOLUMECLAIMS, this.mark.name);
+    await ignoring("Conflict", claims.patch(name, { type: "merge", body }));
+  }
+
+  /** Copies all that the pods need, admits them, and requests the release. */
+  async release(): Promise<void> {
+    const { caches, client } = this.context;
+    const { clone, mark } = this;
+    const version = await this.read((await this.revisions()).find((one) => one.revision === clone.status?.revision));
+    if (typeof version === "string") throw new TriremeError("Invalid", version);
+    await this.isolate();
+    for (const one of caches.limitRanges.list(mark.source)) await this.create(LIMITRANGES, moved(mark, one));
+    for (const resource of [SECRETS, CONFIGMAPS]) {
+      const { items } = await client.resource<KubeObject>(resource, mark.source).list();
+      for (const one of neededBy(version, resource.kind, items)) await this.create(resource, moved(mark, one));
+    }
+    const { imagePullSecrets } = caches.serviceAccounts.get(mark.source, "default") ?? {};
+    if (imagePullSecrets !== undefined)
+      await client.resource(SERVICEACCOUNTS, mark.name).patch("default", { type: "merge", body: { imagePullSecrets } });
+    await this.copyImages(version);
+    const source = await writeVersion(projectStore(client, mark.name), versionFor(mark, version));
+    for (const one of caches.quotas.list(mark.source)) await this.create(RESOURCEQUOTAS, moved(mark, one));
+    const cause = `copy of ${mark.source}, revision ${clone.status?.revision}`;
+    const body = { metadata: { uid: clone.status?.namespaceUID, annotations: { [COPY_RESTORING]: null } } };
+    await client.resource(NAMESPACES).patch(mark.name, { type: "merge", body });
+    await this.create(PROJECTS, projectManifest(mark.name, { source, cause }));
+  }
+
+  /** Gives the users of the project the same roles in the copy, for as long as they have them. */
+  async bind(): Promise<void> {
+    const { caches, client } = this.context;
+    const { name, source } = this.mark;
+    const wanted = caches.roleBindings
+      .list(source)
+      .filter(({ roleRef }) => roleRef.kind === "ClusterRole" && COPIED_ROLES.includes(roleRef.name))
+      .map(({ metadata, roleRef, subjects = [] }) => ({
+        metadata: { name: metadata.name, labels: { [INHERITED]: "true" } },
+        roleRef,
+        subjects: subjects.map((one) => (one.kind === "ServiceAccount" ? { namespace: source, ...one } : one)),
+      }));
+    const present = caches.roleBindings.list(name).filter(({ metadata }) => metadata.labels?.[INHERITED]);
+    const form = ({ metadata, roleRef, subjects = [] }: RoleBinding): unknown => [metadata.name, roleRef, subjects];
+    const isIn = (all: readonly RoleBinding[], one: RoleBinding): boolean =>
+      all.some((other) => jsonEqual(form(one), form(other)));
+    for (const { metadata } of present.filter((one) => !isIn(wanted, one))) {
+      const request = client.resource(ROLEBINDINGS, name).delete(metadata.name, { preconditions: { uid: metadata.uid! } });
+      await ignoring(["NotFound", "Conflict"], request);
+    }
+    for (const binding of wanted.filter((one) => !isIn(present, one))) await this.create(ROLEBINDINGS, binding);
+  }
+
+  private async isolate(): Promise<void> {
+    if (!this.mark.allow.includes("egress")) await this.create(NETWORKPOLICIES, isolationPolicy());
+  }
+
+  private async copyImages(version: ProjectVersion): Promise<void> {
+    const { name, namespace } = PUSHED_IMAGES_CONFIGMAP;
+    const maps = this.context.client.resource<ConfigMap>(CONFIGMAPS, namespace);
+    const { data: list = {} } = (await ignoring("NotFound", maps.get(name))) ?? {};
+    const data = imagesFor(this.mark, version, list);
+    if (Object.keys(data).length === 0) return;
+    if (JSON.stringify({ ...list, ...data }).length > MAX_LIST_BYTES)
+      throw new TriremeError("Forbidden", "the cluster's list of pushed images is full");
+    await maps.patch(name, { type: "merge", body: { data } });
+  }
+
+  private async revisions(): Promise<readonly ProjectRevision[]> {
+    const { source } = this.mark;
+    const project = await ignoring("NotFound", projectStore(this.context.client, source).projects.get(source));
+    return project?.status?.revisions ?? [];
+  }
+
+  /** Returns the version of one of the project's revisions, or why it cannot be read. */
+  private async read(revision: ProjectRevision | undefined): Promise<ProjectVersion | string> {
+    const { source } = this.mark;
+    if (revision === undefined) return `${source} has no release that has succeeded\nfix: deploy it with \`tri apply\``;
+    const store = projectStore(this.context.client, source);
+    return decodeVersion(store, await listVersionSecrets(store), revision);
+  }
+
+  private async create<T extends KubeObject>(resource: ResourceRef, object: T): Promise<void> {
+    const namespace = resource.namespaced ? this.mark.name : undefined;
+    await ignoring("AlreadyExists", this.context.client.resource<T>(resource, namespace).create(object));
+  }
+}

@@ -1,0 +1,191 @@
+/** The steps of a copy. Each follows from the status and the objects that exist, and can be repeated. Pure. */
+import {
+  type Namespace,
+  type PersistentVolume,
+  type Project,
+  type ProjectClone,
+  type ProjectCloneStatus,
+  type ProjectCloneVolume,
+  findCondition,
+  formatTime,
+  isConditionTrue,
+  parseTime,
+} from "@trireme/api";
+import {
+  REPLACE_REQUEST,
+  RESTORE_SOURCE,
+  copyMarkOf,
+  expiryOf,
+  finishedVerifications,
+  isFinishedVerification,
+  progressOf,
+} from "@trireme/extensions";
+import type { Bound } from "./plan.ts";
+
+export interface Observed {
+  /** The project and the name of the copy. */
+  readonly source: string;
+  /** Read from the API after `namespace`, so an absent one was deleted. */
+  readonly clone: ProjectClone | undefined;
+  /** The namespace with the name of the copy, which may be anyone's. */
+  readonly namespace: Namespace | undefined;
+  /** The volumes of all copies that have had this name. */
+  readonly volumes: readonly PersistentVolume[];
+  /** The claims and the Project in that namespace. */
+  readonly claims: ReadonlyMap<string, Bound>;
+  readonly project: Project | undefined;
+  /** All ProjectClones of the source. */
+  readonly siblings: readonly ProjectClone[];
+  readonly maxCopies: number;
+  readonly now: number;
+}
+
+export type Action =
+  | { readonly type: "deleteNamespace"; readonly object: Namespace }
+  | { readonly type: "deleteVolume"; readonly object: PersistentVolume }
+  | { readonly type: "deleteClone"; readonly object: ProjectClone }
+  | { readonly type: "createClaim" | "restore"; readonly volume: ProjectCloneVolume }
+  /** Permits a volume to read the backups of the claim `from`, or withdraws that. */
+  | { readonly type: "grant"; readonly object: PersistentVolume; readonly from: string | null }
+  | { readonly type: "plan" | "createNamespace" | "release" | "bind" | "check" };
+
+export interface Decision {
+  readonly actions: readonly Action[];
+  /** Written after the actions. */
+  readonly status?: ProjectCloneStatus;
+  readonly requeueAfterMs?: number;
+}
+
+/** The id of the request that fills a volume. */
+export const RESTORE_ID = "copy";
+/** How long a claim may wait for its volume. */
+const BIND_MS = 120_000;
+const MAX_MESSAGE_LENGTH = 8000;
+
+export function decideClone(observed: Observed): Decision {
+  const { clone, namespace, now, siblings, source, volumes } = observed;
+  const isLive = clone !== undefined && !clone.metadata.deletionTimestamp && !isFinishedVerification(clone);
+  const isLeftOver = (object: Namespace | PersistentVolume): boolean => {
+    const mark = copyMarkOf(object);
+    return mark?.source === source && !(isLive && mark.uid === clone.metadata.uid);
+  };
+  const actions: Action[] = volumes
+    .filter((one) => isLeftOver(one) && one.status?.phase !== "Bound" && !one.metadata.deletionTimestamp)
+    .map((object) => ({ type: "deleteVolume", object }));
+  if (namespace && isLeftOver(namespace)) {
+    if (!namespace.metadata.deletionTimestamp) actions.push({ type: "deleteNamespace", object: namespace });
+    return { actions };
+  }
+  if (clone === undefined) return { actions };
+  if (!isLive) return { actions: [...actions, ...(isSuperseded(clone, siblings) ? [deletion(clone)] : [])] };
+  const step = now < expiryOf(clone) ? nextStep(observed, clone) : end(clone, "it did not finish in time", now);
+  return { requeueAfterMs: Math.max(0, expiryOf(clone) - now), ...step, actions: [...actions, ...step.actions] };
+}
+
+const deletion = (object: ProjectClone): Action => ({ type: "deleteClone", object });
+
+/** A project keeps its last verification. A refusal does not erase an outcome. */
+function isSuperseded(clone: ProjectClone, siblings: readonly ProjectClone[]): boolean {
+  const finished = finishedVerifications(siblings);
+  const kept = [finished[0], finished.find(({ status }) => status?.phase !== "Refused")];
+  const isThis = (one: ProjectClone | undefined): boolean => one?.metadata.uid === clone.metadata.uid;
+  return finished.some(isThis) && !kept.some(isThis);
+}
+
+function end(clone: ProjectClone, reason: string, now: number): Decision {
+  return clone.spec.verify ? enter(clone, "Failed", reason, now) : { actions: [deletion(clone)] };
+}
+
+function nextStep(observed: Observed, clone: ProjectClone): Decision {
+  const { namespace, now } = observed;
+  const { phase = "Pending", namespaceUID } = clone.status ?? {};
+  const isOwn = copyMarkOf(namespace)?.uid === clone.metadata.uid;
+  if (namespaceUID !== undefined && (!isOwn || namespace?.metadata.deletionTimestamp))
+    return end(clone, "its namespace was deleted", now);
+  if (isConditionTrue(clone.status, "Restored")) return follow(observed, clone);
+  if (phase === "Refused" || phase === "Failed") return { actions: [] };
+  if (namespace !== undefined && !isOwn) {
+    if (namespace.metadata.deletionTimestamp) return { actions: [] };
+    return enter(clone, "Refused", `the namespace ${clone.metadata.name} exists\nfix: choose another name`, now);
+  }
+  if (phase === "Pending") return admit(observed, clone);
+  if (namespace === undefined) return { actions: [{ type: "createNamespace" }] };
+  if (namespaceUID === undefined)
+    return { actions: [], status: { ...clone.status, namespaceUID: namespace.metadata.uid! } };
+  return restore(observed, clone);
+}
+
+/** Counts the copies that have begun or come first, so that concurrent requests cannot exceed the limit. */
+function admit({ maxCopies, now, siblings, source }: Observed, clone: ProjectClone): Decision {
+  const order = ({ metadata }: ProjectClone): string => `${metadata.creationTimestamp} ${metadata.uid}`;
+  const others = siblings.filter(
+    (one) =>
+      one.metadata.uid !== clone.metadata.uid &&
+      Boolean(one.spec.verify) === Boolean(clone.spec.verify) &&
+      !isFinishedVerification(one) &&
+      one.status?.phase !== "Refused" &&
+      (one.status?.startTime !== undefined || order(one) < order(clone)),
+  );
+  if (others.length < (clone.spec.verify ? 1 : maxCopies)) return { actions: [{ type: "plan" }] };
+  if (clone.spec.verify) return enter(clone, "Pending", "waiting for another verification", now);
+  const fix = "remove one with `tri down -p NAME`, or raise the cluster setting clones.max-per-project";
+  const names = others.map(({ metadata }) => metadata.name).join(", ");
+  return enter(clone, "Refused", `${source} may have ${maxCopies} copies, and has: ${names}\nfix: ${fix}`, now);
+}
+
+/** A volume can read the project's backups only while nobody has rights in the copy. */
+function restore({ claims, now, source }: Observed, clone: ProjectClone): Decision {
+  const { volumes = [], startTime = "" } = clone.status!;
+  const actions: Action[] = [];
+  let left = 0;
+  for (const planned of volumes) {
+    const { claim, volume } = claims.get(planned.name) ?? {};
+    const progress = claim && progressOf(claim, RESTORE_ID);
+    const isGranted = volume?.metadata.annotations?.[RESTORE_SOURCE] !== undefined;
+    if (progress?.phase === "Failed")
+      return enter(clone, "Failed", `volume ${planned.name} was not restored: ${progress.text}`, now);
+    if (volume === undefined && now > parseTime(startTime)! + BIND_MS)
+      return enter(clone, "Failed", `claim ${planned.name} got no volume of the class local-path`, now);
+    if (volume && (planned.snapshot === undefined || (progress?.phase === "Done" && !isGranted))) continue;
+    left += 1;
+    if (claim === undefined) actions.push({ type: "createClaim", volume: planned });
+    else if (volume === undefined) continue;
+    else if (progress?.phase === "Done") actions.push({ type: "grant", object: volume, from: null });
+    else if (!isGranted) actions.push({ type: "grant", object: volume, from: `${source}/${planned.name}` });
+    else if (!progress && !claim.metadata.annotations?.[REPLACE_REQUEST])
+      actions.push({ type: "restore", volume: planned });
+  }
+  if (left > 0) return { actions, requeueAfterMs: Math.min(BIND_MS, expiryOf(clone) - now) };
+  return { ...enter(clone, "Starting", "", now), actions: [{ type: "release" }] };
+}
+
+/** A copy has the outcome of its latest release. */
+function follow({ now, project }: Observed, clone: ProjectClone): Decision {
+  const { observedGeneration, phase, message = "", problems = [] } = project?.status ?? {};
+  const actions: Action[] = clone.spec.verify ? [] : [{ type: "bind" }];
+  if (observedGeneration !== project?.metadata.generation || !isConditionTrue(project?.status, "Finished"))
+    return { ...enter(clone, "Starting", "", now), actions };
+  if (phase !== "Succeeded")
+    return { ...enter(clone, "Failed", problems.map((one) => one.message).join("\n") || message, now), actions };
+  return clone.spec.verify ? { actions: [{ type: "check" }] } : { ...enter(clone, "Ready", "", now), actions };
+}
+
+function enter(clone: ProjectClone, phase: string, message: string, now: number): Decision {
+  return { actions: [], status: inPhase(clone, phase, message, now) };
+}
+
+export function inPhase({ status }: ProjectClone, phase: string, text: string, now: number): ProjectCloneStatus {
+  const { completionTime = formatTime(now), message: _, ...kept } = status ?? {};
+  const values = {
+    Restored: phase === "Starting" || isConditionTrue(status, "Restored"),
+    Ready: phase === "Ready" || phase === "Verified",
+  };
+  const conditions = Object.entries(values).map(([type, isTrue]) => {
+    const value = isTrue ? "True" : "False";
+    const lastTransitionTime = findCondition(status, type, value)?.lastTransitionTime ?? formatTime(now);
+    return { type, status: value, reason: phase, message: "", lastTransitionTime };
+  });
+  const isComplete = ["Ready", "Verified", "Failed", "Refused"].includes(phase);
+  const message = text.slice(0, MAX_MESSAGE_LENGTH).toWellFormed();
+  return { ...kept, phase, conditions, ...(message && { message }), ...(isComplete && { completionTime }) };
+}

@@ -1,0 +1,153 @@
+/** The objects of a copy, derived from those of its project. Pure. */
+import {
+  type KubeObject,
+  type Namespace,
+  type NetworkPolicy,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  SELECTED_NODE,
+  type Secret,
+} from "@trireme/api";
+import { pushedImageKey } from "@trireme/client";
+import { type ProjectVersion, SECRET_LABEL } from "@trireme/compose";
+import {
+  COPY_MARK,
+  COPY_RESTORING,
+  type CopyMark,
+  ENFORCE_LABEL,
+  GRANTS,
+  ISOLATION_POLICY,
+  PART_OF_LABEL,
+  READ_ONLY_FOLDER,
+  VOLUME_ANNOTATIONS,
+  confined,
+  isPinnedImageName,
+  projectOfImage,
+  pushedImages,
+  sharedFolderName,
+} from "@trireme/extensions";
+import { idOf } from "@trireme/release";
+
+const pick = (all: Readonly<Record<string, string>> = {}, isKept: (key: string) => boolean): Record<string, string> =>
+  Object.fromEntries(Object.entries(all).filter(([key]) => isKept(key)));
+
+/** `level` is the Pod Security level that the project enforces. */
+export function namespaceFor(mark: CopyMark, source: Namespace, level: string): Namespace {
+  const { annotations, labels } = source.metadata;
+  return {
+    metadata: {
+      name: mark.name,
+      labels: {
+        ...pick(labels, (key) => key.startsWith("pod-security.kubernetes.io/")),
+        // The policies of other projects trust the labels of pods only in privileged namespaces.
+        [ENFORCE_LABEL]: level === "restricted" ? level : "baseline",
+      },
+      annotations: {
+        ...pick(annotations, (key) => key === GRANTS || key === "trireme.dev/store-budget"),
+        [COPY_MARK]: JSON.stringify(mark),
+        [COPY_RESTORING]: "true",
+      },
+    },
+  };
+}
+
+export function isolationPolicy(): NetworkPolicy {
+  const dns = {
+    namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "kube-system" } },
+    podSelector: { matchLabels: { "k8s-app": "kube-dns" } },
+  };
+  const ports = ["UDP", "TCP"].map((protocol) => ({ protocol, port: 53 }));
+  return {
+    metadata: { name: ISOLATION_POLICY },
+    spec: { podSelector: {}, policyTypes: ["Egress"], egress: [{ to: [{ podSelector: {} }] }, { to: [dns], ports }] },
+  };
+}
+
+/** Returns an object of the project for the copy's namespace, without its identity, owners and status. */
+export function moved<T extends KubeObject>(mark: CopyMark, object: T): T {
+  const { name, labels, annotations } = object.metadata;
+  const copy = { ...object, status: undefined, metadata: { name, namespace: mark.name, labels, annotations } };
+  return renamed(mark, copy as T);
+}
+
+/** Replaces the project's name in labels and selectors, and in the names of its pushed images. */
+function renamed<T>({ source, name }: CopyMark, value: T): T {
+  return JSON.parse(JSON.stringify(value), (key, one: unknown) => {
+    if (typeof one !== "string") return one;
+    if (key === PART_OF_LABEL && one === source) return name;
+    const isImage = (key === "image" || key === "reference") && projectOfImage(one) === source;
+    return isImage ? name + one.slice(source.length) : one;
+  }) as T;
+}
+
+export function versionFor(mark: CopyMark, version: ProjectVersion): ProjectVersion {
+  const objects = version.objects.filter(({ kind }) => !(mark.verify && kind === "Ingress"));
+  return {
+    ...renamed(mark, { ...version, objects: [] }),
+    name: mark.name,
+    objects: objects.map((one) => confined(mark, one.kind, moved(mark, one))),
+  };
+}
+
+/** Returns an empty claim on `node`, or without one the claim for a shared folder. */
+export function claimFor(mark: CopyMark, source: PersistentVolumeClaim, node: string | undefined): PersistentVolumeClaim {
+  const { metadata, spec } = moved(mark, source);
+  const annotations = pick(metadata.annotations, (key) => Object.values<string>(VOLUME_ANNOTATIONS).includes(key));
+  const claim = {
+    metadata: { ...metadata, annotations: { ...annotations, ...(node && { [SELECTED_NODE]: node }) } },
+    spec: { resources: spec.resources, ...(!node && { volumeName: sharedFolderName(mark, metadata.name) }) },
+  };
+  return confined(mark, "PersistentVolumeClaim", claim) as PersistentVolumeClaim;
+}
+
+/** Nodes mount this volume read-only for every pod, and never delete its folder. */
+export function sharedFolderFor(mark: CopyMark, claim: string, { metadata, spec }: PersistentVolume): PersistentVolume {
+  return {
+    metadata: {
+      name: sharedFolderName(mark, claim),
+      labels: renamed(mark, metadata.labels ?? {}),
+      annotations: { [READ_ONLY_FOLDER]: "true" },
+    },
+    spec: {
+      ...spec,
+      accessModes: ["ReadWriteOnce"],
+      claimRef: { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace: mark.name, name: claim },
+      persistentVolumeReclaimPolicy: "Retain",
+    },
+  };
+}
+
+/**
+ * Returns those of a project's Secrets or ConfigMaps that a version needs but does not contain. The keys of the
+ * project's certificates and its tokens stay behind.
+ */
+export function neededBy<T extends KubeObject>(version: ProjectVersion, kind: string, all: readonly T[]): T[] {
+  const contained = new Set(version.objects.map(idOf));
+  const text = JSON.stringify(version.objects, (key, value: unknown) => (key === "tls" ? undefined : value));
+  return all.filter((object) => {
+    const { metadata, type = "" } = object as KubeObject as Secret;
+    if (contained.has(`${kind}/${metadata.name}`) || type === "kubernetes.io/service-account-token") return false;
+    const isStored = metadata.labels?.[SECRET_LABEL] !== undefined || type.startsWith("kubernetes.io/docker");
+    return isStored || text.includes(JSON.stringify(metadata.name));
+  });
+}
+
+/** Returns the merge patch for the list of pushed images that gives a copy the project's tags and the version's pins. */
+export function imagesFor(
+  mark: CopyMark,
+  version: ProjectVersion,
+  list: Readonly<Record<string, string>>,
+): Record<string, string | null> {
+  const text = JSON.stringify(version);
+  const entries = [...pushedImages(list)].flatMap(([image, digest]): [string, string | null][] => {
+    if (projectOfImage(image) !== mark.source || list[`${pushedImageKey(image)}.deleted`] !== undefined) return [];
+    if (isPinnedImageName(image) && !text.includes(JSON.stringify(image))) return [];
+    const name = mark.name + image.slice(mark.source.length);
+    // The second key is the mark that an earlier namespace of this name may have left.
+    return [
+      [pushedImageKey(name), `${name}@${digest}`],
+      [`${pushedImageKey(name)}.deleted`, null],
+    ];
+  });
+  return Object.fromEntries(entries);
+}
