@@ -12,6 +12,7 @@ const DOWNLOADS: Readonly<Record<string, () => readonly string[]>> = {
   fresh: () => ["bash", "test/fresh/bare-root.sh"],
   "test/chaos/chaos": () => [process.execPath, "deploy/images/build-hosts.ts"],
   "test/e2e/examples/blog": () => builderOf(join(ROOT, "deploy/examples/blog")),
+  "test/e2e/storage/clones": () => builderOf(join(ROOT, "deploy/examples/blog")),
   "test/machines/virtual-machine": () => ["bash", "test/machines/debian-root.sh"],
 };
 

@@ -114,6 +114,8 @@ services:
           /usr/lib/postgresql/15/bin/pg_dump -h /run/postgresql -U postgres --clean --if-exists
           -f /var/lib/postgresql/data/dump.sql blog
         after: rm /var/lib/postgresql/data/dump.sql
+        # `tri backup verify` runs this in a copy that has started from the backups.
+        check: /usr/lib/postgresql/15/bin/psql -h /run/postgresql -U postgres -c 'select count(*) from articles' blog
 
   # Redis only wakes the worker, so it needs no volume.
   redis:

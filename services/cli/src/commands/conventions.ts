@@ -54,7 +54,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     "uninstall",
     "doctor",
   ],
-  "Data, keys and monitoring:": ["backup", "restore", "secrets", "certs", "notify", "metrics"],
+  "Data, keys and monitoring:": ["backup", "clone", "restore", "secrets", "certs", "notify", "metrics"],
   "Develop Trireme:": ["test", "bench", "dev"],
 };
 

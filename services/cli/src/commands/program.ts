@@ -56,6 +56,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["delete"], load: async () => [(await import("./change/delete.ts")).deleteCommand()] },
   { names: ["certs"], load: async () => [(await import("./data/certs.ts")).certsCommand()] },
   { names: ["backup"], load: async () => [(await import("./data/backup.ts")).backupCommand()] },
+  { names: ["clone"], load: async () => [(await import("./data/clone.ts")).cloneCommand()] },
   { names: ["restore"], load: async () => [(await import("./data/restore.ts")).restoreCommand()] },
   { names: ["server", "agent"], load: machineCommands },
   { names: ["cluster"], load: async () => [(await import("./machines/cluster.ts")).clusterCommand()] },

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { imageInfoOf, isPin } from "@trireme/compose";
-import { ingressHostsOf } from "@trireme/extensions";
+import { confined, ingressHostsOf } from "@trireme/extensions";
 import {
   checksumKeyOf,
   skippedServices,
@@ -11,6 +11,7 @@ import {
   withoutSkipped,
 } from "@trireme/release";
 import type { Access } from "../access/access.ts";
+import { readCopyMark, storageOfCopy } from "../clones/copies.ts";
 import { announceAccess } from "../compose/announce.ts";
 import type { ComposeOptions } from "../compose/read.ts";
 import { printReportIfNew, reportDigest } from "../compose/report.ts";
@@ -41,10 +42,12 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const draft = source.convert(target);
   if (draft === undefined) return { manifests };
   announceAccess(draft);
-  const [all, record] = await Promise.all([
+  const [all, record, copy] = await Promise.all([
     listMembers(access.client, draft.name),
     readHistory(access.client, draft.name),
+    readCopyMark(access.client, draft.name),
   ]);
+  if (copy) options.progress.note(`${draft.name} is a temporary copy of ${copy.source}, whose users have access to it`);
   const origins = claimOrigin(
     record.project,
     all.map(({ object }) => object),
@@ -74,7 +77,11 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   });
   const classes = await readClasses(access.client);
   const checksumKey = checksumKeyOf(record.revisions) ?? randomUUID();
-  const whole = source.convert(target, { images: new Map([...kept, ...images]), storage, classes, checksumKey })!;
+  const known = { images: new Map([...kept, ...images]), classes, checksumKey };
+  const converted = source.convert(target, { ...known, storage: copy ? storageOfCopy(storage) : storage })!;
+  // Admission would make the same changes, after the plan has reported conflicts with the original.
+  const objects = converted.objects.map((one) => (copy ? confined(copy, one.kind, one) : one));
+  const whole = { ...converted, objects };
   const latest = versions.at(-1);
   printReportIfNew(whole, latest?.report, options);
   const conversion = withoutSkipped(whole, skipped);

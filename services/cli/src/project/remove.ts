@@ -11,6 +11,7 @@ import { type ApiClient, discoverResources, projectStore } from "@trireme/client
 import { type Conversion, isAmong, isConverted, isExternalVolume, isVolume } from "@trireme/compose";
 import { listVersionSecrets, undeclaredMembers, undeclaredNote, undeclaredServices } from "@trireme/release";
 import { ignoreNotFound } from "../access/access.ts";
+import { removeCopy } from "../clones/copies.ts";
 import { type Deletion, deleteTargets } from "../objects/delete.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
@@ -38,6 +39,7 @@ export async function removeProject(
   { removeOrphans, volumes }: { readonly removeOrphans?: boolean; readonly volumes?: boolean },
 ): Promise<void> {
   const { name, objects } = conversion;
+  if (await removeCopy(client, name, deletion.dryRun)) return;
   const progress = createProgress();
   const store = projectStore(client, name);
   const list = async (): Promise<Target[]> =>

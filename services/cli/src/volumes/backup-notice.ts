@@ -4,7 +4,9 @@ import {
   NODES,
   type Node,
   PERSISTENTVOLUMES,
+  PROJECTCLONES,
   type PersistentVolume,
+  type ProjectClone,
   isNodeReady,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
@@ -15,8 +17,10 @@ import {
   backupNotice,
   clusterSettings,
   stateNotice,
+  verificationText,
 } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
+import { plainLine } from "../colour.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 
 /** Returns a warning if volumes, of `namespaces` or of all, lack a recent backup and the caller may read them. */
@@ -30,6 +34,15 @@ export async function backupWarnings(client: ApiClient, namespaces?: readonly un
   const ofState = settings && stateNotice(settings, Date.now());
   const ofPeers = await peersNotice(client, clusterSettings(settings?.data));
   return [ofPeers ?? notice, ofState].flatMap((one) => (one ? `warning: ${one.message}; run \`${one.command}\`` : []));
+}
+
+/** Returns a line for each project, or for `namespace`, whose backups have been through a verification. */
+export async function verificationLines(client: ApiClient, namespace?: string): Promise<string[]> {
+  const list = await ignoreForbidden(ignoreNotFound(client.resource<ProjectClone>(PROJECTCLONES, namespace).list()));
+  return [...Map.groupBy(list?.items ?? [], ({ metadata }) => metadata.namespace)].flatMap(([project, clones]) => {
+    const text = verificationText(clones, Date.now());
+    return text === undefined ? [] : plainLine(`backups of ${project}: ${text}`);
+  });
 }
 
 async function peersNotice(client: ApiClient, settings: ClusterSettings): Promise<BackupNotice | undefined> {

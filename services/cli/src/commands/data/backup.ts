@@ -32,10 +32,13 @@ import { findPrograms } from "../../machine/programs.ts";
 import { createProgress } from "../../progress.ts";
 import { saveState } from "../../recovery/save-state.ts";
 import { describeVolumes, listVolumes } from "../../volumes/list.ts";
-import { type AccessOptions, asAdministrator, withAccess } from "../options/access-options.ts";
+import { type AccessOptions, asAdministrator, withAccess, withClient } from "../options/access-options.ts";
 import { dataDirOption } from "../options/cluster-option.ts";
 import { installPrograms } from "../../setup/install.ts";
-import { backupWarnings } from "../../volumes/backup-notice.ts";
+import { backupWarnings, verificationLines } from "../../volumes/backup-notice.ts";
+import { projectsWithData, verifyBackups } from "../../clones/verify.ts";
+import { printLine } from "../../objects/output.ts";
+import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 
 const BACKUP_HELP = `
 The file contains a snapshot of the store and all keys of the servers, encrypted to the recovery
@@ -76,7 +79,7 @@ export function withServers(command: Command): Command {
     .addOption(new Option("--cluster <name>", "name of a local cluster on this machine").env("TRIREME_CLUSTER"));
 }
 
-/** `backup FILE`, `enable`, `disable`, `status` and `recovery-key`. */
+/** `backup FILE`, `enable`, `disable`, `status`, `verify` and `recovery-key`. */
 export function backupCommand(): Command {
   const command = withServers(
     new Command("backup")
@@ -136,7 +139,7 @@ export function backupCommand(): Command {
       );
     }),
   );
-  return command.addCommand(enableCommand()).addCommand(disableCommand()).addCommand(statusCommand());
+  return command.addCommand(enableCommand()).addCommand(disableCommand()).addCommand(statusCommand()).addCommand(verifyCommand());
 }
 
 function enableCommand(): Command {
@@ -188,9 +191,22 @@ function statusCommand(): Command {
     asAdministrator(command.optsWithGlobals<AccessOptions>(), async ({ client }) => {
       process.stdout.write(describeSettings(await readBackupSettings(client), Date.now()));
       process.stdout.write(`\n${describeVolumes(await listVolumes(client), Date.now())}`);
-      for (const line of await backupWarnings(client)) process.stdout.write(`${line}\n`);
+      for (const line of [...(await verificationLines(client)), ...(await backupWarnings(client))]) printLine(line);
     }),
   );
+}
+
+function verifyCommand(): Command {
+  const command = new Command("verify")
+    .description("start an isolated copy of a project from its backups, check it, and remove it")
+    .argument("[project]", "the project (default: that of -n or of the kubeconfig, or else all with volumes)");
+  return withScope(command).action((given: string | undefined) => {
+    const options = command.optsWithGlobals<ScopeOptions>();
+    return withClient(options, async ({ client, namespace }) => {
+      const project = given ?? options.namespace ?? (namespace === "default" ? undefined : namespace);
+      await verifyBackups(client, project === undefined ? await projectsWithData(client) : [project]);
+    });
+  });
 }
 
 /** Runs `work` in the cluster of these servers, whatever the current context is. */

@@ -1,4 +1,6 @@
+import { dnsLabel } from "@trireme/compose";
 import { Command, Option } from "commander";
+import { removeCopy } from "../../clones/copies.ts";
 import { type ComposeOptions, withComposeOptions } from "../../compose/read.ts";
 import { containerOf } from "../../docker/container.ts";
 import { cliError } from "../../errors/problem.ts";
@@ -9,7 +11,7 @@ import { findCluster, requireReadable } from "../../local/state.ts";
 import { installedRelease } from "../../machine/release.ts";
 import { printLine } from "../../objects/output.ts";
 import { createProgress } from "../../progress.ts";
-import { type AccessOptions, withAccess } from "../options/access-options.ts";
+import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { collect } from "../options/cluster-option.ts";
 import { deleteFiles } from "../change/delete.ts";
 import { implicitProject } from "../options/implicit-project.ts";
@@ -43,9 +45,7 @@ export function downCommand(): Command {
     const project = options.purge || options.all ? undefined : implicitProject(command);
     if (project !== undefined)
       return removeProject(project.file, { ...options, cluster: selectsOther ? undefined : project.cluster });
-    if (options.volumes || options.projectName !== undefined) {
-      throw cliError("usage", "--volumes and -p require -f", { fix: "add -f compose.yaml to remove a project" });
-    }
+    if (options.volumes || options.projectName !== undefined) return removeNamed(options);
     if (selectsOther) throw cliError("usage", "--context, --kubeconfig and --data-dir require -f");
     return stopCluster(options);
   });
@@ -58,6 +58,13 @@ async function removeProject(files: readonly string[], options: DownOptions): Pr
   await inScope(options, (scope) => deleteFiles(scope, files, { ...options, ...DELETION }));
   const { cluster } = options;
   if (cluster !== undefined) createProgress().note(`cluster ${cluster} keeps running; \`tri down --all\` stops it`);
+}
+
+/** Only a copy can be removed without its file. */
+async function removeNamed(options: DownOptions): Promise<void> {
+  const { projectName: name, all, purge: isPurged } = options;
+  if (name && !all && !isPurged && (await withClient(options, ({ client }) => removeCopy(client, dnsLabel(name))))) return;
+  throw cliError("usage", "--volumes and -p require -f", { fix: "add -f compose.yaml to remove a project" });
 }
 
 function removeFiles(files: readonly string[], options: DownOptions, selectsOther: boolean): Promise<void> {

@@ -20,7 +20,7 @@ import { type ClusterStatus, statusOf } from "../../local/status.ts";
 import { printLine } from "../../objects/output.ts";
 import { ignoreForbidden } from "../../objects/scope.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
-import { backupWarnings } from "../../volumes/backup-notice.ts";
+import { backupWarnings, verificationLines } from "../../volumes/backup-notice.ts";
 
 /** How long the API of a local cluster may take to respond. */
 const API_TIMEOUT_MS = 5_000;
@@ -66,7 +66,8 @@ export function statusCommand(): Command {
       // Throws for a user without access to the namespace.
       await client.resource(DEPLOYMENTS, namespace).list();
       const scope = `This covers project ${namespace}; only an administrator can see the servers and nodes.\n`;
-      const notes = (await channelWarnings(client, namespace)).map((line) => `\n${line}`).join("");
+      const lines = [...(await channelWarnings(client, namespace)), ...(await verificationLines(client, namespace))];
+      const notes = lines.map((line) => `\n${line}`).join("");
       print({ verdict: await readVerdict(client, namespace), notes }, {}, scope);
     });
   });
@@ -81,7 +82,7 @@ async function notesOf(
   const escapes = checkNodeEscapes(nodes).map(({ message }) => plainLine(`warning: ${message}; see \`tri doctor\``));
   const ofKey = (await ignoreForbidden(recoveryKeyWarnings(client))) ?? [];
   const warnings = [...escapes, ...ofKey, ...(hasBackupAlert(verdict) ? [] : await backupWarnings(client))];
-  warnings.push(...(await channelWarnings(client)));
+  warnings.push(...(await channelWarnings(client)), ...(await verificationLines(client)));
   return warnings.map((line) => `\n${line}`).join("") + formatLosses(await readLosses(client, servers));
 }
 

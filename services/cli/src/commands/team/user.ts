@@ -4,6 +4,7 @@ import { Command, InvalidArgumentError, Option } from "commander";
 import type { Access } from "../../access/access.ts";
 import { parseDuration } from "../../access/duration.ts";
 import { parseServer } from "../../access/export-kubeconfig.ts";
+import { readCopyMark } from "../../clones/copies.ts";
 import { cliError } from "../../errors/problem.ts";
 import { localClusterOf } from "../../local/api.ts";
 import { formatRows, formatYaml, printLine, printNote } from "../../objects/output.ts";
@@ -111,6 +112,9 @@ function projectName(text: string): string {
 async function addUser(access: Access, name: string, options: AddOptions): Promise<void> {
   const { client } = access;
   const { project, role, dataDir, server } = options;
+  const copy = await readCopyMark(client, project);
+  if (copy !== undefined)
+    throw cliError("conflict", `${project} is a temporary copy of ${copy.source}`, { fix: `add the user to ${copy.source}` });
   const previous = (await listUsers(client)).filter((one) => one.name === name && one.project === project);
   if (previous.some((one) => !isExpired(one, Date.now()))) {
     throw cliError("conflict", `user ${name} already exists in project ${project}`, {

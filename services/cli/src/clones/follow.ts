@@ -1,0 +1,39 @@
+/** Follows a ProjectClone. */
+import { PROJECTCLONES, type ProjectClone } from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import { printable } from "../colour.ts";
+import { type CliError, cliError } from "../errors/problem.ts";
+import { waitFor } from "../objects/follow.ts";
+import type { Progress } from "../progress.ts";
+
+/** How long a request may wait for the controller. Enough for an election. */
+const ACCEPT_MS = 90_000;
+
+/** Prints the steps of a copy, and returns it once it is ready, verified, refused or has failed. */
+export async function awaitClone(client: ApiClient, clone: ProjectClone, progress: Progress): Promise<ProjectClone> {
+  const { name, namespace } = clone.metadata;
+  const ignored = new AbortController();
+  const timer = setTimeout(() => ignored.abort(), ACCEPT_MS);
+  let shown = clone.status?.phase;
+  const check = (current: ProjectClone | undefined): ProjectClone | CliError | undefined => {
+    if (current === undefined) return cliError("conflict", `the copy ${name} was removed`, { fix: "run this again" });
+    const { completionTime, message, phase, revision, volumes = [] } = current.status ?? {};
+    if (phase !== undefined) clearTimeout(timer);
+    if (phase === "Pending" && shown !== phase) progress.note(message ?? "");
+    for (const { name: claim, snapshot, time } of phase === "Restoring" && shown !== phase ? volumes : [])
+      progress.note(`volume ${claim}: ${snapshot ? `restoring backup ${snapshot} of ${time}` : "shared, read-only"}`);
+    if (phase === "Starting" && shown !== phase) progress.note(`starting revision ${revision} of ${namespace}`);
+    shown = phase;
+    return completionTime === undefined ? undefined : current;
+  };
+  const target = { resource: PROJECTCLONES, object: clone };
+  const result = await waitFor(client, target, check, ignored.signal).finally(() => clearTimeout(timer));
+  if (result instanceof Error) throw result;
+  return result;
+}
+
+/** Returns the message of a ProjectClone as an error. `fix` applies unless the message has its own. */
+export function cloneError({ metadata, status }: ProjectClone, fix: string): CliError {
+  const [message = "", own = fix] = printable(status?.message ?? "").split(/\nfix: (?=.*$)/);
+  return cliError("not-ready", message, { place: `project ${metadata.namespace}`, fix: own });
+}

@@ -1,0 +1,36 @@
+import { randomUUID } from "node:crypto";
+import { PROJECTCLONES, PROJECTS, type Project, type ProjectClone } from "@trireme/api";
+import { ignoring } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { verificationOf, verificationText } from "@trireme/extensions";
+import { CliError, type Problem, cliError } from "../errors/problem.ts";
+import { printLine } from "../objects/output.ts";
+import { createProgress } from "../progress.ts";
+import { reportingInterrupt } from "../project/release.ts";
+import { awaitClone, cloneError } from "./follow.ts";
+
+/** Verifies the backups of projects, one at a time. Throws unless all are verified. */
+export async function verifyBackups(client: ApiClient, projects: readonly string[]): Promise<void> {
+  const problems: Problem[] = [];
+  for (const project of projects) {
+    const request = verificationOf(project, randomUUID().slice(0, 5));
+    const created = await client.resource<ProjectClone>(PROJECTCLONES, project).create(request);
+    const state = `the verification continues in the cluster; see \`tri get projectclones -n ${project}\``;
+    const clone = await reportingInterrupt(state, () => awaitClone(client, created, createProgress()));
+    const fix = `to inspect the backups in a copy that stays, run \`tri clone ${project} ${project}-test\``;
+    if (clone.status?.phase !== "Verified") problems.push(...cloneError(clone, fix).problems);
+    else printLine(`backups of ${project}: ${verificationText([clone], Date.parse(clone.status.completionTime!))}`);
+  }
+  if (problems.length > 0) throw new CliError(problems);
+}
+
+/** Returns the projects with volumes, other than copies. */
+export async function projectsWithData(client: ApiClient): Promise<string[]> {
+  const { items } = await client.resource<Project>(PROJECTS).list();
+  const copies = (await client.resource<ProjectClone>(PROJECTCLONES).list()).items.filter(({ status }) => status?.namespaceUID);
+  const names = items
+    .filter(({ metadata, status }) => status?.volumes?.length && !copies.some((one) => one.metadata.name === metadata.name))
+    .map(({ metadata }) => metadata.name);
+  if (names.length > 0) return names;
+  throw cliError("not-found", "no project has a volume", { fix: "deploy one with `tri apply`" });
+}
