@@ -32,7 +32,7 @@ services/cli/src/history/select.ts:
   tri undo: test/guards/commands.test.ts
 services/cli/src/pods/post-mortems.ts:
   tri undo: null
-services/cli/src/recovery/steps.ts:
+libs/operations/src/recovery.ts:
   tri delete pvc: test/e2e/operations/lost-data.test.ts
 services/cli/src/project/deploy.ts:
   --volumes: test/guards/commands.test.ts
@@ -49,7 +49,7 @@ services/cli/src/project/storage.ts:
   --reuse-volume: test/guards/commands.test.ts
 services/cli/src/uninstall/files.ts:
   umount: test/guards/machine.test.ts
-services/cli/src/volumes/request.ts:
+libs/operations/src/backup.ts:
   tri volume export: test/e2e/storage/backups.test.ts
 services/cli/src/volumes/transfer.ts:
   tri volume export: test/e2e/compose/transfer.test.ts

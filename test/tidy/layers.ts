@@ -13,6 +13,7 @@ const RUNTIMES = new Set([
   "cri",
   "telemetry",
   "config",
+  "operations",
   "overload",
   "pki",
   "proto",

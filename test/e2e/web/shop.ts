@@ -96,7 +96,7 @@ export const PAGES: Readonly<Record<string, string>> = {
   projects: "/projects",
   project: `/projects/${SHOP}/${SHOP}`,
   ...Object.fromEntries(
-    ["logs", "usage", "releases", "timeline", "yaml", "terminal"].map((tab) => [
+    ["logs", "usage", "volumes", "releases", "timeline", "yaml", "terminal"].map((tab) => [
       `project-${tab}`,
       `/projects/${SHOP}/${SHOP}/${tab}`,
     ]),

@@ -1,6 +1,6 @@
-- file: services/cli/src/recovery/plan.ts
+- file: libs/operations/src/recovery-plan.ts
   destroys: what was written to a volume after its last backup
-  test: services/cli/src/recovery/plan.test.ts
+  test: libs/operations/src/recovery-plan.test.ts
   guards:
     - it: refuses to recover a ready node
       code: "=== name && isNodeReady(node)"
@@ -16,7 +16,7 @@
       without: "true"
 - file: services/cli/src/recovery/images.ts
   destroys: the backups of pushed images
-  test: services/cli/src/recovery/plan.test.ts
+  test: services/cli/src/recovery/images.test.ts
   guards:
     - it: removes only old images
       code: "listed.includes(tag)"
@@ -58,6 +58,10 @@
     - it: node remove does not remove a server
       code: '["role"] === "server"'
       without: '["role"] === ""'
+- file: libs/operations/src/machines.ts
+  destroys: the membership of a machine, and its pods
+  test: test/guards/commands.test.ts
+  guards:
     - it: node remove keeps a pod
       code: isUnfenceable(one, drivers)
       without: "false"

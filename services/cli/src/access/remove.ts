@@ -1,31 +1,11 @@
-import {
-  CONFIGMAPS,
-  CSIDRIVERS,
-  type CSIDriver,
-  type ConfigMap,
-  ENDPOINTSLICES,
-  type EndpointSlice,
-  LEASES,
-  type Lease,
-  NODES,
-  type Node,
-  PERSISTENTVOLUMES,
-  PODS,
-  type PersistentVolume,
-  type Pod,
-  SECRETS,
-  type Secret,
-  isNodeReady,
-} from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, NODES, type Node, isNodeReady } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
 import { drainNode, setUnschedulable } from "@trireme/controller";
-import { SETTINGS_CONFIGMAP, clusterSettings, holdsVolumes, isUnfenceable } from "@trireme/extensions";
 import { type Members, openMembers } from "@trireme/machine";
-import { type ServerAddress, hostRecordName, tokenSecretName } from "@trireme/pki";
-import { boundVolumesOf } from "@trireme/scheduling";
+import { type Role, apiserverEndpoints, isServing, removeLostMachine, removeMachine } from "@trireme/operations";
+import { type ServerAddress, hostRecordName } from "@trireme/pki";
 import type { Progress } from "../progress.ts";
 import { type Access, ignoreNotFound } from "./access.ts";
-import { listTokens } from "./tokens.ts";
 
 const NAMESPACE = "kube-system";
 /** Timeout for a removed server to disappear from the server list, which is reconciled every few seconds. */
@@ -41,23 +21,6 @@ const DRAIN_TIMEOUT_MS = 300_000;
 interface StoreAccess {
   readonly pkiDir: string;
   readonly servers: readonly ServerAddress[];
-}
-
-/** Deletes a machine's record and invalidates its tokens: its certificates are rejected, and its name is free again. */
-async function deleteMachineRecord(access: Access, name: string, role: "server" | "node"): Promise<void> {
-  const { client } = access;
-  // Loop, because the machine may rejoin with one of its tokens before they are all invalidated.
-  do await ignoreNotFound(client.resource<ConfigMap>(CONFIGMAPS, NAMESPACE).delete(hostRecordName(name)));
-  while (await invalidateTokens(access, name, role));
-  if (role === "server") await ignoreNotFound(client.resource<Lease>(LEASES, NAMESPACE).delete(`apiserver-${name}`));
-}
-
-async function invalidateTokens(access: Access, name: string, role: "server" | "node"): Promise<boolean> {
-  const used = (await listTokens(access)).filter((token) => token.usedBy === name && token.state !== "spent");
-  const secrets = access.client.resource<Secret>(SECRETS, NAMESPACE);
-  const body = { stringData: { spent: `${role} "${name}" was removed` } };
-  for (const { id } of used) await ignoreNotFound(secrets.patch(tokenSecretName(id), { type: "merge", body }));
-  return used.length > 0;
 }
 
 /**
@@ -87,9 +50,9 @@ export async function removeServer(
         `the cluster has no server "${name}"; it has ${list.map((it) => it.name).join(", ")}`,
       );
     }
-    const wasReady = await isServing(access, record?.data?.["address"]);
+    const wasReady = await isServing(access.client, record?.data?.["address"]);
     const node = await ignoreNotFound(access.client.resource<Node>(NODES).get(name));
-    await removeMachine(access, name, "server", force || node === undefined || !isNodeReady(node), progress);
+    await drainAndRemove(access, name, "server", force || node === undefined || !isNodeReady(node), progress);
     await progress.step(`remove ${name} from the server list`, () => waitUnlisted(access, record?.data?.["address"]));
     if (wasReady) await sleep(CLIENT_FAILOVER_MS);
     if (member !== undefined)
@@ -139,54 +102,20 @@ export async function removeNode(access: Access, name: string, force: boolean, p
       `"${name}" is a server: remove it with ./tri server remove ${name}, or only move its pods with ./tri drain ${name}`,
     );
   }
-  await removeMachine(access, name, "node", force, progress);
+  await drainAndRemove(access, name, "node", force, progress);
 }
 
-/**
- * Deletes a machine's record and its Node object, if it has one. Drains the node first unless `force` is set.
- * Returns the pods that stay because they may still write a volume.
- */
-export async function removeMachine(
+async function drainAndRemove(
   access: Access,
   name: string,
-  role: "server" | "node",
+  role: Role,
   force: boolean,
   progress: Progress,
-): Promise<Pod[]> {
-  const nodes = access.client.resource<Node>(NODES);
+): Promise<void> {
+  if (force) return void (await removeLostMachine(access.client, name, role, progress.note));
   const node = await ignoreNotFound(setUnschedulable(access.client, name, true));
-  if (node !== undefined && !force) await progress.step(`drain ${name}`, () => drain(access, name));
-  await deleteMachineRecord(access, name, role);
-  await ignoreNotFound(nodes.delete(name));
-  if (node !== undefined) await warnOfLostCopies(access, name, progress);
-  return force ? deletePodsOn(access, name, progress) : [];
-}
-
-/** A volume lists its snapshots, but not where they are. */
-async function warnOfLostCopies({ client }: Access, node: string, progress: Progress): Promise<void> {
-  const found = await ignoreNotFound(client.resource<ConfigMap>(CONFIGMAPS, NAMESPACE).get(SETTINGS_CONFIGMAP.name));
-  const settings = clusterSettings(found?.data);
-  if (settings["backup.peers"] !== "on" || settings["backup.repository"] !== "") return;
-  progress.note(
-    `warning: any backups that ${node} held are gone, but a volume lists them until its next backup; ` +
-      "run `tri volume backup` for each volume",
-  );
-}
-
-/** Deletes by force, since a removed node cannot confirm that its pods have stopped. It may still write, though. */
-async function deletePodsOn(access: Access, node: string, progress: Progress): Promise<Pod[]> {
-  const writers: Pod[] = [];
-  const { items: drivers } = await access.client.resource<CSIDriver>(CSIDRIVERS).list();
-  const { items: volumes } = await access.client.resource<PersistentVolume>(PERSISTENTVOLUMES).list();
-  for (const pod of await podsOn(access, node)) {
-    const { name, namespace } = pod.metadata;
-    if (holdsVolumes(pod) && boundVolumesOf(pod, volumes).some((one) => isUnfenceable(one, drivers))) {
-      writers.push(pod);
-      const command = `kubectl delete pod ${name} -n ${namespace} --force`;
-      progress.note(`warning: pod ${name} may still write its volume; once ${node} is powered off, run \`${command}\``);
-    } else await ignoreNotFound(podsOf(access, pod).delete(name, { gracePeriodSeconds: 0 }));
-  }
-  return writers;
+  if (node !== undefined) await progress.step(`drain ${name}`, () => drain(access, name));
+  await removeMachine(access.client, name, role, progress.note);
 }
 
 async function drain({ client }: Access, node: string): Promise<void> {
@@ -202,39 +131,11 @@ async function drain({ client }: Access, node: string): Promise<void> {
   }
 }
 
-async function podsOn({ client }: Access, node: string): Promise<readonly Pod[]> {
-  return (await client.resource<Pod>(PODS).list({ fieldSelector: `spec.nodeName=${node}` })).items;
-}
-
-function podsOf({ client }: Access, pod: Pod) {
-  return client.resource<Pod>(PODS, pod.metadata.namespace ?? "default");
-}
-
-async function apiserverEndpoints({ client }: Access): Promise<EndpointSlice> {
-  return client.resource<EndpointSlice>(ENDPOINTSLICES, "default").get("kubernetes");
-}
-
-/** Whether the apiserver at this address serves. */
-async function isServing(access: Access, address: string | undefined): Promise<boolean> {
-  const { endpoints } = await apiserverEndpoints(access);
-  return endpoints?.some((one) => one.addresses.includes(address ?? "") && one.conditions?.ready === true) === true;
-}
-
-/** Whether the apiserver at this address still serves after the time that the others need to notice a dead one. */
-export async function keepsServing(access: Access, address: string | undefined): Promise<boolean> {
-  const deadline = performance.now() + UNLISTED_TIMEOUT_MS;
-  while (await isServing(access, address)) {
-    if (performance.now() > deadline) return true;
-    await sleep(RETRY_MS);
-  }
-  return false;
-}
-
 async function waitUnlisted(access: Access, address: string | undefined): Promise<void> {
   const deadline = performance.now() + UNLISTED_TIMEOUT_MS;
   for (;;) {
     try {
-      const { endpoints } = await apiserverEndpoints(access);
+      const { endpoints } = await apiserverEndpoints(access.client);
       if (endpoints?.some((one) => one.addresses.includes(address ?? "")) !== true) return;
     } catch (thrown) {
       if (!errorFrom(thrown).retryable) throw thrown;

@@ -4,13 +4,13 @@ import { CONFIGMAPS, type ConfigMap, NODES, type Node } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { AGENT_LEVEL, SETTINGS_CONFIGMAP, isBackedUpKind, isDriverVolume } from "@trireme/extensions";
+import { requestBackup } from "@trireme/operations";
 import { withPlace } from "../errors/classify.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { listVolumes } from "../volumes/list.ts";
-import { requestBackup } from "../volumes/request.ts";
 import {
   PASSWORD,
   chooseCredentials,

@@ -1,6 +1,6 @@
 import { type ErrorCode, type TriremeError, errorFrom } from "@trireme/base";
 import type { ErrorId } from "./catalogue.ts";
-import { CliError, type Problem } from "./problem.ts";
+import { CliError, type Problem, hasProblems } from "./problem.ts";
 
 /**
  * Failures that are recognized by their text, because they pass through other programs or the API, which drop the
@@ -62,7 +62,7 @@ const MAX_CAUSES = 8;
 
 /** Converts any thrown value to problems. `place` is the default location. */
 export function problemsOf(thrown: unknown, place?: string): Problem[] {
-  const problems = thrown instanceof CliError ? thrown.problems : [classify(errorFrom(thrown))];
+  const problems = hasProblems(thrown) ? thrown.problems : [classify(errorFrom(thrown))];
   return problems.map((problem) => ({ ...problem, place: problem.place ?? place }));
 }
 

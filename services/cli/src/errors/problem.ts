@@ -1,4 +1,4 @@
-import { TriremeError } from "@trireme/base";
+import { ProblemError } from "@trireme/base";
 import { CATALOGUE, type ErrorId } from "./catalogue.ts";
 
 /** A token in a file. Lines and columns start at 1. */
@@ -27,20 +27,17 @@ export interface Problem {
 }
 
 /** An error with one or more problems. `outcome` describes the resulting state, such as "nothing was applied". */
-export class CliError extends TriremeError {
-  readonly problems: readonly Problem[];
-  readonly outcome: string | undefined;
-
+export class CliError extends ProblemError<Problem> {
   constructor(problems: readonly Problem[], options: { outcome?: string; cause?: unknown } = {}) {
     const lines = problems.map(({ place, message }) =>
       typeof place === "object" ? `${formatPlace(place)}: ${message}` : message,
     );
-    if (options.outcome !== undefined) lines.push(options.outcome);
-    super(CATALOGUE[problems[0]?.id ?? "unexpected"].code, lines.join("\n"), { cause: options.cause });
-    this.problems = problems;
-    this.outcome = options.outcome;
+    super(CATALOGUE[problems[0]?.id ?? "unexpected"].code, problems, lines, options);
   }
 }
+
+/** Whether `thrown` is a {@link CliError}, or its equivalent from @trireme/operations. */
+export const hasProblems = (thrown: unknown): thrown is CliError => thrown instanceof ProblemError;
 
 /** Returns an error with one problem. */
 export function cliError(

@@ -4,7 +4,7 @@ import { progressMode } from "../progress.ts";
 import { CATALOGUE } from "./catalogue.ts";
 import { problemsOf } from "./classify.ts";
 import { EXIT, type ExitCode } from "./exit-codes.ts";
-import { CliError, type Problem } from "./problem.ts";
+import { type Problem, hasProblems } from "./problem.ts";
 import { renderJson, renderProblem } from "./render.ts";
 
 /** Maximum number of problems printed as text. */
@@ -13,7 +13,7 @@ const MAX_SHOWN = 20;
 /** Prints the failure of `command` on stderr and returns the exit code. */
 export function reportFailure(thrown: unknown, command: string): ExitCode {
   const problems = problemsOf(thrown, command);
-  const outcome = thrown instanceof CliError ? thrown.outcome : undefined;
+  const outcome = hasProblems(thrown) ? thrown.outcome : undefined;
   if (progressMode() === "json") {
     process.stderr.write(problems.map((problem) => renderJson(problem, outcome)).join(""));
   } else {

@@ -20,8 +20,8 @@ import {
   writeHostFile,
   writeRunFiles,
 } from "@trireme/machine";
+import { removeLostMachine } from "@trireme/operations";
 import { serverAccess } from "../access/server-access.ts";
-import { removeMachine } from "../access/remove.ts";
 import type { Progress } from "../progress.ts";
 import { builtinImages, hasBuiltinImages, loadImages } from "./images.ts";
 import { type Settings, applySettings } from "./settings.ts";
@@ -132,7 +132,7 @@ async function joinStore(host: Machine, file: HostFile, programs: Programs, prog
   );
   if (file.replace !== undefined && file.replace !== host.name) {
     const access = await serverAccess(host.dir);
-    await removeMachine(access, file.replace, "server", true, progress).finally(() => access.client.close());
+    await removeLostMachine(access.client, file.replace, "server", progress.note).finally(() => access.client.close());
   }
   writeHostFile(host.dir, joinedFile(file));
   await run(joinedFile(file));

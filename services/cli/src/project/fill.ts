@@ -6,7 +6,7 @@ import { type Conversion, type ProjectVolume, dnsLabel, serviceName } from "@tri
 import { sh } from "@trireme/diagnosis";
 import { IMPORT_FINGERPRINT, IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
-import { CliError, cliError } from "../errors/problem.ts";
+import { CliError, cliError, hasProblems } from "../errors/problem.ts";
 import type { Change } from "../manifests/apply.ts";
 import { printLine } from "../objects/output.ts";
 import { type Progress, formatBytes } from "../progress.ts";
@@ -291,7 +291,7 @@ function noteChange(
 }
 
 function withAlternative(thrown: unknown): never {
-  if (!(thrown instanceof CliError)) throw thrown;
+  if (!hasProblems(thrown)) throw thrown;
   const problems = thrown.problems.map((one) => ({ ...one, fix: one.fix && `${one.fix}${NO_IMPORT}` }));
   throw new CliError(problems, { outcome: "nothing was applied", cause: thrown });
 }

@@ -6,17 +6,26 @@ import type { ApiClient } from "@trireme/client";
 import { isPullFailure } from "@trireme/diagnosis";
 import { claimKeyOf, isBackedUpKind } from "@trireme/extensions";
 import { type Machine, PORTS, waitReady } from "@trireme/machine";
+import {
+  groupVolumes,
+  homeOf,
+  listAll,
+  markLost,
+  readFacts,
+  removeLostMachine,
+  restoreSets,
+  unsavedProblem,
+  volumesLostWithCluster,
+} from "@trireme/operations";
 import { checkAgent } from "@trireme/pki";
 import { type Access, ignoreNotFound } from "../access/access.ts";
-import { removeMachine } from "../access/remove.ts";
 import { readRepository } from "../backup/to-repository.ts";
 import { CliError, cliError } from "../errors/problem.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { patchSettings, readCredentials, writeCredentials, s3Credentials } from "../volumes/backup-settings.ts";
 import { restoreImages } from "./images.ts";
-import { groupVolumes, homeOf, volumesLostWithCluster } from "./plan.ts";
-import { awaitWorkloads, listAll, markLost, readFacts, restoreSets, unsavedProblem } from "./steps.ts";
+import { awaitWorkloads } from "./steps.ts";
 import { waitUntil } from "./wait.ts";
 
 /** A node that does not complete a handshake within this time counts as lost. */
@@ -69,7 +78,7 @@ export async function restoreData(access: Access, cluster: RestoredCluster, prog
     const homes = volumes.filter(({ spec }) => spec.nodeAffinity).map(homeOf);
     return { volumes, node: own.find((name) => homes.includes(name)) ?? own[0]! };
   });
-  problems.push(...(await restoreSets(client, sets, progress)));
+  problems.push(...(await restoreSets(client, sets, progress, printLine)));
   problems.push(...lost.filter((volume) => !isBackedUpKind(volume)).map(unsavedProblem));
   if (problems.length > 0) throw new CliError(problems, { outcome: "the cluster runs; all else is restored" });
   await awaitWorkloads(access, progress);
@@ -81,7 +90,7 @@ async function retireIfLost(access: Access, node: Node, server: Machine, progres
     progress.note(
       `${name} still runs. If it does not reconnect, run there: tri agent --join ${server.address} --install`,
     );
-  } else await progress.step(`remove ${name}`, () => removeMachine(access, name, "node", true, progress));
+  } else await progress.step(`remove ${name}`, () => removeLostMachine(access.client, name, "node", progress.note));
 }
 
 /** Whether the node's agent responds. A forged response could only keep the node's volumes from being restored. */

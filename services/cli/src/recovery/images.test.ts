@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Repository } from "@trireme/machine";
 import { expect, it, onTestFinished } from "vitest";
-import { saveImages } from "./images.ts";
+import { expiredImages, saveImages } from "./images.ts";
 
 const digestOf = (text: string): string => `sha256:${hash("sha256", text)}`;
 
@@ -38,4 +38,16 @@ it("reads a layer once, however often a manifest lists it", async () => {
 
 it("does not fill the disk of a server with an image", async () => {
   expect(await save([2 ** 52])).toEqual({ reads: 0, problems: [expect.stringContaining("free space")] });
+});
+
+it("removes only old images that are no longer listed", () => {
+  const now = 3 * 86_400_000;
+  const saved = Object.entries({ listed: 0, old: 0, recent: now }).map(([id, at]) => ({
+    id,
+    fullId: id,
+    at,
+    tags: [id],
+  }));
+  expect(expiredImages(saved, ["listed"], 2, now)).toEqual(["old"]);
+  expect(expiredImages(saved, [], -1, now)).toEqual([]);
 });

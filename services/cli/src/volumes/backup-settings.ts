@@ -24,12 +24,6 @@ export interface BackupSettings {
 
 export type Credentials = ReadonlyMap<string, Buffer>;
 
-export function backupsDisabled(): Error {
-  return cliError("backup-failed", "backups are not enabled", {
-    fix: "as an administrator, run `tri backup enable` on a server; `tri volume export` works without it",
-  });
-}
-
 export async function readBackupSettings(client: ApiClient): Promise<BackupSettings> {
   const { namespace, name } = SETTINGS_CONFIGMAP;
   const { data, metadata } = await client.resource<ConfigMap>(CONFIGMAPS, namespace).get(name);

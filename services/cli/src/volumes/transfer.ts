@@ -10,6 +10,7 @@ import {
 } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import { COPY_LABEL, IMPORT_STAGING, IMPORT_STATE, type ReplaceRequest, UPLOAD_FOR } from "@trireme/extensions";
+import { awaitRequest, submitRequest } from "@trireme/operations";
 import { cliError } from "../errors/problem.ts";
 import { printable } from "../objects/output.ts";
 import { write } from "../pods/channels.ts";
@@ -20,7 +21,6 @@ import { decode, metered } from "./entries.ts";
 import { DISCARD, FINISH, INSPECT, RECEIVE, SWITCH, UPLOAD, stagedArchive } from "./import-scripts.ts";
 import { claimsOf, placementOf, serviceOf } from "./mounts.ts";
 import { withProgressBar } from "./progress-bar.ts";
-import { awaitRequest, submitRequest } from "./replace.ts";
 
 interface CopyOptions {
   /** The workloads that use the claim or will use it. They determine the node of a new volume. */

@@ -17,6 +17,8 @@ export interface RequestOptions {
   readonly contentType?: string;
   readonly accept?: string | undefined;
   readonly signal?: AbortSignal;
+  /** Defaults to the one of {@link asCommand}. */
+  readonly command?: ClientCommand | undefined;
   readonly timeoutMs?: number;
   /** For the login: the token to send instead of the session's, or "" for none. */
   readonly token?: string;
@@ -39,13 +41,13 @@ export function asCommand<T>(name: string, run: () => Promise<T>): Promise<T> {
 
 /** Sends a request to the API as the user. Throws the Status as a TriremeError, and `Unknown` without a response. */
 export async function request<T>(path: string, options: RequestOptions = {}): Promise<T> {
-  const { method = "GET", body, contentType = "application/json", timeoutMs = TIMEOUT_MS } = options;
+  const { method = "GET", body, contentType = "application/json", timeoutMs = TIMEOUT_MS, command = running } = options;
   const bearer = options.token ?? token();
   const response = await fetch(withQuery(path, options.query), {
     method,
     headers: {
       accept: options.accept ?? "application/json",
-      ...(running && commandHeaders(running)),
+      ...(command && commandHeaders(command)),
       ...(bearer && { authorization: `Bearer ${bearer}` }),
       ...(body !== undefined && { "content-type": contentType }),
     },

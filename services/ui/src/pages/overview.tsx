@@ -1,6 +1,6 @@
 import { Link } from "@tanstack/react-router";
 import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
-import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, stateNotice } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, hasBackups, stateNotice } from "@trireme/extensions";
 import { groupByCommand } from "@trireme/history";
 import { useProjects, useList } from "../api/lists.ts";
 import { useCluster, useHistory, useUsage } from "../api/records.ts";
@@ -18,6 +18,7 @@ import { healthOf, quorumOf } from "../model/health.ts";
 import { CONFIGMAPS, NODES, VOLUMES } from "../model/kinds.ts";
 import { objectLink } from "../model/links.ts";
 import { isProblem, nodeStatus } from "../model/status.ts";
+import { LostNodes } from "./recovery/lost-nodes.tsx";
 
 /** Each problem makes requests of its own. */
 const MAX_PROBLEMS = 4;
@@ -67,6 +68,7 @@ export function OverviewPage() {
       </div>
       <Problems error={error} />
       {nodes.length > 0 && <MissingBackups />}
+      <LostNodes />
       <div className="columns">
         <div className="stack">
           {problems.length > 0 && (
@@ -109,7 +111,9 @@ function MissingBackups() {
   if (notice === undefined) return null;
   return (
     <Notice>
-      <p>The {notice.message}.</p>
+      <p>
+        {!hasBackups(clusterSettings(settings?.data)) && <strong>Backups are off. </strong>}The {notice.message}.
+      </p>
       <Command text={notice.command} />
     </Notice>
   );

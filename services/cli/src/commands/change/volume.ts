@@ -1,16 +1,13 @@
-import { PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim } from "@trireme/api";
-import { snapshotsOfClaim } from "@trireme/extensions";
+import { backUpClaims, moveClaims, moveToClass, planRestore, restoreClaims, savedClaims } from "@trireme/operations";
 import { Command } from "commander";
 import { cliError } from "../../errors/problem.ts";
-import { printLine, printNote } from "../../objects/output.ts";
+import { printLine, printNote, printable } from "../../objects/output.ts";
 import { ignoreForbidden } from "../../objects/scope.ts";
 import { createProgress, formatBytes } from "../../progress.ts";
 import { openDestination, openSource } from "../../volumes/endpoints.ts";
 import { describeVolumes, listVolumes } from "../../volumes/list.ts";
-import { moveClaims, moveToClass, restoreClaims } from "../../volumes/replace.ts";
-import { requestBackup } from "../../volumes/request.ts";
 import { createClaim, defaultNamespace, findVolume } from "../../volumes/resolve.ts";
-import { describeSnapshots, movedClaims, planRestore, savedClaims } from "../../volumes/restore.ts";
+import { describeSnapshots, movedClaims } from "../../volumes/restore.ts";
 import { exportVolume, importVolume } from "../../volumes/transfer.ts";
 import { withClient } from "../options/access-options.ts";
 import { confirm } from "../options/confirm.ts";
@@ -65,14 +62,8 @@ function backupCommand(): Command {
   return withScope(command).action((word: string, options: ScopeOptions) =>
     withClient(options, async (access) => {
       const volume = await findVolume(access, word, { ...options, mayBeSeveral: true });
-      const claims = access.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, volume.namespace);
-      const newest = async (name: string) => snapshotsOfClaim(await claims.get(name))[0]?.at;
-      const [first = "", ...others] = savedClaims(volume).map(({ metadata }) => metadata.name);
-      await requestBackup(access.client, volume.namespace, first, printLine);
-      // That backup has included the volumes that a pod mounts together with the first.
-      for (const name of others)
-        if ((await newest(name)) !== (await newest(first)))
-          await requestBackup(access.client, volume.namespace, name, printLine);
+      const names = savedClaims(volume.claims).map(({ metadata }) => metadata.name);
+      await backUpClaims(access.client, volume.namespace, names, printLine);
     }),
   );
 }
@@ -97,10 +88,10 @@ function restoreCommand(): Command {
   return withScope(command).action((word: string, options: RestoreOptions) =>
     withClient(options, async (access) => {
       const volume = await findVolume(access, word, { ...options, mayBeSeveral: true });
-      const claims = savedClaims(volume);
+      const claims = savedClaims(volume.claims);
       const wanted = options.snapshot === "latest" ? undefined : options.snapshot;
       const { consequence, shown } = planRestore(claims, wanted, Date.now());
-      if (!options.yes) await confirm(consequence);
+      if (!options.yes) await confirm(printable(consequence));
       // A backup may finish while the question is open.
       const snapshot = options.yes ? wanted : shown;
       const names = claims.map(({ metadata }) => metadata.name);

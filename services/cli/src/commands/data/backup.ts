@@ -2,6 +2,7 @@ import { createReadStream, existsSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { TriremeError, hasCode } from "@trireme/base";
 import { DEFAULT_RANGES, type Machine, PORTS, knownServers, readHostFile } from "@trireme/machine";
+import { backupsDisabled } from "@trireme/operations";
 import { sharedFolderOf } from "@trireme/pki";
 import { Command, Option } from "commander";
 import type { Access } from "../../access/access.ts";
@@ -15,13 +16,7 @@ import {
   syncRecoveryKey,
 } from "../../backup/recovery-files.ts";
 import { type RecoveryPrivate, type RecoveryPublic, serverFilesOf } from "../../backup/recovery-key.ts";
-import {
-  backupsDisabled,
-  describeSettings,
-  patchSettings,
-  readBackupSettings,
-  readCredentials,
-} from "../../volumes/backup-settings.ts";
+import { describeSettings, patchSettings, readBackupSettings, readCredentials } from "../../volumes/backup-settings.ts";
 import { type StoreHost, newestServer, withStoreFiles } from "../../backup/store-files.ts";
 import { withSnapshot } from "../../backup/store-snapshot.ts";
 import { type WriteBackup, checkKeyInUse } from "../../backup/to-repository.ts";

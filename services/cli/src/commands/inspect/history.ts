@@ -16,6 +16,7 @@ import {
   readEntry,
   runUndo,
 } from "@trireme/history";
+import { awaitRequest } from "@trireme/operations";
 import { Command, Option } from "commander";
 import { currentCommand } from "../../access/command.ts";
 import { parseMoment } from "../../access/duration.ts";
@@ -35,7 +36,6 @@ import { selectChange } from "../../history/select.ts";
 import { formatRows, printLine, printNote } from "../../objects/output.ts";
 import type { Scope } from "../../objects/scope.ts";
 import { awaitRelease } from "../../project/release.ts";
-import { awaitRequest } from "../../volumes/replace.ts";
 import { count } from "../options/cluster-option.ts";
 import { confirm } from "../options/confirm.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";

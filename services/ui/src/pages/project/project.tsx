@@ -4,7 +4,7 @@ import type { HistoryEntry } from "@trireme/history";
 import { type ReactNode, useState } from "react";
 import { useList, useProjects } from "../../api/lists.ts";
 import { Urls, describeSource } from "../../components/project-table.tsx";
-import { ObjectEditor } from "../../components/deferred.tsx";
+import { ObjectEditor, deferred } from "../../components/deferred.tsx";
 import { Logs } from "../../components/logs.tsx";
 import { Card, Loading, Notice, Page, type Period, PeriodChoice, Select, Tabs } from "../../components/page.tsx";
 import { Shell } from "../../components/shell.tsx";
@@ -26,7 +26,9 @@ import { LatestRelease, Releases } from "./releases.tsx";
 import { Rollout } from "./rollout.tsx";
 import { Summary } from "./summary.tsx";
 
-const TABS = ["Summary", "Logs", "Usage", "Releases", "Timeline", "YAML", "Terminal"];
+const Volumes = deferred(async () => (await import("./volumes.tsx")).Volumes);
+
+const TABS = ["Summary", "Logs", "Usage", "Volumes", "Releases", "Timeline", "YAML", "Terminal"];
 const PARENT = { to: "/projects", label: "Projects" };
 /** Each has requests and charts of its own. */
 const MAX_WORKLOADS = 8;
@@ -110,6 +112,8 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
     }
     case "usage":
       return { verb: ["top"], content: <Usage {...view} /> };
+    case "volumes":
+      return { verb: ["volume", "ls"], content: <Volumes project={project} /> };
     case "releases":
       if (record || source === "compose")
         return { verb: ["rollback", name, "--history"], content: <Releases {...{ name, record }} /> };

@@ -3,8 +3,7 @@ import { HOSTNAME_LABEL, type Node, type PersistentVolume, type Pod, humanDurati
 import { createPrng } from "@trireme/base";
 import { activeReplacementOf, claimKeyOf, snapshotsOf } from "@trireme/extensions";
 import { type ClusterObjects, claimNamesOf, clusterOf, schedule } from "@trireme/scheduling";
-import { cliError } from "../errors/problem.ts";
-import { formatTable } from "../table.ts";
+import { problemError } from "./port.ts";
 
 export interface RecoveryFacts extends ClusterObjects {
   readonly nodes: readonly Node[];
@@ -25,7 +24,7 @@ export const homeOf = ({ metadata }: PersistentVolume): string => metadata.label
 /** Returns the volumes whose data only this node has. Throws if it is ready, since a restore would drop newer data. */
 export function volumesLostWith(name: string, { nodes, volumes }: RecoveryFacts): PersistentVolume[] {
   if (nodes.some((node) => node.metadata.name === name && isNodeReady(node))) {
-    throw cliError("conflict", `node "${name}" is ready, so it has newer data than any backup`, {
+    throw problemError("conflict", `node "${name}" is ready, so it has newer data than any backup`, {
       fix: "if it has failed just now, try again; `tri volume move` takes a volume from a running node",
     });
   }
@@ -66,7 +65,7 @@ export function placeVolumes(volumes: readonly PersistentVolume[], facts: Recove
   const nodes = facts.nodes.filter(isNodeReady);
   const ready = nodes.map(({ metadata }) => metadata.name);
   if (to !== undefined && !ready.includes(to)) {
-    throw cliError("not-found", `the cluster has no ready node "${to}"`, {
+    throw problemError("not-found", `the cluster has no ready node "${to}"`, {
       fix: `use --to with one of: ${ready.join(", ")}`,
     });
   }
@@ -93,7 +92,7 @@ export function placeVolumes(volumes: readonly PersistentVolume[], facts: Recove
     const begun = ready.find((name) => group.some((volume) => activeReplacementOf(volume)?.node === name));
     const node = begun ?? to ?? nodes.toSorted((a, b) => load(a) - load(b)).find(fits)?.metadata.name;
     if (node === undefined) {
-      throw cliError("not-ready", `no ready node can run the pods of ${group.map(claimKeyOf).join(", ")}`, {
+      throw problemError("not-ready", `no ready node can run the pods of ${group.map(claimKeyOf).join(", ")}`, {
         fix: "add a machine, or select a node with --to and then see `tri why`",
       });
     }
@@ -102,8 +101,12 @@ export function placeVolumes(volumes: readonly PersistentVolume[], facts: Recove
   });
 }
 
-/** Formats a table with the age of the newest instant that all volumes of a set have. */
-export function describePlan(sets: readonly VolumeSet[], unsaved: readonly PersistentVolume[], now: number): string {
+/** Returns the rows of a table with the age of the newest instant that all volumes of a set have. */
+export function describePlan(
+  sets: readonly VolumeSet[],
+  unsaved: readonly PersistentVolume[],
+  now: number,
+): { readonly rows: readonly (readonly string[])[]; readonly warnings: readonly string[] } {
   const rows = sets.flatMap(({ volumes, node }) => {
     const times = volumes.map((volume) => snapshotsOf(volume).map(({ at }) => at));
     const common = times[0]!.find((at) => times.every((own) => own.includes(at)));
@@ -117,8 +120,8 @@ export function describePlan(sets: readonly VolumeSet[], unsaved: readonly Persi
   );
   const warnings = [...byPath.values()].flatMap((same) =>
     same.length > 1
-      ? `warning: ${same.map(claimKeyOf).join(", ")} share a folder; on another node, each gets its own copy\n`
+      ? `warning: ${same.map(claimKeyOf).join(", ")} share a folder; on another node, each gets its own copy`
       : [],
   );
-  return all.length === 0 ? "" : formatTable([["VOLUME", "NEWEST COPY", "NEW NODE"], ...all]) + warnings.join("");
+  return { rows: all, warnings };
 }

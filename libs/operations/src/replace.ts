@@ -1,5 +1,4 @@
 /** Requests the replacement of volumes, and follows it. The cluster completes a request without its client. */
-import { randomUUID } from "node:crypto";
 import {
   PERSISTENTVOLUMECLAIMS,
   PODS,
@@ -8,28 +7,26 @@ import {
   isPodReady,
   isPodTerminal,
 } from "@trireme/api";
-import { hasCode, sleep } from "@trireme/base";
-import type { ApiClient } from "@trireme/client";
+import { errorFrom, hasCode, ignoring, sleep } from "@trireme/base";
 import { COPY_LABEL, REPLACE_REQUEST, type ReplaceRequest, progressOf, replaceRequestOf } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
-import { cliError } from "../errors/problem.ts";
-import { waitFor } from "../objects/follow.ts";
-import { printNote, printable } from "../objects/output.ts";
+import { type Api, type Print, problemError } from "./port.ts";
 
 interface Claim {
-  readonly client: ApiClient;
+  readonly client: Api;
   readonly namespace: string;
   readonly name: string;
 }
-
-type Print = (line: string) => void;
 
 /** How long the controller may take to accept a request. That of an older release ignores it. */
 const ACCEPT_TIMEOUT_MS = 60_000;
 /** Attempts of a write that races with updates of the claim's status. */
 const MAX_ATTEMPTS = 20;
 /** How long a command waits for the pods after the switch. */
-const RESTART = { timeoutMs: 60_000, pollMs: 500 };
+const RESTART_TIMEOUT_MS = 60_000;
+const POLL_MS = 500;
+/** Consecutive failed reads before a wait is abandoned. Enough to outlast the restart of a server. */
+const MAX_FAILURES = 120;
 
 const apiOf = ({ client, namespace }: Claim) =>
   client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
@@ -37,7 +34,7 @@ const placeOf = ({ name }: Claim): string => `persistentvolumeclaim/${name}`;
 
 /** Restores claims from one instant: that of `snapshot`, or the newest one that the repository has of all of them. */
 export function restoreClaims(
-  client: ApiClient,
+  client: Api,
   namespace: string,
   [name = "", ...others]: readonly string[],
   { node, snapshot }: { readonly node?: string | undefined; readonly snapshot?: string | undefined },
@@ -45,23 +42,23 @@ export function restoreClaims(
 ): Promise<void> {
   return replace(
     { client, namespace, name },
-    { id: randomUUID(), source: "snapshot", ref: snapshot, node, others },
+    { id: crypto.randomUUID(), source: "snapshot", ref: snapshot, node, others },
     print,
   );
 }
 
 export function moveClaims(
-  client: ApiClient,
+  client: Api,
   namespace: string,
   [name = "", ...others]: readonly string[],
   node: string,
   print: Print,
 ): Promise<void> {
-  return replace({ client, namespace, name }, { id: randomUUID(), source: "move", node, others }, print);
+  return replace({ client, namespace, name }, { id: crypto.randomUUID(), source: "move", node, others }, print);
 }
 
 export function moveToClass(claim: Claim, ref: string, print: Print): Promise<void> {
-  return replace(claim, { id: randomUUID(), source: "class", ref }, print);
+  return replace(claim, { id: crypto.randomUUID(), source: "class", ref }, print);
 }
 
 async function replace(claim: Claim, request: ReplaceRequest, print: Print): Promise<void> {
@@ -72,7 +69,7 @@ async function replace(claim: Claim, request: ReplaceRequest, print: Print): Pro
   if (running && JSON.stringify(running) === JSON.stringify({ ...request, id: running.id }))
     return awaitRequest(claim, running, print);
   if (live.status?.phase !== "Bound" && (request.source === "move" || request.node === undefined)) {
-    throw cliError("conflict", `volume ${name} has no data, because it is on no node`, {
+    throw problemError("conflict", `volume ${name} has no data, because it is on no node`, {
       fix: `to restore an earlier claim of this name: tri volume restore ${name} -n ${namespace} --node NAME`,
     });
   }
@@ -84,10 +81,12 @@ async function replace(claim: Claim, request: ReplaceRequest, print: Print): Pro
 export async function submitRequest(claim: Claim, request: ReplaceRequest): Promise<void> {
   const text = JSON.stringify(request);
   if (replaceRequestOf({ metadata: { name: claim.name, annotations: { [REPLACE_REQUEST]: text } } }) === undefined)
-    throw cliError("usage", "the snapshot, node or class is not a valid name", { fix: "see `tri volume snapshots`" });
+    throw problemError("usage", "the snapshot, node or class is not a valid name", {
+      fix: "see `tri volume snapshots`",
+    });
   await writeRequest(claim, async (other) => {
     if (other === undefined || other.id === request.id || (await isAbandoned(claim, other))) return text;
-    throw cliError("conflict", `volume ${claim.name} is busy with another restore, import or move`, {
+    throw problemError("conflict", `volume ${claim.name} is busy with another restore, import or move`, {
       place: placeOf(claim),
       fix: `wait, or cancel it: \`kubectl annotate pvc ${claim.name} -n ${claim.namespace} ${REPLACE_REQUEST}-\``,
     });
@@ -124,41 +123,48 @@ export async function awaitRequest(
   print: Print,
   until: "Receiving" | "Done" = "Done",
 ): Promise<void> {
-  const { client, name } = claim;
   const { id, others = [] } = request;
-  const target = { resource: PERSISTENTVOLUMECLAIMS, object: await apiOf(claim).get(name) };
-  const isPending = (live?: PersistentVolumeClaim): boolean => live !== undefined && replaceRequestOf(live)?.id === id;
+  const { uid } = (await apiOf(claim).get(claim.name)).metadata;
   const stopped = await readyUsers(claim, request);
-  const unaccepted = new AbortController();
-  const timer = setTimeout(() => unaccepted.abort(), ACCEPT_TIMEOUT_MS);
-  let last = "Receiving";
-  const check = (live?: PersistentVolumeClaim): { phase: string; text: string } | undefined => {
+  const acceptBy = performance.now() + ACCEPT_TIMEOUT_MS;
+  for (let last = "Receiving"; ; await sleep(POLL_MS)) {
+    const live = await readClaim(claim, uid);
+    const isPending = live !== undefined && replaceRequestOf(live)?.id === id;
     const progress = live && progressOf(live, id);
-    if (progress === undefined)
-      return isPending(live)
-        ? undefined
-        : { phase: "Failed", text: "the request was removed, and its outcome is unknown" };
-    clearTimeout(timer);
+    if (progress === undefined) {
+      if (!isPending) throw failure(claim, request, "the request was removed, and its outcome is unknown");
+      if (performance.now() > acceptBy) await withdraw(claim, id);
+      continue;
+    }
     const { phase, text } = progress;
-    if (phase !== last && phase !== "Failed") print(printable(`volume ${[name, ...others].join(", ")}: ${text}`));
+    if (phase !== last && phase !== "Failed") print(`volume ${[claim.name, ...others].join(", ")}: ${text}`);
     last = phase;
-    return (phase === "Done" || phase === "Failed" ? !isPending(live) : phase === until) ? progress : undefined;
-  };
-  try {
-    const { phase, text } = await waitFor(client, target, check, unaccepted.signal);
-    if (phase === "Failed") throw failure(claim, request, text);
-  } catch (thrown) {
-    if (!unaccepted.signal.aborted) throw thrown;
-    // Otherwise it would overwrite the volume after a later upgrade.
-    await writeRequest(claim, async (present) => (present?.id === id ? null : undefined));
-    throw cliError("not-ready", "the cluster has not accepted the request, so it was withdrawn", {
-      place: placeOf(claim),
-      fix: "see `tri status` and `tri events`; a cluster of an older release needs `tri upgrade`",
-    });
-  } finally {
-    clearTimeout(timer);
+    if (phase === "Failed" && !isPending) throw failure(claim, request, text);
+    if (phase === "Done" ? !isPending : phase === until) break;
   }
-  if (until === "Done") await awaitRestart(claim, request, stopped);
+  if (until === "Done") await awaitRestart(claim, request, stopped, print);
+}
+
+/** Returns undefined if the claim was deleted. */
+async function readClaim(claim: Claim, uid: string | undefined): Promise<PersistentVolumeClaim | undefined> {
+  for (let failures = 0; ; await sleep(POLL_MS)) {
+    try {
+      const live = await ignoring("NotFound", apiOf(claim).get(claim.name));
+      return live?.metadata.uid === uid ? live : undefined;
+    } catch (thrown) {
+      const { code, retryable } = errorFrom(thrown);
+      if (!(retryable || code === "BadGateway" || code === "Unknown") || ++failures > MAX_FAILURES) throw thrown;
+    }
+  }
+}
+
+/** Removes a request that was not accepted, which would otherwise overwrite the volume after a later upgrade. */
+async function withdraw(claim: Claim, id: string): Promise<never> {
+  await writeRequest(claim, async (present) => (present?.id === id ? null : undefined));
+  throw problemError("not-ready", "the cluster has not accepted the request, so it was withdrawn", {
+    place: placeOf(claim),
+    fix: "see `tri status` and `tri events`; a cluster of an older release needs `tri upgrade`",
+  });
 }
 
 /** Counts the ready pods that mount a volume of the request. */
@@ -168,12 +174,12 @@ async function readyUsers({ client, name, namespace }: Claim, { others = [] }: R
   return items.filter((pod) => isUser(pod) && isPodReady(pod) && !pod.metadata.deletionTimestamp).length;
 }
 
-async function awaitRestart(claim: Claim, request: ReplaceRequest, count: number): Promise<void> {
-  const deadline = performance.now() + RESTART.timeoutMs;
+async function awaitRestart(claim: Claim, request: ReplaceRequest, count: number, print: Print): Promise<void> {
+  const deadline = performance.now() + RESTART_TIMEOUT_MS;
   while ((await readyUsers(claim, request)) < count) {
     if (performance.now() > deadline)
-      return printNote(`warning: the volume's pods are not ready yet; see \`tri why -n ${claim.namespace}\``);
-    await sleep(RESTART.pollMs);
+      return print(`warning: the volume's pods are not ready yet; see \`tri why -n ${claim.namespace}\``);
+    await sleep(POLL_MS);
   }
 }
 
@@ -202,5 +208,5 @@ function failure(claim: Claim, { source }: ReplaceRequest, reason: string): Erro
       kept: "undo-refused",
     } as const
   )[source];
-  return cliError(code, printable(reason), { place: placeOf(claim), fix });
+  return problemError(code, reason, { place: placeOf(claim), fix });
 }

@@ -1,4 +1,6 @@
 import {
+  CONFIGMAPS,
+  type ConfigMap,
   EVENTS,
   type Event,
   HOSTNAME_LABEL,
@@ -11,12 +13,16 @@ import {
   isNodeReady,
 } from "@trireme/api";
 import { TriremeError, hasCode, ignoring, sleep } from "@trireme/base";
-import type { ApiClient, ResourceClient } from "@trireme/client";
-import { BACKUP_REQUEST, VOLUME_ANNOTATIONS, savedFolderOf, snapshotsOfClaim } from "@trireme/extensions";
-import { backupsDisabled, readBackupSettings } from "./backup-settings.ts";
-import { cliError } from "../errors/problem.ts";
-import { printable } from "../objects/output.ts";
-import { ignoreForbidden } from "../objects/scope.ts";
+import {
+  BACKUP_REQUEST,
+  SETTINGS_CONFIGMAP,
+  VOLUME_ANNOTATIONS,
+  clusterSettings,
+  hasBackups,
+  savedFolderOf,
+  snapshotsOfClaim,
+} from "@trireme/extensions";
+import { type Api, type Print, type ResourceApi, problemError } from "./port.ts";
 
 /** Event reasons that indicate failure and cancel the request. */
 const FAILURES = ["VolumeRequestFailed", "VolumeBackupFailed"];
@@ -27,13 +33,28 @@ const TIMEOUT_MS = 6 * 3600_000;
 /** How long to wait after completion for the final event, which the agent sends separately. */
 const LAST_EVENT_MS = 10_000;
 
-/** Requests a backup and prints the PVC's events until it completes. A failed request is cancelled. */
-export async function requestBackup(
-  client: ApiClient,
+export function backupsDisabled(): Error {
+  return problemError("backup-failed", "backups are not enabled", {
+    fix: "as an administrator, run `tri backup enable` on a server; `tri volume export` works without it",
+  });
+}
+
+/** Backs up claims, each unless the backup of the first has included it, since a pod mounts them together. */
+export async function backUpClaims(
+  client: Api,
   namespace: string,
-  name: string,
-  print: (line: string) => void,
+  [first = "", ...others]: readonly string[],
+  print: Print,
 ): Promise<void> {
+  const claims = client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
+  const newest = async (name: string) => snapshotsOfClaim(await claims.get(name))[0]?.at;
+  await requestBackup(client, namespace, first, print);
+  for (const name of others)
+    if ((await newest(name)) !== (await newest(first))) await requestBackup(client, namespace, name, print);
+}
+
+/** Requests a backup and prints the PVC's events until it completes. A failed request is cancelled. */
+export async function requestBackup(client: Api, namespace: string, name: string, print: Print): Promise<void> {
   const claims = client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
   const claim = await claims.get(name);
   await checkRequest(client, claim);
@@ -56,9 +77,9 @@ export async function requestBackup(
       ) {
         // A user who cannot read the settings gets the reason from the node.
         if (message.includes("backup.repository is not set")) throw backupsDisabled();
-        throw cliError("backup-failed", printable(message), { place: `persistentvolumeclaim/${name}` });
+        throw problemError("backup-failed", message, { place: `persistentvolumeclaim/${name}` });
       }
-      print(printable(message));
+      print(message);
       isReported ||= event.reason === "VolumeBackedUp";
     }
     if (!isCompleted && now.metadata.annotations?.[BACKUP_REQUEST] === undefined) {
@@ -70,15 +91,15 @@ export async function requestBackup(
     if (isCompleted && isSaved && (isReported || isLate)) return;
     if (isLate) {
       const reason = isCompleted ? "the request was removed before a backup was made" : "the backup is still running";
-      throw cliError("backup-failed", reason, { place: `persistentvolumeclaim/${name}` });
+      throw problemError("backup-failed", reason, { place: `persistentvolumeclaim/${name}` });
     }
-    if (polls % POLLS_PER_NODE_CHECK === 0) await ignoreForbidden(checkNodes(client, now));
+    if (polls % POLLS_PER_NODE_CHECK === 0) await ignoring("Forbidden", checkNodes(client, now));
     await sleep(POLL_MS);
   }
 }
 
 /** Removes a PVC's request. Returns false on a conflict. */
-async function withdraw(claims: ResourceClient<PersistentVolumeClaim>, claim: PersistentVolumeClaim): Promise<boolean> {
+async function withdraw(claims: ResourceApi<PersistentVolumeClaim>, claim: PersistentVolumeClaim): Promise<boolean> {
   const { name, resourceVersion } = claim.metadata;
   const none = { [BACKUP_REQUEST]: null };
   try {
@@ -91,29 +112,33 @@ async function withdraw(claims: ResourceClient<PersistentVolumeClaim>, claim: Pe
 }
 
 /** Rejects a request that could never complete. */
-async function checkRequest(client: ApiClient, claim: PersistentVolumeClaim): Promise<void> {
+async function checkRequest(client: Api, claim: PersistentVolumeClaim): Promise<void> {
   const { name, namespace = "" } = claim.metadata;
   const folder = claim.metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
   if (folder !== undefined) await checkFolderRequest(client, claim);
-  const settings = await ignoreForbidden(readBackupSettings(client));
-  if (settings?.repository === "" && !settings.hasPeers) throw backupsDisabled();
+  const configMaps = client.resource<ConfigMap>(CONFIGMAPS, SETTINGS_CONFIGMAP.namespace);
+  const settings = await ignoring("Forbidden", configMaps.get(SETTINGS_CONFIGMAP.name));
+  if (settings && !hasBackups(clusterSettings(settings.data))) throw backupsDisabled();
   if (!claim.spec.volumeName)
-    throw cliError("conflict", `volume ${name} has no data, because no pod has used it yet`, {
+    throw problemError("conflict", `volume ${name} has no data, because no pod has used it yet`, {
       fix: `to restore an earlier claim of this name: tri volume restore ${name} -n ${namespace} --node NAME`,
     });
   // For a user who cannot read nodes, the request waits until the node returns.
-  await ignoreForbidden(checkNodes(client, claim));
+  await ignoring("Forbidden", checkNodes(client, claim));
 }
 
-async function checkFolderRequest(client: ApiClient, { metadata, spec }: PersistentVolumeClaim): Promise<void> {
-  const subject = printable(`volume ${metadata.name} is the path ${metadata.annotations?.[VOLUME_ANNOTATIONS.folder]}`);
+async function checkFolderRequest(client: Api, { metadata, spec }: PersistentVolumeClaim): Promise<void> {
+  const subject = `volume ${metadata.name} is the path ${metadata.annotations?.[VOLUME_ANNOTATIONS.folder]}`;
   const fix = `to copy it, run \`tri volume export ${metadata.name} FILE.tar.gz -n ${metadata.namespace}\``;
-  const volume = await ignoreForbidden(client.resource<PersistentVolume>(PERSISTENTVOLUMES).get(spec.volumeName ?? ""));
+  const volume = await ignoring(
+    "Forbidden",
+    client.resource<PersistentVolume>(PERSISTENTVOLUMES).get(spec.volumeName ?? ""),
+  );
   if (volume !== undefined && savedFolderOf(volume) === undefined)
-    throw cliError("invalid-request", `${subject}, which is read-only or excluded from backups`, { fix });
+    throw problemError("invalid-request", `${subject}, which is read-only or excluded from backups`, { fix });
 }
 
-async function checkNodes(client: ApiClient, claim: PersistentVolumeClaim): Promise<void> {
+async function checkNodes(client: Api, claim: PersistentVolumeClaim): Promise<void> {
   const { name, namespace = "" } = claim.metadata;
   const volumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
   const volume = await ignoring("NotFound", volumes.get(claim.spec.volumeName ?? ""));
@@ -132,7 +157,7 @@ async function checkNodes(client: ApiClient, claim: PersistentVolumeClaim): Prom
   }
 }
 
-async function eventsOf(client: ApiClient, { metadata }: PersistentVolumeClaim): Promise<readonly Event[]> {
+async function eventsOf(client: Api, { metadata }: PersistentVolumeClaim): Promise<readonly Event[]> {
   const fieldSelector = `involvedObject.uid=${metadata.uid}`;
   return (await client.resource<Event>(EVENTS, metadata.namespace ?? "").list({ fieldSelector })).items;
 }

@@ -2,8 +2,13 @@ import { HOSTNAME_LABEL, type PersistentVolume, VOLUME_REPLACEMENT } from "@trir
 import { SNAPSHOTS } from "@trireme/extensions";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { expect, it } from "vitest";
-import { expiredImages } from "./images.ts";
-import { type RecoveryFacts, describePlan, placeVolumes, volumesLostWith, volumesLostWithCluster } from "./plan.ts";
+import {
+  type RecoveryFacts,
+  describePlan,
+  placeVolumes,
+  volumesLostWith,
+  volumesLostWithCluster,
+} from "./recovery-plan.ts";
 
 const namespace = "shop";
 
@@ -79,19 +84,9 @@ it("continues on the node of an interrupted command", () => {
 it("shows the age of the instant that a set returns to, and the volumes without a copy", () => {
   const old = "00000000@1970-01-01T00:00:00Z";
   const volumes = [`11111111@1970-01-01T04:00:00Z,${old}`, old].map((text) => volume("a", "", { [SNAPSHOTS]: text }));
-  expect(describePlan([{ volumes, node: "large" }], [volume("b")], 5 * 3600_000)).toMatch(
-    /(shop\/a +5h old +large\n){2}shop\/b +none +cannot be restored/,
-  );
-});
-
-it("removes only old images that are no longer listed", () => {
-  const now = 3 * 86_400_000;
-  const saved = Object.entries({ listed: 0, old: 0, recent: now }).map(([id, at]) => ({
-    id,
-    fullId: id,
-    at,
-    tags: [id],
-  }));
-  expect(expiredImages(saved, ["listed"], 2, now)).toEqual(["old"]);
-  expect(expiredImages(saved, [], -1, now)).toEqual([]);
+  expect(describePlan([{ volumes, node: "large" }], [volume("b")], 5 * 3600_000).rows).toEqual([
+    ["shop/a", "5h old", "large"],
+    ["shop/a", "5h old", "large"],
+    ["shop/b", "none", "cannot be restored"],
+  ]);
 });

@@ -1,0 +1,52 @@
+import type { KubeObject, Resource } from "@trireme/api";
+import { type ErrorCode, ProblemError } from "@trireme/base";
+
+/** Requests with the caller's credentials. They reject with a TriremeError. */
+export interface Api {
+  resource<T extends KubeObject>(resource: ResourceName, namespace?: string): ResourceApi<T>;
+}
+
+export type ResourceName = Pick<Resource, "group" | "version" | "resource" | "namespaced">;
+
+export interface ResourceApi<T> {
+  get(name: string): Promise<T>;
+  list(options?: { labelSelector?: string; fieldSelector?: string }): Promise<{ readonly items: readonly T[] }>;
+  patch(name: string, patch: { type: "merge"; body: unknown }): Promise<T>;
+  delete(name: string, options?: { gracePeriodSeconds: number }): Promise<unknown>;
+}
+
+/** Receives lines that may contain a tenant's text. A warning starts with `warning: `. */
+export type Print = (line: string) => void;
+
+export interface Progress {
+  step<T>(name: string, work: () => Promise<T>): Promise<T>;
+  note: Print;
+}
+
+/** The keys are ids in the command line's catalogue of errors. */
+const CODES = {
+  "backup-failed": "InternalError",
+  conflict: "Conflict",
+  "copy-failed": "InternalError",
+  "invalid-request": "Invalid",
+  "not-found": "NotFound",
+  "not-ready": "Timeout",
+  "undo-refused": "Conflict",
+  usage: "BadRequest",
+} as const satisfies Record<string, ErrorCode>;
+
+export interface Problem {
+  readonly id: keyof typeof CODES;
+  readonly message: string;
+  readonly place?: string;
+  readonly fix?: string;
+}
+
+export function problemsError(problems: readonly Problem[], options?: { outcome: string }): Error {
+  const causes = problems.map(({ message }) => message);
+  return new ProblemError(CODES[problems[0]!.id], problems, causes, options);
+}
+
+export function problemError(id: Problem["id"], message: string, rest?: Pick<Problem, "place" | "fix">): Error {
+  return problemsError([{ id, message, ...rest }]);
+}

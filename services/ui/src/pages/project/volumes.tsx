@@ -1,0 +1,219 @@
+import { type ConfigMap, type PersistentVolume, type PersistentVolumeClaim, claimsOf } from "@trireme/api";
+import {
+  SETTINGS_CONFIGMAP,
+  type VolumeSnapshot,
+  clusterSettings,
+  hasBackups,
+  progressOf,
+  replaceRequestOf,
+  snapshotSet,
+  snapshotsOfClaim,
+  usedBytesOf,
+} from "@trireme/extensions";
+import { groupByCommand } from "@trireme/history";
+import { backUpClaims, folderOf, homeOf, planRestore, restoreClaims, savedClaims } from "@trireme/operations";
+import { useState } from "react";
+import { useList } from "../../api/lists.ts";
+import { useHistory } from "../../api/records.ts";
+import { Button, DialogButton } from "../../components/action.tsx";
+import { ChangeLink } from "../../components/change.tsx";
+import { Operation, WithCode } from "../../components/operation.tsx";
+import { Age, Card, Checkbox, Command, Empty, Facts, Loading, Notice, Problems } from "../../components/page.tsx";
+import { type Column, Table } from "../../components/table.tsx";
+import { formatBytes, listed, printable } from "../../model/format.ts";
+import { CLAIMS, CONFIGMAPS, VOLUMES } from "../../model/kinds.ts";
+import { command } from "../../model/links.ts";
+import { type ProjectView, referencedNames } from "../../model/projects.ts";
+
+/** The snapshots of a volume that are shown until the user asks for all. */
+const FIRST_SNAPSHOTS = 5;
+
+const nameOf = ({ metadata }: PersistentVolumeClaim): string => metadata.name;
+const toPatch = ({ metadata: { namespace } }: PersistentVolumeClaim) => ({ verb: "patch", kind: CLAIMS, namespace });
+
+export function Volumes({ project: { namespace, workloads } }: { project: ProjectView }) {
+  const { items, state, error } = useList(CLAIMS, { namespace });
+  const volumes = useList(VOLUMES).items;
+  const [settings] = useList(CONFIGMAPS, SETTINGS_CONFIGMAP).items as ConfigMap[];
+  // A stopped StatefulSet names its claims only by its templates.
+  const stems = workloads.flatMap(({ object }) =>
+    ((object as { spec?: { volumeClaimTemplates?: PersistentVolumeClaim[] } }).spec?.volumeClaimTemplates ?? []).map(
+      (template) => `${nameOf(template)}-${object.metadata.name}`,
+    ),
+  );
+  const used = workloads.flatMap((one) => referencedNames(one).claims);
+  const claims = items.filter((one) => used.includes(nameOf(one)) || stems.includes(nameOf(one).replace(/-\d+$/, "")));
+  const sets = workloads.flatMap(({ template, pods }) => [template, ...pods.map(({ pod }) => pod)]);
+  const partnersOf = (claim: PersistentVolumeClaim): PersistentVolumeClaim[] => {
+    const names = sets.map(({ spec }) => claimsOf(spec)).filter((set) => set.includes(nameOf(claim)));
+    return savedClaims(claims.filter((one) => names.flat().includes(nameOf(one)))).filter((one) => one !== claim);
+  };
+  if (state === "loading") return <Loading />;
+  return (
+    <>
+      <Problems error={error} />
+      {claims.length === 0 && <Empty title="This project has no volumes." />}
+      {claims.length > 0 && settings && !hasBackups(clusterSettings(settings.data)) && (
+        <Notice>
+          <p>Backups are off. A volume is lost with its disk.</p>
+          <Command text="tri backup enable" />
+        </Notice>
+      )}
+      {claims.map((claim) => (
+        <Volume
+          key={claim.metadata.uid}
+          claim={claim}
+          volume={volumes.find(({ metadata }) => metadata.name === claim.spec.volumeName)}
+          partners={partnersOf(claim)}
+        />
+      ))}
+    </>
+  );
+}
+
+interface VolumeProps {
+  readonly claim: PersistentVolumeClaim;
+  /** Undefined for a user who cannot read volumes. */
+  readonly volume?: PersistentVolume | undefined;
+  /** The other claims that pods mount together with it. */
+  readonly partners: readonly PersistentVolumeClaim[];
+}
+
+function Volume({ claim, volume, partners }: VolumeProps) {
+  const { name, namespace = "" } = claim.metadata;
+  const [chosen, setChosen] = useState<VolumeSnapshot>();
+  const [showsAll, setShowsAll] = useState(false);
+  const snapshots = snapshotsOfClaim(claim);
+  const request = replaceRequestOf(claim);
+  const used = usedBytesOf(volume ?? claim);
+  const folder = folderOf(claim);
+  const columns: readonly Column<VolumeSnapshot>[] = [
+    { name: "Age", cell: ({ at }) => <Age of={at} ago /> },
+    { name: "Time", className: "optional", cell: ({ at }) => new Date(at).toLocaleString() },
+    { name: "Snapshot", className: "optional", cell: ({ id }) => <code>{printable(id)}</code> },
+    { name: "Size", className: "number", cell: ({ bytes }) => (bytes === undefined ? "–" : formatBytes(bytes)) },
+    {
+      name: "Actions",
+      width: "7.5rem",
+      className: "number",
+      cell: (snapshot) => (
+        <Button
+          label={`Restore ${name} from ${snapshot.id}`}
+          needs={toPatch(claim)}
+          onClick={() => setChosen(snapshot)}
+        >
+          Restore…
+        </Button>
+      ),
+    },
+  ];
+  const backUp = (onClose: () => void) => (
+    <Operation
+      atOnce
+      title={`Back up ${name}`}
+      verb="Back up"
+      command={command("tri", "volume", "backup", name, "-n", namespace)}
+      meanwhile="The backup is running. It continues if you close the page."
+      run={(api, print) => backUpClaims(api, namespace, [name], print).then(() => `${name} is backed up.`)}
+      onClose={onClose}
+    />
+  );
+  const action = (
+    <DialogButton label={`Back up now: ${name}`} needs={toPatch(claim)} dialog={backUp}>
+      Back up now
+    </DialogButton>
+  );
+  return (
+    <Card title={name} aside={action}>
+      {request && (
+        <Notice tone="busy">
+          A restore, import or move is running: {printable(progressOf(claim, request.id)?.text ?? "waiting")}.
+        </Notice>
+      )}
+      <Facts
+        facts={{
+          Used: used === undefined ? "not measured yet" : formatBytes(used),
+          "Last backup": snapshots[0] ? <Age of={snapshots[0].at} ago /> : "never",
+          Node: (volume && homeOf(volume)) || undefined,
+          Folder: folder && <code>{printable(folder)}</code>,
+        }}
+      />
+      {snapshots.length > 0 && (
+        <Table
+          label={`Snapshots of ${name}`}
+          columns={columns}
+          rows={showsAll ? snapshots : snapshots.slice(0, FIRST_SNAPSHOTS)}
+          keyOf={({ id }) => id}
+        />
+      )}
+      {snapshots.length > FIRST_SNAPSHOTS && (
+        <div className="card-foot">
+          <Checkbox label={`Show all ${snapshots.length} snapshots`} value={showsAll} onChange={setShowsAll} />
+        </div>
+      )}
+      {chosen && <Restore {...{ claim, partners }} snapshot={chosen} onClose={() => setChosen(undefined)} />}
+    </Card>
+  );
+}
+
+function Restore({ claim, partners, snapshot, onClose }: VolumeProps & { snapshot: VolumeSnapshot; onClose(): void }) {
+  const { name, namespace = "" } = claim.metadata;
+  const [isTogether, setTogether] = useState(true);
+  const claims = isTogether ? [claim, ...partners] : [claim];
+  const names = claims.map(nameOf);
+  const isComplete = snapshotSet(claims.map(snapshotsOfClaim), snapshot.id) !== undefined;
+  return (
+    <Operation
+      danger
+      title={`Restore ${listed(names)}`}
+      verb="Restore"
+      command={command(
+        "tri",
+        "volume",
+        "restore",
+        names[1] ? "SERVICE" : name,
+        "--snapshot",
+        snapshot.id,
+        "-n",
+        namespace,
+      )}
+      unless={!isComplete && "Not every volume has a snapshot of this instant."}
+      meanwhile="The restore is running. It continues if you close the page."
+      run={async (api, print) => {
+        await restoreClaims(api, namespace, names, { snapshot: snapshot.id }, print);
+        return `Restored ${listed(names)} to ${new Date(snapshot.at).toLocaleString()}.`;
+      }}
+      afterwards={(id) => <Undo {...{ id, name, namespace, onClose }} />}
+      onClose={onClose}
+    >
+      <Notice>
+        <WithCode text={planRestore(claims, snapshot.id, Date.now()).consequence} />
+      </Notice>
+      <p>The services that use the data restart.</p>
+      {partners.length > 0 && (
+        <Checkbox
+          label={`Also restore ${listed(partners.map(nameOf))}, of the same service, to this instant`}
+          value={isTogether}
+          onChange={setTogether}
+        />
+      )}
+    </Operation>
+  );
+}
+
+function Undo({ id, name, namespace, onClose }: { id: string; name: string; namespace: string; onClose(): void }) {
+  const entries = groupByCommand(useHistory({ type: "change", namespace, limit: 50 }).data?.entries ?? []);
+  const entry = entries.find(({ changes }) => changes[0]?.command?.id === id);
+  return (
+    <p>
+      The replaced data is kept for a day. To return to it, run{" "}
+      <code>{command("tri", "undo", `pvc/${name}`, "-n", namespace)}</code>
+      {entry && (
+        <span onClick={onClose}>
+          , or <ChangeLink id={entry.id}>review and undo the restore</ChangeLink>
+        </span>
+      )}
+      .
+    </p>
+  );
+}
