@@ -2,7 +2,7 @@ import type { RepoFile, Violation } from "./repo.ts";
 
 /** The package layers, lowest first. A package may import its own layer's and lower packages. */
 const API = ["cel", "api", "extensions", "api-machinery"];
-const PURE = new Set([...API, "compose", "diagnosis", "history", "release", "raft", "mvcc", "scheduling"]);
+const PURE = new Set([...API, "compose", "diagnosis", "health", "history", "release", "raft", "mvcc", "scheduling"]);
 const RUNTIMES = new Set([
   "actor",
   "bus",
@@ -13,6 +13,7 @@ const RUNTIMES = new Set([
   "cri",
   "telemetry",
   "config",
+  "notify",
   "operations",
   "overload",
   "pki",
@@ -32,6 +33,7 @@ const ISOLATED: Readonly<Record<string, string>> = {
   "age-encryption": "services/cli",
   "@scure/base": "services/cli",
   commander: "services/cli",
+  nodemailer: "libs/notify",
   re2js: "libs/cel",
 };
 

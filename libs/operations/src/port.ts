@@ -27,8 +27,8 @@ export interface Progress {
 const CODES = {
   "backup-failed": "InternalError",
   conflict: "Conflict",
-  "copy-failed": "InternalError",
-  "invalid-request": "Invalid",
+  "copy-failed": "BadRequest",
+  "invalid-request": "BadRequest",
   "not-found": "NotFound",
   "not-ready": "Timeout",
   "undo-refused": "Conflict",

@@ -152,7 +152,7 @@ export class Agent {
     const own = { client, config, informers, servers, settings, drainer, watcher, events: proxyEvents };
     this.network = new Network({ ...shared, ...own });
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
-    this.usage = new UsageRecorder({ file: join(dir, "records/usage"), node, pods: informers.pods, clock, log });
+    this.usage = new UsageRecorder({ ...informers, file: join(dir, "records/usage"), node, clock, log });
     this.repositories = createRepositories({
       ...shared,
       node,
@@ -240,7 +240,8 @@ export class Agent {
       }),
     ).then((node) => {
       this.run(new Heartbeat(bus, name, clock));
-      this.run(new UsageSampler({ bus, node: name, cgroupParent, index, recorder: this.usage, clock, log }));
+      const sources = { cgroupParent, index, dir, traffic: network.traffic };
+      this.run(new UsageSampler({ ...sources, bus, node: name, recorder: this.usage, clock, log }));
       this.isReady = true;
       log.info("agent ready", { podCidr: node.spec?.podCIDR });
     });
@@ -359,6 +360,7 @@ export class Agent {
         pods,
         prober,
         volumes,
+        traffic: this.network.traffic,
         machine,
         cgroupParent,
         now: () => clock.now(),

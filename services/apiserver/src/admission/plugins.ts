@@ -13,6 +13,7 @@ import { defaultIngressClass } from "./plugins/ingress-class.ts";
 import { ingressHosts, projectHosts } from "./plugins/ingress-hosts.ts";
 import { namespaceLifecycle } from "./plugins/namespace-lifecycle.ts";
 import { nodeRestriction } from "./plugins/node-restriction.ts";
+import { notificationChannels } from "./notifications.ts";
 import { type AdmissionChain, admissionChain } from "./plugin.ts";
 import { paramPermissions } from "./policies/param-permissions.ts";
 import { type PolicyParts, validatingPolicies } from "./policies/validating-policies.ts";
@@ -20,6 +21,7 @@ import { podSecurityLabels } from "./plugins/pod-security-labels.ts";
 import { type AuditedViolation, podSecurity } from "./plugins/pod-security.ts";
 import { portConflicts } from "./plugins/port-conflicts.ts";
 import { priority } from "./plugins/priority.ts";
+import { healthReportWriter } from "./health-reports.ts";
 import { projectAuthor, projectStatus, servesGate } from "./projects.ts";
 import { rbacEscalation } from "./plugins/rbac-escalation.ts";
 import { resourceQuota } from "./plugins/resource-quota.ts";
@@ -55,7 +57,9 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     projectHosts(authorizer),
     projectAuthor(authorizer),
     projectStatus(authorizer),
+    healthReportWriter(authorizer),
     paramPermissions(authorizer, parts.catalog),
+    notificationChannels(authorizer),
     certificateApproval(authorizer),
     certificateSigning(authorizer),
     serviceAccount,

@@ -59,6 +59,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "delete rolebindings.rbac.authorization.k8s.io",
     "patch pods/status",
   ],
+  "health-controller": ["create healthreports.trireme.dev", "update healthreports.trireme.dev", "get pods/proxy"],
   "horizontal-pod-autoscaler": ["update deployments.apps/scale", "update horizontalpodautoscalers.autoscaling/status"],
   "ingress-controller": [
     "create services @kube-system",
@@ -81,6 +82,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "update namespaces/finalize",
   ],
   "node-controller": ["patch nodes", "patch nodes/status", "patch pods/status", "delete pods"],
+  "notification-controller": ["update notificationchannels.trireme.dev/status"],
   "persistent-volume-binder": [
     "create persistentvolumes",
     "patch persistentvolumes",

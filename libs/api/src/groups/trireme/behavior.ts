@@ -5,7 +5,9 @@ import { apiVersionOf } from "../../schema/resource.ts";
 import type { Problems } from "../../values/field-error.ts";
 import { valueAt } from "../../values/json-path.ts";
 import { dnsSubdomainProblems } from "../../values/names.ts";
+import { CHANNEL_BEHAVIOR } from "./notification-behavior.ts";
 import { MEMBER_KINDS, PROJECTS } from "./resources.ts";
+import { HEALTH_BEHAVIOR } from "./health-behavior.ts";
 import type { Project } from "./schema.ts";
 
 const MAX_TIMEOUT_SECONDS = 86_400;
@@ -84,5 +86,7 @@ const projectPrinter = printer<Project>([
 ]);
 
 export const TRIREME_BEHAVIORS = [
+  HEALTH_BEHAVIOR,
+  CHANNEL_BEHAVIOR,
   behavior(PROJECTS, { defaults: defaultProject, validate: validateProject, printer: projectPrinter }),
 ];

@@ -1,8 +1,10 @@
 import { Link, useSearch } from "@tanstack/react-router";
 import { type Project, isConditionTrue } from "@trireme/api";
+import { applicationNameOf, verdictOf } from "@trireme/health";
 import type { HistoryEntry } from "@trireme/history";
 import { type ReactNode, useState } from "react";
-import { useList, useProjects } from "../../api/lists.ts";
+import { useList, useProjects, useReports } from "../../api/lists.ts";
+import { Alerts } from "../../components/alerts.tsx";
 import { Urls, describeSource } from "../../components/project-table.tsx";
 import { ObjectEditor, deferred } from "../../components/deferred.tsx";
 import { Logs } from "../../components/logs.tsx";
@@ -10,25 +12,19 @@ import { Card, Loading, Notice, Page, type Period, PeriodChoice, Select, Tabs } 
 import { Shell } from "../../components/shell.tsx";
 import { StatusLabel } from "../../components/status.tsx";
 import { Timeline } from "../../components/timeline.tsx";
-import { UsageCharts } from "../../components/usage.tsx";
+import { RequestCharts, UsageCharts, VolumeCharts } from "../../components/usage.tsx";
 import { amountsOfPod } from "../../model/amounts.ts";
-import {
-  type ProjectView,
-  type Workload,
-  projectNameOf,
-  hasRollouts,
-  podQueryOf,
-  referencedNames,
-} from "../../model/projects.ts";
+import { type ProjectView, type Workload, hasRollouts, podQueryOf, referencedNames } from "../../model/projects.ts";
 import { projectLink, command, triCommand } from "../../model/links.ts";
 import { PROJECTS } from "../../model/kinds.ts";
+import { Notifications } from "../notifications/channels.tsx";
 import { LatestRelease, Releases } from "./releases.tsx";
 import { Rollout } from "./rollout.tsx";
 import { Summary } from "./summary.tsx";
 
 const Volumes = deferred(async () => (await import("./volumes.tsx")).Volumes);
 
-const TABS = ["Summary", "Logs", "Usage", "Volumes", "Releases", "Timeline", "YAML", "Terminal"];
+const TABS = ["Summary", "Logs", "Usage", "Volumes", "Releases", "Timeline", "Notifications", "YAML", "Terminal"];
 const PARENT = { to: "/projects", label: "Projects" };
 /** Each has requests and charts of its own. */
 const MAX_WORKLOADS = 8;
@@ -72,6 +68,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
       command={triCommand(verb, namespace)}
       subtitle={<Subtitle of={project} />}
     >
+      <ProjectAlerts of={project} />
       <Tabs
         tabs={TABS.map((label, i) => ({
           label,
@@ -128,6 +125,8 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
         content: <Timeline query={{ namespace }} pods={pods} includes={concerns(project)} />,
       };
     }
+    case "notifications":
+      return { verb: ["notify", "list"], content: <Notifications namespace={namespace} /> };
     case "yaml":
       return {
         verb: ["get", ...targets, "-o", "yaml"],
@@ -144,6 +143,14 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
 }
 
 const referenceTo = ({ kind, object }: Workload): string => `${kind.kind.toLowerCase()}/${object.metadata.name}`;
+
+/** The problems of a project, and those of its namespace if it has that name. A release has a notice of its own. */
+function ProjectAlerts({ of: { namespace, name } }: { of: ProjectView }) {
+  const { problems } = verdictOf(useReports().items.filter(({ metadata }) => metadata.name === namespace));
+  const isOwn = (id: string): boolean =>
+    id === `application/${name}` || (name === namespace && !/^(?:application|release)\//.test(id));
+  return <Alerts problems={problems.filter(({ id }) => isOwn(id))} />;
+}
 
 function Subtitle({ of }: { of: ProjectView }) {
   return (
@@ -176,7 +183,7 @@ function concerns({ name, workloads }: ProjectView): (entry: HistoryEntry) => bo
   const own = [name, ...workloads.map(({ object }) => object.metadata.name)];
   const names = new Set([...own, ...workloads.flatMap((one) => Object.values(referencedNames(one)).flat())]);
   return (entry) => {
-    const label = entry.type === "change" ? projectNameOf({ name, labels: entry.labels }) : undefined;
+    const label = entry.type === "change" ? applicationNameOf({ name, labels: entry.labels }) : undefined;
     if (label === name || names.has(entry.object.name)) return true;
     return label === undefined && own.some((prefix) => entry.object.name.startsWith(`${prefix}-`));
   };
@@ -194,11 +201,13 @@ function Usage({ project: { namespace }, workloads, choice }: View) {
         {choice}
         <PeriodChoice value={period} onChange={setPeriod} of={["15m", "1h", "6h", "24h"]} />
       </div>
+      <RequestCharts {...{ namespace, workloads, period }} />
       {workloads.slice(0, MAX_WORKLOADS).map((workload) => (
         <Card key={workload.object.metadata.uid} title={workload.object.metadata.name}>
           <UsageCharts query={{ namespace, ...podQueryOf([workload]) }} period={period} marks={marksOf(workload)} />
         </Card>
       ))}
+      <VolumeCharts {...{ namespace, workloads, period }} />
     </>
   );
 }
