@@ -29,12 +29,21 @@ const PREFERENCES = {
   "ui.prefersReducedMotion": 1,
 };
 
-/** Starts one of Debian's browsers without a display. Playwright drives an unpatched Firefox by WebDriver BiDi. */
-export async function launchBrowser(name: (typeof BROWSERS)[number] = "chromium"): Promise<Browser> {
+/**
+ * Starts one of Debian's browsers without a display. Playwright drives an unpatched Firefox by WebDriver BiDi. With
+ * `alias`, the browser resolves that host name to the address.
+ */
+export async function launchBrowser(
+  name: (typeof BROWSERS)[number] = "chromium",
+  alias?: { readonly host: string; readonly address: string },
+): Promise<Browser> {
   const executablePath = `/usr/bin/${name}`;
   if (!existsSync(executablePath)) throw new Error(`${executablePath} not found; ./tri test e2e installs it`);
-  if (name === "chromium") return chromium.launch({ executablePath, args: FLAGS });
-  const browser = await firefox.launch({ executablePath, channel: "moz-firefox", firefoxUserPrefs: PREFERENCES });
+  const rules = alias ? [`--host-resolver-rules=MAP ${alias.host} ${alias.address}`] : [];
+  if (name === "chromium") return chromium.launch({ executablePath, args: [...FLAGS, ...rules] });
+  const resolution = alias && { "network.dns.forceResolve": alias.address, "network.proxy.no_proxies_on": alias.host };
+  const firefoxUserPrefs = { ...PREFERENCES, ...resolution };
+  const browser = await firefox.launch({ executablePath, channel: "moz-firefox", firefoxUserPrefs });
   skipMediaEmulation(browser);
   return browser;
 }

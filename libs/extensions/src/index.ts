@@ -76,6 +76,7 @@ export {
   type UrlVariable,
   wildcardOf,
 } from "./ingress/text.ts";
+export * from "./ingress/web-interface.ts";
 export * from "./nodes/fencing.ts";
 export { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck, type PathResult } from "./nodes/network-check.ts";
 export { otherNodesSelector, peerView } from "./nodes/node-peers.ts";

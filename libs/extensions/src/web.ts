@@ -23,6 +23,8 @@ export interface LoginCode {
   readonly expiresAt: number;
   /** The SHA-256 fingerprints of the certificates of the servers that responded. */
   readonly fingerprints: readonly { readonly server: string; readonly sha256: string }[];
+  /** The host name of the web interface, if it has one with a valid certificate. */
+  readonly host?: string | undefined;
   /** A name of the loopback address for which all servers present the same certificate. Set if the query has `loopback=true`. */
   readonly loopback?: { readonly host: string; readonly sha256: string } | undefined;
 }

@@ -14,6 +14,11 @@ import {
 } from "./recovery-plan.ts";
 import { restoreClaims } from "./replace.ts";
 
+/** PV annotation: the lost node. A repeated command finds its services by it. */
+const LOST_WITH = "trireme.dev/lost-with";
+
+export const WORKLOADS = [api.DEPLOYMENTS, api.STATEFULSETS, api.DAEMONSETS];
+
 export interface RecoveryPlan extends ReturnType<typeof describePlan> {
   readonly name: string;
   readonly role: Role;

@@ -62,7 +62,7 @@ export {
   rotationFileOf,
 } from "./rotation.ts";
 export { applyRotation, createRotation, leavesIn, rotateFiles } from "./apply-rotation.ts";
-export { servingPair } from "./serving-pair.ts";
+export { certifiesHost, servingPair } from "./serving-pair.ts";
 export { type Renewal, type Validity, decideRenewal } from "./decide-renewal.ts";
 export { needsRenewal, renewKubeconfig } from "./renew.ts";
 export { type HostProof, createHostProof, isSignedByHost } from "./host-proof.ts";

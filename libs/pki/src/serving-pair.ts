@@ -42,3 +42,11 @@ export function servingPair(chain: string, privateKey: string): KeyPair | undefi
     return undefined;
   }
 }
+
+/** Whether the data of a TLS Secret has a certificate for `host` that has not expired at `now`, in milliseconds. */
+export function certifiesHost(data: Readonly<Record<string, string>> | undefined, host: string, now: number): boolean {
+  const text = (key: string): string => Buffer.from(data?.[key] ?? "", "base64").toString();
+  const pair = servingPair(text("tls.crt"), text("tls.key"));
+  const certificate = pair && new X509Certificate(pair.cert);
+  return certificate?.checkHost(host) !== undefined && now < Date.parse(certificate.validTo);
+}

@@ -149,7 +149,7 @@ export class Agent {
     const proxyEvents = events.withComponent("kube-proxy");
     const { settings } = this.kubelet;
     settings.onChange(() => policies.requestUpdate());
-    const own = { client, config, informers, servers, settings, drainer, watcher, events: proxyEvents };
+    const own = { client, config, informers, servers, settings, drainer, watcher, tls, events: proxyEvents };
     this.network = new Network({ ...shared, ...own });
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
     this.usage = new UsageRecorder({ ...informers, file: join(dir, "records/usage"), node, clock, log });

@@ -27,6 +27,7 @@ const informers: IngressProxyOptions["informers"] = {
   }),
 };
 const proxy = new IngressProxy({
+  tls: { ca: Buffer.alloc(0) },
   node: "n1",
   dir,
   address: parseIpv4(node)!,

@@ -1,4 +1,9 @@
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import type { AxeResults } from "axe-core";
 import type { Browser, Page } from "playwright-core";
+
+const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
 /** A logged-in tab of the web interface. */
 export interface Tab {
@@ -46,4 +51,25 @@ export async function settled(page: Page): Promise<void> {
   await page.locator("h1").waitFor();
   await page.getByRole("status", { name: "Connection" }).getByText("Live").waitFor();
   await page.locator(".loading").first().waitFor({ state: "detached" });
+}
+
+/** Returns the findings of axe. */
+export async function violations(on: Page): Promise<string[]> {
+  await on.evaluate(AXE);
+  const { violations: found, passes } = (await on.evaluate("axe.run()")) as AxeResults;
+  if (!passes.some(({ id }) => id === "color-contrast")) return [`${on.url()}: axe has checked no contrast`];
+  return found.flatMap(({ id, nodes }) =>
+    nodes.slice(0, 2).map(({ html, failureSummary }) => `${on.url()} ${id}: ${html.slice(0, 150)} ${failureSummary}`),
+  );
+}
+
+/** Returns the parts that are wider than their container, and the buttons and statuses that are cut off. */
+export async function overflows(page: Page): Promise<string[]> {
+  const found: string[] = await page.evaluate(`[
+    ...[...document.querySelectorAll("html, .modal, .card, td:has(.button, .status)")].filter(
+      (one) => one.scrollWidth > one.clientWidth + 1,
+    ),
+    ...[...document.querySelectorAll(".modal")].filter((one) => one.getBoundingClientRect().bottom > innerHeight),
+  ].map((one) => one.outerHTML.slice(0, 200))`);
+  return found.map((html) => `${page.url()} overflows: ${html}`);
 }

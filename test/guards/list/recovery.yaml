@@ -14,6 +14,13 @@
     - it: keeps the volumes that have outlasted the cluster
       code: "isGone || isMissing(home, path)"
       without: "true"
+- file: libs/operations/src/recovery.ts
+  destroys: a node, and what was written to its volumes after their last backup
+  test: libs/operations/src/recovery.test.ts
+  guards:
+    - it: does not restore a volume again
+      code: "volumes.every(isLost)"
+      without: "true"
 - file: services/cli/src/recovery/images.ts
   destroys: the backups of pushed images
   test: services/cli/src/recovery/images.test.ts

@@ -1,6 +1,7 @@
 /** A host belongs to the first namespace with an Ingress for it. Pure. */
 import type { Ingress, KubeObject } from "@trireme/api";
 import { ANY_HOST, wildcardOf } from "./text.ts";
+import { WEB_INGRESS, isWebIngress } from "./web-interface.ts";
 
 /**
  * Annotation that only admission sets and removes: the Ingress was written for another class or a missing one, so its
@@ -30,9 +31,17 @@ export class HostOwners {
   private readonly byHost = new Map<string, Set<string>>();
   /** By the wildcards that match a host in use. */
   private readonly byWildcard = new Map<string, Set<string>>();
+  /** The hosts of the web interface. They are never shared, since a script of their origin could read its tokens. */
+  readonly reserved: ReadonlySet<string>;
 
   /** Checks the Ingresses that admission has not checked, oldest first. */
-  constructor(ingresses: readonly Ingress[]) {
+  constructor(all: readonly Ingress[]) {
+    this.reserved = new Set(all.filter(isWebIngress).flatMap(hostsOf));
+    for (const ingress of all.filter(({ metadata }) => metadata.namespace !== WEB_INGRESS.namespace)) {
+      const host = hostsOf(ingress).find((one) => this.reserved.has(one));
+      if (host !== undefined) this.refused.set(ingress, host);
+    }
+    const ingresses = all.filter((one) => !this.refused.has(one));
     for (const ingress of ingresses) if (!hasUncheckedHosts(ingress)) this.add(ingress);
     const age = ({ metadata }: Ingress): string => `${metadata.creationTimestamp} ${metadata.uid}`;
     for (const ingress of ingresses.filter(hasUncheckedHosts).toSorted((a, b) => (age(a) < age(b) ? -1 : 1))) {

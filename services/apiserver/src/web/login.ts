@@ -38,6 +38,7 @@ interface LoginParts {
   readonly tokens: TokenAuthority;
   readonly oidc: OidcAuthenticator;
   readonly fingerprints: () => Promise<LoginCode["fingerprints"]>;
+  readonly host: () => LoginCode["host"];
   readonly certificate: SharedCertificate;
   readonly clock: Clock;
 }
@@ -46,7 +47,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** The routes by which a browser obtains a bearer token. */
 export function loginRoutes(parts: LoginParts): Route[] {
-  const { codes, credentials, tokens, oidc, fingerprints, certificate, clock } = parts;
+  const { codes, credentials, tokens, oidc, fingerprints, host, certificate, clock } = parts;
   const exchanges = new FairSet<AbortController>({ members: MAX_EXCHANGES });
 
   const createCode = async ({ credential, query, response, signal }: Exchange): Promise<void> => {
@@ -55,7 +56,8 @@ export function loginRoutes(parts: LoginParts): Route[] {
     const grant = { ...origin, issuedAt, expiresAt: Math.min(expiresAt, clock.now() + SESSION_LIFE_MS) };
     const code = await codes.create(grant, signal);
     const loopback = isTrue(query, "loopback") ? await certificate.ensure() : undefined;
-    sendJson(response, 200, { ...code, fingerprints: await fingerprints(), loopback } satisfies LoginCode, NO_STORE);
+    const body: LoginCode = { ...code, fingerprints: await fingerprints(), host: host(), loopback };
+    sendJson(response, 200, body, NO_STORE);
   };
 
   const redeemCode = async (fields: Fields): Promise<{ token: string; user: User }> => {

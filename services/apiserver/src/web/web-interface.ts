@@ -1,5 +1,7 @@
+import { INGRESSES, type Ingress, type Resource, SECRETS, type Secret } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { WATCHES_PATH } from "@trireme/extensions";
+import { WATCHES_PATH, WEB_INGRESS, webHostOf } from "@trireme/extensions";
+import { certifiesHost } from "@trireme/pki";
 import type { StoreClient } from "@trireme/store-client";
 import type { CredentialRecords } from "../auth/credential-records.ts";
 import type { OidcAuthenticator } from "../auth/oidc/oidc-authenticator.ts";
@@ -43,6 +45,12 @@ export function createWebInterface(parts: WebParts): WebInterface {
       sha256 ? [{ server: name, sha256 }] : [],
     );
   const certificate = new SharedCertificate(pipeline, cache);
+  const host = (): string | undefined => {
+    const read = (kind: Resource) => cache.of(kind).get(`${WEB_INGRESS.namespace}/${WEB_INGRESS.name}`)?.object;
+    const name = webHostOf(read(INGRESSES as Resource) as Ingress | undefined);
+    const secret = read(SECRETS as Resource) as Secret | undefined;
+    return name !== undefined && certifiesHost(secret?.data, name, clock.now()) ? name : undefined;
+  };
   const sockets = new Set<WatchSocket>();
   let isClosed = false;
   const watches = get(WATCHES_PATH, anyUser, async (exchange) => {
@@ -53,7 +61,7 @@ export function createWebInterface(parts: WebParts): WebInterface {
   });
   return {
     routes: [
-      ...loginRoutes({ ...parts, codes: new LoginCodes(store, clock), fingerprints, certificate }),
+      ...loginRoutes({ ...parts, codes: new LoginCodes(store, clock), fingerprints, host, certificate }),
       { ...watches, timeoutMs: Infinity },
       namespacesRoute(pipeline, authorizer, cache),
       whyRoute(pipeline),

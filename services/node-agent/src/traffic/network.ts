@@ -55,6 +55,7 @@ export interface NetworkOptions {
   readonly drainer: Pick<Drainer, "applied">;
   /** Watches Ingress TLS Secrets. */
   readonly watcher: ConfigWatcher;
+  readonly tls: { readonly ca: Buffer };
   readonly events: Pick<EventRecorder, "warning">;
   readonly metrics: AgentMetrics;
   readonly clock: Clock;
@@ -121,6 +122,7 @@ export class Network {
       network: () => this.nodeNetwork(),
       settings,
       watcher,
+      tls: options.tls,
       events,
       clock,
       log,

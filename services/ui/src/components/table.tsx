@@ -7,8 +7,8 @@ export interface Column<T> {
   /** A CSS width. Columns without one share the rest. */
   readonly width?: string;
   readonly sortBy?: (row: T) => string | number;
-  /** `optional` columns are left out on narrow screens. */
-  readonly className?: "number" | "optional" | "number optional" | undefined;
+  /** `optional` columns are left out on narrow screens, and a `wrapped` one gets a line of its own. */
+  readonly className?: "number" | "optional" | "number optional" | "number wrapped" | undefined;
 }
 
 interface TableProps<T> {

@@ -129,7 +129,9 @@ function MissingBackups() {
   if (notice === undefined) return null;
   return (
     <Notice>
-      <p>{!hasBackups(clusterSettings(settings?.data)) && <strong>Backups are off. </strong>}The {notice.message}.</p>
+      <p>
+        {!hasBackups(clusterSettings(settings?.data)) && <strong>Backups are off. </strong>}The {notice.message}.
+      </p>
       <Command text={notice.command} />
     </Notice>
   );

@@ -1,5 +1,5 @@
 import { INGRESSES, type Ingress, type KubeObject, PROJECTS, type Project, type Resource } from "@trireme/api";
-import { INGRESS_CONTROLLER, UNDO_MANAGER, planIngresses, projectUser } from "@trireme/extensions";
+import { INGRESS_CONTROLLER, UNDO_MANAGER, planIngresses, projectUser, webIngress } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";
 
@@ -123,4 +123,19 @@ it("a release shares only the hosts that an author with the permission has reque
   expect(await write({ hosts: spec.hosts })).not.toHaveProperty("hosts");
   expect((await write({ hosts: spec.hosts }, tenant)).sharedHosts).toContain("shop/next.test");
   await release();
+});
+
+it("the web interface shares its host with no other namespace, also if admission has missed that", async () => {
+  const web = (host: string) => ({ ...webIngress(host, undefined), apiVersion, kind: "Ingress" });
+  const ofOwnClass = (one: Ingress) => ({ ...one, spec: { ...one.spec, ingressClassName: "own" } });
+  for (const host of ["shop.example", "tri.shop.example"])
+    await expect(fixture.create(ofOwnClass(web(host)))).rejects.toThrow("cannot share the host");
+  await fixture.create(ofOwnClass(web("tri.test")));
+  const other = ingress("shop", { ...hosts("tri.test"), tls: [{ secretName: "own" }] });
+  await expect(fixture.create(other)).rejects.toThrow("cannot share the host");
+  const { certificates, routes } = planIngresses([other as Ingress, web("tri.test")], () => undefined);
+  expect([...certificates.map(({ namespace }) => namespace), ...routes.map(({ target }) => target)]).toEqual([
+    "kube-system",
+    "kube-system:web-interface:kubernetes:443",
+  ]);
 });

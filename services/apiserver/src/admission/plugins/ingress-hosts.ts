@@ -19,6 +19,7 @@ import {
   UNCHECKED_HOSTS,
   hasUncheckedHosts,
   hostsOf,
+  isWebIngress,
   managedIngresses,
   projectUser,
 } from "@trireme/extensions";
@@ -102,6 +103,8 @@ function share(
   const shared = [...new Set(hosts)].flatMap((host) =>
     owners.others(namespace, host).map((other) => {
       const grant = `${other}/${host}`;
+      if (owners.reserved.has(host) ? !isWebIngress(object) : isWebIngress(object))
+        throw forbidden(resource, name, `the web interface cannot share the host "${host}" with another namespace`);
       if (owners.has(namespace, host) || granted.has(grant) || mayRoute(authorizer, request, other)) return grant;
       const reason = `a host that matches "${host}" is in use by an Ingress of another namespace`;
       if (request.isUndo) throw forbidden(resource, name, `${reason}; an undo does not share hosts`);

@@ -1,6 +1,7 @@
 import { LOGIN_CODES_PATH, type LoginCode, UI_PATH } from "@trireme/extensions";
 import { Command } from "commander";
 import { isTunnel } from "../../access/ssh-tunnel.ts";
+import { disableWebHost, enableWebHost } from "../../access/web-host.ts";
 import { plainLine } from "../../colour.ts";
 import { cliError } from "../../errors/problem.ts";
 import { parseResponse } from "../../local/api.ts";
@@ -8,12 +9,21 @@ import { printLine, printNote } from "../../objects/output.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { openBrowser } from "./open.ts";
 
+interface UiOptions extends AccessOptions {
+  readonly open: boolean;
+  readonly host?: string | false;
+}
+
 export function uiCommand(): Command {
   const command = new Command("ui")
     .description("open the web interface in the browser, logged in as you")
-    .option("--no-open", "only print the login link");
-  return withAccess(command).action((options: AccessOptions & { readonly open: boolean }) =>
+    .option("--no-open", "only print the login link")
+    .option("--host <name>", "from now on, also serve it at https://NAME, with an ACME certificate")
+    .option("--no-host", "stop serving it under a host name");
+  return withAccess(command).action((options: UiOptions) =>
     withClient(options, async ({ client }) => {
+      if (options.host === false) return disableWebHost(client);
+      if (options.host !== undefined) await enableWebHost(client, options.host);
       const response = await client.raw("POST", `${LOGIN_CODES_PATH}?loopback=${isLoopback(client.currentServer)}`);
       // Older servers respond with 404 to administrators, and with 403 to others.
       if (response.status === 404 || (response.status === 403 && response.body.includes(LOGIN_CODES_PATH))) {
@@ -21,15 +31,19 @@ export function uiCommand(): Command {
           fix: "upgrade the cluster to this release",
         });
       }
-      const { code, fingerprints, loopback } = parseResponse<LoginCode>(response);
+      const { code, fingerprints, loopback, host: name = options.host } = parseResponse<LoginCode>(response);
       const address = client.currentServer;
       // The balancer of a local cluster leads to a different server, and so certificate, for each connection.
       const shared = isLoopback(address) && fingerprints.length > 1 ? loopback : undefined;
       const host = shared === undefined ? address : address.replace(/^[^:]+/, shared.host);
-      const link = `https://${host}${UI_PATH}/login#code=${encodeURIComponent(code)}`;
+      const link = `https://${name ?? host}${UI_PATH}/login#code=${encodeURIComponent(code)}`;
       printLine(plainLine(link));
       printNote("The link works once, within 5 minutes.");
-      printNote("The browser warns about the certificate, because no public authority has signed it.");
+      // The name may point to the very node that is lost.
+      if (name !== undefined) printNote(`If ${name} does not respond, replace it with ${host}.`);
+      printNote(
+        `${name ? "There, the" : "The"} browser warns about the certificate, because no public authority has signed it.`,
+      );
       printNote("Continue only if the certificate's SHA-256 fingerprint is listed here:");
       for (const { server, sha256 } of shared === undefined ? fingerprints : [{ ...shared, server: "all servers" }]) {
         printNote(`  ${plainLine(`${sha256}  ${server}`)}`);

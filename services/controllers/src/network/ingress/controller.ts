@@ -7,6 +7,7 @@ import {
   type IngressProblem,
   managedIngresses,
   planIngresses,
+  withApiService,
 } from "@trireme/extensions";
 import { servingPair } from "@trireme/pki";
 import {
@@ -72,7 +73,7 @@ export class IngressController implements ReconcilerSpec {
     const { namespace, name } = INGRESS_SERVICE;
     const managed = managedIngresses(this.context.caches.ingresses.list(), this.context.caches.ingressClasses.list());
     const service = caches.services.get(namespace, name);
-    const serviceOf = (inNamespace: string, of: string) => caches.services.get(inNamespace, of);
+    const serviceOf = withApiService((inNamespace, of) => caches.services.get(inNamespace, of));
     const plan = planIngresses(managed, serviceOf);
     this.report([...plan.problems, ...this.missingClasses(), ...this.unusableSecrets(managed, plan)]);
     const published = managed.filter((ingress) => !awaitsBackend(ingress, serviceOf, clock.now()));

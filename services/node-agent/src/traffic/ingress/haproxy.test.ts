@@ -7,15 +7,15 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { type IncomingMessage, type Server, type ServerResponse, createServer, request } from "node:http";
 import { connect as connectHttp2 } from "node:http2";
-import { request as secureRequest } from "node:https";
+import { createServer as createSecureServer, request as secureRequest } from "node:https";
 import { type AddressInfo, createConnection } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "node:tls";
 import type { Ingress, Ipv4, Port, Service } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import { type HostPattern, NGINX_PREFIX, PROXY_PREFIX, planIngresses } from "@trireme/extensions";
-import { createCa } from "@trireme/pki";
+import { type HostPattern, NGINX_PREFIX, PROXY_PREFIX, planIngresses, webIngress } from "@trireme/extensions";
+import { createCa, issue } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { userListsOf } from "./basic-auth.ts";
 import type { TrustSettings } from "./client.ts";
@@ -32,6 +32,7 @@ const servers: Server[] = [];
 let ports: { http: Port; https: Port; app: Port; other: Port };
 let process: ChildProcess;
 let certificate = "";
+let clusterCa = "";
 
 const CAPACITY = 100;
 const MAX_HEADER_SIZE = 65_536;
@@ -77,7 +78,7 @@ async function listen(name: string): Promise<Port> {
   return (server.address() as AddressInfo).port as Port;
 }
 
-const web = { metadata: { name: "web", namespace: "n" }, spec: { ports: [{ port: 80 }] } } as Service;
+const web = { metadata: { name: "web", namespace: "n" }, spec: { ports: [{ port: 80 }, { port: 443 }] } } as Service;
 
 /** A path that starts with `=` is exact. An annotation that starts with `+` is one of Trireme's own. */
 function ingress(
@@ -232,6 +233,7 @@ function filesFor(
       capacity: CAPACITY,
       thumbprint,
       trust,
+      ca: clusterCa,
     },
     userListsOf(plan.targets, (_, secret) => SECRETS[secret]),
   );
@@ -753,6 +755,25 @@ it("serves the default certificate for no host that has its own, whatever names 
   await configFiles.replace(files, (path) => haproxy.check(path));
   await haproxy.load(files, true, systemClock);
   expect([await issuerOf("tls.example"), await issuerOf("other.test")]).toEqual(["own", "tls.example"]);
+});
+
+it.each([
+  ["an apiserver", true, "kubernetes", 200],
+  ["a node of the cluster", true, "node1", 503],
+  ["a server of another CA", false, "kubernetes", 503],
+])("forwards the requests of the web interface only to an apiserver: %s", async (_, isOwn, name, status) => {
+  const [own, other] = [await createCa("cluster"), await createCa("cluster")];
+  const pair = await issue({ ca: isOwn ? own : other, cn: name, sans: [name, LOCAL], server: true });
+  const server = createSecureServer(pair, (_, response) => response.end()).listen(0, LOCAL);
+  onTestFinished(() => void server.close());
+  await once(server, "listening");
+  clusterCa = own.cert;
+  const ingresses = [webIngress("tri.test", webIngress("former.test", undefined))];
+  const files = filesFor(ingresses, (server.address() as AddressInfo).port as Port);
+  await configFiles.replace(files, (path) => haproxy.check(path));
+  await haproxy.load(files, true, systemClock);
+  expect((await send("tri.test", "/api", { secure: true })).status).toBe(status);
+  expect((await send("former.test", "/api", { secure: true })).status).toBe(404);
 });
 
 it("needs few rules for many paths, ranges and origins", () => {

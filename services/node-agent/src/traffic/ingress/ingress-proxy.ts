@@ -20,6 +20,7 @@ import {
   closedIngress,
   managedIngresses,
   planIngresses,
+  withApiService,
 } from "@trireme/extensions";
 import { createCa } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
@@ -63,6 +64,7 @@ export interface IngressProxyOptions {
   readonly network: () => NodeNetwork;
   readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange" | "synced">;
   readonly watcher: ConfigWatcher;
+  readonly tls: { readonly ca: Buffer };
   readonly events: Pick<EventRecorder, "warning">;
   readonly clock: Clock;
   readonly log: Logger;
@@ -211,7 +213,10 @@ export class IngressProxy {
   }
 
   private planOf(ingresses: readonly Ingress[]): IngressPlan {
-    return planIngresses(ingresses, (namespace, name) => this.options.informers.services.get(namespace, name));
+    return planIngresses(
+      ingresses,
+      withApiService((namespace, name) => this.options.informers.services.get(namespace, name)),
+    );
   }
 
   private filesOf(plan: IngressPlan, present: ServerState): ProxyFiles {
@@ -225,6 +230,7 @@ export class IngressProxy {
       dir,
       capacity: MAX_CONNECTIONS,
       trust: this.options.settings.current,
+      ca: this.options.tls.ca.toString(),
       thumbprint: annotations?.[ACME_THUMBPRINT] ?? "",
     };
     const users = userListsOf(plan.targets, (namespace, secret) => this.secrets.htpasswd(namespace, secret));

@@ -19,6 +19,7 @@ import { limitSections, rateLimits } from "./rate-limits.ts";
 import { AMBIGUOUS, NORMALIZED_PATH, SITE, UNAMBIGUOUS_HOST, UNAMBIGUOUS_PATH, lookup, routeMaps } from "./routing.ts";
 import { shareRules } from "./shares.ts";
 import { type ServerState, type Slots, serverName } from "./slots.ts";
+import { type WebBackend, isWebTarget, webBackend } from "./web-interface.ts";
 
 /** Settings of the proxy itself, independent of any Ingress. */
 export interface ProxyAddress {
@@ -34,6 +35,8 @@ export interface ProxyAddress {
   readonly trust: TrustSettings;
   /** Thumbprint of the cluster's ACME account. */
   readonly thumbprint?: string;
+  /** The CA of the apiservers, as PEM. */
+  readonly ca?: string;
 }
 
 /** A PEM-encoded certificate chain and private key. */
@@ -84,6 +87,7 @@ export function proxyFiles(
   // Without a filter, haproxy would serve a certificate for all names in it, which its owner chooses.
   const list = named.map(({ file, hosts }) => [file, ...(hosts.length === 0 ? ["!*"] : hosts)].join(" "));
   const automatic = plan.certificates.flatMap(({ host, isAutomatic }) => (isAutomatic ? [`${host} 1`] : []));
+  const web = webBackend(plan, proxy.ca);
   const files = new Map([
     ["hosts.map", textOf([...plan.hosts.keys()].map((host) => `${host} ${host}`))],
     ["tls.map", textOf([...plan.hosts].flatMap(([host, hasTls]) => (hasTls ? [`${host} 1`] : [])))],
@@ -91,6 +95,7 @@ export function proxyFiles(
     // Haproxy loads a map only if a rule references it.
     ...(challenges(proxy.thumbprint).length === 0 ? [] : [["acme.map", textOf(automatic)] as const]),
     ...scripts,
+    ...(web === undefined ? [] : [web.file]),
     [CERTIFICATE_LIST, textOf(list)],
     ...named.map(({ file, pem }) => [file, pem] as const),
   ]);
@@ -101,7 +106,9 @@ export function proxyFiles(
       ...limitSections(plan.targets),
       ...CLIENTS_SECTION,
       ...frontend(proxy),
-      ...plan.targets.flatMap((target) => backend(target, state, users.get(target.name))),
+      ...plan.targets.flatMap((target) =>
+        backend(target, state, users.get(target.name), isWebTarget(target) ? web : undefined),
+      ),
     ]);
   const withoutEndpoints = configOf("", (name) => (slots.get(name) ?? []).map(() => undefined));
   const structure = digestOf([withoutEndpoints, list[0], ...scripts.values()].join(""));
@@ -204,7 +211,12 @@ const SERVER_OPTIONS: Readonly<Record<NonNullable<IngressOptions["protocol"]>, s
   GRPCS: " ssl verify none alpn h2",
 };
 
-function backend(target: IngressTarget, slotsOf: (name: string) => Slots, users: UserList | undefined): string[] {
+function backend(
+  target: IngressTarget,
+  slotsOf: (name: string) => Slots,
+  users: UserList | undefined,
+  web?: WebBackend,
+): string[] {
   const { authTarget, backend: served, limitKey, name, options } = target;
   if (served === undefined || (options.authSecret !== undefined && users === undefined)) {
     const text = `string "the ${served === undefined ? "Service" : "auth-secret"} of this Ingress is not available"`;
@@ -216,9 +228,10 @@ function backend(target: IngressTarget, slotsOf: (name: string) => Slots, users:
       `  http-request return status 503 content-type text/plain ${text}`,
     ];
   }
+  const serverOptions = web?.serverOptions ?? SERVER_OPTIONS[options.protocol ?? "HTTP"];
   const servers = slotsOf(name).map((slot, index) => {
     const address = slot === undefined ? "0.0.0.0:0" : `${slot.ip}:${slot.port}`;
-    return `  server ${serverName(index)} ${address}${SERVER_OPTIONS[options.protocol ?? "HTTP"]}${slot === undefined ? " disabled" : ""}`;
+    return `  server ${serverName(index)} ${address}${serverOptions}${slot === undefined ? " disabled" : ""}`;
   });
   const idempotent = "{ method GET HEAD OPTIONS PUT DELETE }";
   return [
@@ -226,6 +239,7 @@ function backend(target: IngressTarget, slotsOf: (name: string) => Slots, users:
     `  http-request disable-l7-retry unless ${idempotent}`,
     ...access(options),
     ...redirect(options),
+    ...(web?.rules ?? []),
     ...locations(options),
     ...cors(options),
     ...ownHeaders(options).map((name) => `  ${removeAliases(name)}`),

@@ -41,7 +41,7 @@ const COLUMNS: readonly Column<Workload>[] = [
   {
     name: "Actions",
     width: "10.5rem",
-    className: "number optional",
+    className: "number wrapped",
     cell: (workload) => <WorkloadActions {...workload} />,
   },
 ];
