@@ -35,7 +35,8 @@ function apply(version: number, database = DATABASE) {
   return tri(["apply", "-f", join(dir, "compose.yaml")]);
 }
 
-const report = (namespace = NS): Promise<HealthReport> => getJson("healthreport", namespace, "-n", namespace);
+const report = async (namespace = NS): Promise<HealthReport> =>
+  JSON.parse(await kubectl("get", "health", namespace, "-n", namespace, "-o", "json"));
 const alerts = async (namespace = NS): Promise<Alert[]> => (await report(namespace)).alerts ?? [];
 const typed = (fix: string | undefined): Promise<string> => triOk(...fix!.split(" ").slice(1));
 
