@@ -31,6 +31,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/node-agent/src/storage/replacement/phases.test.ts": ["containers", "mount"],
   "services/node-agent/src/storage/replacement/driver-volumes.test.ts": ["containers", "mount", "rsync"],
   "services/node-agent/src/runtime/pod-pauses.test.ts": ["containers"],
+  "services/node-agent/src/runtime/usage/sampler.test.ts": ["containers"],
   "services/node-agent/src/storage/backups/copier.test.ts": ["containers", "/usr/bin/python3", "mount", "rsync"],
   "services/node-agent/src/storage/backups/instant.test.ts": ["containers", "mount", "rsync"],
   "services/node-agent/src/storage/backups/volume-backups.test.ts": ["containers", "mount", "restic", "rsync"],

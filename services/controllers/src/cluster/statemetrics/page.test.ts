@@ -1,4 +1,5 @@
 import type { Deployment, Node, Pod, ResourceQuota } from "@trireme/api";
+import { USED_BYTES } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { type StateSource, renderState, statePage } from "./page.ts";
 
@@ -89,4 +90,15 @@ it("cover limits and usage of quotas", () => {
   const labels = 'namespace="ns",resourcequota="q",resource="requests.cpu"';
   expect(page).toContain(`kube_resourcequota{${labels},type="hard"} 2\n`);
   expect(page).toContain(`kube_resourcequota{${labels},type="used"} 1.5\n`);
+});
+
+it("have the measured size of a bound volume", () => {
+  const volumes = ["Bound", "Released"].map((phase) => ({
+    metadata: { name: phase, annotations: { [USED_BYTES]: "7" } },
+    spec: { claimRef: { namespace: "ns", name: phase } },
+    status: { phase },
+  }));
+  expect(renderState({ ...NONE, volumes } as StateSource).match(/^tri_persistentvolumeclaim_used.*/gm)).toEqual([
+    'tri_persistentvolumeclaim_used_bytes{namespace="ns",persistentvolumeclaim="Bound"} 7',
+  ]);
 });
