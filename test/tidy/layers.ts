@@ -14,6 +14,7 @@ const RUNTIMES = new Set([
   "telemetry",
   "config",
   "notify",
+  "operations",
   "overload",
   "pki",
   "proto",
