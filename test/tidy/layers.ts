@@ -13,6 +13,8 @@ const RUNTIMES = new Set([
   "cri",
   "telemetry",
   "config",
+  "notify",
+  "operations",
   "overload",
   "pki",
   "proto",
@@ -31,6 +33,7 @@ const ISOLATED: Readonly<Record<string, string>> = {
   "age-encryption": "services/cli",
   "@scure/base": "services/cli",
   commander: "services/cli",
+  nodemailer: "libs/notify",
   re2js: "libs/cel",
 };
 

@@ -2,6 +2,7 @@
 export const CONTROLLER_ACCOUNTS = [
   "acme-controller",
   "attachdetach-controller",
+  "clone-controller",
   "cluster-dns-controller",
   "clusterrole-aggregation-controller",
   "cronjob-controller",
@@ -20,6 +21,7 @@ export const CONTROLLER_ACCOUNTS = [
   "monitoring-controller",
   "namespace-controller",
   "node-controller",
+  "notification-controller",
   "persistent-volume-binder",
   "project-controller",
   "replicaset-controller",

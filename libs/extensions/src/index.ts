@@ -16,8 +16,13 @@ export {
 export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
 export * from "./images/databases.ts";
 export * from "./nodes/disk-pressure.ts";
+export * from "./notifications/channels.ts";
+export * from "./notifications/destination.ts";
 export * from "./volumes/used-bytes.ts";
 export * from "./volumes/writers.ts";
+export * from "./copies/confine.ts";
+export * from "./copies/mark.ts";
+export * from "./copies/verification.ts";
 export * from "./compose/converted.ts";
 export * from "./compose/depends-on.ts";
 export * from "./compose/grants.ts";
@@ -74,6 +79,7 @@ export {
   type UrlVariable,
   wildcardOf,
 } from "./ingress/text.ts";
+export * from "./ingress/web-interface.ts";
 export * from "./nodes/fencing.ts";
 export { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck, type PathResult } from "./nodes/network-check.ts";
 export { otherNodesSelector, peerView } from "./nodes/node-peers.ts";

@@ -18,6 +18,8 @@ import { ClusterDnsController } from "./network/clusterdns/controller.ts";
 import { AggregationController } from "./cluster/clusterrole/controller.ts";
 import { type ControllerContext, type ReconcilerSpec, addIndexes } from "./shared/context.ts";
 import { CustomResources } from "./shared/custom-resources.ts";
+import { CloneController } from "./workloads/clone/controller.ts";
+import { VerificationScheduler } from "./workloads/clone/scheduler.ts";
 import { CronJobController } from "./workloads/cronjob/controller.ts";
 import { DaemonSetController } from "./workloads/daemonset/controller.ts";
 import { DependencyController } from "./workloads/dependency/controller.ts";
@@ -39,6 +41,7 @@ import { LoadBalancerController } from "./network/loadbalancer/controller.ts";
 import { MonitoringController } from "./cluster/monitoring/controller.ts";
 import { NamespaceController } from "./cluster/namespace/controller.ts";
 import { NodeController } from "./cluster/node/controller.ts";
+import { NotificationController } from "./cluster/notification/controller.ts";
 import { TokenController } from "./cluster/serviceaccount/token-controller.ts";
 import { createVolumeControllers } from "./storage/persistentvolume/controller.ts";
 import { type ActorHost, ProjectController } from "./workloads/project/controller.ts";
@@ -59,6 +62,7 @@ export interface ControllersOptions {
   /** Lease client for leader election. Its writes carry no fencing token. */
   readonly leases: LeasePort;
   readonly bus: Bus | undefined;
+  readonly clusterName?: string;
   readonly serviceCidr: string;
   readonly rootCa: RootCa;
   readonly defaultTolerationSeconds: number;
@@ -178,7 +182,7 @@ function createControllers(
       name: reconciler.name,
       workers: reconciler.workers,
       sources: [{ synced, subscribe: (enqueue) => reconciler.watch(enqueue) }],
-      reconcile: (key) => reconciler.reconcile(key).catch(reportFenced),
+      reconcile: (key, signal) => reconciler.reconcile(key, signal).catch(reportFenced),
       system,
       clock,
       log,
@@ -193,7 +197,7 @@ function createReconcilers(
   custom: CustomResources,
   nodes: NodeController,
   usage: UsageCache,
-  { serviceCidr, rootCa }: ControllersOptions,
+  { clusterName = "", serviceCidr, rootCa }: ControllersOptions,
 ): readonly ReconcilerSpec[] {
   const acme = new AcmeController(contextOf("acme-controller"));
   return [
@@ -205,11 +209,14 @@ function createReconcilers(
     new JobController(contextOf("job-controller")),
     new OrphanedJobPods(contextOf("job-controller")),
     new CronJobController(contextOf("cronjob-controller")),
+    new CloneController(contextOf("clone-controller")),
+    new VerificationScheduler(contextOf("clone-controller"), usage),
     new DependencyController(contextOf("dependency-controller")),
     new EndpointSliceController(contextOf("endpointslice-controller"), usage),
     new EndpointsController(contextOf("endpoint-controller")),
     nodes,
     new GarbageCollector(contextOf("generic-garbage-collector"), informers.collected, custom),
+    new NotificationController(contextOf("notification-controller"), { clusterName, serviceCidr }),
     new NamespaceController(contextOf("namespace-controller")),
     new ClusterDnsController(contextOf("cluster-dns-controller"), serviceCidr),
     new MonitoringController(contextOf("monitoring-controller")),

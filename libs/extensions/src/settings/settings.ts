@@ -154,6 +154,11 @@ export const CLUSTER_SETTINGS = {
     "x-forwarded",
     "How ingress.trusted-proxies report their clients: with X-Forwarded-* headers, or with the PROXY protocol.",
   ),
+  "notifications.allowed-networks": names(
+    (text) => parseSourceRange(text) !== undefined,
+    "IP addresses or CIDRs",
+    "Private networks that the notification channels of projects may reach. The cluster's own addresses stay closed.",
+  ),
   "audit.policy": yamlFile("An audit.k8s.io/v1 Policy that replaces the default: writes, and reads of Secrets."),
   "history.keep-days": integer(1, 365, 7, "Days for which changes and events are kept in the history."),
   "history.changes-mib": integer(1, 4096, 256, "Disk space for the history of changes on each server, in MiB."),
@@ -164,6 +169,8 @@ export const CLUSTER_SETTINGS = {
   "backup.repository": BACKUP_REPOSITORY,
   "backup.schedule": BACKUP_SCHEDULE,
   "backup.keep-days": BACKUP_KEEP_DAYS,
+  "backup.verify-days": integer(0, 365, 7, "Days between the verifications of each project's backups. 0: none."),
+  "clones.max-per-project": integer(0, 100, 3, "Copies that a project may have at once, besides one verification."),
   "backup.max-pause-seconds": seconds(3600, 30, "How long one backup may pause the pods that write its volumes.", 1),
 } as const satisfies Readonly<Record<string, Setting<unknown>>>;
 

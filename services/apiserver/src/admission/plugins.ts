@@ -6,6 +6,7 @@ import { convertedProjects } from "./plugins/converted.ts";
 import { dependsOn } from "./plugins/depends-on.ts";
 import { deprecations } from "./plugins/deprecations.ts";
 import { deviceAdminAccess } from "./plugins/device-admin-access.ts";
+import { cloneAuthor, copies, copyMarks } from "./copies.ts";
 import { tenantGrants } from "./grants.ts";
 import { hostPorts } from "./plugins/host-ports.ts";
 import { limitRanger } from "./plugins/limit-ranger.ts";
@@ -13,6 +14,7 @@ import { defaultIngressClass } from "./plugins/ingress-class.ts";
 import { ingressHosts, projectHosts } from "./plugins/ingress-hosts.ts";
 import { namespaceLifecycle } from "./plugins/namespace-lifecycle.ts";
 import { nodeRestriction } from "./plugins/node-restriction.ts";
+import { notificationChannels } from "./notifications.ts";
 import { type AdmissionChain, admissionChain } from "./plugin.ts";
 import { paramPermissions } from "./policies/param-permissions.ts";
 import { type PolicyParts, validatingPolicies } from "./policies/validating-policies.ts";
@@ -53,11 +55,15 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     schemaFields,
     nodeRestriction,
     rbacEscalation(authorizer),
+    cloneAuthor(authorizer),
+    copyMarks,
+    copies,
     projectHosts(authorizer),
     projectAuthor(authorizer),
     projectStatus(authorizer),
     healthReportWriter(authorizer),
     paramPermissions(authorizer, parts.catalog),
+    notificationChannels(authorizer),
     certificateApproval(authorizer),
     certificateSigning(authorizer),
     serviceAccount,
