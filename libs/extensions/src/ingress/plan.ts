@@ -44,9 +44,7 @@ export interface RegexRoute extends Pick<IngressRoute, "host" | "rank" | "target
   readonly regex: RegexSource;
 }
 
-/**
- * A proxy backend: a Service port plus Ingress options. Ingresses that use the same port and options share a target.
- */
+/** A proxy backend: a Service port plus Ingress options. Ingresses with the same port and options share a target. */
 export interface IngressTarget {
   /** Unique name made of letters, digits and `.:-_`. Starts with `NAMESPACE:` and its oldest Ingress. */
   readonly name: string;
