@@ -84,15 +84,17 @@ export function decide(observed: Observed): Decision {
   };
   const { sent, open, ended } = followSent(observed, alerts, groups, hasCome);
   const explained = new Set([...open].flatMap(([key, one]) => [key, ...(one.endedAt ? one.effects : [])]));
-  const sentGroups = new Map(sent.map((one) => [one.group, one]));
+  const sentByKey = new Map(sent.map((one) => [keyOf(one), one]));
   const pending = new Map<string, number>();
   const due = [...groups].filter(([key, group]) => {
-    const earlier = sentGroups.get(key);
+    const earlier = sentByKey.get(keyOf(group[0]));
     if (earlier !== undefined) {
       const isWorse = earlier.severity === "Warning" && severityOf(group) === "Critical";
-      return isWorse && keyOf(earlier) === keyOf(group[0]) && hasCome(earlier.sentAt + ESCALATE_MS);
+      return isWorse && hasCome(earlier.sentAt + ESCALATE_MS);
     }
-    if (group.every((alert) => explained.has(keyOf(alert))) || open.has(keyOf(group[0]))) return false;
+    // If the channel cannot see the cause, any of its effects stands for it.
+    const isSent = !alerts.has(key) && group.some((alert) => sentByKey.get(keyOf(alert))?.group === key);
+    if (isSent || group.every((alert) => explained.has(keyOf(alert)))) return false;
     pending.set(key, observed.memory.pending.get(key) ?? now);
     return hasCome(pending.get(key)! + GROUP_WAIT_MS);
   });
@@ -156,16 +158,16 @@ function outcomeOf({ namespace, id }: Sent, reports: readonly HealthReport[]): "
 }
 
 function firing(due: readonly [string, Group][], sent: readonly Sent[], now: number): Decision["next"] {
-  const after = new Map(sent.map((one) => [one.group, one]));
+  const after = new Map(sent.map((one) => [keyOf(one), one]));
   const counts = Map.groupBy(sent, ({ namespace }) => namespace);
   const groups: Group[] = [];
   for (const [key, group] of due) {
     const { namespace, id, type, since, summary } = group[0];
     const own = counts.get(namespace) ?? [];
     const isFull = own.length >= MAX_SENT.ofProject || after.size >= MAX_SENT.ofProjects;
-    if (isFull && namespace !== CLUSTER_NAMESPACE && !after.has(key)) continue;
+    if (isFull && namespace !== CLUSTER_NAMESPACE && !after.has(keyOf(group[0]))) continue;
     const problem = { namespace, id, type, since, summary, severity: severityOf(group), group: key, sentAt: now };
-    after.set(key, problem);
+    after.set(keyOf(problem), problem);
     counts.set(namespace, [...own, problem]);
     groups.push(group);
     if (due.length <= MAX_SEPARATE) break;

@@ -70,6 +70,17 @@ it.each([BLOG, CRASH])("reports an effect that outlasts its cause", async (effec
   expect(await run(600, blog("Healthy"))).toEqual(["Resolved: blog is down"]);
 });
 
+it("reports a cause that returns while one of its earlier effects lasts", async () => {
+  await run(60, blog("Down", BLOG));
+  expect(await run(60, cluster(NODE), blog("Down", BLOG))).toEqual(["node1 is lost; blog is down"]);
+  expect(await run(60, blog("Healthy"))).toHaveLength(2);
+});
+
+it("sends a project one message for the effects of a cause that it cannot see", async () => {
+  await run(60, blog("Down", BLOG));
+  expect(await run(60, blog("Down", BLOG, { ...BLOG, id: "application/admin" }))).toEqual([]);
+});
+
 it("does not repeat a problem whose cause changes", async () => {
   expect(await run(60, blog("Down", BLOG))).toEqual(["blog is down"]);
   expect(await run(600, blog("Down", CRASH))).toEqual([]);

@@ -4,6 +4,9 @@ import { formatTime } from "@trireme/api";
 import type { HttpDestination } from "@trireme/extensions";
 import type { Letter } from "./letter.ts";
 
+/** Discord accepts 2000 characters. */
+const MAX_CHAT_LENGTH = 1990;
+
 export interface HttpRequest {
   readonly method: "GET" | "POST";
   readonly path: string;
@@ -14,8 +17,10 @@ export interface HttpRequest {
 export const messageIdOf = ({ id }: Letter): string => createHash("sha256").update(id).digest("hex").slice(0, 32);
 
 /** Chat services interpret no markup in a code block. Mentions are also broken up, for those that do. */
-const codeBlock = (text: string): string =>
-  `\`\`\`\n${text.replaceAll("`", "'").replaceAll(/(?<![a-z\d])@/gi, "@\u200B")}\n\`\`\``;
+function codeBlock(text: string): string {
+  const plain = text.replaceAll("`", "'").replaceAll(/(?<![a-z\d])@/gi, "@\u200B");
+  return `\`\`\`\n${plain.slice(0, MAX_CHAT_LENGTH).toWellFormed()}\n\`\`\``;
+}
 
 export function requestOf({ kind, path, signingKey }: HttpDestination, letter: Letter, now: number): HttpRequest {
   const { title, text } = letter;
@@ -28,7 +33,7 @@ export function requestOf({ kind, path, signingKey }: HttpDestination, letter: L
     case "slack":
       return json({ text: codeBlock(text).replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;") });
     case "discord":
-      return json({ content: codeBlock(text).slice(0, 2000).toWellFormed(), allowed_mentions: { parse: [] } });
+      return json({ content: codeBlock(text), allowed_mentions: { parse: [] } });
     case "telegram": {
       const chat = new URLSearchParams(path.slice(path.indexOf("?")));
       return json({ ...Object.fromEntries(chat), text, entities: [{ type: "pre", offset: 0, length: text.length }] });
