@@ -69,7 +69,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/compose/images.test.ts": [...E2E, "docker-registry"],
   "test/e2e/examples/blog.test.ts": [...E2E, ...BROWSER],
   "test/e2e/examples/shop.test.ts": [...E2E, "pebble", "restic", "rsync"],
-  "test/e2e/observability/notifications.test.ts": [...E2E, "/usr/lib/python3/dist-packages/aiosmtpd"],
+  "test/e2e/observability/notifications.test.ts": [...E2E, ...BROWSER, "/usr/lib/python3/dist-packages/aiosmtpd"],
   "test/e2e/observability/prometheus.test.ts": [...E2E, "prometheus"],
   "test/e2e/observability/scrape.test.ts": [...E2E, "prometheus"],
   "test/e2e/operations/": [...E2E, "git", "mkfs.ext4", "restic", "rsync"],

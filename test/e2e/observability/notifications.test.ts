@@ -4,8 +4,10 @@
  */
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { launchBrowser } from "../browser.ts";
 import { CLUSTER, type ClusterStatus, HELLO, ROOT } from "../cluster.ts";
 import { type Finished, eventually, run } from "../process.ts";
+import { logIn } from "../web/tab.ts";
 import { Receivers } from "./receivers.ts";
 
 const NAME = `${CLUSTER.slice(0, 14)}-note`;
@@ -73,8 +75,37 @@ it("lets a project reach only the private networks that are opened, and never th
   expect((await tri(["apply", "-f", "-"], settings)).code).toBe(0);
   await ok(...add(receivers.webhookUrl("/project")));
   const { servers, nodes } = await status();
-  for (const url of [...servers, ...nodes].map(({ address }) => `smtp://${address}:6443?to=${OPS}`))
-    expect(await rejected(...add(url))).toContain("no public address");
+  // The status counts the host of the receivers as a node.
+  const machines = [...servers, ...nodes].map(({ address }) => address).filter((one) => one !== receivers.address);
+  for (const address of [...machines, "10.96.0.1"])
+    expect(await rejected(...add(`smtp://${address}:6443?to=${OPS}`)), address).toContain("no public address");
+});
+
+it("adds, tests, mutes and removes a channel on the page", async ({ onTestFinished }) => {
+  const browser = await launchBrowser();
+  onTestFinished(() => browser.close());
+  const tab = await logIn(browser, (await ok("ui", "--no-open")).trim());
+  const { page } = tab;
+  const click = (name: string) => page.getByRole("button", { name, exact: true }).click();
+  const shows = (text: string | RegExp) => page.getByText(text).first().waitFor();
+  await tab.open("/projects/default/hello/notifications");
+  await click("Add a channel");
+  await page.getByLabel("URL").fill(receivers.mailUrl("nobody@example.com"));
+  await click("Test and add");
+  await shows("the test message was not delivered");
+  await page.getByLabel("URL").fill(receivers.mailUrl("page@example.com"));
+  await click("Test and add");
+  await shows("Added mail");
+  for (const [verb, result] of [
+    ["Test", "The test message was"],
+    ["Mute", /Muted for (59|60)m/],
+    ["Remove", "Removed mail"],
+  ] as const) {
+    await click(`${verb} mail`);
+    await click(verb);
+    await shows(result);
+  }
+  expect([count("page@example.com", /This is a test/), tab.failures]).toEqual([2, []]);
 });
 
 it("sends one message for a lost node and its application, also across a change of leader", LONG, async () => {

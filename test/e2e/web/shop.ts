@@ -96,7 +96,7 @@ export const PAGES: Readonly<Record<string, string>> = {
   projects: "/projects",
   project: `/projects/${SHOP}/${SHOP}`,
   ...Object.fromEntries(
-    ["logs", "usage", "releases", "timeline", "yaml", "terminal"].map((tab) => [
+    ["logs", "usage", "releases", "timeline", "notifications", "yaml", "terminal"].map((tab) => [
       `project-${tab}`,
       `/projects/${SHOP}/${SHOP}/${tab}`,
     ]),
@@ -112,6 +112,9 @@ export const PAGES: Readonly<Record<string, string>> = {
   node: "/resources/nodes/-/node1",
   cluster: "/cluster",
   ...Object.fromEntries(
-    ["actors", "certificates", "backups", "users", "audit"].map((tab) => [`cluster-${tab}`, `/cluster/${tab}`]),
+    ["actors", "certificates", "backups", "notifications", "users", "audit"].map((tab) => [
+      `cluster-${tab}`,
+      `/cluster/${tab}`,
+    ]),
   ),
 };

@@ -34,6 +34,9 @@ export interface AddedChannel {
   readonly signingKey: string | undefined;
 }
 
+/** A test message that has failed, or that the cluster has not attempted in time. */
+export class UndeliveredError extends TriremeError {}
+
 const randomId = (store: ChannelStore): string =>
   Array.from(store.randomBytes(5), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
@@ -63,7 +66,7 @@ export async function addChannel(store: ChannelStore, url: string, givenName?: s
   }
 }
 
-/** Sends a test message through the cluster. Throws ServiceUnavailable if it is not delivered, or Timeout. */
+/** Sends a test message through the cluster. Throws {@link UndeliveredError}. */
 export async function testChannel(store: ChannelStore, name: string): Promise<NotificationChannel> {
   const testID = randomId(store);
   await store.channels.patch(name, { type: "merge", body: { spec: { testID } } });
@@ -74,9 +77,9 @@ export async function testChannel(store: ChannelStore, name: string): Promise<No
     // A test that has replaced this one is as recent.
     if (status?.testID !== testID && status?.testID !== spec.testID) continue;
     if (!status?.error) return channel;
-    throw new TriremeError("ServiceUnavailable", `the test message was not delivered: ${status.error}`);
+    throw new UndeliveredError("ServiceUnavailable", `the test message was not delivered: ${status.error}`);
   }
-  throw new TriremeError("Timeout", `the cluster has not sent the test message within ${TEST_TIMEOUT_MS / 1000} s`);
+  throw new UndeliveredError("Timeout", `the cluster has not sent the test message within ${TEST_TIMEOUT_MS / 1000} s`);
 }
 
 /** Mutes a channel until a time in milliseconds since the epoch. Without a time, ends the muting. */

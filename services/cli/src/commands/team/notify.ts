@@ -12,6 +12,7 @@ import { errorFrom, hasCode, ignoring, sleep } from "@trireme/base";
 import {
   CLUSTER_CHANNELS,
   type ChannelStore,
+  UndeliveredError,
   addChannel,
   isHeartbeat,
   muteChannel,
@@ -126,8 +127,8 @@ async function add({ access, options, owner, store }: Channels, argument?: strin
 
 /** Describes the failure of a test. Rethrows other errors. */
 function undelivered(thrown: unknown, place?: string): Problem {
-  const { code, message } = errorFrom(thrown);
-  if (!message.includes("test message")) throw thrown;
+  if (!(thrown instanceof UndeliveredError)) throw thrown;
+  const { code, message } = thrown;
   return { id: "not-delivered", message, place, fix: code === "Timeout" ? "see `tri status`" : undefined };
 }
 
