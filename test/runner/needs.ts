@@ -31,6 +31,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/node-agent/src/storage/replacement/phases.test.ts": ["containers", "mount"],
   "services/node-agent/src/storage/replacement/driver-volumes.test.ts": ["containers", "mount", "rsync"],
   "services/node-agent/src/runtime/pod-pauses.test.ts": ["containers"],
+  "services/node-agent/src/runtime/usage/sampler.test.ts": ["containers"],
   "services/node-agent/src/storage/backups/copier.test.ts": ["containers", "/usr/bin/python3", "mount", "rsync"],
   "services/node-agent/src/storage/backups/instant.test.ts": ["containers", "mount", "rsync"],
   "services/node-agent/src/storage/backups/volume-backups.test.ts": ["containers", "mount", "restic", "rsync"],
@@ -40,6 +41,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/node-agent/src/storage/repositories/held-repositories.test.ts": ["rclone"],
   "services/node-agent/src/storage/volumes/volumes.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/ingress/haproxy.test.ts": ["haproxy", "root"],
+  "services/node-agent/src/traffic/ingress/traffic-reader.test.ts": ["haproxy", "root"],
   "libs/telemetry/src/profiling.test.ts": ["root"],
   "services/supervisor/src/view.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/relay/port-relay.test.ts": ["haproxy", "ip", "root"],
@@ -89,7 +91,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
     "rsync",
     "sqlite3",
   ],
-  "test/e2e/web/": [...E2E, ...BROWSER, "pebble", "restic", "rsync"],
+  "test/e2e/web/": [...E2E, ...BROWSER, "firefox-esr", "pebble", "restic", "rsync"],
 
   "test/chaos/chaos.test.ts": hasEngine ? E2E : [...E2E, "dockerd"],
 

@@ -203,7 +203,7 @@ export const SERVICE = object({
   mem_reservation: honoured("requests"),
   "x-trireme": object({
     kind: honoured("kind of the workload"),
-    autoscale: honoured("HorizontalPodAutoscaler", object(all("min max cpu memory", text))),
+    autoscale: honoured("HorizontalPodAutoscaler", object(all("min max cpu memory requests_per_second", text))),
     ...all("schedule timezone", honoured("CronJob")),
     writers: honoured("one or many pods on its volumes"),
     host: honoured("Ingress", texts),
@@ -211,7 +211,7 @@ export const SERVICE = object({
     restart_unhealthy: honoured("a failing healthcheck restarts the container"),
     copy_files: honoured("read-only files are copies, which a rollback restores"),
     ready_port: honoured("the port that shows readiness"),
-    backup: honoured("commands around each backup", object(all("before after", words))),
+    backup: honoured("commands around each backup, and for its verification", object(all("before after check", words))),
     host_access: honoured("false forbids access to the node"),
   }),
   logging: ignored("the nodes store and rotate logs"),

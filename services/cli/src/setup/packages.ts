@@ -25,6 +25,7 @@ export const PACKAGES = {
   etcd: "etcd-server",
   etcdctl: "etcd-client",
   faketime: "faketime",
+  "firefox-esr": "firefox-esr",
   git: "git",
   haproxy: "haproxy",
   "host-local": "containernetworking-plugins",

@@ -1,6 +1,6 @@
 import { Link } from "@tanstack/react-router";
 import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
-import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, stateNotice } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, hasBackups, stateNotice } from "@trireme/extensions";
 import { type Verdict, hasBackupAlert, unknownVerdict, verdictOf } from "@trireme/health";
 import { groupByCommand } from "@trireme/history";
 import { useProjects, useList, useReports } from "../api/lists.ts";
@@ -20,6 +20,7 @@ import { quorumOf } from "../model/elections.ts";
 import { CONFIGMAPS, NODES, VOLUMES } from "../model/kinds.ts";
 import { objectLink } from "../model/links.ts";
 import { type Status, healthStatus, isProblem, nodeStatus } from "../model/status.ts";
+import { LostNodes } from "./recovery/lost-nodes.tsx";
 
 /** Each problem makes requests of its own. */
 const MAX_PROBLEMS = 4;
@@ -76,6 +77,7 @@ export function OverviewPage() {
       <Alerts problems={others} />
       <Problems error={error} />
       {nodes.length > 0 && !hasBackupAlert(verdict) && <MissingBackups />}
+      <LostNodes />
       <div className="columns">
         <div className="stack">
           {problems.length > 0 && (
@@ -127,7 +129,9 @@ function MissingBackups() {
   if (notice === undefined) return null;
   return (
     <Notice>
-      <p>The {notice.message}.</p>
+      <p>
+        {!hasBackups(clusterSettings(settings?.data)) && <strong>Backups are off. </strong>}The {notice.message}.
+      </p>
       <Command text={notice.command} />
     </Notice>
   );
