@@ -67,6 +67,23 @@ export class TriremeError extends Error {
   }
 }
 
+/** An error for people: its problems each have a cause and a fix. `outcome` describes the resulting state. */
+export class ProblemError<Problem> extends TriremeError {
+  readonly problems: readonly Problem[];
+  readonly outcome: string | undefined;
+
+  constructor(
+    code: ErrorCode,
+    problems: readonly Problem[],
+    causes: readonly string[],
+    { outcome, cause }: { outcome?: string; cause?: unknown } = {},
+  ) {
+    super(code, [...causes, outcome ?? []].flat().join("\n"), { cause });
+    this.problems = problems;
+    this.outcome = outcome;
+  }
+}
+
 /**
  * Converts any thrown value to a {@link TriremeError}. Returns a TriremeError unchanged, including one from another
  * copy of the class.

@@ -1,13 +1,13 @@
 import { LOGIN_CODES_PATH, type LoginCode, UI_PATH } from "@trireme/extensions";
 import { Command } from "commander";
 import { isTunnel } from "../../access/ssh-tunnel.ts";
-import { disableWebHost, enableWebHost } from "../../access/web-host.ts";
 import { plainLine } from "../../colour.ts";
 import { cliError } from "../../errors/problem.ts";
 import { parseResponse } from "../../local/api.ts";
 import { printLine, printNote } from "../../objects/output.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { openBrowser } from "./open.ts";
+import { disableWebHost, enableWebHost } from "./ui-host.ts";
 
 interface UiOptions extends AccessOptions {
   readonly open: boolean;

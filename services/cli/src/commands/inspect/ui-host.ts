@@ -14,14 +14,16 @@ import { sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { SETTINGS_CONFIGMAP, WEB_INGRESS, clusterSettings, webHostOf, webIngress } from "@trireme/extensions";
 import { certifiesHost } from "@trireme/pki";
-import { cliError } from "../errors/problem.ts";
-import { printNote } from "../objects/output.ts";
-import { createProgress } from "../progress.ts";
-import { ignoreNotFound } from "./access.ts";
+import { ignoreNotFound } from "../../access/access.ts";
+import { cliError } from "../../errors/problem.ts";
+import { printNote } from "../../objects/output.ts";
+import { createProgress } from "../../progress.ts";
 
 const { namespace, name } = WEB_INGRESS;
 const CERTIFICATE_TIMEOUT_MS = 150_000;
 const POLL_MS = 1000;
+/** Time for the proxies to load a certificate. */
+const LOAD_MS = 2000;
 
 export async function enableWebHost(client: ApiClient, host: string): Promise<void> {
   if (dnsSubdomainProblems(host).length > 0 || !/\.[a-z][^.]*$/.test(host))
@@ -52,6 +54,7 @@ export async function enableWebHost(client: ApiClient, host: string): Promise<vo
       }
       await sleep(POLL_MS);
     }
+    await sleep(LOAD_MS);
   });
   printNote(`The API now accepts tokens at https://${host}. The nodes that ${host} points to can read them.`);
 }
