@@ -54,6 +54,7 @@ Carries out the decision of a listed file, or of a client:
 Has a guard without a unit test:
   - libs/machine/src/restic.ts # the check before a prune; test/integration/repositories.test.ts covers it
   - services/cli/src/commands/machines/recover.ts # the confirmation
+  - services/ui/src/api/operations.ts # the port of libs/operations, which has the guards
   - services/ui/src/pages/resources/object.tsx # the confirmation
 
 Deletes nothing real:

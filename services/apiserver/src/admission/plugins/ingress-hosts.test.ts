@@ -125,7 +125,7 @@ it("a release shares only the hosts that an author with the permission has reque
   await release();
 });
 
-it("the web interface shares its host with no other namespace, also if admission has missed that", async () => {
+it("the web interface shares its host with no other namespace, even if admission has missed that", async () => {
   const web = (host: string) => ({ ...webIngress(host, undefined), apiVersion, kind: "Ingress" });
   const ofOwnClass = (one: Ingress) => ({ ...one, spec: { ...one.spec, ingressClassName: "own" } });
   for (const host of ["shop.example", "tri.shop.example"])
