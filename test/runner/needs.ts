@@ -40,6 +40,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/node-agent/src/storage/repositories/held-repositories.test.ts": ["rclone"],
   "services/node-agent/src/storage/volumes/volumes.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/ingress/haproxy.test.ts": ["haproxy", "root"],
+  "services/node-agent/src/traffic/ingress/traffic-reader.test.ts": ["haproxy", "root"],
   "libs/telemetry/src/profiling.test.ts": ["root"],
   "services/supervisor/src/view.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/relay/port-relay.test.ts": ["haproxy", "ip", "root"],
@@ -54,6 +55,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/kubectl-times.test.ts": ["unzip"],
   // With privileges, it also runs with and without nats-server.
   "test/integration/loopback.test.ts": process.getuid?.() === 0 ? ["mount", "nats-server"] : [],
+  "test/integration/notify.test.ts": ["/usr/lib/python3/dist-packages/aiosmtpd", "openssl"],
   "test/integration/repositories.test.ts": ["containers", "mount", "openssl", "rclone", "restic"],
   "test/integration/repositories-links.test.ts": ["containers", "mount", "restic"],
   "test/integration/repositories-forged.test.ts": ["containers", "mount", "rclone", "restic"],
@@ -68,6 +70,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/compose/images.test.ts": [...E2E, "docker-registry"],
   "test/e2e/examples/blog.test.ts": [...E2E, ...BROWSER],
   "test/e2e/examples/shop.test.ts": [...E2E, "pebble", "restic", "rsync"],
+  "test/e2e/observability/notifications.test.ts": [...E2E, "/usr/lib/python3/dist-packages/aiosmtpd"],
   "test/e2e/observability/prometheus.test.ts": [...E2E, "prometheus"],
   "test/e2e/observability/scrape.test.ts": [...E2E, "prometheus"],
   "test/e2e/operations/": [...E2E, "git", "mkfs.ext4", "restic", "rsync"],
@@ -87,7 +90,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
     "rsync",
     "sqlite3",
   ],
-  "test/e2e/web/": [...E2E, ...BROWSER, "pebble", "restic", "rsync"],
+  "test/e2e/web/": [...E2E, ...BROWSER, "firefox-esr", "pebble", "restic", "rsync"],
 
   "test/chaos/chaos.test.ts": hasEngine ? E2E : [...E2E, "dockerd"],
 

@@ -12,16 +12,17 @@ import { Card, Loading, Notice, Page, type Period, PeriodChoice, Select, Tabs } 
 import { Shell } from "../../components/shell.tsx";
 import { StatusLabel } from "../../components/status.tsx";
 import { Timeline } from "../../components/timeline.tsx";
-import { UsageCharts } from "../../components/usage.tsx";
+import { RequestCharts, UsageCharts, VolumeCharts } from "../../components/usage.tsx";
 import { amountsOfPod } from "../../model/amounts.ts";
 import { type ProjectView, type Workload, hasRollouts, podQueryOf, referencedNames } from "../../model/projects.ts";
 import { projectLink, command, triCommand } from "../../model/links.ts";
 import { PROJECTS } from "../../model/kinds.ts";
+import { Notifications } from "../notifications/channels.tsx";
 import { LatestRelease, Releases } from "./releases.tsx";
 import { Rollout } from "./rollout.tsx";
 import { Summary } from "./summary.tsx";
 
-const TABS = ["Summary", "Logs", "Usage", "Releases", "Timeline", "YAML", "Terminal"];
+const TABS = ["Summary", "Logs", "Usage", "Releases", "Timeline", "Notifications", "YAML", "Terminal"];
 const PARENT = { to: "/projects", label: "Projects" };
 /** Each has requests and charts of its own. */
 const MAX_WORKLOADS = 8;
@@ -120,6 +121,8 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
         content: <Timeline query={{ namespace }} pods={pods} includes={concerns(project)} />,
       };
     }
+    case "notifications":
+      return { verb: ["notify", "list"], content: <Notifications namespace={namespace} /> };
     case "yaml":
       return {
         verb: ["get", ...targets, "-o", "yaml"],
@@ -194,11 +197,13 @@ function Usage({ project: { namespace }, workloads, choice }: View) {
         {choice}
         <PeriodChoice value={period} onChange={setPeriod} of={["15m", "1h", "6h", "24h"]} />
       </div>
+      <RequestCharts {...{ namespace, workloads, period }} />
       {workloads.slice(0, MAX_WORKLOADS).map((workload) => (
         <Card key={workload.object.metadata.uid} title={workload.object.metadata.name}>
           <UsageCharts query={{ namespace, ...podQueryOf([workload]) }} period={period} marks={marksOf(workload)} />
         </Card>
       ))}
+      <VolumeCharts {...{ namespace, workloads, period }} />
     </>
   );
 }
