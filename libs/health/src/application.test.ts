@@ -117,6 +117,17 @@ describe("responses", () => {
     expect(new World().run(90, { routes: [one] }).state.split(":")[0]).toBe(state);
   });
 
+  it("errors raise no alert while a user has stopped the database", () => {
+    const db = deployment("db", 0);
+    const stopped = { ...db, metadata: { ...db.metadata, annotations: { "trireme.dev/stopped": "1" } } };
+    const world = new World().run(600, {
+      workloads: [deployment("web"), stopped],
+      pods: [WEB],
+      routes: [route([500])],
+    });
+    expect([world.state, world.begun]).toEqual(["Down: web responds to / with HTTP 500", []]);
+  });
+
   it("a burst of errors raises no alert", () => {
     const world = new World().run(30, { routes: [route([200], traffic(500, 500))] });
     expect(world.run(5, { routes: [route([500])] }).run(60, { routes: [route([200])] }).begun).toEqual([]);

@@ -8,7 +8,7 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
-import { DEPENDS_ON, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, isStopped, parseDependencies } from "@trireme/extensions";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
 import type { Application } from "./grouping.ts";
 import { MAINTENANCE_MS } from "./pod.ts";
@@ -67,10 +67,16 @@ export function assessApplication(context: ApplicationContext, application: Appl
     fix,
     cause: assessed.cause ?? releaseCause(context, name, since),
     since,
-    // Responses are confirmed before they change the state.
-    delayMs: service?.state === "Healthy" ? 0 : ALERT_DELAY_MS,
+    delayMs: alertDelayMs(service, services),
   };
   return { health, findings: [finding] };
+}
+
+function alertDelayMs(cause: Service | undefined, services: readonly Service[]): number {
+  // The other services are expected to fail while a user has stopped their database.
+  if (services.some((one) => isStopped(one.workload.object) && isDatabase(one))) return MAINTENANCE_MS;
+  // Responses are confirmed before they change the state.
+  return cause?.state === "Healthy" ? 0 : ALERT_DELAY_MS;
 }
 
 /** A release and a restart of the cluster interrupt services. Neither excuses a problem that was there before. */
@@ -99,13 +105,10 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
     const service = active.find((one) => serves(one, route));
     return service ? { route, service } : [];
   });
-  const essential = essentialOf(
-    active,
-    fronts.map(({ service }) => service),
-  );
+  const essential = essentialOf(active, fronts);
   const lasting = active.filter(({ desired }) => desired > 0);
   const isOut = (state: HealthState): boolean =>
-    essential.some((one) => one.state === state) ||
+    active.some((one) => one.state === state && essential.has(one)) ||
     (lasting.some((one) => one.state === state) && lasting.every(({ ready }) => ready === 0));
   const root = rootOf(active, essential);
   const byRoot = (state: HealthState): Assessment => {
@@ -163,28 +166,32 @@ function serves(service: Service, { selector }: Route): boolean {
   return service.desired > 0 && labelSelectorMatches({ matchLabels: selector }, templateOf(service)?.metadata?.labels);
 }
 
-function dependenciesOf(service: Service, all: readonly Service[]): Service[] {
+function dependenciesOf(service: Service, byName: ReadonlyMap<string, Service>): Service[] {
   const names = parseDependencies(templateOf(service)?.metadata?.annotations?.[DEPENDS_ON] ?? "") ?? [];
-  return names.flatMap((one) => all.find(({ name }) => name === one.service) ?? []);
+  return names.flatMap((one) => byName.get(one.service) ?? []);
 }
 
+const indexed = (services: readonly Service[]) => new Map(services.map((one) => [one.name, one]));
+
 /** Returns the services that visitors need: those that they reach, the dependencies of these, and databases. */
-function essentialOf(active: readonly Service[], fronts: readonly Service[]): Service[] {
-  const found = new Set([...fronts, ...active.filter(isDatabase)]);
-  for (const service of found) for (const other of dependenciesOf(service, active)) found.add(other);
-  return [...found];
+function essentialOf(active: readonly Service[], fronts: readonly { readonly service: Service }[]): Set<Service> {
+  const byName = indexed(active);
+  const found = new Set([...fronts.map(({ service }) => service), ...active.filter(isDatabase)]);
+  for (const service of found) for (const other of dependenciesOf(service, byName)) found.add(other);
+  return found;
 }
 
 /** Returns the service whose problem probably causes those of the others. */
-function rootOf(active: readonly Service[], essential: readonly Service[]): Service | undefined {
+function rootOf(active: readonly Service[], essential: ReadonlySet<Service>): Service | undefined {
   const impaired = active.filter(({ state }) => isProblem(state));
+  const byName = indexed(impaired);
   const rank = (one: Service): string =>
     [
       one.state === "Down",
-      essential.includes(one),
+      essential.has(one),
       one.lostNode !== undefined,
       isDatabase(one),
-      dependenciesOf(one, impaired).length === 0,
+      dependenciesOf(one, byName).length === 0,
       one.kind !== "CronJob",
     ].join();
   // The criteria apply in order, since "true" sorts after "false".

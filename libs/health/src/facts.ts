@@ -87,6 +87,8 @@ export interface Certificate {
 /** The input of every check. */
 export interface Context extends HealthFacts {
   readonly timers: Timers;
+  /** Whether a node is cordoned. */
+  readonly isDraining: boolean;
   /** The alerts of the previous report, by id. */
   readonly raised: ReadonlyMap<string, Alert>;
 }

@@ -101,7 +101,7 @@ function wasReady({ status }: Pod, unreadyAt: number): boolean {
 function patienceMs(context: Context, pod: Pod): number {
   if (volumesOf(context, pod).some((volume) => activeReplacementOf(volume))) return MAINTENANCE_MS;
   if (findCondition(pod.status, "PodScheduled")?.reason === "Unschedulable")
-    return [...context.nodes.values()].some(({ spec }) => spec?.unschedulable) ? MAINTENANCE_MS : SCHEDULING_MS;
+    return context.isDraining ? MAINTENANCE_MS : SCHEDULING_MS;
   const probes = pod.spec.containers.map(
     ({ startupProbe: probe }) => (probe?.failureThreshold ?? 0) * (probe?.periodSeconds ?? 0),
   );

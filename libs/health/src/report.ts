@@ -41,7 +41,13 @@ const ORDER_MS = 600_000;
 export function decideReport(facts: HealthFacts, previous: HealthReport | undefined, memory?: Memory): Decision {
   const { cluster, now } = facts;
   const timers = new Timers(memory?.timers ?? new Map(), now);
-  const context: Context = { ...facts, timers, raised: new Map(previous?.alerts?.map((one) => [one.id, one])) };
+  const isDraining = [...facts.nodes.values()].some(({ spec }) => spec?.unschedulable);
+  const context: Context = {
+    ...facts,
+    timers,
+    isDraining,
+    raised: new Map(previous?.alerts?.map((one) => [one.id, one])),
+  };
   const before = new Map(previous?.applications?.map((one) => [one.name, one]));
   const usualMs = usualLatencies(facts, memory);
   let diagnoses = 0;

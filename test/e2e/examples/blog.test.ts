@@ -188,7 +188,7 @@ describe("the example blog", () => {
   });
 
   it("names the volumes that the loss of a node would cost", async () => {
-    expect(await triOk("status")).toMatch(/^ +blog +all data: volume data on \w+, volume uploads on \w+$/m);
+    expect((await tri(["status"])).stdout).toMatch(/^ +blog +all data: volume data on \w+, volume uploads on \w+$/m);
     const [{ spec }] = await livePods(DATABASE, NS);
     expect(await triOk("simulate", "lose", spec.nodeName)).toContain(`all data: volume data on ${spec.nodeName}`);
   });

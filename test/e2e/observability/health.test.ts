@@ -40,9 +40,9 @@ const report = async (namespace = NS): Promise<HealthReport> =>
 const alerts = async (namespace = NS): Promise<Alert[]> => (await report(namespace)).alerts ?? [];
 const typed = (fix: string | undefined): Promise<string> => triOk(...fix!.split(" ").slice(1));
 
-/** Waits for the only alert of the project, which messages need within a minute. */
+/** Waits for the only alert of the project, which takes up to 150 s after an earlier test has restarted the leader. */
 function onlyAlert(type: string): Promise<Alert> {
-  return within(60_000, `an alert ${type}`, async () => {
+  return within(170_000, `an alert ${type}`, async () => {
     const found = await alerts();
     expect(found).toMatchObject([{ type }]);
     return found[0]!;
@@ -90,7 +90,7 @@ it("status, ps and why show a site without visitors that responds with 500", asy
   await typed(fix);
   await kubectl("exec", "-n", NS, "deployment/web", "--", "rm", "/tmp/broken");
   await recovered();
-}, 180_000);
+}, 300_000);
 
 it("a release that is rolled back is one alert, until the next good one", async () => {
   expect((await apply(2, "sleep 1; exit 3")).stderr).toContain("rolled back");

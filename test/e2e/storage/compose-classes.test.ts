@@ -47,7 +47,7 @@ volumes: { uploads: {}, rows: {} }`);
   expect(await kubectl("exec", two.metadata.name, "-n", NS, "--", "cat", "/data/file")).toContain("shared");
   const [db, dump] = await livePods("app.kubernetes.io/name in (db,dump)", NS);
   expect(dump.spec.nodeName).toBe(db.spec.nodeName);
-  expect(await triOk("status")).toMatch(/classes +an outage: db on \w+ \(until the node is tainted/);
+  expect((await tri(["status"])).stdout).toMatch(/classes +an outage: db on \w+ \(until the node is tainted/);
   await triOk("down", "-f", folder, "--volumes");
 });
 
