@@ -7,26 +7,26 @@ import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, write
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Any, ensureCluster, getJson, kubectl, leaveNamespace, tri, triOk, tryKubectl } from "../cluster.ts";
+import { type Any, ROOT, ensureCluster, getJson, kubectl, leaveNamespace, tri, triOk, tryKubectl } from "../cluster.ts";
 import { fetchText } from "../http.ts";
-import { eventually, within } from "../process.ts";
+import { type Finished, eventually, run, within } from "../process.ts";
 
 const LONG = { timeoutMs: 240_000 };
 const work = mkdtempSync(join(tmpdir(), "trireme-clones-"));
 const repository = join(work, "repository");
 const write = (name: string, text: string): string => (writeFileSync(join(work, name), text), join(work, name));
 
-async function ok(args: readonly string[], options = {}): Promise<string> {
-  const { code, stdout, stderr } = await tri(args, { ...LONG, ...options });
-  expect(code, stdout + stderr).toBe(0);
-  return stdout;
+/** Runs `tri`, as an administrator unless the arguments name a kubeconfig, and expects an exit code. */
+async function exits(expected: number, args: readonly string[], options = {}): Promise<Finished> {
+  const all = { ...LONG, ...options };
+  const done = await (args.includes("--kubeconfig") ? run(join(ROOT, "tri"), args, all) : tri(args, all));
+  expect(done.code, done.stdout + done.stderr).toBe(expected);
+  if (process.env["CLO_SHOW"]) console.log("$", args.join(" "), `\n${done.stderr}${done.stdout}`);
+  return done;
 }
 
-async function failure(args: readonly string[], options = {}): Promise<string> {
-  const { code, stdout, stderr } = await tri(args, { ...LONG, ...options });
-  expect(code, stdout + stderr).toBe(1);
-  return stderr;
-}
+const ok = async (args: readonly string[], options = {}): Promise<string> => (await exits(0, args, options)).stdout;
+const failure = async (args: readonly string[]): Promise<string> => (await exits(1, args)).stderr;
 
 /** Waits until no namespace or volume with this prefix is left, in the API and on the nodes. */
 function gone(prefix: string, folders: readonly string[] = []): Promise<void> {
@@ -63,7 +63,8 @@ services:
     ${more}
   nightly: { image: "trireme.local/hello:1", command: "true", x-trireme: { schedule: "0 3 * * *" } }
 `;
-  const sh = (project: string, script: string) => triOk("exec", "-T", "-n", project, "app", "--", "sh", "-ec", script);
+  const sh = (project: string, script: string) =>
+    kubectl("exec", "-n", project, "app-0", "-c", "app", "--", "sh", "-ec", script);
   let tenant: string[] = [];
 
   beforeAll(async () => {
@@ -92,7 +93,9 @@ services:
     const printed = await ok(["clone", "notes", "notes-pr-1", "-f", changed, ...tenant]);
     expect(printed).toMatch(/http:\/\/notes-pr-1\.notes\.localhost/);
     expect(printed).not.toContain(":8095");
-    expect(await sh("notes-pr-1", "echo second >>/data/rows; echo $WORD; cat /data/rows")).toBe("secret\nfirst\nsecond\n");
+    expect(await sh("notes-pr-1", "echo second >>/data/rows; echo $WORD; cat /data/rows")).toBe(
+      "secret\nfirst\nsecond\n",
+    );
     expect(readFileSync(join(work, "data/rows"), "utf8")).toBe("first\n");
     expect((await getJson("cronjob", "nightly", "-n", "notes-pr-1")).spec.suspend).toBe(true);
     await ok(["clone", "notes", "notes-pr-1", "-f", changed, ...tenant]);
@@ -120,7 +123,8 @@ services:
 describe("the example blog", () => {
   const NS = "journal";
   const PSQL = ["/usr/lib/postgresql/15/bin/psql", "-h", "/run/postgresql", "-U", "postgres", "-d", "blog", "-Atc"];
-  const inDatabase = (project: string, ...command: string[]) => kubectl("exec", "-n", project, "postgres-0", "--", ...command);
+  const inDatabase = (project: string, ...command: string[]) =>
+    kubectl("exec", "-n", project, "postgres-0", "--", ...command);
   const urlIn = (printed: string): string => /^http:\/\/127\.0\.0\.1:\d+\//m.exec(printed)![0];
   const mails = (): Promise<string> => kubectl("logs", "-n", NS, "deployment/mail");
   let url = "";
@@ -167,9 +171,11 @@ services:
     expect(await mails()).not.toContain("Post of the copy");
     expect(await inDatabase(NS, ...PSQL, "select title from articles order by id")).toBe("Saved post\nLater post\n");
     const { items } = await getJson("pv");
-    const folders = items.flatMap(({ spec }: Any) => (spec.claimRef?.namespace === "journal-test" ? spec.local.path : []));
+    const folders = items.flatMap(({ spec }: Any) =>
+      spec.claimRef?.namespace === "journal-test" ? spec.local.path : [],
+    );
     expect(folders).toHaveLength(2);
-    await ok(["clone", NS, "journal-test", "--ttl", "3s"]);
+    await ok(["clone", NS, "journal-test", "--ttl", "10s"]);
     await gone("journal-test", folders);
   }, 300_000);
 

@@ -52,7 +52,11 @@ afterEach(() => fixture.stop());
 
 it("limits a tenant to unprivileged names with its prefix, and needs the right to release", async () => {
   await create("RoleBinding", "blog/ci", binding("edit", { apiGroup: RBAC, kind: "User", name: "ci" }));
-  await create("ClusterRoleBinding", "a", binding("admin", { kind: "ServiceAccount", namespace: "blog-ops", name: "a" }));
+  await create(
+    "ClusterRoleBinding",
+    "a",
+    binding("admin", { kind: "ServiceAccount", namespace: "blog-ops", name: "a" }),
+  );
   const clone = (path: string, user = "ci") => create("ProjectClone", path, { spec: {} }, callerNamed(user));
   expect((await clone("blog/blog-pr-1")).spec).toEqual({ ttlSeconds: 86_400 });
   await expect(clone("blog/shop")).rejects.toThrow('must begin with "blog-"');
@@ -129,8 +133,13 @@ it("binds no folder or volume of anyone else to a copy", async () => {
   const wanted = { accessModes: ["ReadWriteMany"], resources: { requests: STORAGE.capacity }, volumeName: "data" };
   const { spec } = await create("PersistentVolumeClaim", "copy/data", { spec: { ...wanted, storageClassName: "nfs" } });
   expect([spec.storageClassName, spec.volumeName]).toEqual(["local-path", undefined]);
-  const [folder, claimRef] = [{ ...STORAGE, hostPath: { path: "/data" } }, { namespace: "copy", name: "data" }];
-  await expect(create("PersistentVolume", "new", { spec: { ...folder, claimRef } })).rejects.toThrow("shares no folder");
+  const [folder, claimRef] = [
+    { ...STORAGE, hostPath: { path: "/data" } },
+    { namespace: "copy", name: "data" },
+  ];
+  await expect(create("PersistentVolume", "new", { spec: { ...folder, claimRef } })).rejects.toThrow(
+    "shares no folder",
+  );
   await create("PersistentVolume", "old", { spec: folder });
   await expect(patch("PersistentVolume", "old", { spec: { claimRef } })).rejects.toThrow("shares no folder");
 });

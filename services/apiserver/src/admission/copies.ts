@@ -61,7 +61,8 @@ export function cloneAuthor(authorizer: Authorizer): AdmissionPlugin {
       if (copyNamed(cluster, namespace)) reject(`${namespace} is a copy, and has no backups`);
       if (uncovered(authorizer.rulesOf(user, namespace).rules, PROJECT_RULES).length > 0)
         reject(`a copy needs the role "edit" in ${namespace}`);
-      if (!isUndo && authorizer.authorize(user, { verb: "create", group: "", resource: "namespaces" }).allowed) return [];
+      if (!isUndo && authorizer.authorize(user, { verb: "create", group: "", resource: "namespaces" }).allowed)
+        return [];
       if (!name.startsWith(`${namespace}-`)) reject(`the name of a copy must begin with "${namespace}-"`);
       return hasPrivileges(cluster, name) ? reject(`the name "${name}" is reserved`) : [];
     },
@@ -137,7 +138,8 @@ export const copies: AdmissionPlugin = {
     const copy = resource.namespaced ? copyNamed(cluster, object.metadata.namespace) : undefined;
     if (copy === undefined) return [];
     const { name } = object.metadata;
-    if (isIsolation(resource, object) && user.name !== CONTROLLER) throw forbidden(resource, name, "it isolates a copy");
+    if (isIsolation(resource, object) && user.name !== CONTROLLER)
+      throw forbidden(resource, name, "it isolates a copy");
     // A webhook may have changed the object. Its node ports are allocated by now.
     if (!deepEqual(object, confined(copyMarkOf(copy)!, resource.kind, object, object)))
       throw forbidden(resource, name, "it would reach out of a copy");

@@ -28,7 +28,7 @@ export async function removeCopy(client: ApiClient, project: string, isDryRun = 
 export async function deleteClone(client: ApiClient, { name, source, uid }: CopyMark): Promise<void> {
   const clones = client.resource<ProjectClone>(PROJECTCLONES, source);
   await ignoring(["Conflict", "NotFound"], clones.delete(name, { preconditions: { uid } }));
-  for (const deadline = performance.now() + REMOVAL_MS; (await readCopyMark(client, name))?.uid === uid; ) {
+  for (const deadline = performance.now() + REMOVAL_MS; (await readCopyMark(client, name))?.uid === uid;) {
     if (performance.now() > deadline)
       throw cliError("not-ready", `${name} is still being removed`, { fix: `see \`tri describe namespace ${name}\`` });
     await sleep(POLL_MS);

@@ -1,12 +1,12 @@
 import { randomUUID } from "node:crypto";
 import { PROJECTCLONES, PROJECTS, type Project, type ProjectClone } from "@trireme/api";
-import { ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { verificationOf, verificationText } from "@trireme/extensions";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { printLine } from "../objects/output.ts";
 import { createProgress } from "../progress.ts";
 import { reportingInterrupt } from "../project/release.ts";
+import { readCopyMark } from "./copies.ts";
 import { awaitClone, cloneError } from "./follow.ts";
 
 /** Verifies the backups of projects, one at a time. Throws unless all are verified. */
@@ -24,13 +24,14 @@ export async function verifyBackups(client: ApiClient, projects: readonly string
   if (problems.length > 0) throw new CliError(problems);
 }
 
-/** Returns the projects with volumes, other than copies. */
+/** Returns the projects with writable volumes, other than copies. */
 export async function projectsWithData(client: ApiClient): Promise<string[]> {
   const { items } = await client.resource<Project>(PROJECTS).list();
-  const copies = (await client.resource<ProjectClone>(PROJECTCLONES).list()).items.filter(({ status }) => status?.namespaceUID);
-  const names = items
-    .filter(({ metadata, status }) => status?.volumes?.length && !copies.some((one) => one.metadata.name === metadata.name))
-    .map(({ metadata }) => metadata.name);
+  const names: string[] = [];
+  for (const { metadata, status: { folders = [], volumes = [] } = {} } of items) {
+    const hasData = volumes.length > folders.filter(({ readOnly }) => readOnly).length;
+    if (hasData && !(await readCopyMark(client, metadata.name))) names.push(metadata.name);
+  }
   if (names.length > 0) return names;
   throw cliError("not-found", "no project has a volume", { fix: "deploy one with `tri apply`" });
 }

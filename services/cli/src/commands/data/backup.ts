@@ -139,7 +139,11 @@ export function backupCommand(): Command {
       );
     }),
   );
-  return command.addCommand(enableCommand()).addCommand(disableCommand()).addCommand(statusCommand()).addCommand(verifyCommand());
+  return command
+    .addCommand(enableCommand())
+    .addCommand(disableCommand())
+    .addCommand(statusCommand())
+    .addCommand(verifyCommand());
 }
 
 function enableCommand(): Command {

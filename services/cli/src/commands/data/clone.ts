@@ -64,9 +64,12 @@ async function clone(project: string, name: string, options: CloneOptions): Prom
     const requested = await request(access, project, name, options);
     const state = `the copy continues in the cluster; see \`tri get projectclones -n ${project}\``;
     const result = await reportingInterrupt(state, () => awaitClone(access.client, requested, progress));
-    if (result.status?.phase === "Refused") await deleteClone(access.client, copyMarkFor(result));
+    if (!isConditionTrue(result.status, "Restored")) {
+      await deleteClone(access.client, copyMarkFor(result));
+      throw cloneError(result, "correct this and run the command again; --at selects an earlier backup");
+    }
     // The file may repair what keeps the running version from starting in a copy.
-    if (!isConditionTrue(result.status, files ? "Restored" : "Ready"))
+    if (!files && !isConditionTrue(result.status, "Ready"))
       throw cloneError(result, `see \`tri why -n ${name}\`; \`tri down -p ${name}\` removes the copy`);
     await (files ? applyFiles({ ...files, removeOrphans: true }) : printUrls(access, name, progress));
     printLine(`${name} is a copy of ${project} until ${formatTime(expiryOf(result))}`);
@@ -74,7 +77,12 @@ async function clone(project: string, name: string, options: CloneOptions): Prom
 }
 
 /** Creates the ProjectClone, or renews it. One that got no data starts over. */
-async function request({ client }: Access, project: string, name: string, options: CloneOptions): Promise<ProjectClone> {
+async function request(
+  { client }: Access,
+  project: string,
+  name: string,
+  options: CloneOptions,
+): Promise<ProjectClone> {
   const clones = client.resource<ProjectClone>(PROJECTCLONES, project);
   const { allow, at, ttl } = options;
   const spec: ProjectCloneSpec = { ttlSeconds: ttl / 1000, ...(allow && { allow }), ...(at && { at: formatTime(at) }) };

@@ -63,7 +63,8 @@ async function removeProject(files: readonly string[], options: DownOptions): Pr
 /** Only a copy can be removed without its file. */
 async function removeNamed(options: DownOptions): Promise<void> {
   const { projectName: name, all, purge: isPurged } = options;
-  if (name && !all && !isPurged && (await withClient(options, ({ client }) => removeCopy(client, dnsLabel(name))))) return;
+  if (name && !all && !isPurged && (await withClient(options, ({ client }) => removeCopy(client, dnsLabel(name)))))
+    return;
   throw cliError("usage", "--volumes and -p require -f", { fix: "add -f compose.yaml to remove a project" });
 }
 

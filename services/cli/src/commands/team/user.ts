@@ -114,7 +114,9 @@ async function addUser(access: Access, name: string, options: AddOptions): Promi
   const { project, role, dataDir, server } = options;
   const copy = await readCopyMark(client, project);
   if (copy !== undefined)
-    throw cliError("conflict", `${project} is a temporary copy of ${copy.source}`, { fix: `add the user to ${copy.source}` });
+    throw cliError("conflict", `${project} is a temporary copy of ${copy.source}`, {
+      fix: `add the user to ${copy.source}`,
+    });
   const previous = (await listUsers(client)).filter((one) => one.name === name && one.project === project);
   if (previous.some((one) => !isExpired(one, Date.now()))) {
     throw cliError("conflict", `user ${name} already exists in project ${project}`, {

@@ -12,7 +12,11 @@ const OUTPUT_LENGTH = 2000;
 const STATUS_CHANNEL = 3;
 
 /** Returns why the pods of a copy do not prove its backups, or undefined if they do. */
-export async function checkCopy(client: ApiClient, pods: readonly Pod[], signal: AbortSignal): Promise<string | undefined> {
+export async function checkCopy(
+  client: ApiClient,
+  pods: readonly Pod[],
+  signal: AbortSignal,
+): Promise<string | undefined> {
   const serviceOf = ({ metadata }: Pod): string => metadata.labels?.[NAME_LABEL] ?? metadata.name;
   const live = pods.filter(({ metadata, status }) => !metadata.deletionTimestamp && status?.phase !== "Pending");
   for (const pod of live.filter(({ spec }) => claimsOf(spec).length > 0)) {
@@ -55,7 +59,11 @@ async function runCheck(client: ApiClient, pod: Pod, signal: AbortSignal): Promi
   const { WebSocket } = await import("ws");
   signal.throwIfAborted();
   const url = `wss://${client.currentServer}${objectPath(PODS, namespace, name, "exec")}?${query}`;
-  const socket = new WebSocket(url, "v4.channel.k8s.io", (client as ApiClient & StreamingClient).upgradeOptions() as object);
+  const socket = new WebSocket(
+    url,
+    "v4.channel.k8s.io",
+    (client as ApiClient & StreamingClient).upgradeOptions() as object,
+  );
   let output = "";
   const ended = new Promise<string>((resolve, reject) => {
     signal.addEventListener("abort", () => reject(new Error("the check did not end within ten minutes")));

@@ -44,7 +44,11 @@ const marked = (name: string, clone: ProjectClone, more = {}): KubeObject => ({
 
 function bound(annotations: Record<string, string>, claim = {}, spec = {}): Bound {
   const provisioned = { "pv.kubernetes.io/provisioned-by": "trireme.dev/local-path" };
-  const metadata = { name: "v", labels: { "kubernetes.io/hostname": "n1" }, annotations: { ...provisioned, ...annotations } };
+  const metadata = {
+    name: "v",
+    labels: { "kubernetes.io/hostname": "n1" },
+    annotations: { ...provisioned, ...annotations },
+  };
   const volume = { metadata, spec: { claimRef: { namespace: "blog" }, ...spec }, status: { phase: "Bound" } };
   return { claim: { metadata: { name: "c" }, spec: {}, ...claim }, volume };
 }
@@ -71,7 +75,9 @@ describe("the plan", () => {
   });
 
   it("refuses a volume without a backup and a pod with access to its node, and shares a read-only folder", () => {
-    expect(plan({ a: saved(1), b: saved() })).toMatch(/^Refused: volume b has no backup\n.*tri volume backup b -n blog/);
+    expect(plan({ a: saved(1), b: saved() })).toMatch(
+      /^Refused: volume b has no backup\n.*tri volume backup b -n blog/,
+    );
     expect(plan({ a: saved(1) }, {}, { hostNetwork: true })).toMatch(/^Refused: service db .*hostNetwork/);
     const folder = bound({ [READ_ONLY_FOLDER]: "true" }, {}, { hostPath: { path: "/etc/app" } });
     expect(plan({ a: folder, b: saved(1) })).toEqual([undefined, "s1"]);
@@ -85,11 +91,24 @@ describe("the plan", () => {
 });
 
 describe("the steps", () => {
-  const restoring = { phase: "Restoring", startTime: ago(0), namespaceUID: "uid-copy", volumes: [{ name: "a", snapshot: "s1" }] };
+  const restoring = {
+    phase: "Restoring",
+    startTime: ago(0),
+    namespaceUID: "uid-copy",
+    volumes: [{ name: "a", snapshot: "s1" }],
+  };
   function step(clone: ProjectClone, state: Partial<Observed> = {}): string {
     const empty = { volumes: [], claims: new Map(), project: undefined, siblings: [], maxCopies: 1, now: NOW };
-    const { actions, status } = decideClone({ source: "blog", clone, namespace: marked("copy", clone), ...empty, ...state });
-    return [...actions.map((one) => ("from" in one ? `grant ${one.from}` : one.type)), status?.phase ?? []].flat().join();
+    const { actions, status } = decideClone({
+      source: "blog",
+      clone,
+      namespace: marked("copy", clone),
+      ...empty,
+      ...state,
+    });
+    return [...actions.map((one) => ("from" in one ? `grant ${one.from}` : one.type)), status?.phase ?? []]
+      .flat()
+      .join();
   }
 
   it("releases only once each volume is filled and has lost its grant", () => {
@@ -99,7 +118,14 @@ describe("the steps", () => {
     };
     const granted = { [RESTORE_SOURCE]: "blog/a" };
     expect(step(cloneOf({}, restoring))).toBe("createClaim");
-    const steps = [at({}), at(granted), at(granted, "Preparing"), at(granted, "Done"), at({}, "Done"), at(granted, "Failed")];
+    const steps = [
+      at({}),
+      at(granted),
+      at(granted, "Preparing"),
+      at(granted, "Done"),
+      at({}, "Done"),
+      at(granted, "Failed"),
+    ];
     expect(steps).toEqual(["grant blog/a", "restore", "", "grant null", "release,Starting", "Failed"]);
   });
 
@@ -118,7 +144,12 @@ describe("the steps", () => {
       const finished = { observedGeneration: 1, phase, conditions: [{ type: "Finished", status: "True" }] };
       return { project: { metadata: { name: "copy", generation: 1 }, spec: {}, status: finished } as Project };
     };
-    const steps = [step(clone), step(clone, after("Succeeded")), step(clone, after("Failed")), step(clone, { now: NOW + DAY })];
+    const steps = [
+      step(clone),
+      step(clone, after("Succeeded")),
+      step(clone, after("Failed")),
+      step(clone, { now: NOW + DAY }),
+    ];
     expect(steps).toEqual(["Starting", "check", "Failed", "Failed"]);
   });
 });
@@ -136,13 +167,21 @@ describe("the removal", () => {
       cluster.put(PERSISTENTVOLUMES as Resource, { metadata: { name: "a", uid } });
     }
     for (let i = 0; i < 2; i++) await controller.reconcile("blog/copy");
-    return ["namespaces", "persistentvolumes"].flatMap((kind) => cluster.list(kind).map(({ metadata }) => metadata.name));
+    return ["namespaces", "persistentvolumes"].flatMap((kind) =>
+      cluster.list(kind).map(({ metadata }) => metadata.name),
+    );
   }
   const volume = (name: string, phase: string): KubeObject => marked(name, cloneOf(), { spec: {}, status: { phase } });
 
   it("follows the deletion, the expiry or the end of a verification", async () => {
-    for (const clone of [undefined, cloneOf({}, undefined, "c1", DAY), cloneOf({ verify: true }, { completionTime: ago(0) })])
-      expect(await left(clone, marked("copy", cloneOf()), [volume("a", "Released"), volume("b", "Bound")])).toEqual(["b"]);
+    for (const clone of [
+      undefined,
+      cloneOf({}, undefined, "c1", DAY),
+      cloneOf({ verify: true }, { completionTime: ago(0) }),
+    ])
+      expect(await left(clone, marked("copy", cloneOf()), [volume("a", "Released"), volume("b", "Bound")])).toEqual([
+        "b",
+      ]);
   });
 
   it("spares a live copy", async () => {
@@ -185,10 +224,19 @@ it("schedules a verification once it is due, alone, and where there is room", ()
     const sample = { memoryBytes, pods: { "blog/db": { memoryBytes: 100 } }, disk: { usedBytes, capacityBytes: 1000 } };
     return [{ name: "n1", memory: 1000, sample }] as unknown as Scheduling["nodes"];
   };
-  const done = (ageMs: number) => cloneOf({ verify: true }, { phase: "Verified", completionTime: ago(ageMs) }, "c", ageMs);
+  const done = (ageMs: number) =>
+    cloneOf({ verify: true }, { phase: "Verified", completionTime: ago(ageMs) }, "c", ageMs);
   const volumes = [saved(1).volume as PersistentVolume];
   const next = (change: Partial<Scheduling>) =>
-    nextVerification({ projects: [project(30 * DAY)], clones: [], volumes, nodes: nodes(0, 0), days: 7, now: NOW, ...change });
+    nextVerification({
+      projects: [project(30 * DAY)],
+      clones: [],
+      volumes,
+      nodes: nodes(0, 0),
+      days: 7,
+      now: NOW,
+      ...change,
+    });
   expect([next({}), next({ clones: [done(8 * DAY)] })]).toEqual(["blog", "blog"]);
   const running = { ...cloneOf({ verify: true }), metadata: { name: "other", namespace: "shop" } };
   for (const change of [

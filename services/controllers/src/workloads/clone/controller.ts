@@ -104,7 +104,8 @@ export class CloneController implements ReconcilerSpec {
     } catch (thrown) {
       const { code, message } = errorFrom(thrown);
       if (clone?.status?.phase !== "Restoring" || !REJECTIONS.includes(code)) throw thrown;
-      if (clock.monotonic() - since < REJECTED_MS) return (this.rejectedSince.set(key, since), { requeueAfterMs: RETRY_MS });
+      if (clock.monotonic() - since < REJECTED_MS)
+        return (this.rejectedSince.set(key, since), { requeueAfterMs: RETRY_MS });
       status = inPhase(clone, "Failed", message, clock.now());
     }
     if (clone && status && !jsonEqual(status, clone.status)) await clones.updateStatus({ ...clone, status });

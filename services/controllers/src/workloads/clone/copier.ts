@@ -69,7 +69,10 @@ export function boundClaims({ claims, volumes }: Informers, namespace: string): 
   return new Map(
     claims.list(namespace).map((claim) => {
       const volume = volumes.get("", claim.spec.volumeName ?? "");
-      return [claim.metadata.name, { claim, volume: volume?.spec.claimRef?.uid === claim.metadata.uid ? volume : undefined }];
+      return [
+        claim.metadata.name,
+        { claim, volume: volume?.spec.claimRef?.uid === claim.metadata.uid ? volume : undefined },
+      ];
     }),
   );
 }
@@ -100,7 +103,12 @@ export class Copier {
     const cluster = { nodes: caches.nodes.list(), hasBackups: hasBackups(settingsIn(caches)) };
     const plan = planCopy({ clone, objects: version.objects, claims, now, ...cluster });
     if ("phase" in plan) return inPhase(clone, plan.phase, plan.message, now);
-    return { ...inPhase(clone, "Restoring", "", now), ...plan, revision: revision!.revision, startTime: formatTime(now) };
+    return {
+      ...inPhase(clone, "Restoring", "", now),
+      ...plan,
+      revision: revision!.revision,
+      startTime: formatTime(now),
+    };
   }
 
   async createNamespace(): Promise<void> {
@@ -170,7 +178,9 @@ export class Copier {
     const isIn = (all: readonly RoleBinding[], one: RoleBinding): boolean =>
       all.some((other) => jsonEqual(form(one), form(other)));
     for (const { metadata } of present.filter((one) => !isIn(wanted, one))) {
-      const request = client.resource(ROLEBINDINGS, name).delete(metadata.name, { preconditions: { uid: metadata.uid! } });
+      const request = client
+        .resource(ROLEBINDINGS, name)
+        .delete(metadata.name, { preconditions: { uid: metadata.uid! } });
       await ignoring(["NotFound", "Conflict"], request);
     }
     for (const binding of wanted.filter((one) => !isIn(present, one))) await this.create(ROLEBINDINGS, binding);

@@ -64,7 +64,7 @@ const MAX_MESSAGE_LENGTH = 8000;
 
 export function decideClone(observed: Observed): Decision {
   const { clone, namespace, now, siblings, source, volumes } = observed;
-  const isLive = clone !== undefined && !clone.metadata.deletionTimestamp && !isFinishedVerification(clone);
+  const isLive = clone !== undefined && needsCopy(clone);
   const isLeftOver = (object: Namespace | PersistentVolume): boolean => {
     const mark = copyMarkOf(object);
     return mark?.source === source && !(isLive && mark.uid === clone.metadata.uid);
@@ -77,9 +77,16 @@ export function decideClone(observed: Observed): Decision {
     return { actions };
   }
   if (clone === undefined) return { actions };
-  if (!isLive) return { actions: [...actions, ...(isSuperseded(clone, siblings) ? [deletion(clone)] : [])] };
+  if (isFinishedVerification(clone))
+    return { actions: isSuperseded(clone, siblings) ? [...actions, deletion(clone)] : actions };
   const step = now < expiryOf(clone) ? nextStep(observed, clone) : end(clone, "it did not finish in time", now);
   return { requeueAfterMs: Math.max(0, expiryOf(clone) - now), ...step, actions: [...actions, ...step.actions] };
+}
+
+/** A copy that has got its data stays until its time is up, also after a failure. A verification ends with its outcome. */
+function needsCopy({ metadata, spec, status }: ProjectClone): boolean {
+  if (metadata.deletionTimestamp !== undefined) return false;
+  return status?.completionTime === undefined || (!spec.verify && isConditionTrue(status, "Restored"));
 }
 
 const deletion = (object: ProjectClone): Action => ({ type: "deleteClone", object });
@@ -99,11 +106,11 @@ function end(clone: ProjectClone, reason: string, now: number): Decision {
 function nextStep(observed: Observed, clone: ProjectClone): Decision {
   const { namespace, now } = observed;
   const { phase = "Pending", namespaceUID } = clone.status ?? {};
+  if (!needsCopy(clone)) return { actions: [] };
   const isOwn = copyMarkOf(namespace)?.uid === clone.metadata.uid;
   if (namespaceUID !== undefined && (!isOwn || namespace?.metadata.deletionTimestamp))
     return end(clone, "its namespace was deleted", now);
   if (isConditionTrue(clone.status, "Restored")) return follow(observed, clone);
-  if (phase === "Refused" || phase === "Failed") return { actions: [] };
   if (namespace !== undefined && !isOwn) {
     if (namespace.metadata.deletionTimestamp) return { actions: [] };
     return enter(clone, "Refused", `the namespace ${clone.metadata.name} exists\nfix: choose another name`, now);
@@ -122,8 +129,7 @@ function admit({ maxCopies, now, siblings, source }: Observed, clone: ProjectClo
     (one) =>
       one.metadata.uid !== clone.metadata.uid &&
       Boolean(one.spec.verify) === Boolean(clone.spec.verify) &&
-      !isFinishedVerification(one) &&
-      one.status?.phase !== "Refused" &&
+      needsCopy(one) &&
       (one.status?.startTime !== undefined || order(one) < order(clone)),
   );
   if (others.length < (clone.spec.verify ? 1 : maxCopies)) return { actions: [{ type: "plan" }] };

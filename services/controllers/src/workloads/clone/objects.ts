@@ -90,7 +90,11 @@ export function versionFor(mark: CopyMark, version: ProjectVersion): ProjectVers
 }
 
 /** Returns an empty claim on `node`, or without one the claim for a shared folder. */
-export function claimFor(mark: CopyMark, source: PersistentVolumeClaim, node: string | undefined): PersistentVolumeClaim {
+export function claimFor(
+  mark: CopyMark,
+  source: PersistentVolumeClaim,
+  node: string | undefined,
+): PersistentVolumeClaim {
   const { metadata, spec } = moved(mark, source);
   const annotations = pick(metadata.annotations, (key) => Object.values<string>(VOLUME_ANNOTATIONS).includes(key));
   const claim = {

@@ -71,11 +71,16 @@ export function planCopy(planning: Planning): Plan {
     if (node === undefined) return refused("no node is ready");
     const empty = own.find((name, i) => set[i]!.bytes === 0 && usedBytesOf(claims.get(name)!.volume!)! >= DATA_BYTES);
     if (empty !== undefined && clone.spec.verify)
-      return { phase: "Failed", message: `volume ${empty} has data, but its backup is empty${backUp(planning, empty)}` };
+      return {
+        phase: "Failed",
+        message: `volume ${empty} has data, but its backup is empty${backUp(planning, empty)}`,
+      };
     hasData ||= set.some(({ bytes }) => bytes !== 0);
     volumes.push(...own.map((name, i) => ({ name, snapshot: set[i]!.id, time: formatTime(set[i]!.at), node })));
   }
-  return clone.spec.verify && !hasData ? refused(`the backups of ${clone.metadata.namespace} have no data`) : { volumes };
+  return clone.spec.verify && !hasData
+    ? refused(`the backups of ${clone.metadata.namespace} have no data`)
+    : { volumes };
 }
 
 /** A message ends with its fix, on a line that begins with `fix: `. */
@@ -98,7 +103,9 @@ function snapshotsFor(planning: Planning, names: readonly string[]): VolumeSnaps
     if (lists.at(-1)!.length === 0)
       return `volume ${name} has no backup from before ${at}; its oldest is of ${formatTime(all.at(-1)!.at)}`;
   }
-  return snapshotSet(lists) ?? `volumes ${names.join(", ")} have no backup of one instant${backUp(planning, names[0]!)}`;
+  return (
+    snapshotSet(lists) ?? `volumes ${names.join(", ")} have no backup of one instant${backUp(planning, names[0]!)}`
+  );
 }
 
 /** Prefers the node of the original volumes, which satisfies the placement of their pods. */
@@ -125,7 +132,8 @@ function groupsOf(objects: readonly KubeObject[], existing: readonly string[]): 
   let groups: string[][] = [];
   for (const set of sets.map((names) => names.filter((name) => existing.includes(name)))) {
     const joined = groups.filter((group) => group.some((name) => set.includes(name)));
-    if (set.length > 0) groups = [...groups.filter((one) => !joined.includes(one)), [...new Set([...joined.flat(), ...set])]];
+    if (set.length > 0)
+      groups = [...groups.filter((one) => !joined.includes(one)), [...new Set([...joined.flat(), ...set])]];
   }
   return groups;
 }

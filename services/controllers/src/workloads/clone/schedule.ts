@@ -22,7 +22,8 @@ export function nextVerification(scheduling: Scheduling): string | undefined {
   const { clones, days, now, projects } = scheduling;
   const verifications = clones.filter(({ spec }) => spec.verify);
   if (!verifications.every(isFinishedVerification)) return undefined;
-  const createdAt = ({ metadata }: Project | ProjectClone): number => parseTime(metadata.creationTimestamp ?? "") ?? now;
+  const createdAt = ({ metadata }: Project | ProjectClone): number =>
+    parseTime(metadata.creationTimestamp ?? "") ?? now;
   const dueAt = (project: Project): number => {
     const own = verifications.filter(({ metadata }) => metadata.namespace === project.metadata.name);
     // The cause of a failure or a refusal may have been repaired.
@@ -30,7 +31,8 @@ export function nextVerification(scheduling: Scheduling): string | undefined {
     return Math.max(createdAt(project) + DAY_MS, ...next);
   };
   const due = projects.filter((one) => one.status?.phase !== "Suspended" && dueAt(one) <= now);
-  return due.toSorted((a, b) => dueAt(a) - dueAt(b)).find(({ metadata }) => fits(scheduling, metadata.name))?.metadata.name;
+  return due.toSorted((a, b) => dueAt(a) - dueAt(b)).find(({ metadata }) => fits(scheduling, metadata.name))?.metadata
+    .name;
 }
 
 /** A copy has its volumes on the nodes of the original, and is assumed to need as much memory there. */
