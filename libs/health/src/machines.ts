@@ -28,8 +28,8 @@ export function machineFindings(context: Context, cluster: ClusterFacts): Findin
         type: "ServerLost",
         severity: "Warning",
         summary: `server ${name} is down`,
-        reason: "it has stopped renewing its lease",
-        fix: "tri doctor",
+        reason: "it does not respond to the other servers",
+        fix: `start ${name}, or run \`tri doctor\` on it`,
         cause: node && `node/${node.metadata.name}`,
         delayMs: node?.spec?.unschedulable ? MAINTENANCE_MS : DELAY_MS.server,
       };
@@ -45,12 +45,14 @@ function nodeFinding({ volumes }: ClusterFacts, nodes: readonly Node[], node: No
   const isRestorable = own.length > 0 && own.every((one) => snapshotsOf(one).length > 0) && nodes.some(isNodeReady);
   const isJoining = status !== "Unknown" && !(Date.parse(since ?? "") > Date.parse(creationTimestamp) + 2_000);
   const ofAgent = isShuttingDown(node) ? "it was shut down" : `it reports ${quoted(message)}`;
+  const reason = status === "False" ? ofAgent : "it has stopped sending heartbeats";
   return {
     id: `node/${name}`,
     type: "NodeLost",
     severity: "Critical",
     summary: `node ${name} is down`,
-    reason: status === "False" ? ofAgent : "it has stopped sending heartbeats",
+    // A recovery loses the writes since the last backup, and a restart none.
+    reason: isRestorable ? `${reason}; start it if you can, or else recover from backups` : reason,
     fix: isRestorable ? sh`tri node recover ${name}` : sh`tri why ${`node/${name}`}`,
     since,
     // A drained node is expected to restart.

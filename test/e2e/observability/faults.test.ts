@@ -250,7 +250,7 @@ describe("faults of machines", LONG, () => {
     const leader = (await status()).elections["controllers"]!;
     await ok(["host", "kill", leader]);
     const incident = await reported(`kube-system/server/${leader}`, new RegExp(`server ${leader} is down since`));
-    expect(await type(incident.fix, 1)).toContain(leader);
+    expect(incident.fix).toContain(`start ${leader}`);
     await ok(["host", "start", leader]);
     await onCall.resolved(incident);
   });
