@@ -32,6 +32,15 @@ describe("pods", () => {
     expect([world.state, world.report.alerts, world.begun]).toEqual(["Healthy", [], ["application/blog<node/node1"]]);
   });
 
+  it.each([
+    ["postgres", "", "its database"],
+    ["store", "migrate", "store"],
+  ])("a site is down without the service %s, whose image has any name", (name, dependsOn, subject) => {
+    const workloads = [deployment("web", 1, dependsOn), deployment("migrate", 0, name), deployment(name)];
+    const { state } = new World().run(0, { workloads, pods: [WEB, pod(name, "node1")], nodes: LOST });
+    expect(state).toBe(`Down: ${subject} was on node1`);
+  });
+
   it("a lost replica or worker only degrades it", () => {
     const replicas = { workloads: [deployment("web", 2)], pods: [WEB, pod("web", "node1")], nodes: LOST };
     expect(new World().run(0, replicas).state).toBe("Degraded: it had a replica on node1");

@@ -105,7 +105,7 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
     const service = active.find((one) => serves(one, route));
     return service ? { route, service } : [];
   });
-  const essential = essentialOf(active, fronts);
+  const essential = essentialOf(services, fronts);
   const lasting = active.filter(({ desired }) => desired > 0);
   const isOut = (state: HealthState): boolean =>
     active.some((one) => one.state === state && essential.has(one)) ||
@@ -178,9 +178,10 @@ function dependenciesOf(service: Service, byName: ReadonlyMap<string, Service>):
 const indexed = (services: readonly Service[]) => new Map(services.map((one) => [one.name, one]));
 
 /** Returns the services that visitors need: those that they reach, the dependencies of these, and databases. */
-function essentialOf(active: readonly Service[], fronts: readonly { readonly service: Service }[]): Set<Service> {
-  const byName = indexed(active);
-  const found = new Set([...fronts.map(({ service }) => service), ...active.filter(isDatabase)]);
+function essentialOf(services: readonly Service[], fronts: readonly { readonly service: Service }[]): Set<Service> {
+  // A site may depend on its database only through a migration that has completed.
+  const byName = indexed(services);
+  const found = new Set([...fronts.map(({ service }) => service), ...services.filter(isDatabase)]);
   for (const service of found) for (const other of dependenciesOf(service, byName)) found.add(other);
   return found;
 }

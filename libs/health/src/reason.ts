@@ -12,7 +12,7 @@ const COMPLETE_FIX = /^tri (?:uncordon|delete pod|rollout (?:resume|undo)|rollba
 
 export function isDatabase({ name, workload }: Service): boolean {
   const containers = podSpecOf(workload.object)?.containers ?? [];
-  return /^(?:db|database)$/.test(name) || containers.some(({ image }) => isDatabaseImage(image));
+  return /^(?:db|database)$/.test(name) || [name, ...containers.map(({ image }) => image)].some(isDatabaseImage);
 }
 
 /** Returns the words for a service in a sentence about its application. */

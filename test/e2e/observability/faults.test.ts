@@ -6,7 +6,7 @@
 import { spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync, renameSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { sleep } from "@trireme/base";
 import { type Pebble, startPebble } from "@trireme/testkit";
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -35,6 +35,7 @@ const STORE = { ...REDIS, command: "--dir /data", volumes: ["data:/data"] };
 vi.setConfig({ maxConcurrency: 10 });
 
 let onCall: OnCall;
+const projects = new Set<string>();
 let blog = "";
 let nextPort = 18_440;
 
@@ -48,7 +49,9 @@ const hosted = (host: string) => ({ ...site(), "x-trireme": { host, port: 8080 }
 
 /** Writes a compose file, and returns the arguments that apply it. */
 function project(name: string, services: object): string[] {
-  const file = join(home, `${name}.yaml`);
+  const file = join(home, name, "compose.yaml");
+  mkdirSync(dirname(file), { recursive: true });
+  projects.add(name);
   const volumes = JSON.stringify(services).includes("data:/data") ? { data: {} } : {};
   writeFileSync(file, JSON.stringify({ name, services, volumes, configs: { nginx: { content: NGINX } } }));
   return ["apply", "-f", file];
@@ -98,25 +101,6 @@ afterAll(async () => {
   rmSync(home, { recursive: true });
 }, LONG.timeout);
 
-it("good releases beside busy loops send nothing", { timeout: QUIET_MS + LONG.timeout }, async () => {
-  const spin = () => spawn("sh", ["-c", "while :; do :; done"]);
-  const loops = Array.from({ length: availableParallelism() }, spin);
-  onTestFinished(() => loops.forEach((loop) => loop.kill()));
-  const file = join(home, "versions.yaml");
-  const services: Record<string, object> = {};
-  let releases = 0;
-  for (const end = Date.now() + QUIET_MS; Date.now() < end || releases < 3; releases++) {
-    services[["postgres", "frontend", "backend"][releases % 3]!] = { environment: { RELEASE: releases } };
-    writeFileSync(file, JSON.stringify({ services }));
-    await ok(["apply", "-f", BLOG, "-f", file, "--no-build"]);
-    await withoutAlerts();
-  }
-  // Longer than the delays of an alert and of its message.
-  await sleep(30_000);
-  expect(onCall.receivers.received.map(({ title }) => title)).toEqual(Array(2).fill("Test message from Trireme"));
-  onCall.figures.push(`no message for ${releases} releases`);
-});
-
 describe.concurrent("faults of projects", LONG, () => {
   let issuer: Pebble;
 
@@ -124,8 +108,12 @@ describe.concurrent("faults of projects", LONG, () => {
     issuer = await startIssuer();
     await ok(project("shop", { web: hosted("shop.example.com") }));
     await eventually("it has its certificate", () => get("/api/v1/namespaces/shop/secrets/web-tls"));
-    return () => issuer.stop();
-  });
+  }, LONG.timeout);
+
+  afterAll(async () => {
+    await Promise.all([...projects].map((name) => ok(["down", "-f", join(home, name), "--volumes"])));
+    await issuer.stop();
+  }, LONG.timeout);
 
   it("a full disk", async () => {
     const [image, disk] = [join(home, "disk"), `${DIR}/hosts/node3`];
@@ -167,7 +155,8 @@ describe.concurrent("faults of projects", LONG, () => {
 
   it("a worker that fails", async () => {
     const entrypoint = "redis-cli -e -h queue -r -1 blpop jobs 0";
-    await ok(project("mailer", { web: published(), queue: REDIS, worker: { ...REDIS, command: [], entrypoint } }));
+    const worker = { ...REDIS, command: [], entrypoint, depends_on: ["queue"] };
+    await ok(project("mailer", { web: published(), queue: REDIS, worker }));
     await shell("mailer", "queue", "printf 'config set requirepass new\\nclient kill type normal\\n' | redis-cli");
     const incident = await reported("mailer/application/mailer", /mailer is degraded since \S+ worker .*crash/);
     expect(await type(incident.fix)).toContain("NOAUTH");
@@ -239,13 +228,27 @@ describe.concurrent("faults of projects", LONG, () => {
   });
 });
 
-describe("faults of machines", LONG, () => {
-  beforeAll(async () => {
-    const { items } = await get("/apis/trireme.dev/v1/projects");
-    for (const { metadata } of items)
-      if (metadata.name !== "blog") await ok(["down", "-f", join(home, `${metadata.name}.yaml`), "--volumes"]);
-  }, LONG.timeout);
+it("good releases beside busy loops send nothing", { timeout: QUIET_MS + LONG.timeout }, async () => {
+  const spin = () => spawn("sh", ["-c", "while :; do :; done"]);
+  const loops = Array.from({ length: availableParallelism() }, spin);
+  onTestFinished(() => loops.forEach((loop) => loop.kill()));
+  const file = join(home, "versions.yaml");
+  const services: Record<string, object> = {};
+  const before = onCall.receivers.received.length;
+  let releases = 0;
+  for (const end = Date.now() + QUIET_MS; Date.now() < end || releases < 3; releases++) {
+    services[["postgres", "frontend", "backend"][releases % 3]!] = { environment: { RELEASE: releases } };
+    writeFileSync(file, JSON.stringify({ services }));
+    await ok(["apply", "-f", BLOG, "-f", file, "--no-build"]);
+    await withoutAlerts();
+  }
+  // Longer than the delays of an alert and of its message.
+  await sleep(30_000);
+  expect(onCall.receivers.received.slice(before)).toEqual([]);
+  onCall.figures.push(`no message for ${releases} releases`);
+});
 
+describe("faults of machines", LONG, () => {
   it("a dead server that leads the controllers", async () => {
     const leader = (await status()).elections["controllers"]!;
     await ok(["host", "kill", leader]);
@@ -259,7 +262,7 @@ describe("faults of machines", LONG, () => {
     const { node } = await volumeOf("blog");
     await ok(["host", "kill", node]);
     const incident = await reported(`kube-system/node/${node}`, new RegExp(`node ${node} is down since`));
-    const outage = new RegExp(`blog is down since \\S+ its database was on ${node}`);
+    const outage = new RegExp(`blog is down since \\S+ postgres was on ${node}`);
     expect(incident.text).toMatch(outage);
     await onCall.shownEverywhere("blog/application/blog", outage);
     await type(`${incident.fix} --yes`);
@@ -272,10 +275,9 @@ describe("faults of machines", LONG, () => {
   it("a lost majority", async () => {
     await ok(["host", "kill", "server1", "server2"]);
     const incident = await onCall.paged("kube-system/cluster/majority", /majority of the servers is lost since/);
-    for (const command of ["tri status", "tri ps -n blog", "tri why -n blog"]) {
-      const { code, stdout, stderr } = await tri(command.split(" ").slice(1));
-      process.stdout.write(`${command}: ${code}\n${stdout}${stderr}\n`);
-      expect.soft([code === 0, stdout + stderr]).toEqual([false, expect.stringMatching(/majority|quorum/)]);
+    for (const args of [["status"], ["ps", "-n", "blog"], ["why", "-n", "blog"]]) {
+      const { code, stdout, stderr } = await tri(args);
+      expect([code === 0, stdout + stderr]).toEqual([false, expect.stringContaining("majority of the servers")]);
     }
     await type(`${/`(.*)`/.exec(incident.fix!)![1]} --yes`);
     await onCall.resolved(incident);
