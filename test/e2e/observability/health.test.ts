@@ -1,6 +1,6 @@
 /**
- * Goal: each fault has one true verdict, one alert and a fix that works, and good releases have none. Method: a site
- * with a database and no visitors gets real faults.
+ * Goal: planned interruptions raise no alert, a dead node without backups has a fix, and only the controller writes
+ * reports. Method: a site with a database. faults.test.ts has the other faults.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,26 +11,20 @@ import { ensureCluster, getJson, kubectl, leaveNamespace, tri, triOk, tryKubectl
 import { eventually, within } from "../process.ts";
 
 const NS = "health";
-const PAGE = String.raw`#!/bin/sh
-[ -e /tmp/broken ] && printf 'HTTP/1.0 500 Broken\r\n'
-printf 'Content-Type: text/plain\r\n\r\nhello'
-`;
-const DATABASE = "exec sleep 9999";
 const dir = mkdtempSync(join(tmpdir(), "health-"));
 
-function apply(version: number, database = DATABASE) {
+function apply(version: number) {
   const common = {
     image: "trireme.local/hello:1",
     restart: "always",
     stop_grace_period: "1s",
     environment: { version },
   };
-  const serve =
-    "mkdir -p /tmp/www/cgi-bin; cd /tmp/www; cp /page cgi-bin/index.cgi; chmod +x cgi-bin/*; exec httpd -f -p 8080";
-  const web = { entrypoint: ["sh", "-c", serve], ports: ["18431:8080"], depends_on: ["db"], configs: ["page"] };
-  const db = { entrypoint: ["sh", "-c", database], volumes: ["data:/data"] };
+  const serve = "exec httpd -f -p 8080 -h /tmp";
+  const web = { entrypoint: ["sh", "-c", serve], ports: ["18431:8080"], depends_on: ["db"] };
+  const db = { entrypoint: ["sh", "-c", "exec sleep 9999"], volumes: ["data:/data"] };
   const services = { web: { ...common, ...web }, db: { ...common, ...db } };
-  const file = { name: NS, services, volumes: { data: {} }, configs: { page: { content: PAGE } } };
+  const file = { name: NS, services, volumes: { data: {} } };
   writeFileSync(join(dir, "compose.yaml"), JSON.stringify(file));
   return tri(["apply", "-f", join(dir, "compose.yaml")]);
 }
@@ -79,27 +73,7 @@ it("a good release of the database, a stop and a start raise no alert", async ()
   await recovered();
 }, 180_000);
 
-it("status, ps and why show a site without visitors that responds with 500", async () => {
-  await kubectl("exec", "-n", NS, "deployment/web", "--", "touch", "/tmp/broken");
-  const { fix } = await onlyAlert("ApplicationDown");
-  const sentence = /^health is down since \d\d:\d\d: web responds to \/ with HTTP 500$/m;
-  expect(await tri(["status"])).toMatchObject({ code: 1, stdout: expect.stringMatching(sentence) });
-  expect(JSON.parse(await triOk("status", "-o", "json")).health.state).toBe("Down");
-  expect((await tri(["ps", "-n", NS])).stderr).toMatch(sentence);
-  expect(await triOk("why", "-n", NS)).toMatch(sentence);
-  await typed(fix);
-  await kubectl("exec", "-n", NS, "deployment/web", "--", "rm", "/tmp/broken");
-  await recovered();
-}, 300_000);
-
-it("a release that is rolled back is one alert, until the next good one", async () => {
-  expect((await apply(2, "sleep 1; exit 3")).stderr).toContain("rolled back");
-  expect(await typed((await onlyAlert("ReleaseFailed")).fix)).toContain("did not start");
-  expect(await apply(2)).toMatchObject({ code: 0 });
-  await recovered();
-}, 240_000);
-
-it("a dead node is the one cause of the site's outage", async () => {
+it("a dead node without backups is the one cause of the site's outage", async () => {
   const { nodeName: node } = (await getJson("pod", "db-0", "-n", NS)).spec;
   await triOk("host", "kill", node);
   onTestFinished(async () => void (await triOk("host", "start", node)));

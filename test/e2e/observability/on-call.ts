@@ -114,7 +114,10 @@ export class OnCall {
   async resolved(incident: Incident): Promise<void> {
     await this.arrived(incident, "resolved", Date.now());
     for (const messages of this.about(incident))
-      expect(messages.map(({ title }) => title.includes("Resolved: ")), this.titles()).toEqual([false, true]);
+      expect(
+        messages.map(({ title }) => title.includes("Resolved: ")),
+        this.titles(),
+      ).toEqual([false, true]);
   }
 
   /** Returns the messages about a cause that no test has brought about. */
@@ -153,7 +156,10 @@ export class OnCall {
   }
 
   private titles(): string {
-    return `received: ${this.receivers.to(MAIL).map(({ title }) => title).join(" | ")}`;
+    return `received: ${this.receivers
+      .to(MAIL)
+      .map(({ title }) => title)
+      .join(" | ")}`;
   }
 }
 

@@ -36,7 +36,10 @@ export function statusCommand(): Command {
   const command = new Command("status")
     .description("show the health of the cluster and its services, with servers, nodes and addresses")
     .option("-o, --output <format>", "output format: json or text (default)")
-    .addHelpText("after", "\nThe text form exits with 1 while an application is down, or the cluster does not respond.");
+    .addHelpText(
+      "after",
+      "\nThe text form exits with 1 while an application is down, or the cluster does not respond.",
+    );
   return withAccess(command).action(async (options: AccessOptions & { output?: string }) => {
     const isJson = options.output === "json";
     const print = ({ verdict, notes = "" }: Health, status: object, text: string): void => {
