@@ -117,7 +117,7 @@ describe.concurrent("faults of projects", LONG, () => {
 
   it("a full disk", async () => {
     const [image, disk] = [join(home, "disk"), `${DIR}/hosts/node3`];
-    await must("sh", ["-ec", `truncate -s 3G ${image}; mkfs.ext4 -qm0 ${image}; mount -mo loop ${image} ${disk}`]);
+    await must("sh", ["-ec", `truncate -s 3G ${image}; mkfs.ext4 -qm0 ${image}; mkdir ${disk}; mount -o loop ${image} ${disk}`]);
     await ok(["up", "--nodes", "3"]);
     const deploy = { placement: { constraints: ["node.hostname == node3"] } };
     await ok(project("archive", { store: { ...STORE, deploy } }));
