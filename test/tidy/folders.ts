@@ -36,7 +36,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["commands"],
     ["recovery", "watch"],
     ["history", "project", "uninstall"],
-    ["backup", "cluster", "forecast", "images", "manifests", "trace", "users", "volumes"],
+    ["backup", "clones", "cluster", "forecast", "images", "manifests", "trace", "users", "volumes"],
     ["pods"],
     ["docker", "objects"],
     ["local"],

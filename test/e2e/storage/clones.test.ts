@@ -1,13 +1,25 @@
 /**
  * Goal: a copy has its project's data, cannot affect the project or the outside, and disappears; a verification passes
  * only for backups that work. Method: the example blog with PostgreSQL, which mails through a port of a node, and a
- * small project with folders and a schedule, which a tenant copies.
+ * small project with folders and a schedule, which a tenant copies. The first has its backups on another node, and the
+ * second in a directory.
  */
 import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Any, ROOT, ensureCluster, getJson, kubectl, leaveNamespace, tri, triOk, tryKubectl } from "../cluster.ts";
+import {
+  type Any,
+  CLUSTER,
+  ROOT,
+  ensureCluster,
+  getJson,
+  kubectl,
+  leaveNamespace,
+  tri,
+  triOk,
+  tryKubectl,
+} from "../cluster.ts";
 import { fetchText } from "../http.ts";
 import { type Finished, eventually, run, within } from "../process.ts";
 
@@ -80,6 +92,7 @@ services:
     await tri(["user", "remove", "ci", "--project", "notes"]);
     await tri(["down", "-f", join(work, "compose.yaml"), "--volumes"]);
     await leaveNamespace("notes");
+    await triOk("backup", "disable");
   });
 
   it("is not copied without a backup, or over a namespace", async () => {
@@ -155,7 +168,7 @@ services:
     url = urlIn((await ok(["apply", "-p", NS, ...files, "--run-images-ts"])).replace(/^.*:12525.*$/m, ""));
     await post(url, "Saved post");
     await eventually("the mail arrives", async () => expect(await mails()).toContain("Saved post"));
-    await ok(["backup", "enable", repository, "--schedule", "none"]);
+    await ok(["backup", "enable", "--schedule", "none"]);
   }, 400_000);
   afterAll(() => leaveNamespace(NS));
 
@@ -196,7 +209,8 @@ services:
   }, 300_000);
 
   it("fails it for a damaged snapshot", async () => {
-    const packs = globSync(`${repository}/volumes/${NS}/data/data/*/*`);
+    const { uid } = (await getJson("namespace", NS)).metadata;
+    const packs = globSync(`/var/lib/trireme/${CLUSTER}/hosts/*/repositories/${NS}/data/${uid}/data/*/*`);
     const largest = packs.toSorted((a, b) => statSync(b).size - statSync(a).size)[0]!;
     writeFileSync(largest, Buffer.alloc(statSync(largest).size));
     expect(await failure(["backup", "verify", NS])).toContain("volume data was not restored");

@@ -25,7 +25,7 @@
     - it: keeps the controller out
       code: "user.name !== CONTROLLER || isClone(resource)"
       without: "true"
-    - it: lets nobody add
+    - it: lets no caller add
       code: "user.name === CONTROLLER ? object"
       without: "true ? object"
     - it: binds no folder or volume

@@ -11,11 +11,11 @@ import {
   describeViolations,
   podSecurityViolations,
 } from "@trireme/api";
+import { type CopyMark, ISOLATION_POLICY } from "../compose/copy-mark.ts";
 import { NETWORKS, VOLUME_ANNOTATIONS } from "../compose/labels.ts";
 import { HOST_IP } from "../compose/published-ports.ts";
 import { TLS_ACME } from "../ingress/plan.ts";
 import { LOCAL_PATH_CLASS } from "../volumes/local-path.ts";
-import { type CopyMark, ISOLATION_POLICY } from "./mark.ts";
 
 const NETWORK_LABEL = "network.trireme.dev/";
 const OWN_VOLUMES = [

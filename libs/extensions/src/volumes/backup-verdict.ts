@@ -1,5 +1,5 @@
 import { type ConfigMap, type PersistentVolume, humanDuration, nextStart, parseCronSchedule } from "@trireme/api";
-import { copyMarkOf } from "../copies/mark.ts";
+import { copyMarkOf } from "../compose/copy-mark.ts";
 import { type ClusterSettings, clusterSettings } from "../settings/settings.ts";
 import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
 import { hasBackups } from "./repositories.ts";

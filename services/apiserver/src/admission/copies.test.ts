@@ -1,4 +1,4 @@
-/** Goal: a copy stays isolated whoever writes to it, and its author gains nothing. Method: requests to a pipeline. */
+/** Goal: a copy stays isolated for every caller, and its author gains nothing. Method: requests to a pipeline. */
 import { type KubeObject, type Resource, resourceForKind } from "@trireme/api";
 import { COPY_MARK, COPY_RESTORING, ISOLATION_POLICY, NETWORKS, controllerUser } from "@trireme/extensions";
 import { afterEach, beforeEach, expect, it } from "vitest";
@@ -66,7 +66,12 @@ it("limits a tenant to unprivileged names with its prefix, and needs the right t
   await expect(patch("ProjectClone", "blog/blog-pr-1", { spec: { allow: ["egress"] } })).rejects.toThrow("immutable");
 });
 
-it("lets nobody add, change or remove the mark of a namespace", async () => {
+it("bounds the ProjectClones of a project", async () => {
+  for (let i = 0; i < 13; i++) await create("ProjectClone", `blog/blog-${i}`, { spec: {} });
+  await expect(create("ProjectClone", "blog/blog-x", { spec: {} })).rejects.toThrow("has 13 ProjectClones");
+});
+
+it("lets no caller add, change or remove the mark of a namespace", async () => {
   const marked = { metadata: { annotations: { [COPY_MARK]: MARK } } };
   expect((await create("Namespace", "forged", marked)).metadata.annotations?.[COPY_MARK]).toBeUndefined();
   expect((await patch("Namespace", "blog", marked)).metadata.annotations?.[COPY_MARK]).toBeUndefined();

@@ -36,6 +36,9 @@ import { settingsOf } from "./settings.ts";
 
 const CONTROLLER = controllerUser("clone-controller");
 
+/** Besides those of its copies, a project may have this many ProjectClones: verifications and refused ones. */
+const SPARE_CLONES = 10;
+
 const isClone = ({ group, resource }: Resource): boolean =>
   group === PROJECTCLONES.group && resource === PROJECTCLONES.resource;
 const isIsolation = ({ kind }: Resource, { metadata }: KubeObject): boolean =>
@@ -59,6 +62,8 @@ export function cloneAuthor(authorizer: Authorizer): AdmissionPlugin {
         throw forbidden(resource, name, reason);
       };
       if (copyNamed(cluster, namespace)) reject(`${namespace} is a copy, and has no backups`);
+      const limit = settingsOf(cluster)["clones.max-per-project"] + SPARE_CLONES;
+      if ([...cluster.list(resource, namespace)].length >= limit) reject(`${namespace} has ${limit} ProjectClones`);
       if (uncovered(authorizer.rulesOf(user, namespace).rules, PROJECT_RULES).length > 0)
         reject(`a copy needs the role "edit" in ${namespace}`);
       if (!isUndo && authorizer.authorize(user, { verb: "create", group: "", resource: "namespaces" }).allowed)

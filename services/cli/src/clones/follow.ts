@@ -35,5 +35,5 @@ export async function awaitClone(client: ApiClient, clone: ProjectClone, progres
 /** Returns the message of a ProjectClone as an error. `fix` applies unless the message has its own. */
 export function cloneError({ metadata, status }: ProjectClone, fix: string): CliError {
   const [message = "", own = fix] = printable(status?.message ?? "").split(/\nfix: (?=.*$)/);
-  return cliError("not-ready", message, { place: `project ${metadata.namespace}`, fix: own });
+  return cliError("clone-failed", message, { place: `project ${metadata.namespace}`, fix: own });
 }

@@ -151,6 +151,14 @@ export const CLUSTER_ERRORS = {
       "Each node saves its own volumes with restic, and a server saves the cluster's state. A repository is a " +
       "directory that all machines mount under the same path, or an S3 bucket. `tri backup enable` selects it.",
   },
+  "clone-failed": {
+    code: "InternalError",
+    title: "a project could not be started from its backups",
+    fix: "see `tri get projectclones -A`",
+    details:
+      "`tri clone` and `tri backup verify` fill new volumes from the backups of a project, and release its last " +
+      "good revision on them, without access to the outside. Neither changes the project or its backups.",
+  },
   "watch-failed": {
     code: "BadRequest",
     title: "a change of a file could not be applied",

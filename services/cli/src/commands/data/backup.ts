@@ -32,13 +32,12 @@ import { findPrograms } from "../../machine/programs.ts";
 import { createProgress } from "../../progress.ts";
 import { saveState } from "../../recovery/save-state.ts";
 import { describeVolumes, listVolumes } from "../../volumes/list.ts";
-import { type AccessOptions, asAdministrator, withAccess, withClient } from "../options/access-options.ts";
+import { type AccessOptions, asAdministrator, withAccess } from "../options/access-options.ts";
 import { dataDirOption } from "../options/cluster-option.ts";
 import { installPrograms } from "../../setup/install.ts";
 import { backupWarnings, verificationLines } from "../../volumes/backup-notice.ts";
-import { projectsWithData, verifyBackups } from "../../clones/verify.ts";
 import { printLine } from "../../objects/output.ts";
-import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+import { verifyCommand } from "./verify.ts";
 
 const BACKUP_HELP = `
 The file contains a snapshot of the store and all keys of the servers, encrypted to the recovery
@@ -198,19 +197,6 @@ function statusCommand(): Command {
       for (const line of [...(await verificationLines(client)), ...(await backupWarnings(client))]) printLine(line);
     }),
   );
-}
-
-function verifyCommand(): Command {
-  const command = new Command("verify")
-    .description("start an isolated copy of a project from its backups, check it, and remove it")
-    .argument("[project]", "the project (default: that of -n or of the kubeconfig, or else all with volumes)");
-  return withScope(command).action((given: string | undefined) => {
-    const options = command.optsWithGlobals<ScopeOptions>();
-    return withClient(options, async ({ client, namespace }) => {
-      const project = given ?? options.namespace ?? (namespace === "default" ? undefined : namespace);
-      await verifyBackups(client, project === undefined ? await projectsWithData(client) : [project]);
-    });
-  });
 }
 
 /** Runs `work` in the cluster of these servers, whatever the current context is. */

@@ -12,13 +12,11 @@ const OUTPUT_LENGTH = 2000;
 const STATUS_CHANNEL = 3;
 
 /** Returns why the pods of a copy do not prove its backups, or undefined if they do. */
-export async function checkCopy(
-  client: ApiClient,
-  pods: readonly Pod[],
-  signal: AbortSignal,
-): Promise<string | undefined> {
+export async function checkCopy(client: ApiClient, copy: string, signal: AbortSignal): Promise<string | undefined> {
   const serviceOf = ({ metadata }: Pod): string => metadata.labels?.[NAME_LABEL] ?? metadata.name;
-  const live = pods.filter(({ metadata, status }) => !metadata.deletionTimestamp && status?.phase !== "Pending");
+  // A stale cache could lack the pod with the check.
+  const { items } = await client.resource<Pod>(PODS, copy).list();
+  const live = items.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   for (const pod of live.filter(({ spec }) => claimsOf(spec).length > 0)) {
     const [line] = INITIALIZED.exec(await logsOf(client, pod, signal)) ?? [];
     if (line === undefined) continue;

@@ -144,7 +144,7 @@ export class CloneController implements ReconcilerSpec {
 
   /** Starts the check of a copy, or returns its outcome. A new leader runs it again. */
   private check(clone: ProjectClone): ProjectCloneStatus | undefined {
-    const { caches, client, clock } = this.context;
+    const { client, clock } = this.context;
     const key = keyOf(clone);
     const known = this.checks.get(key);
     if (known !== undefined) {
@@ -153,7 +153,7 @@ export class CloneController implements ReconcilerSpec {
     }
     const check: Check = { stop: new AbortController() };
     this.checks.set(key, check);
-    void checkCopy(client, caches.pods.list(clone.metadata.name), check.stop.signal)
+    void checkCopy(client, clone.metadata.name, check.stop.signal)
       .catch((thrown: unknown) => `the copy could not be checked: ${errorFrom(thrown).message}`)
       .then((problem) => {
         check.result = { problem };

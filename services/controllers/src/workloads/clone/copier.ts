@@ -141,6 +141,11 @@ export class Copier {
   async release(): Promise<void> {
     const { caches, client } = this.context;
     const { clone, mark } = this;
+    const quotas = caches.quotas.list(mark.source);
+    for (const one of quotas) await this.create(RESOURCEQUOTAS, moved(mark, one));
+    // Until then, a quota would reject the release.
+    if (!quotas.every(({ metadata }) => caches.quotas.get(mark.name, metadata.name)?.status?.hard))
+      throw new TriremeError("Forbidden", "the quota of the copy has no status yet");
     const version = await this.read((await this.revisions()).find((one) => one.revision === clone.status?.revision));
     if (typeof version === "string") throw new TriremeError("Invalid", version);
     await this.isolate();
@@ -154,7 +159,6 @@ export class Copier {
       await client.resource(SERVICEACCOUNTS, mark.name).patch("default", { type: "merge", body: { imagePullSecrets } });
     await this.copyImages(version);
     const source = await writeVersion(projectStore(client, mark.name), versionFor(mark, version));
-    for (const one of caches.quotas.list(mark.source)) await this.create(RESOURCEQUOTAS, moved(mark, one));
     const cause = `copy of ${mark.source}, revision ${clone.status?.revision}`;
     const body = { metadata: { uid: clone.status?.namespaceUID, annotations: { [COPY_RESTORING]: null } } };
     await client.resource(NAMESPACES).patch(mark.name, { type: "merge", body });

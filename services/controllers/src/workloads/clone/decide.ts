@@ -139,7 +139,7 @@ function admit({ maxCopies, now, siblings, source }: Observed, clone: ProjectClo
   return enter(clone, "Refused", `${source} may have ${maxCopies} copies, and has: ${names}\nfix: ${fix}`, now);
 }
 
-/** A volume can read the project's backups only while nobody has rights in the copy. */
+/** A volume can read the project's backups only while no user has a role in the copy. */
 function restore({ claims, now, source }: Observed, clone: ProjectClone): Decision {
   const { volumes = [], startTime = "" } = clone.status!;
   const actions: Action[] = [];

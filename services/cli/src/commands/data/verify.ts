@@ -2,15 +2,31 @@ import { randomUUID } from "node:crypto";
 import { PROJECTCLONES, PROJECTS, type Project, type ProjectClone } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { verificationOf, verificationText } from "@trireme/extensions";
-import { CliError, type Problem, cliError } from "../errors/problem.ts";
-import { printLine } from "../objects/output.ts";
-import { createProgress } from "../progress.ts";
-import { reportingInterrupt } from "../project/release.ts";
-import { readCopyMark } from "./copies.ts";
-import { awaitClone, cloneError } from "./follow.ts";
+import { Command } from "commander";
+import { CliError, type Problem, cliError } from "../../errors/problem.ts";
+import { printLine } from "../../objects/output.ts";
+import { createProgress } from "../../progress.ts";
+import { reportingInterrupt } from "../../project/release.ts";
+import { withClient } from "../options/access-options.ts";
+import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+import { readCopyMark } from "../../clones/copies.ts";
+import { awaitClone, cloneError } from "../../clones/follow.ts";
+
+export function verifyCommand(): Command {
+  const command = new Command("verify")
+    .description("start an isolated copy of a project from its backups, check it, and remove it")
+    .argument("[project]", "the project (default: that of -n or of the kubeconfig, or else all with volumes)");
+  return withScope(command).action((given: string | undefined) => {
+    const options = command.optsWithGlobals<ScopeOptions>();
+    return withClient(options, async ({ client, namespace }) => {
+      const project = given ?? options.namespace ?? (namespace === "default" ? undefined : namespace);
+      await verifyBackups(client, project === undefined ? await projectsWithData(client) : [project]);
+    });
+  });
+}
 
 /** Verifies the backups of projects, one at a time. Throws unless all are verified. */
-export async function verifyBackups(client: ApiClient, projects: readonly string[]): Promise<void> {
+async function verifyBackups(client: ApiClient, projects: readonly string[]): Promise<void> {
   const problems: Problem[] = [];
   for (const project of projects) {
     const request = verificationOf(project, randomUUID().slice(0, 5));
@@ -25,7 +41,7 @@ export async function verifyBackups(client: ApiClient, projects: readonly string
 }
 
 /** Returns the projects with writable volumes, other than copies. */
-export async function projectsWithData(client: ApiClient): Promise<string[]> {
+async function projectsWithData(client: ApiClient): Promise<string[]> {
   const { items } = await client.resource<Project>(PROJECTS).list();
   const names: string[] = [];
   for (const { metadata, status: { folders = [], volumes = [] } = {} } of items) {
