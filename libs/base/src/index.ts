@@ -24,6 +24,7 @@ export {
   type ErrorCause,
   type ErrorCode,
   type ErrorDetails,
+  ProblemError,
   TriremeError,
   errorFrom,
   hasCode,
