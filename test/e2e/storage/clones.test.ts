@@ -33,7 +33,6 @@ async function exits(expected: number, args: readonly string[], options = {}): P
   const all = { ...LONG, ...options };
   const done = await (args.includes("--kubeconfig") ? run(join(ROOT, "tri"), args, all) : tri(args, all));
   expect(done.code, done.stdout + done.stderr).toBe(expected);
-  if (process.env["CLO_SHOW"]) console.log("$", args.join(" "), `\n${done.stderr}${done.stdout}`);
   return done;
 }
 
