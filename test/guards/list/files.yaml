@@ -3,8 +3,8 @@
   test: test/guards/machine.test.ts
   guards:
     - it: down deletes a cluster only
-      code: "!isPurged"
-      without: "false"
+      code: "if (!isPurged)"
+      without: "if (false)"
     - it: for a project
       code: options.projectName !== undefined
       without: "false"
