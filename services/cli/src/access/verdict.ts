@@ -1,9 +1,8 @@
 import { COMPONENTSTATUSES, type ComponentStatus, HEALTHREPORTS, type HealthReport } from "@trireme/api";
-import { errorFrom, hasCode } from "@trireme/base";
+import { errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { NO_LEADER, type Problem, type Verdict, sentenceOf, unknownVerdict, verdictOf } from "@trireme/health";
 import { type Paint, plainLine } from "../colour.ts";
-import { ignoreForbidden } from "../objects/scope.ts";
 
 const MAX_PROBLEMS = 20;
 
@@ -12,7 +11,7 @@ export async function readVerdict(client: ApiClient, namespace: string | undefin
   try {
     const [{ items }, controllers] = await Promise.all([
       client.resource<HealthReport>(HEALTHREPORTS, namespace).list(),
-      ignoreForbidden(client.resource<ComponentStatus>(COMPONENTSTATUSES).get("controller-manager")),
+      ignoring("Forbidden", client.resource<ComponentStatus>(COMPONENTSTATUSES).get("controller-manager")),
     ]);
     return controllers?.conditions?.[0]?.status === "False" ? unknownVerdict(NO_LEADER) : verdictOf(items);
   } catch (thrown) {
