@@ -79,7 +79,7 @@ function diskFinding(
       severity: pressure ? "Critical" : "Warning",
       summary: `the disk of ${name} is ${isFull ? "full" : "almost full"}`,
       reason: isFull ? "no new pod starts on it" : "little space is left for volumes, images and logs",
-      fix: "tri volume ls -A",
+      fix: "tri volume ls",
       delayMs: DELAY_MS.disk,
     },
   ];

@@ -107,6 +107,7 @@ describe("scheduled jobs", () => {
   it("a failed run is one alert, until a run succeeds", () => {
     const world = empty().run(60, { workloads: [cronJob, run(0, "Failed")] });
     expect([world.state, world.begun]).toEqual(["Degraded: the last run of report has failed", ["job/report"]]);
+    expect(verdictOf([world.report]).problems.map(({ id }) => id)).toEqual(["job/report"]);
     expect(world.run(10, { workloads: [cronJob, run(0, "Failed"), run(60, "Complete")] }).report.alerts).toEqual([]);
   });
 

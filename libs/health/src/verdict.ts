@@ -63,7 +63,10 @@ export function verdictOf(reports: readonly HealthReport[]): Verdict {
       (a, b) => Number(a.cause !== undefined) - Number(b.cause !== undefined) || a.severity.localeCompare(b.severity),
     );
   const problems: Problem[] = [
-    ...(["Down", "Degraded", "Slow"] as const).flatMap(inState).map(problemOf),
+    ...(["Down", "Degraded", "Slow"] as const)
+      .flatMap(inState)
+      .filter((one) => !isRepeated(one, alerts))
+      .map(problemOf),
     ...alerts.map(({ id, namespace, severity, since, summary, reason, fix }) => {
       const isNamed = reports.length === 1 || namespace === CLUSTER_NAMESPACE || summary.includes(` ${namespace} `);
       return {
@@ -84,6 +87,16 @@ export function verdictOf(reports: readonly HealthReport[]): Verdict {
   const state = (["Slow", "Starting"] as const).find((one) => inState(one).length > 0) ?? "Healthy";
   const summary = (["Slow", "Starting", "Healthy", "Stopped"] as const).flatMap(clause).join("; ");
   return { state, summary: summary || "no application is running", problems };
+}
+
+/** Whether the only problem of an application is a scheduled job that has an alert. */
+function isRepeated(
+  { namespace, services = [] }: ApplicationHealth & { namespace: string },
+  alerts: readonly Problem[],
+): boolean {
+  const [only, ...others] = services.filter(({ state }) => isProblem(state));
+  if (only?.kind !== "CronJob" || others.length > 0) return false;
+  return alerts.some((one) => one.namespace === namespace && one.id === `job/${only.name}`);
 }
 
 function labelOf(name: string, namespace: string, namespaces: number): string {
