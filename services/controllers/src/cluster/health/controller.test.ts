@@ -82,7 +82,7 @@ it("finds server errors without visitors within 35 s", async () => {
   ]);
 });
 
-it("backs off from a port that does not speak HTTP, and spares a pod that opts out", async () => {
+it("backs off from a port that does not use HTTP, and spares a pod that opts out", async () => {
   status = "";
   expect((await run(300))?.alerts).toEqual([]);
   expect(probes).toHaveLength(6);
