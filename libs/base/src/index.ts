@@ -39,7 +39,6 @@ export { ManualClock } from "./manual-clock.ts";
 export { cloneJson, isRecord, ownValue } from "./own-value.ts";
 export { PingTimeout } from "./ping-timeout.ts";
 export { type Prng, createPrng } from "./prng.ts";
-export { proxyVariables } from "./proxy-variables.ts";
 export { ReadBuffer } from "./read-buffer.ts";
 export { RunningClock } from "./running-clock.ts";
 export { KeyedMutex, Semaphore } from "./semaphore.ts";

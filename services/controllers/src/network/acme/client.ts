@@ -1,7 +1,8 @@
 import { createHash, createPrivateKey, createPublicKey, sign } from "node:crypto";
 import { Agent, request } from "node:https";
 import { rootCertificates } from "node:tls";
-import { TriremeError, proxyVariables } from "@trireme/base";
+import { TriremeError } from "@trireme/base";
+import { proxyVariables } from "@trireme/extensions";
 
 /** Request timeout. */
 const TIMEOUT_MS = 15_000;
