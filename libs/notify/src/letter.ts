@@ -68,7 +68,7 @@ function contentOf(message: Message, origin: Origin, now: number) {
     const blocks = problems.map((one) => [
       `Resolved after ${humanDuration(Math.max(0, one.endedAt - Date.parse(one.since)))}: ${named(one)}.`,
     ]);
-    const alerts = problems.map(({ group: _, sentAt: __, endedAt, ...one }) => ({ ...one, end: formatTime(endedAt) }));
+    const alerts = problems.map(({ group: _g, sentAt: _s, endedAt, ...one }) => ({ ...one, end: formatTime(endedAt) }));
     const key = problems.map(({ group, sentAt }) => [group, sentAt]);
     return { title: `Resolved: ${titleOf(problems)}`, blocks, alerts, key };
   }

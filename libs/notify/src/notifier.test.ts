@@ -89,7 +89,10 @@ it("does not repeat a problem whose cause changes", async () => {
 it("sends nothing for a moment's problem, and once for a flapping one", async () => {
   await run(9, cluster(NODE));
   expect(await run(60)).toEqual([]);
-  for (let i = 0; i < 10; i++) [await run(20, cluster(NODE)), await run(20)];
+  for (let i = 0; i < 10; i++) {
+    await run(20, cluster(NODE));
+    await run(20);
+  }
   expect(attempts).toHaveLength(1);
 });
 

@@ -72,6 +72,9 @@ it("sends nothing for a long election, a short outage or learners that are down"
   start("s1");
   await run(600, "uud");
   await run(600, "ull");
-  for (let i = 0; i < 5; i++) [await run(30, "udd"), await run(5, "uuu", { writes: true })];
+  for (let i = 0; i < 5; i++) {
+    await run(30, "udd");
+    await run(5, "uuu", { writes: true });
+  }
   expect(texts).toEqual([]);
 });
