@@ -33,7 +33,7 @@ beforeEach(async () => {
   await once(server.listen(0, "127.0.0.1"), "listening");
   port = (server.address() as AddressInfo).port;
 });
-afterEach(() => void server.close().closeAllConnections());
+afterEach(() => server.close().closeAllConnections());
 
 const send = (url: string, options: Partial<DeliverOptions> = {}) =>
   deliver(parseDestination(url.replace("HOST", `127.0.0.1:${port}`)), LETTER, {
