@@ -16,10 +16,10 @@ import {
   SECRETS,
   type Secret,
 } from "@trireme/api";
-import { ignoring, sleep } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import { SETTINGS_CONFIGMAP, clusterSettings, holdsVolumes, isUnfenceable } from "@trireme/extensions";
 import { boundVolumesOf } from "@trireme/scheduling";
-import type { Api, Print } from "./port.ts";
+import { type Api, type Print, sleep } from "./port.ts";
 
 export type Role = "server" | "node";
 

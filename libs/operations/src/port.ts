@@ -23,6 +23,9 @@ export interface Progress {
   note: Print;
 }
 
+/** The module of the one in @trireme/base reads `process` when it loads, which fails in a browser. */
+export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+
 /** The keys are ids in the command line's catalogue of errors. */
 const CODES = {
   "backup-failed": "InternalError",
