@@ -46,7 +46,6 @@ async function start(name: (typeof BROWSERS)[number]): Promise<Browser> {
 async function inspect(name: string): Promise<void> {
   for (const viewport of [NARROW, WIDE]) {
     await tab.page.setViewportSize(viewport);
-    await tab.page.screenshot({ path: `/tmp/pag-shots/${name}-${viewport.width}.png` }); // SHOT
     expect.soft([...(await violations(tab.page)), ...(await overflows(tab.page))], name).toEqual([]);
   }
 }

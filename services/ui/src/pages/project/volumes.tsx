@@ -1,5 +1,6 @@
 import { type ConfigMap, type PersistentVolume, type PersistentVolumeClaim, claimsOf } from "@trireme/api";
 import {
+  NAME_LABEL,
   SETTINGS_CONFIGMAP,
   type VolumeSnapshot,
   clusterSettings,
@@ -43,10 +44,14 @@ export function Volumes({ project: { namespace, workloads } }: { project: Projec
   );
   const used = workloads.flatMap((one) => referencedNames(one).claims);
   const claims = items.filter((one) => used.includes(nameOf(one)) || stems.includes(nameOf(one).replace(/-\d+$/, "")));
-  const sets = workloads.flatMap(({ template, pods }) => [template, ...pods.map(({ pod }) => pod)]);
-  const partnersOf = (claim: PersistentVolumeClaim): PersistentVolumeClaim[] => {
-    const names = sets.map(({ spec }) => claimsOf(spec)).filter((set) => set.includes(nameOf(claim)));
-    return savedClaims(claims.filter((one) => names.flat().includes(nameOf(one)))).filter((one) => one !== claim);
+  const mounts = workloads.flatMap(({ object: { metadata }, template, pods }) => {
+    const service = metadata.labels?.[NAME_LABEL] ?? metadata.name;
+    return [...pods.map(({ pod }) => pod), template].map(({ spec }) => ({ service, names: claimsOf(spec) }));
+  });
+  const serviceOf = (claim: PersistentVolumeClaim): Pick<VolumeProps, "service" | "partners"> => {
+    const { service = "", names = [] } = mounts.find((one) => one.names.includes(nameOf(claim))) ?? {};
+    const own = savedClaims(claims.filter((one) => names.includes(nameOf(one))));
+    return { service, partners: own.filter((one) => one !== claim) };
   };
   if (state === "loading") return <Loading />;
   return (
@@ -64,7 +69,7 @@ export function Volumes({ project: { namespace, workloads } }: { project: Projec
           key={claim.metadata.uid}
           claim={claim}
           volume={volumes.find(({ metadata }) => metadata.name === claim.spec.volumeName)}
-          partners={partnersOf(claim)}
+          {...serviceOf(claim)}
         />
       ))}
     </>
@@ -75,11 +80,12 @@ interface VolumeProps {
   readonly claim: PersistentVolumeClaim;
   /** Undefined for a user who cannot read volumes. */
   readonly volume?: PersistentVolume | undefined;
-  /** The other claims that pods mount together with it. */
+  /** The first service that mounts it, and the other claims of that one. */
+  readonly service: string;
   readonly partners: readonly PersistentVolumeClaim[];
 }
 
-function Volume({ claim, volume, partners }: VolumeProps) {
+function Volume({ claim, volume, service, partners }: VolumeProps) {
   const { name, namespace = "" } = claim.metadata;
   const [chosen, setChosen] = useState<VolumeSnapshot>();
   const [showsAll, setShowsAll] = useState(false);
@@ -151,12 +157,18 @@ function Volume({ claim, volume, partners }: VolumeProps) {
           <Checkbox label={`Show all ${snapshots.length} snapshots`} value={showsAll} onChange={setShowsAll} />
         </div>
       )}
-      {chosen && <Restore {...{ claim, partners }} snapshot={chosen} onClose={() => setChosen(undefined)} />}
+      {chosen && <Restore {...{ claim, service, partners }} snapshot={chosen} onClose={() => setChosen(undefined)} />}
     </Card>
   );
 }
 
-function Restore({ claim, partners, snapshot, onClose }: VolumeProps & { snapshot: VolumeSnapshot; onClose(): void }) {
+function Restore({
+  claim,
+  service,
+  partners,
+  snapshot,
+  onClose,
+}: VolumeProps & { snapshot: VolumeSnapshot; onClose(): void }) {
   const { name, namespace = "" } = claim.metadata;
   const [isTogether, setTogether] = useState(true);
   const claims = isTogether ? [claim, ...partners] : [claim];
@@ -171,7 +183,7 @@ function Restore({ claim, partners, snapshot, onClose }: VolumeProps & { snapsho
         "tri",
         "volume",
         "restore",
-        names[1] ? "SERVICE" : name,
+        names[1] ? service : name,
         "--snapshot",
         snapshot.id,
         "-n",
@@ -183,7 +195,7 @@ function Restore({ claim, partners, snapshot, onClose }: VolumeProps & { snapsho
         await restoreClaims(api, namespace, names, { snapshot: snapshot.id }, print);
         return `Restored ${listed(names)} to ${new Date(snapshot.at).toLocaleString()}.`;
       }}
-      afterwards={(id) => <Undo {...{ id, name, namespace, onClose }} />}
+      afterwards={(id) => <Undo {...{ id, namespace, onClose }} />}
       onClose={onClose}
     >
       <Notice>
@@ -201,13 +213,13 @@ function Restore({ claim, partners, snapshot, onClose }: VolumeProps & { snapsho
   );
 }
 
-function Undo({ id, name, namespace, onClose }: { id: string; name: string; namespace: string; onClose(): void }) {
+function Undo({ id, namespace, onClose }: { id: string; namespace: string; onClose(): void }) {
   const entries = groupByCommand(useHistory({ type: "change", namespace, limit: 50 }).data?.entries ?? []);
   const entry = entries.find(({ changes }) => changes[0]?.command?.id === id);
   return (
     <p>
       The replaced data is kept for a day. To return to it, run{" "}
-      <code>{command("tri", "undo", `pvc/${name}`, "-n", namespace)}</code>
+      <code>{command("tri", "undo", entry?.id, "-n", namespace)}</code>
       {entry && (
         <span onClick={onClose}>
           , or <ChangeLink id={entry.id}>review and undo the restore</ChangeLink>
