@@ -51,7 +51,7 @@ it("an apply is one entry, and its undo is a release that deletes no volume", as
   await released();
   await apply("db:2");
   expect(await rows()).toEqual(
-    [/tri apply +create/, /update project/, /admin +tri apply +update \w+\/db /].map((row) =>
+    [/tri apply +db: new/, /release requested$/, /admin +tri apply +db: image 1 -> 2$/].map((row) =>
       expect.stringMatching(row),
     ),
   );

@@ -4,7 +4,7 @@ Temporary files, locks and markers of its own:
   - libs/telemetry/src/profiling.ts
   - libs/testkit/src/*.ts
   - services/cli/src/cluster/{actions,release,ssh}.ts
-  - services/cli/src/{commands/change/stop,commands/deploy/run,doctor/facts,images/sources,watch/gate}.ts
+  - services/cli/src/{commands/deploy/run,doctor/facts,images/sources,watch/gate}.ts
   - services/cli/src/local/{hosts,keeper,network/uplink,runtime-leftovers,shared-folders}.ts
   - services/cli/src/backup/{store-files,to-repository,unpack}.ts
   - services/cli/src/commands/data/{backup,restore}.ts
@@ -35,6 +35,8 @@ Logs, events and histories, which expire by design:
 
 Pods with their temporary volumes, and other objects without data:
   - libs/controller/src/drain.ts
+  - libs/release/src/stop.ts
+  - services/ui/src/api/stop.ts
   - services/apiserver/src/bootstrap/*.ts
   - services/apiserver/src/trust/{certificates/request-signer,join/server-list}.ts
   - services/cli/src/{access/tokens,commands/deploy/run*,users/accounts,volumes/copy-pod}.ts
@@ -47,6 +49,7 @@ Pods with their temporary volumes, and other objects without data:
 Carries out the decision of a listed file, or of a client:
   - libs/client/src/client.ts
   - libs/pki/src/files.ts
+  - services/ui/src/api/edit.ts
   - services/apiserver/src/{grpc/manifest-service,http/resource-handler,memory-api}.ts
   - services/cli/src/{docker/driver,volumes/docker}.ts
   - services/controllers/src/workloads/project/controller.ts

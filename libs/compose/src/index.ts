@@ -10,6 +10,7 @@ export { convert } from "./convert/convert.ts";
 export { edgesOf } from "./convert/dependencies.ts";
 export { type MountPoint, liveMounts } from "./convert/existing.ts";
 export * from "./deployed/drift.ts";
+export * from "./deployed/edits.ts";
 export * from "./deployed/folders.ts";
 export * from "./deployed/images.ts";
 export * from "./deployed/members.ts";

@@ -4,7 +4,6 @@ import { readChange, readHistory } from "./read.ts";
 import { builtInKind } from "./undo/state.ts";
 import type { Send } from "./undo/types.ts";
 
-const LISTED = 3;
 /** A gap in the history that is this close to a command may hide some of its changes. */
 const MARGIN_MS = 60_000;
 
@@ -37,18 +36,6 @@ export function groupByCommand(history: readonly HistoryEntry[]): CommandEntry[]
     return { id: group.length === 1 ? id : commandId(changes[0]!), time, user, name: command?.name ?? "", changes };
   });
   return entries.toReversed();
-}
-
-/** Returns a line such as `update deployment/web; create service/cache, deployment/cache`. */
-export function summarize({ changes }: CommandEntry): string {
-  const list = (items: readonly string[]): string =>
-    items.slice(0, LISTED).join(", ") + (items.length > LISTED ? ` and ${items.length - LISTED} more` : "");
-  const parts = [...Map.groupBy(changes, ({ verb }) => verb)].map(([verb, same]) => {
-    const workloadsFirst = [...same.filter(({ object }) => /^(?:apps|batch)\//.test(object.apiVersion)), ...same];
-    const names = workloadsFirst.map(({ object }) => `${object.kind.toLowerCase()}/${object.name}`);
-    return `${verb} ${list([...new Set(names)])}`;
-  });
-  return `${parts.join("; ")} ${changes.length === 1 ? list(changes[0]!.fields) : ""}`.trimEnd();
 }
 
 /** Returns all changes of the command of `change` that the caller may read, oldest first, and why some may be missing. */

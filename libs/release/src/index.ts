@@ -6,16 +6,20 @@
  * {@link releaseProgress}. It writes no workload itself.
  */
 export * from "./deletions.ts";
+export * from "./edit.ts";
 export * from "./old-revisions.ts";
 export * from "./origins.ts";
 export * from "./overrides.ts";
 export * from "./plan.ts";
 export * from "./revisions.ts";
 export * from "./rollback-data.ts";
+export * from "./secrets.ts";
 export * from "./selection.ts";
 export * from "./service-state.ts";
+export * from "./stop.ts";
 export * from "./store.ts";
 export * from "./submit.ts";
+export * from "./summary.ts";
 export * from "./tasks.ts";
 export * from "./undeclared.ts";
 export * from "./verdict.ts";

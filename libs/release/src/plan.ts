@@ -17,6 +17,7 @@ import { isSameVersion } from "./revisions.ts";
 import { rollbackProblems } from "./rollback-data.ts";
 import { idOf, serviceNames, versionOf, withoutSkipped } from "./selection.ts";
 import type { ProjectRecord } from "./store.ts";
+import { type Difference, type ObjectChange, summarize } from "./summary.ts";
 import { undeclaredConflict, undeclaredServices } from "./undeclared.ts";
 
 /** What a cluster holds of a project. */
@@ -33,7 +34,7 @@ export interface ReleaseRequest {
   readonly version: ProjectVersion;
   readonly spec: ProjectSpec;
   readonly problems: readonly ProjectProblem[];
-  /** Undefined for a rollback. */
+  /** Undefined for a rollback or an edit. */
   readonly conversion?: Conversion;
 }
 
@@ -52,6 +53,8 @@ export interface Write {
 
 export interface Plan extends ReleaseRequest {
   readonly writes: readonly Write[];
+  /** The writes in the terms of a compose file. */
+  readonly differences: readonly Difference[];
   /** The reasons why the release must not be requested. */
   readonly obstacles: readonly string[];
   /** Warnings to show before it is requested. */
@@ -118,7 +121,7 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Write[]): Plan
     ...dryRuns.flatMap(({ object, rejection, warnings = [] }) =>
       warnings.flatMap((text) => (rejection || text.startsWith(PORT_CONFLICT) ? [] : `${idOf(object)}: ${text}`)),
     ),
-    ...sentence("Not in this file", spec.skipServices ?? [], "These services are kept."),
+    ...sentence("Not in this file", (conversion && spec.skipServices) ?? [], "These services are kept."),
     ...sentence("Not in this version", removed, "These services are deleted."),
     ...sentence("Unused volumes", claimNames(leaving), "They are kept; `tri apply --volumes` deletes them."),
     ...sentence(
@@ -132,7 +135,26 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Write[]): Plan
     ...importObstacles(deployed, dryRuns),
     ...dryRuns.flatMap(refusals),
   ];
-  return { ...request, writes: [...dryRuns, ...deletions], obstacles, cautions: [...new Set(cautions)] };
+  const writes = [...dryRuns, ...deletions];
+  // Old pods mount versions of files that no write names.
+  const others = deployed.members.filter((one) => !writes.some(({ object }) => idOf(object) === idOf(one)));
+  const differences = summarize(
+    writes.map(changeOf),
+    others.filter(({ kind }) => kind === "ConfigMap" || kind === "Secret"),
+  );
+  return { ...request, writes, differences, obstacles, cautions: [...new Set(cautions)] };
+}
+
+const RESULTS = {
+  create: "created",
+  update: "configured",
+  replace: "replaced",
+  delete: "deleted",
+  keep: "unchanged",
+} as const;
+
+function changeOf({ verb, object, current, desired = object }: Write): ObjectChange {
+  return { object, result: RESULTS[verb], before: current, after: verb === "delete" ? undefined : desired };
 }
 
 function importObstacles({ claims }: Deployed, writes: readonly Write[]): string[] {

@@ -1,6 +1,6 @@
 /** The client's half of a release. */
 import { PROJECTS, type Project, type ProjectSpec, apiVersionOf, isConditionTrue } from "@trireme/api";
-import { ignoring } from "@trireme/base";
+import { TriremeError, errorFrom, ignoring } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { type ProjectStore, writeVersion } from "./store.ts";
 
@@ -19,13 +19,34 @@ export async function writeSpec({ name, projects }: ProjectStore, spec: ProjectS
   );
 }
 
-/** Requests the release of a version. Once this has returned, the release needs no client. Idempotent. */
+/** Replaces the spec of `planned`. Throws Conflict if another request has replaced it first. */
+async function replaceSpec({ name, projects }: ProjectStore, spec: ProjectSpec, planned: Project): Promise<Project> {
+  const { uid, generation } = planned.metadata;
+  const body = [
+    { op: "test", path: "/metadata/uid", value: uid },
+    { op: "test", path: "/metadata/generation", value: generation },
+    { op: "add", path: "/spec", value: spec },
+  ];
+  try {
+    return await projects.patch(name, { type: "json", body });
+  } catch (cause) {
+    if (!errorFrom(cause).message.includes("test failed")) throw cause;
+    throw new TriremeError("Conflict", `another release of ${name} was requested first; plan again`, { cause });
+  }
+}
+
+/**
+ * Requests the release of a version. Once this has returned, the release needs no client. The later request wins, unless
+ * it passes the Project that it has `planned` with. Idempotent without it.
+ */
 export async function submitRelease(
   store: ProjectStore,
   version: ProjectVersion,
   spec: ProjectSpec & { readonly requestID: string },
+  planned?: Project,
 ): Promise<Project> {
-  return writeSpec(store, { ...spec, source: await writeVersion(store, version) });
+  const whole = { ...spec, source: await writeVersion(store, version) };
+  return planned === undefined ? writeSpec(store, whole) : replaceSpec(store, whole, planned);
 }
 
 /**

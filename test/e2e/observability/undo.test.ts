@@ -98,7 +98,7 @@ describe("tri undo", () => {
   it("reverts a new image, which history, diff and get --at show", async () => {
     const before = new Date().toISOString();
     await inProject("set", "image", "deployment/web", "c=trireme.local/missing:1");
-    expect(await triOk("history", "web", "-n", NS)).toMatch(/update +deployment\/web +spec\.template\S+image$/m);
+    expect(await triOk("history", "web", "-n", NS)).toMatch(/ web: image changed$/m);
     expect(await triOk("diff", "--since", before, "-n", NS)).toMatch(/^\+ .*image: trireme.local\/missing:1$/m);
     expect(await triOk("get", "deployment/web", "--at", before, "-n", NS, "-o", "wide")).toContain(IMAGE);
     await undo("deployment/web");

@@ -116,6 +116,17 @@
       code: user !== undefined && !force
       without: "false"
 
+- file: libs/release/src/secrets.ts
+  destroys: a secret
+  test: libs/release/src/secrets.test.ts
+  guards:
+    - it: keeps the other secrets
+      code: Object.keys(data).length === 1
+      without: "true"
+    - it: finds the pod that uses
+      code: referencesOf(pod).has(key)
+      without: "false"
+
 - file: services/cli/src/history/select.ts
   destroys: a claim or namespace, by the undo of its creation
   test: test/guards/commands.test.ts

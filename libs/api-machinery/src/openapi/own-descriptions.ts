@@ -6,6 +6,7 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectSpec.requestID":
     "Identifies the request. A new value releases the same version again. The prefix tri- is reserved.",
   "ProjectSpec.cause": "Reason for the release, as the list of revisions shows it.",
+  "ProjectSpec.changes": "What the release changes, as the client has planned it. At most 12 lines of 200 characters.",
   "ProjectSpec.author": "The user who last changed the spec. Set by the server.",
   "ProjectSpec.timeoutSeconds": "Time for the services to become ready, from 1 to 86400. Default: 300.",
   "ProjectSpec.onFailure": "Whether a failed release is rolled back or kept. Default: RollBack.",
@@ -45,6 +46,8 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectRevision.digest": "sha256:HEX of the inflated JSON in the Secret.",
   "ProjectRevision.time": "Start of the release.",
   "ProjectRevision.cause": "Reason for the release.",
+  "ProjectRevision.changes": "The changes of the spec that requested the release.",
+  "ProjectRevision.generation": "Generation of that spec. An automatic rollback has that of the failed release.",
   "ProjectRevision.author": "The user who requested the release.",
   "ProjectRevision.outcome": "Result of the release. Absent if it has not been verified.",
   ProjectService: "State of a service during the latest release.",

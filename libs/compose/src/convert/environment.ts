@@ -23,20 +23,26 @@ export function variablesOf(source: Value, key: string): [string, string][] {
   });
 }
 
+export const environmentSecret = (service: string): string => `${service}-environment`;
+
+/** Converts a variable. A value that looks like a password goes into `data`, that of the service's Secret. */
+export function variableOf(service: string, name: string, value: string, data: Record<string, string>): EnvVar {
+  if (value === "") return { name };
+  if (!isSecretVariable(name, value) || markedNames(value).length > 0) return { name, value: literal(value) };
+  data[name] = toBase64(new TextEncoder().encode(value));
+  return { name, valueFrom: { secretKeyRef: { name: environmentSecret(service), key: name } } };
+}
+
 export function convertEnvironment(context: Context, service: Service): void {
-  const secret = `${service.name}-environment`;
   const data: Record<string, string> = {};
   const env = variablesOf(service.source, "environment").flatMap(([name, written]): EnvVar[] => {
     if (!/^[\w.-]+$/.test(name) || envNameProblems(name).length > 0) return unusual(service, name, written);
     const value = context.isPortable ? withValidHosts(context, service, name, written) : written;
-    if (value === "") return [{ name }];
-    if (!isSecretVariable(name, value) || markedNames(value).length > 0) return [{ name, value: literal(value) }];
-    data[name] = toBase64(new TextEncoder().encode(value));
-    return [{ name, valueFrom: { secretKeyRef: { name: secret, key: name } } }];
+    return [variableOf(service.name, name, value, data)];
   });
   assign(service.container, { env });
   if (Object.keys(data).length === 0) return;
-  context.add("Secret", secret, service, { data });
+  context.add("Secret", environmentSecret(service.name), service, { data });
   service.pod.inputs.push(data);
 }
 

@@ -16,6 +16,7 @@ type ServedRoute = Route & { readonly backend: NonNullable<Route["backend"]> };
 const OWN_CLASS = "trireme";
 /** Hosts for which no public issuer signs. They get a certificate of their own, whose order may fail. */
 const PRIVATE_HOST = /^[^.]*$|\.(?:localhost|local|lan|home|internal|home\.arpa)$/;
+export const TLS_ACME = "kubernetes.io/tls-acme";
 
 /** Adds the Ingresses for `x-trireme.host` and for the settings of reverse proxies. */
 export function addIngresses(context: Context, proxies: readonly Proxy[]): void {
@@ -161,14 +162,19 @@ function addObjects(context: Context, routes: readonly ServedRoute[]): void {
         `the project's Ingresses have the class ${OWN_CLASS}, because other controllers may ignore its restrictions`,
       );
     const others = secureHosts(group).filter((host) => !hosts.includes(host));
-    const tls = [
-      { hosts: hosts.filter((host) => !PRIVATE_HOST.test(host)), secretName: `${service.name}-tls` },
-      { hosts: hosts.filter((host) => PRIVATE_HOST.test(host)), secretName: `${service.name}.private-tls` },
-      { hosts: others },
-    ].filter((one) => one.hosts.length > 0);
     context.add("Ingress", name, service, {
-      annotations: { ...(hosts.length > 0 && { "kubernetes.io/tls-acme": "true" }), ...annotationsOf(route, routes) },
-      spec: { ingressClassName, tls: tls.length > 0 ? tls : undefined, rules: group.map(ruleOf) },
+      annotations: { ...(hosts.length > 0 && { [TLS_ACME]: "true" }), ...annotationsOf(route, routes) },
+      spec: { ingressClassName, tls: tlsOf(service.name, hosts, others), rules: group.map(ruleOf) },
     });
   }
+}
+
+/** Returns the `spec.tls` that requests certificates for `hosts`. Another Ingress requests those of `others`. */
+export function tlsOf(service: string, hosts: readonly string[], others: readonly string[]): object[] | undefined {
+  const tls = [
+    { hosts: hosts.filter((host) => !PRIVATE_HOST.test(host)), secretName: `${service}-tls` },
+    { hosts: hosts.filter((host) => PRIVATE_HOST.test(host)), secretName: `${service}.private-tls` },
+    { hosts: others },
+  ].filter((one) => one.hosts.length > 0);
+  return tls.length > 0 ? tls : undefined;
 }

@@ -1,12 +1,22 @@
 /** Connects the pods of a project to the Secrets that exist in its namespace. */
-import { type Container, type EnvVar, type KubeObject, type PodSpec, type Secret, podTemplateOf } from "@trireme/api";
+import {
+  type Container,
+  type EnvVar,
+  type KubeObject,
+  type PodSpec,
+  type PodTemplateSpec,
+  type Secret,
+  podTemplateOf,
+} from "@trireme/api";
 import { ComposeError } from "../error.ts";
 import type { Project } from "../load/load.ts";
-import { MARKER, markedNames, markerOf } from "../load/stored-secrets.ts";
+import { MARKER, type StoredSecret, markedNames, markerOf } from "../load/stored-secrets.ts";
 import { checksum, dnsLabel } from "../names.ts";
 
 /** Pod annotation that changes with the stored secrets that the pod uses. It is not derived from their values. */
 const VERSIONS = "trireme.dev/secret-versions";
+/** Prefix of the variables through which others include a stored secret. */
+export const SECRET_VARIABLE = "TRI_SECRET_";
 
 /** A pod's use of one key of a Secret. */
 interface Reference {
@@ -26,19 +36,16 @@ export function withStoredSecrets(project: Project, converted: readonly KubeObje
     const template = podTemplateOf(object);
     if (template?.spec === undefined) continue;
     for (const container of containersOf(template.spec)) replaceMarkers(container);
-    const versions = referencesOf(template.spec).flatMap((reference) => {
+    for (const reference of referencesOf(template.spec)) {
       const alias = aliases.get(reference.name);
       const [name, key] = alias === undefined ? [reference.name, reference.key] : [dnsLabel(alias), alias];
       const stored = project.secrets?.find((one) => one.name === name);
       if (project.secrets && !stored && !own.has(name)) missing.add(dnsLabel(key) === name ? key : name);
-      const { keys = [key], version } = stored?.managed ?? {};
+      const { keys = [key] } = stored?.managed ?? {};
       // The key in the file differs from that of the Secret if an external secret has a `name`.
       reference.set(name, keys.includes(key) || own.has(name) ? key : (keys[0] ?? key));
-      return version ?? [];
-    });
-    if (versions.length === 0) continue;
-    const annotations = { ...template.metadata?.annotations, [VERSIONS]: checksum(versions) };
-    template.metadata = { ...template.metadata, annotations };
+    }
+    stampSecrets(template, project.secrets ?? []);
   }
   if (missing.size > 0) {
     const commands = [...missing].map((name) => `tri secret set ${name} -p ${project.name}`).join("\n");
@@ -47,6 +54,16 @@ export function withStoredSecrets(project: Project, converted: readonly KubeObje
   }
   checkNoMarkers(project, objects);
   return objects;
+}
+
+/** Records the versions of the stored secrets that a template uses, so that a new value restarts its pods. */
+export function stampSecrets(template: PodTemplateSpec, secrets: readonly StoredSecret[]): void {
+  const versions = referencesOf(template.spec!).flatMap(
+    ({ name }) => secrets.find((one) => one.name === name)?.managed?.version ?? [],
+  );
+  if (versions.length === 0) return void delete template.metadata?.annotations?.[VERSIONS];
+  const annotations = { ...template.metadata?.annotations, [VERSIONS]: checksum(versions) };
+  template.metadata = { ...template.metadata, annotations };
 }
 
 function aliasOf({ kind, metadata, data = {} }: Secret): [string, string][] {
@@ -61,11 +78,11 @@ function decode(base64: string): string {
 
 const containersOf = ({ initContainers = [], containers }: PodSpec): Container[] => [...initContainers, ...containers];
 
-function replaceMarkers(container: Container): void {
+export function replaceMarkers(container: Container): void {
   const used = new Set<string>();
   const variableOf = (name: string): string => {
     used.add(name);
-    return `TRI_SECRET_${name}`;
+    return SECRET_VARIABLE + name;
   };
   // The node expands `$(NAME)`. A `$` before it must be escaped.
   const expandable = (text: string): string =>
@@ -90,7 +107,7 @@ function replaceMarkers(container: Container): void {
     handler.exec = { command: ["/bin/sh", "-c", `exec ${quoted.join(" ")}`] };
   }
   // A variable can refer only to earlier ones.
-  const all = [...[...used].map((name) => secretVariable(`TRI_SECRET_${name}`, name)), ...env];
+  const all = [...[...used].map((name) => secretVariable(SECRET_VARIABLE + name, name)), ...env];
   if (all.length > 0) container.env = all;
 }
 
@@ -98,7 +115,7 @@ function secretVariable(name: string, key: string): EnvVar {
   return { name, valueFrom: { secretKeyRef: { name: dnsLabel(key), key } } };
 }
 
-function referencesOf(spec: PodSpec): Reference[] {
+export function referencesOf(spec: PodSpec): Reference[] {
   const variables = containersOf(spec)
     .flatMap(({ env = [] }) => env.flatMap(({ valueFrom }) => valueFrom?.secretKeyRef ?? []))
     .map((ref): Reference => ({

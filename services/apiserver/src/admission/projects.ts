@@ -17,7 +17,15 @@ import { type AdmissionPlugin, isCreateOf } from "./plugin.ts";
 
 const isProject = (resource: Resource): boolean => groupResource(resource) === groupResource(PROJECTS);
 
-const REQUEST_FIELDS = ["requestID", "cause", "suspend", "skipServices", "removeOrphans", "deleteVolumes"] as const;
+const REQUEST_FIELDS = [
+  "requestID",
+  "cause",
+  "changes",
+  "suspend",
+  "skipServices",
+  "removeOrphans",
+  "deleteVolumes",
+] as const;
 
 /** The command line and the web interface replace the whole spec, with a new id of this form. */
 const isOfTri = (spec: ProjectSpec | undefined): boolean => spec?.requestID?.startsWith("tri-") ?? false;

@@ -1,14 +1,14 @@
-import { type KubeObject, humanDuration } from "@trireme/api";
+import { type KubeObject, type Project, humanDuration } from "@trireme/api";
 import { USERS_NAMESPACE } from "@trireme/extensions";
 import {
   type Change,
   type CommandEntry,
   type UndoPlan,
+  describeEntry,
   describeObject,
   desiredState,
-  summarize,
 } from "@trireme/history";
-import { type Paint, printable } from "../colour.ts";
+import { type Paint, plainLine, printable } from "../colour.ts";
 import { differenceLines } from "../manifests/diff.ts";
 
 export interface DiffStyle {
@@ -25,15 +25,24 @@ export function shownUser(user: string): string {
   return user.replace(account, "$2@$1") || "<unknown>";
 }
 
+function changesColumn({ text, revision, outcome }: ReturnType<typeof describeEntry>): string {
+  return plainLine(revision?.outcome === "failed" ? `${text} (${outcome})` : text);
+}
+
 /** Returns the header and a row for each command. */
-export function commandRows(entries: readonly CommandEntry[], now: number, hasNamespace: boolean): string[][] {
+export function commandRows(
+  entries: readonly CommandEntry[],
+  projects: readonly Project[],
+  now: number,
+  hasNamespace: boolean,
+): string[][] {
   const rows = entries.map((entry) => [
     entry.id,
     humanDuration(now - entry.time),
     shownUser(entry.user),
     entry.name,
     [...new Set(entry.changes.flatMap(({ object }) => object.namespace ?? []))].join(","),
-    summarize(entry),
+    changesColumn(describeEntry(entry, projects)),
   ]);
   const all = [["ID", "AGE", "USER", "COMMAND", "NAMESPACE", "CHANGES"], ...rows];
   return hasNamespace ? all : all.map((row) => row.toSpliced(4, 1));

@@ -132,10 +132,10 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   const { version } = desired;
   const { progress, timeoutMs } = options;
   const changes = await planDeploy(access, desired, options);
-  const plan = version && { ...desired, version, changes };
+  let plan = version && { ...desired, version, changes };
   if (plan !== undefined) {
     const fills = await planFills(client, plan.version.name, plan, options);
-    await printChanges(client, plan.version.name, changes);
+    plan = { ...plan, spec: { ...plan.spec, changes: await printChanges(client, plan.version.name, changes) } };
     await provideVolumes(client, plan, fills, progress);
     if (options.export !== undefined) return exportRelease(client, plan, options.export, specFor(plan, options));
   }

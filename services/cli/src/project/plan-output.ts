@@ -1,9 +1,17 @@
 import { CONFIGMAPS, type KubeObject, SECRETS } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { ACTIVE_KINDS, addedFields, addedObjects } from "@trireme/compose";
-import { watchManagersOf } from "@trireme/release";
+import {
+  type Difference,
+  type ObjectChange,
+  recordedChanges,
+  replacedSources,
+  summarize,
+  watchManagersOf,
+} from "@trireme/release";
+import { structuredPatch } from "diff";
 import { ignoreNotFound } from "../access/access.ts";
-import { isTerminal, painter } from "../colour.ts";
+import { type Paint, isTerminal, painter, plainLine } from "../colour.ts";
 import type { Change } from "../manifests/apply.ts";
 import { formatPlan } from "../manifests/diff.ts";
 import type { PublishedUrls } from "../manifests/urls.ts";
@@ -12,7 +20,25 @@ import type { Target } from "../objects/resolve.ts";
 import { hasRollouts } from "../objects/rollout.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { COMPOSE_MANAGER } from "./prune.ts";
-import { type Difference, formatSummary, replacedSources, summarize } from "./summary.ts";
+
+/** Maximum number of changed lines for which a file's difference is computed. */
+const MAX_EDITS = 1000;
+
+/** Formats differences as lines. Without `paint`, the changed lines of files are omitted. */
+export function formatSummary(differences: readonly Difference[], paint?: Paint): string[] {
+  return differences.flatMap(({ subject, text, contents }) => [
+    plainLine(`${subject}: ${text}`),
+    ...(paint && contents ? changedLines(...contents) : []).map((line) =>
+      paint!(line.startsWith("+") ? "green" : line.startsWith("-") ? "red" : "dim", `    ${plainLine(line)}`),
+    ),
+  ]);
+}
+
+function changedLines(before: string, after: string): string[] {
+  const patch = structuredPatch("", "", before, after, "", "", { context: 1, maxEditLength: MAX_EDITS });
+  const lines = (patch?.hunks ?? []).flatMap((hunk, i) => [...(i > 0 ? ["..."] : []), ...hunk.lines]);
+  return lines.filter((line) => !line.startsWith("\\"));
+}
 
 /** Whether a change belongs to a compose project. Only projects delete objects. */
 export function isProjectChange({ manifest, result }: Change): boolean {
@@ -30,24 +56,40 @@ export async function printPlan(client: ApiClient, changes: readonly Change[], a
     process.stdout.write(formatPlan(others, paint));
 }
 
-/** Prints what an apply is about to change in a compose project. */
-export async function printChanges(client: ApiClient, project: string, changes: readonly Change[]): Promise<void> {
-  const lines = formatSummary(await differencesOf(client, changes.filter(isProjectChange)));
+/** Prints what an apply is about to change in a compose project. Returns the lines for its revision. */
+export async function printChanges(client: ApiClient, project: string, changes: readonly Change[]): Promise<string[]> {
+  const own = changes.filter(isProjectChange);
+  const differences = await summaryOf(client, own);
+  const lines = formatSummary([...differences, ...additionsOf(own)]);
   for (const line of lines.length > 0 ? lines : [`project ${project} unchanged`]) printLine(line);
+  return recordedChanges(differences);
 }
 
 export async function differencesOf(client: ApiClient, changes: readonly Change[]): Promise<Difference[]> {
+  return [...(await summaryOf(client, changes)), ...additionsOf(changes)];
+}
+
+async function summaryOf(client: ApiClient, planned: readonly Change[]): Promise<Difference[]> {
+  const changes = planned.map(({ manifest: { object, resource }, ...rest }): ObjectChange => ({
+    ...rest,
+    object: { ...object, kind: resource.kind },
+  }));
   const requests = replacedSources(changes).map(({ kind, name, namespace }) =>
     ignoreForbidden(
       ignoreNotFound(client.resource<KubeObject>(kind === "Secret" ? SECRETS : CONFIGMAPS, namespace).get(name)),
     ),
   );
-  const replaced = (await Promise.all(requests)).flatMap((one) => one ?? []);
+  return summarize(
+    changes,
+    (await Promise.all(requests)).flatMap((one) => one ?? []),
+  );
+}
+
+function additionsOf(changes: readonly Change[]): Difference[] {
   // The additions of `tri watch` have a line of their own, and are removed.
-  const added = changes.flatMap(({ manifest, before, after }) =>
+  return changes.flatMap(({ manifest, before, after }) =>
     before && after && watchManagersOf(after).length === 0 ? addedFields(manifest.object, after) : [],
   );
-  return [...summarize(changes, replaced), ...added];
 }
 
 /** Describes the objects in the namespace of a project that its files do not account for. */

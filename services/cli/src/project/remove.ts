@@ -9,7 +9,7 @@ import {
 } from "@trireme/api";
 import { type ApiClient, discoverResources, projectStore } from "@trireme/client";
 import { type Conversion, isAmong, isConverted, isExternalVolume, isVolume } from "@trireme/compose";
-import { listVersionSecrets, undeclaredMembers, undeclaredNote, undeclaredServices } from "@trireme/release";
+import { listVersionSecrets, stopOrder, undeclaredMembers, undeclaredNote, undeclaredServices } from "@trireme/release";
 import { ignoreNotFound } from "../access/access.ts";
 import { type Deletion, deleteTargets } from "../objects/delete.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
@@ -25,7 +25,6 @@ import { listMembers } from "./prune.ts";
 import { deleteFolderVolumes, keepClaim } from "./storage.ts";
 import { podSpecOf } from "../volumes/mounts.ts";
 import { cliError } from "../errors/problem.ts";
-import { stopOrder } from "./stop.ts";
 
 /**
  * Removes a project with its history, as `docker compose down` does. Also deletes its namespace if it is then

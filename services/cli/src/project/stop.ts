@@ -1,7 +1,7 @@
-import { type KubeObject, PODS, type Pod, podTemplateOf } from "@trireme/api";
+import { JOBS, type KubeObject, PODS, type Pod } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { DEPENDS_ON, NAME_LABEL, RESTARTS_WITH, isStopped, parseDependencies } from "@trireme/extensions";
-import { hasEnded } from "@trireme/release";
+import { isStopped } from "@trireme/extensions";
+import { DEFAULT_TIMEOUT_MS, type WorkloadClient, delaysStop } from "@trireme/release";
 import { cliError } from "../errors/problem.ts";
 import { follow } from "../objects/follow.ts";
 import { type Target, clientFor, selects } from "../objects/resolve.ts";
@@ -10,60 +10,32 @@ import { printLine } from "../objects/output.ts";
 
 export { isStopped };
 
-function dependsOn({ object }: Target, other: Target): boolean {
-  const text = podTemplateOf(object)?.metadata?.annotations?.[DEPENDS_ON] ?? "";
-  const { name, namespace } = other.object.metadata;
-  return namespace === object.metadata.namespace && (parseDependencies(text) ?? []).some((it) => it.service === name);
-}
-
-/** Groups workloads so that each stops before its dependencies. */
-export function stopOrder(targets: readonly Target[]): Target[][] {
-  if (targets.length === 0) return [];
-  const unused = targets.filter((one) => !targets.some((other) => dependsOn(other, one)));
-  // Manifests can form a cycle.
-  if (unused.length === 0) return [[...targets]];
-  return [unused, ...stopOrder(targets.filter((one) => !unused.includes(one)))];
-}
-
-/** Adds the workloads that the targets depend on, directly or not. */
-export function withDependencies(targets: readonly Target[], all: readonly Target[]): Target[] {
-  const found = new Map(targets.map((one) => [one.object.metadata.uid, one]));
-  for (const one of found.values()) {
-    for (const other of all) if (dependsOn(one, other)) found.set(other.object.metadata.uid, other);
-  }
-  return [...found.values()];
-}
-
-/** Adds the workloads that depend on the targets with `restart: true`. Dependencies come first. */
-export function withRestartedDependents(targets: readonly Target[], all: readonly Target[]): Target[] {
-  const found = new Map(targets.map((one) => [one.object.metadata.uid, one]));
-  for (const one of found.values()) {
-    for (const other of all.filter((it) => dependsOn(it, one))) {
-      const { annotations, uid } = other.object.metadata;
-      if (annotations?.[RESTARTS_WITH]?.split(",").includes(one.object.metadata.name)) found.set(uid, other);
-    }
-  }
-  return stopOrder([...found.values()])
-    .toReversed()
-    .flat();
-}
-
-/** Sends a merge patch, if there is one, and returns the workload. */
-export async function patchWorkload(client: ApiClient, target: Target, body: object | undefined): Promise<KubeObject> {
-  if (body === undefined) return target.object;
-  return clientFor(client, target).patch(target.object.metadata.name, { type: "merge", body });
+/** Returns the port through which libs/release stops and starts workloads. */
+export function workloadClient(client: ApiClient, timeoutMs = DEFAULT_TIMEOUT_MS): WorkloadClient<Target> {
+  return {
+    patch: (target, body) => clientFor(client, target).patch(target.object.metadata.name, { type: "merge", body }),
+    listPods: async (namespace, labelSelector) =>
+      (await client.resource<Pod>(PODS, namespace).list({ labelSelector })).items,
+    delete: (kind, namespace, name) =>
+      ignoreNotFound(
+        client
+          .resource<KubeObject>(kind === "Job" ? JOBS : PODS, namespace)
+          .delete(name, { propagationPolicy: "Background" }),
+      ),
+    waitUntilStopped: (target) => waitUntilStopped(client, target, timeoutMs),
+    report: printLine,
+  };
 }
 
 /** Waits until the pods of a workload have ended. */
-export async function waitUntilStopped(client: ApiClient, target: Target, timeoutMs: number): Promise<void> {
+async function waitUntilStopped(client: ApiClient, target: Target, timeoutMs: number): Promise<void> {
   const { name, namespace } = target.object.metadata;
   const done = new AbortController();
   const signal = AbortSignal.any([done.signal, AbortSignal.timeout(timeoutMs)]);
   const left = new Set<string>();
   await follow(client.resource<Pod>(PODS, namespace), { signal }, (changed, deleted) => {
     for (const pod of changed) {
-      const isOwned = selects(target, pod) && pod.metadata.ownerReferences?.some(({ controller }) => controller);
-      if (isOwned && !["Succeeded", "Failed"].includes(pod.status?.phase ?? "")) left.add(pod.metadata.name);
+      if (selects(target, pod) && delaysStop(pod)) left.add(pod.metadata.name);
       else left.delete(pod.metadata.name);
     }
     for (const pod of deleted) left.delete(pod.metadata.name);
@@ -73,15 +45,4 @@ export async function waitUntilStopped(client: ApiClient, target: Target, timeou
   throw cliError("not-ready", `${name} has not stopped yet: ${[...left].join(", ")} still running`, {
     fix: `see \`tri why ${name} -n ${namespace}\``,
   });
-}
-
-/** Replaces the pods of services that have ended, as `docker compose up` and `start` start them again. */
-export async function restartEnded(client: ApiClient, name: string, services: readonly string[]): Promise<void> {
-  if (services.length === 0) return;
-  const pods = client.resource<Pod>(PODS, name);
-  for (const pod of (await pods.list({ labelSelector: `${NAME_LABEL} in (${services.join(",")})` })).items) {
-    if (!hasEnded(pod)) continue;
-    await ignoreNotFound(pods.delete(pod.metadata.name));
-    printLine(`pod/${pod.metadata.name} had ended, and is replaced (${name})`);
-  }
 }

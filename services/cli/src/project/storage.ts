@@ -217,8 +217,7 @@ function folderVolume(
   };
 }
 
-export const folderOf = ({ metadata }: KubeObject): string | undefined =>
-  metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
+const folderOf = ({ metadata }: KubeObject): string | undefined => metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
 
 const isExport = (claim: KubeObject): boolean =>
   claim.metadata.annotations?.[VOLUME_ANNOTATIONS.nfs] !== undefined &&

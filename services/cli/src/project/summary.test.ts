@@ -2,14 +2,13 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { type Deployment, type KubeObject, resourceForKind } from "@trireme/api";
+import type { Deployment, KubeObject } from "@trireme/api";
 import { CONFIG_CHECKSUM, VOLUME_ANNOTATIONS } from "@trireme/extensions";
-import { resumePatch, startPatch, stopPatch } from "@trireme/release";
+import { type ObjectChange, resumePatch, startPatch, stopPatch, summarize } from "@trireme/release";
 import { expect, it, onTestFinished } from "vitest";
 import { convertProject, readProject } from "../compose/read.ts";
-import type { Change } from "../manifests/apply.ts";
 import { describeHealth } from "./health.ts";
-import { formatSummary, summarize } from "./summary.ts";
+import { formatSummary } from "./plan-output.ts";
 
 function objectsOf(compose: string, files: Record<string, string> = {}): readonly KubeObject[] {
   const dir = mkdtempSync(join(tmpdir(), "tri-summary-"));
@@ -21,12 +20,11 @@ function objectsOf(compose: string, files: Record<string, string> = {}): readonl
 
 function linesOf(old: readonly KubeObject[], next: readonly KubeObject[]): string[] {
   const byName = Map.groupBy([...old, ...next], ({ kind, metadata }) => `${kind}/${metadata.name}`);
-  const changes = [...byName.values()].map((versions): Change => {
+  const changes = [...byName.values()].map((versions): ObjectChange => {
     const [before, after] = [old, next].map((all) => versions.find((one) => all.includes(one)));
     const object = versions.at(-1)!;
-    const manifest = { resource: resourceForKind(object.apiVersion!, object.kind!)!, object, place: "" };
     const update = isDeepStrictEqual(before, after) ? "unchanged" : "configured";
-    return { manifest, before, after, result: !before ? "created" : after ? update : "deleted" };
+    return { object, before, after, result: !before ? "created" : after ? update : "deleted" };
   });
   return formatSummary(summarize(changes), (_, text) => text);
 }

@@ -6,7 +6,7 @@ import type { Problems } from "../../values/field-error.ts";
 import { valueAt } from "../../values/json-path.ts";
 import { dnsSubdomainProblems } from "../../values/names.ts";
 import { MEMBER_KINDS, PROJECTS } from "./resources.ts";
-import type { Project } from "./schema.ts";
+import { MAX_CHANGES, MAX_CHANGE_LENGTH, type Project } from "./schema.ts";
 
 const MAX_TIMEOUT_SECONDS = 86_400;
 /** Bounds the texts that the status repeats. */
@@ -34,6 +34,9 @@ function validateProject({ metadata: { name, namespace }, spec }: Project, probl
     const { length } = spec[key] ?? [];
     if (length > MAX_ENTRIES) problems.tooMany(`spec.${key}`, length, MAX_ENTRIES);
   }
+  const { changes = [] } = spec;
+  if (changes.length > MAX_CHANGES) problems.tooMany("spec.changes", changes.length, MAX_CHANGES);
+  if (changes.some(({ length }) => length > MAX_CHANGE_LENGTH)) problems.tooLong("spec.changes", MAX_CHANGE_LENGTH);
   validateObjects(name, spec.objects ?? [], problems);
   if (spec.source === undefined) return;
   const { secretName, digest } = spec.source;

@@ -15,6 +15,10 @@ const ProjectOrigin = trireme.atomic("ProjectOrigin", {
   names: list(3, "string").required(),
 });
 
+/** The bounds of `spec.changes`, which the status repeats for each revision. */
+export const MAX_CHANGES = 12;
+export const MAX_CHANGE_LENGTH = 200;
+
 export const ProjectSpec = trireme("ProjectSpec", {
   source: ref(1, ProjectSource),
   objects: list(2, "any"),
@@ -30,6 +34,7 @@ export const ProjectSpec = trireme("ProjectSpec", {
   origins: list(12, ProjectOrigin),
   hosts: list(13, "string"),
   sharedHosts: list(14, "string"),
+  changes: list(15, "string"),
 });
 export interface ProjectSpec extends Infer<typeof ProjectSpec> {}
 
@@ -41,6 +46,8 @@ export const ProjectRevision = trireme("ProjectRevision", {
   cause: str(5).neverOmitted().always(),
   author: str(6),
   outcome: str(7).oneOf("good", "failed"),
+  changes: list(8, "string"),
+  generation: int64(9),
 });
 export interface ProjectRevision extends Infer<typeof ProjectRevision> {}
 

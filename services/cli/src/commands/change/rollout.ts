@@ -1,5 +1,6 @@
 import { type Deployment, rolloutState } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { startStopped, withRestartedDependents } from "@trireme/release";
 import { Command, Option } from "commander";
 import { deadlineAfter } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
@@ -14,10 +15,9 @@ import {
   setPaused,
   undoRollout,
 } from "../../objects/rollout.ts";
-import { isStopped, withRestartedDependents } from "../../project/stop.ts";
+import { isStopped, workloadClient } from "../../project/stop.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
-import { startStopped } from "./stop.ts";
 import { refreshFiles } from "./refresh-files.ts";
 import { withClient } from "../options/access-options.ts";
 import { createScope } from "../../objects/scope.ts";
@@ -93,7 +93,7 @@ function withAction(command: Command, action: Action, isCompose: boolean): Comma
         if (outcome !== undefined) printLine(`${nameOf(target)} ${outcome}`);
       }
       const stopped = isCompose ? all.filter(({ object }) => isStopped(object)) : [];
-      if (stopped.length > 0) await startStopped(scope, stopped);
+      if (stopped.length > 0) await startStopped(workloadClient(scope.client), stopped);
     }),
   );
 }

@@ -7,7 +7,7 @@ import { cliError } from "../../errors/problem.ts";
 import { printLine, printNote } from "../../objects/output.ts";
 import { type Target, clientFor, nameOf, resolveAll, resolveOne } from "../../objects/resolve.ts";
 import { type Scope, ignoreForbidden } from "../../objects/scope.ts";
-import { patchWorkload } from "../../project/stop.ts";
+import { workloadClient } from "../../project/stop.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { resume } from "./stop.ts";
@@ -41,10 +41,9 @@ export function scaleCommand(): Command {
       // As in compose, `scale NAME=COUNT` also starts the service and its dependencies.
       const services = options.replicas === undefined ? changes.map(({ target }) => target).filter(isConverted) : [];
       const unstopped = services.map(async (one) => {
-        const patch = one.object.metadata.annotations?.[STOPPED]
-          ? { metadata: { annotations: { [STOPPED]: null } } }
-          : undefined;
-        return { ...one, object: await patchWorkload(scope.client, one, patch) };
+        if (!one.object.metadata.annotations?.[STOPPED]) return one;
+        const patch = { metadata: { annotations: { [STOPPED]: null } } };
+        return { ...one, object: await workloadClient(scope.client).patch(one, patch) };
       });
       if (services.length > 0) await resume(scope, await Promise.all(unstopped));
     }),

@@ -1,26 +1,17 @@
-import { isConverted } from "@trireme/compose";
 import { Command, Option } from "commander";
-import { type CronJob, type Deployment, JOBS } from "@trireme/api";
-import { isFinished, startPatch, stopPatch } from "@trireme/release";
+import type { Deployment } from "@trireme/api";
+import { isFinished, startWorkloads, stopWorkloads } from "@trireme/release";
 import { parseDuration } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
-import { printLine, printNote } from "../../objects/output.ts";
+import { printNote } from "../../objects/output.ts";
 import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
 import type { Scope } from "../../objects/scope.ts";
-import {
-  isStopped,
-  patchWorkload,
-  stopOrder,
-  waitUntilStopped,
-  withDependencies,
-  restartEnded,
-} from "../../project/stop.ts";
+import { workloadClient } from "../../project/stop.ts";
 import { waitForServices } from "../../project/progress/wait.ts";
 import { collect } from "../options/cluster-option.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { readProject } from "../../compose/read.ts";
-import { ignoreNotFound } from "../../access/access.ts";
 
 interface Options extends ScopeOptions, WaitOptions {
   readonly file?: string[];
@@ -62,41 +53,12 @@ async function findWorkloads(scope: Scope, words: readonly string[]): Promise<Ta
 }
 
 async function stop({ client }: Scope, targets: Target[], { timeout }: Options, _words: string[]): Promise<void> {
-  for (const group of stopOrder(targets)) {
-    const stopping = group.map(async (target) => {
-      const { kind, metadata, status } = (await patchWorkload(client, target, stopPatch(target.object))) as CronJob;
-      // A suspended CronJob lets its current run continue.
-      for (const { name = "" } of (kind === "CronJob" && status?.active) || [])
-        await ignoreNotFound(
-          client.resource(JOBS, metadata.namespace).delete(name, { propagationPolicy: "Background" }),
-        );
-      await waitUntilStopped(client, target, timeout);
-      printLine(`${target.object.metadata.name}: ${isFinished(target.object) ? "has already ended" : "stopped"}`);
-    });
-    await Promise.all(stopping);
-  }
-}
-
-/** Starts the stopped ones among workloads. Returns all of them, dependencies first. */
-export async function startStopped({ client }: Scope, targets: readonly Target[]): Promise<Target[]> {
-  const started = [];
-  for (const target of stopOrder(targets).flat().toReversed()) {
-    const object = await patchWorkload(client, target, startPatch(target.object));
-    if (isStopped(target.object)) printLine(`${object.metadata.name}: started`);
-    started.push({ ...target, object });
-  }
-  return started;
+  await stopWorkloads(workloadClient(client, timeout), targets);
 }
 
 /** Starts what is stopped or has ended, of workloads and their dependencies. Returns the named and the stopped ones. */
 export async function resume(scope: Scope, named: readonly Target[]): Promise<Target[]> {
-  const all = withDependencies(named, await listWorkloads({ ...scope, selectors: {} }));
-  for (const { metadata } of all.filter(isConverted).map(({ object }) => object))
-    await restartEnded(scope.client, metadata.namespace ?? "", [metadata.name]);
-  return startStopped(
-    scope,
-    all.filter(({ object }, i) => i < named.length || isStopped(object)),
-  );
+  return startWorkloads(workloadClient(scope.client), named, await listWorkloads({ ...scope, selectors: {} }));
 }
 
 async function start(scope: Scope, named: Target[], options: Options, words: string[]): Promise<void> {

@@ -12,7 +12,7 @@ import {
 } from "@trireme/api";
 import { serviceName } from "@trireme/compose";
 import { NAME_LABEL, VOLUME_ANNOTATIONS, isStopped } from "@trireme/extensions";
-import { DEFAULT_TIMEOUT_MS } from "@trireme/release";
+import { DEFAULT_TIMEOUT_MS, restartEnded } from "@trireme/release";
 import type { Access } from "../../access/access.ts";
 import { currentProject, readProject, requireProjectFiles, selectServices } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
@@ -26,7 +26,7 @@ import { listMembers } from "../../project/prune.ts";
 import { readSource } from "../../project/source.ts";
 import { mountsOf } from "../../volumes/mounts.ts";
 import { type FileOptions, deployFiles } from "../options/deploy-options.ts";
-import { restartEnded } from "../../project/stop.ts";
+import { workloadClient } from "../../project/stop.ts";
 
 export interface ServiceOptions extends FileOptions {
   readonly build?: boolean;
@@ -69,7 +69,7 @@ export async function planOneOff(
   if (!dryRun) {
     const services = dependencies.filter((one) => liveOf(one) === undefined || isStopped(liveOf(one)!));
     await checkNoOneOffs(client, project.name, services);
-    await restartEnded(client, project.name, dependencies.map(serviceName));
+    await restartEnded(workloadClient(client), project.name, dependencies.map(serviceName));
     const release = {
       ...options,
       detach: false,

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Project } from "@trireme/api";
+import { PROJECTS, type Project } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import { commandHeaders, replaceRequestOf } from "@trireme/extensions";
 import {
@@ -17,6 +17,7 @@ import {
   runUndo,
 } from "@trireme/history";
 import { Command, Option } from "commander";
+import { ignoreNotFound } from "../../access/access.ts";
 import { currentCommand } from "../../access/command.ts";
 import { parseMoment } from "../../access/duration.ts";
 import { painter } from "../../colour.ts";
@@ -33,7 +34,7 @@ import {
 import { changesOf, isChangeId, searchedNamespace, sender } from "../../history/query.ts";
 import { selectChange } from "../../history/select.ts";
 import { formatRows, printLine, printNote } from "../../objects/output.ts";
-import type { Scope } from "../../objects/scope.ts";
+import { type Scope, ignoreForbidden } from "../../objects/scope.ts";
 import { awaitRelease } from "../../project/release.ts";
 import { awaitRequest } from "../../volumes/replace.ts";
 import { count } from "../options/cluster-option.ts";
@@ -119,7 +120,11 @@ async function history(scope: Scope, words: readonly string[], options: HistoryO
   if (options.output === "json") printJson(entries.flatMap((entry) => entry.changes));
   else if (entries.length === 0)
     printNote(`No changes found.${system ? "" : " For those of controllers, add --system."}`);
-  else process.stdout.write(formatRows(commandRows(entries, Date.now(), !(await searchedNamespace(scope)))));
+  else {
+    const namespace = await searchedNamespace(scope);
+    const projects = await ignoreForbidden(ignoreNotFound(scope.client.resource<Project>(PROJECTS, namespace).list()));
+    process.stdout.write(formatRows(commandRows(entries, projects?.items ?? [], Date.now(), !namespace)));
+  }
   if (found.length > limit || changes.length === wanted) printNote("Older changes also match: use --limit.");
 }
 

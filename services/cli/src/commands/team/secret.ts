@@ -1,8 +1,9 @@
 import { createInterface } from "node:readline/promises";
 import { Writable } from "node:stream";
-import { PODS, type Pod, SECRETS, type Secret, referenceKey, referencesOf } from "@trireme/api";
-import { SECRET_LABEL, dnsLabel } from "@trireme/compose";
+import { PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
+import { SECRET_LABEL } from "@trireme/compose";
 import { PART_OF_LABEL } from "@trireme/extensions";
+import { isSecretName, secretConflict, secretRemoval, secretUser, secretWith, secretsIn } from "@trireme/release";
 import { Command, InvalidArgumentError } from "commander";
 import { type Access, ignoreNotFound } from "../../access/access.ts";
 import { currentProject } from "../../compose/read.ts";
@@ -57,7 +58,7 @@ export function secretCommand(): Command {
 }
 
 function secretName(text: string): string {
-  if (/^\w[\w.-]{0,200}$/.test(text)) return text;
+  if (isSecretName(text)) return text;
   // Commander would quote the argument, which may contain the value.
   if (text.includes("="))
     throw cliError("usage", "the value is not an argument", {
@@ -101,36 +102,22 @@ async function promptHidden(question: string): Promise<string> {
 async function setSecret({ client }: Access, project: string, name: string, value: Buffer): Promise<void> {
   await createNamespace(client, project, { [PART_OF_LABEL]: project });
   const secrets = client.resource<Secret>(SECRETS, project);
-  const metadata = { name: dnsLabel(name), labels: { [SECRET_LABEL]: "true" } };
-  const data = { [name]: value.toString("base64") };
-  const old = await ignoreNotFound(secrets.get(metadata.name));
+  const secret = secretWith(name, value.toString("base64"));
+  const old = await ignoreNotFound(secrets.get(secret.metadata.name));
   const isManaged = old?.metadata.labels?.[SECRET_LABEL] !== undefined;
-  if (isManaged && old?.data?.[name] === data[name]) return printLine(`secret ${name} unchanged (${project})`);
-  // `secret list` must not present the other keys of a foreign Secret, nor make them variables.
-  const other = isManaged ? undefined : Object.keys(old?.data ?? {}).find((key) => key !== name);
-  if (other !== undefined) {
-    throw cliError("conflict", `the Secret ${metadata.name} already exists, with the key ${other}`, {
-      place: `project ${project}`,
-      fix: "choose another name",
-    });
-  }
-  if (old === undefined) await secrets.create({ metadata, data });
-  else await secrets.patch(metadata.name, { type: "merge", body: { metadata, data } });
+  if (isManaged && old?.data?.[name] === secret.data?.[name]) return printLine(`secret ${name} unchanged (${project})`);
+  const conflict = secretConflict(old, name);
+  if (conflict !== undefined)
+    throw cliError("conflict", conflict, { place: `project ${project}`, fix: "choose another name" });
+  if (old === undefined) await secrets.create(secret);
+  else await secrets.patch(secret.metadata.name, { type: "merge", body: secret });
   printLine(
     `secret ${name} ${old === undefined ? "created" : "changed"} (${project}); \`tri apply\` passes it to the services`,
   );
 }
 
 async function printSecrets({ client }: Access, project: string): Promise<void> {
-  const rows = (await listManagedSecrets(client, project)).flatMap(({ metadata, data = {} }) => {
-    const times = [metadata.creationTimestamp, ...(metadata.managedFields ?? []).map(({ time }) => time)];
-    const changed =
-      times
-        .map((time) => time ?? "")
-        .toSorted()
-        .at(-1) ?? "";
-    return Object.keys(data).map((name) => [name, changed]);
-  });
+  const rows = secretsIn(await listManagedSecrets(client, project)).map(({ name, changed }) => [name, changed]);
   if (rows.length === 0) printNote(`Project ${project} has no secrets; \`tri secret set NAME\` stores one.`);
   else process.stdout.write(formatRows([["NAME", "CHANGED"], ...rows]));
 }
@@ -146,9 +133,7 @@ async function removeSecret(
   if (found === undefined)
     throw cliError("not-found", `there is no secret ${name}`, { place, fix: "see `tri secret list`" });
   const object = found.metadata.name;
-  const { items } = await client.resource<Pod>(PODS, project).list();
-  const key = referenceKey("secrets", project, object);
-  const user = items.find((pod) => !pod.metadata.deletionTimestamp && referencesOf(pod).has(key));
+  const user = secretUser((await client.resource<Pod>(PODS, project).list()).items, found);
   if (user !== undefined && !force) {
     throw cliError("conflict", `pod ${user.metadata.name} uses ${name} and could not start again without it`, {
       place,
@@ -156,7 +141,8 @@ async function removeSecret(
     });
   }
   const secrets = client.resource<Secret>(SECRETS, project);
-  if (Object.keys(found.data ?? {}).length === 1) await secrets.delete(object);
-  else await secrets.patch(object, { type: "merge", body: { data: { [name]: null } } });
+  const body = secretRemoval(found, name);
+  if (body === undefined) await secrets.delete(object);
+  else await secrets.patch(object, { type: "merge", body });
   printLine(`secret ${name} removed (${project})`);
 }

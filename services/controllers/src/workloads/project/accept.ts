@@ -111,11 +111,11 @@ export interface Request extends Moment {
 
 export function decideAccept(request: Request): Decision {
   const { project, history, good, version, source, skipped, now } = request;
-  const { author, cause = "apply" } = project.spec;
+  const { author, changes, cause = "apply" } = project.spec;
   const isRepeated = history.at(-1)?.digest === source.digest;
   const revisions = isRepeated
     ? [...history]
-    : withRevision(history, { ...source, cause, ...(author && { author }) }, now);
+    : withRevision(history, { ...source, cause, ...(author && { author }), ...(changes && { changes }) }, request);
   const differing = good === undefined ? serviceNames(version.objects) : changedNames(good.version, version);
   const workloads = selectedObjects(version.objects, skipped).filter(isRolledOut);
   const broken = leftBroken(request);

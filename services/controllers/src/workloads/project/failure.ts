@@ -90,6 +90,10 @@ export function decideReturn(returning: Returning): Decision {
   const skipped = [...release.skipped, ...serviceNames(version.objects).filter((name) => !known.includes(name))];
   const { baseline, changed } = release;
   const next: Release = { step: "Plan", startedAt: now, source, baseline, skipped, changed, returnsTo: revision };
-  const revisions = withRevision(project.status?.revisions ?? [], { ...source, cause: `rollback to ${revision}` }, now);
+  const revisions = withRevision(
+    project.status?.revisions ?? [],
+    { ...source, cause: `rollback to ${revision}` },
+    returning,
+  );
   return { status: advance(returning, next, { revisions }) };
 }

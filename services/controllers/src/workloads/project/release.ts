@@ -152,11 +152,12 @@ function withConditions({ project, now }: Moment, isFinished: boolean, status: P
 export function withRevision(
   history: readonly ProjectRevision[],
   entry: Omit<ProjectRevision, "revision" | "time">,
-  now: number,
+  { project, now }: Moment,
 ): ProjectRevision[] {
+  const { generation = 0 } = project.metadata;
   return withoutExpired([
     ...history,
-    { ...entry, revision: (history.at(-1)?.revision ?? 0) + 1, time: formatTime(now) },
+    { ...entry, generation, revision: (history.at(-1)?.revision ?? 0) + 1, time: formatTime(now) },
   ]);
 }
 

@@ -1,5 +1,4 @@
 /** Describes planned changes in the terms of a compose file. Pure. Never shows a variable's value or a secret. */
-import { isDeepStrictEqual } from "node:util";
 import {
   type ConfigMap,
   type Container,
@@ -7,28 +6,37 @@ import {
   type HorizontalPodAutoscaler,
   type Ingress,
   type KubeObject,
+  MAX_CHANGES,
+  MAX_CHANGE_LENGTH,
   type NetworkPolicy,
   type PersistentVolumeClaim,
   type PodSpec,
   type Service,
+  jsonEqual,
   podTemplateOf,
   scheduleOf,
 } from "@trireme/api";
-import { describeNetworkChange } from "@trireme/compose";
+import { describeNetworkChange, editsOf } from "@trireme/compose";
 import {
   CONFIG_CHECKSUM,
   DEPENDS_ON,
   NAME_LABEL,
   ON_FAILURE,
   VOLUME_ANNOTATIONS,
+  isStopped,
   shownImageName,
 } from "@trireme/extensions";
-import { desiredState, startsFirst, watchManagersOf } from "@trireme/release";
-import { structuredPatch } from "diff";
-import { type Paint, plainLine } from "../colour.ts";
-import { type Change } from "../manifests/apply.ts";
-import { isStopped } from "./stop.ts";
-import { folderOf } from "./storage.ts";
+import { startsFirst } from "./deletions.ts";
+import { watchManagersOf } from "./overrides.ts";
+import { desiredState } from "./revisions.ts";
+
+/** The planned change of one object. */
+export interface ObjectChange {
+  readonly object: KubeObject;
+  readonly result: "created" | "configured" | "replaced" | "unchanged" | "deleted";
+  readonly before?: KubeObject | undefined;
+  readonly after?: KubeObject | undefined;
+}
 
 /** One line of a summary. */
 export interface Difference {
@@ -37,18 +45,22 @@ export interface Difference {
   readonly text: string;
   /** Set for the content of a copied file, and for the lines that only announce or explain a restart. */
   readonly topic?: "file" | "restart";
-  /** The changed lines of a file. */
-  readonly diff?: readonly string[];
+  /** The old and the new text of a file that is not secret. */
+  readonly contents?: readonly [string, string];
 }
 
 const WORKLOADS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"]);
 const NOUNS: Readonly<Record<string, string>> = { PersistentVolumeClaim: "volume" };
 const RESULTS = { created: "new", configured: "changed", replaced: "replaced", deleted: "removed", unchanged: "" };
-/** Maximum number of changed lines for which a file's difference is computed. */
-const MAX_EDITS = 1000;
+
+/** Returns the name of an object that is not a service, such as `volume data`. */
+export const subjectOf = (kind: string, name: string): string => `${NOUNS[kind] ?? kind.toLowerCase()} ${name}`;
+const folderOf = ({ metadata }: KubeObject): string | undefined => metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
 
 /** The keys of a compose file, by the fields of a workload, pod or container that they set. */
 const KEYS: Readonly<Record<string, string>> = {
+  env: "environment",
+  volumeMounts: "volumes",
   args: "command",
   command: "entrypoint",
   workingDir: "working_dir",
@@ -76,9 +88,9 @@ const DESCRIBED =
   /^(?:name|image|env|volumeMounts|volumes|containers|initContainers)$|trireme\.dev\/(?!depends-on|secret-versions)|^kubectl\./;
 
 /** Returns the ConfigMaps and Secrets that changed workloads mount now, but that the changes do not include. */
-export function replacedSources(changes: readonly Change[]) {
+export function replacedSources(changes: readonly ObjectChange[]) {
   const isIncluded = (kind: string, name: string): boolean =>
-    changes.some(({ manifest }) => manifest.resource.kind === kind && manifest.object.metadata.name === name);
+    changes.some(({ object }) => object.kind === kind && object.metadata.name === name);
   return changes.flatMap(({ before, result }) =>
     (before === undefined || result === "unchanged" ? [] : podsOf(before).flatMap(sourcesOf))
       .filter(({ kind, name }) => !isIncluded(kind, name))
@@ -87,10 +99,10 @@ export function replacedSources(changes: readonly Change[]) {
 }
 
 /** Returns the differences, those of services first. `replaced` are the objects of {@link replacedSources}. */
-export function summarize(changes: readonly Change[], replaced: readonly KubeObject[] = []): Difference[] {
+export function summarize(changes: readonly ObjectChange[], replaced: readonly KubeObject[] = []): Difference[] {
   const before = [...changes.flatMap((it) => it.before ?? []), ...replaced];
   const after = [...changes.flatMap((it) => it.after ?? []), ...replaced];
-  const serviceOf = ({ manifest }: Change): string => manifest.object.metadata.labels?.[NAME_LABEL] ?? "";
+  const serviceOf = ({ object }: ObjectChange): string => object.metadata.labels?.[NAME_LABEL] ?? "";
   const mounted = [before, after].flatMap((objects) => objects.flatMap(podsOf).flatMap(sourcesOf));
   const groups = Map.groupBy(changes, serviceOf);
   const services = [...groups].flatMap(([name, own]) => {
@@ -100,44 +112,47 @@ export function summarize(changes: readonly Change[], replaced: readonly KubeObj
     return compareService(old, next, own).map((one) => ({ subject: name, ...one }));
   });
   const others = [...groups.values()].flat().flatMap((change) => {
-    const {
-      manifest: { resource, object },
-      result,
-    } = change;
-    const { name } = object.metadata;
-    if (result === "unchanged" || mounted.some((it) => it.kind === resource.kind && it.name === name)) return [];
-    if (resource.kind === "Namespace" || isBookkeeping(change)) return [];
-    const detail = resource.kind === "PersistentVolumeClaim" ? volumeDetail(object, result) : "";
-    return [{ subject: `${NOUNS[resource.kind] ?? resource.singular} ${name}`, text: RESULTS[result] + detail }];
+    const { object, result } = change;
+    const { kind = "", metadata } = object;
+    if (result === "unchanged" || mounted.some((it) => it.kind === kind && it.name === metadata.name)) return [];
+    if (kind === "Namespace" || isBookkeeping(change)) return [];
+    const detail = kind === "PersistentVolumeClaim" ? volumeDetail(object, result) : "";
+    return [{ subject: subjectOf(kind, metadata.name), text: RESULTS[result] + detail }];
   });
   return [...services, ...others];
 }
 
 /** Whether a claim changes only in its records of mounts and folders, which the lines of its services describe. */
-function isBookkeeping({ before, after, manifest }: Change): boolean {
-  if (manifest.resource.kind !== "PersistentVolumeClaim" || before === undefined || after === undefined) return false;
+function isBookkeeping({ before, after, object }: ObjectChange): boolean {
+  if (object.kind !== "PersistentVolumeClaim" || before === undefined || after === undefined) return false;
   const visible = (claim: KubeObject): unknown[] => [
     (claim as PersistentVolumeClaim).spec,
     claim.metadata.labels,
     folderOf(claim) ?? claim.metadata.annotations?.[VOLUME_ANNOTATIONS.checksum],
   ];
-  return isDeepStrictEqual(visible(before), visible(after));
+  return jsonEqual(visible(before), visible(after));
 }
 
-function volumeDetail(claim: KubeObject, result: Change["result"]): string {
+function volumeDetail(claim: KubeObject, result: ObjectChange["result"]): string {
   const path = folderOf(claim);
   if (result === "deleted") return path === undefined ? ", with its data" : `; ${path} stays as it is`;
   return result === "created" && path !== undefined ? `, mounts ${path}` : "";
 }
 
-/** Formats differences as lines. Without `paint`, the changed lines of files are omitted. */
-export function formatSummary(differences: readonly Difference[], paint?: Paint): string[] {
-  return differences.flatMap(({ subject, text, diff = [] }) => [
-    plainLine(`${subject}: ${text}`),
-    ...(paint === undefined ? [] : diff).map((line) =>
-      paint!(line.startsWith("+") ? "green" : line.startsWith("-") ? "red" : "dim", `    ${plainLine(line)}`),
-    ),
-  ]);
+/** Returns the lines that a release records, within the bounds of `spec.changes`. A restart counts only without a reason. */
+export function recordedChanges(differences: readonly Difference[]): string[] {
+  const lines = [...Map.groupBy(differences, ({ subject }) => subject).values()]
+    .flatMap((own) => own.filter(({ topic }, i) => i === 0 || topic !== "restart"))
+    .map(({ subject, text }) => `${subject}: ${text}`.slice(0, MAX_CHANGE_LENGTH));
+  if (lines.length <= MAX_CHANGES) return lines;
+  return [...lines.slice(0, MAX_CHANGES - 1), `and ${lines.length - MAX_CHANGES + 1} more`];
+}
+
+/** Returns the key of a compose file that sets a field, given its path such as `spec.template.spec.dnsConfig`. */
+export function keyOfField(path: string): string {
+  const inner = path.replace(/^spec\.(?:jobTemplate\.spec\.)?template\.(?:spec\.(?:containers\[\d+\]\.)?)?/, "");
+  const [field = ""] = inner.replace(/^(?:spec|metadata)\./, "").split(/[.[]/);
+  return inner !== path && Object.hasOwn(KEYS, field) ? KEYS[field]! : field;
 }
 
 type State = NonNullable<ReturnType<typeof stateOf>>;
@@ -171,7 +186,7 @@ function stateOf(name: string, all: readonly KubeObject[]) {
   };
 }
 
-function compareService(old: State | undefined, next: State | undefined, changes: readonly Change[]): Line[] {
+function compareService(old: State | undefined, next: State | undefined, changes: readonly ObjectChange[]): Line[] {
   if (next === undefined) return [{ text: "to be removed" }];
   if (old === undefined) {
     const image = shownImageName(next.pod.containers[0]?.image ?? "").split("@")[0];
@@ -194,19 +209,19 @@ function compareService(old: State | undefined, next: State | undefined, changes
     ...arrow("kind", old.workload.kind, next.workload.kind),
     ...changedSettings(old, next).map((key) => `${key} changed`),
   ];
+  const dropped = editsOf(old.workload).filter((key) => !editsOf(next.workload).includes(key));
+  const isUndone = (text: string): boolean => dropped.some((key) => text.startsWith(`${key} `));
   const lines: Line[] = [
-    ...texts.map((text) => ({ text })),
+    ...texts.map((text) => ({ text: isUndone(text) ? `${text}, which undoes an edit in the web interface` : text })),
     ...fileChanges(old, next).map((line): Line => ({ ...line, topic: "file" })),
   ];
   const changed = changes.filter(({ result }) => result !== "unchanged");
-  const isReplaced = changed.some(
-    ({ manifest, result }) => result !== "configured" && WORKLOADS.has(manifest.resource.kind),
-  );
+  const isReplaced = changed.some(({ object, result }) => result !== "configured" && WORKLOADS.has(object.kind ?? ""));
   if (wasStopped) return [...lines, { topic: "restart", text: "is stopped, and starts" }];
   const isWatched = watchManagersOf(old.workload).length > 0;
   if (isWatched) lines.push({ text: "returns from the files of `tri watch` to those of its image" });
-  const restarts =
-    isReplaced || isWatched || !isDeepStrictEqual(podTemplateOf(old.workload), podTemplateOf(next.workload));
+  const restarts = isReplaced || isWatched || !jsonEqual(podTemplateOf(old.workload), podTemplateOf(next.workload));
+  if (lines.length === 0 && dropped.length > 0) lines.push({ text: "the file has the edits of the web interface" });
   if (lines.length === 0 && annotationsOf(old)[CONFIG_CHECKSUM] !== annotationsOf(next)[CONFIG_CHECKSUM]) {
     // A checksum is all that the cluster has of the machine's files, and of a dependency with `restart: true`.
     lines.push({
@@ -219,9 +234,7 @@ function compareService(old: State | undefined, next: State | undefined, changes
   if (endsOnError(next) && !endsOnError(old))
     lines.push({ text: "stays ended after an error, since it has no `restart`" });
   if (lines.length === 0 && changed.length > 0 && !isReplaced) {
-    const fields = changed.flatMap((change) =>
-      changedFields(change).map((it) => `${change.manifest.resource.kind}${it}`),
-    );
+    const fields = changed.flatMap((change) => changedFields(change).map((it) => `${change.object.kind}${it}`));
     lines.push({ text: `settings changed (${[...new Set(fields)].join(", ")})` });
   }
   return restarts ? [...lines, { topic: "restart", text: restartOf(next.workload, isReplaced) }] : lines;
@@ -255,7 +268,7 @@ function imageChange(before: string, after: string): string[] {
 
 function changedKeys<T>(old: ReadonlyMap<string, T>, next: ReadonlyMap<string, T>): [string, string][] {
   return [...new Set([...old.keys(), ...next.keys()])]
-    .filter((key) => !isDeepStrictEqual(old.get(key), next.get(key)))
+    .filter((key) => !jsonEqual(old.get(key), next.get(key)))
     .map((key) => [key, !old.has(key) ? "added" : next.has(key) ? "changed" : "removed"]);
 }
 
@@ -276,7 +289,7 @@ function changedSettings(old: State, next: State): string[] {
   return [...new Set(fields.map((field) => KEYS[field] ?? field))];
 }
 
-function changedFields({ before, after }: Change): string[] {
+function changedFields({ before, after }: ObjectChange): string[] {
   if (before === undefined || after === undefined) return [""];
   const [old, next] = [before, after].map((one) => fieldsOf(Reflect.get(desiredState(one), "spec") as object));
   const fields = changedKeys(old!, next!).map(([key]) => ` ${key}`);
@@ -288,9 +301,7 @@ function fileChanges(old: State, next: State): Line[] {
     const [a, b] = [old.files.get(path), next.files.get(path)];
     const text = `${(b ?? a)?.isSecret ? "secret" : "file"} ${path} ${how}`;
     if (!a?.isText || !b?.isText) return { text };
-    const patch = structuredPatch("", "", a.content, b.content, "", "", { context: 1, maxEditLength: MAX_EDITS });
-    const lines = (patch?.hunks ?? []).flatMap((hunk, i) => [...(i > 0 ? ["..."] : []), ...hunk.lines]);
-    return { text, diff: lines.filter((line) => !line.startsWith("\\")) };
+    return { text, contents: [a.content, b.content] };
   });
 }
 

@@ -1,0 +1,24 @@
+import type { Pod } from "@trireme/api";
+import { expect, it } from "vitest";
+import { secretConflict, secretRemoval, secretUser, secretWith } from "./secrets.ts";
+
+it("takes over no Secret with other keys", () => {
+  const foreign = { metadata: { name: "db-key" }, data: { other: "" } };
+  expect(secretConflict(foreign, "DB_KEY")).toContain("with the key other");
+  expect(secretConflict(secretWith("db.key", ""), "DB_KEY")).toBeUndefined();
+});
+
+it("keeps the other secrets of a Secret", () => {
+  const secret = secretWith("DB_KEY", "");
+  expect(secretRemoval({ ...secret, data: { DB_KEY: "", "db.key": "" } }, "DB_KEY")).toEqual({
+    data: { DB_KEY: null },
+  });
+  expect(secretRemoval(secret, "DB_KEY")).toBeUndefined();
+});
+
+it("finds the pod that uses a secret", () => {
+  const env = [{ name: "A", valueFrom: { secretKeyRef: { name: "db-key", key: "DB_KEY" } } }];
+  const pod: Pod = { metadata: { name: "web", namespace: "shop" }, spec: { containers: [{ name: "web", env }] } };
+  const users = ["db-key", "other"].map((name) => secretUser([pod], { metadata: { name, namespace: "shop" } }));
+  expect(users).toEqual([pod, undefined]);
+});
