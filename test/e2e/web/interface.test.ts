@@ -2,10 +2,7 @@
  * Goal: a person can find a failure in the web interface, see its cause and undo it; safely, and with the keyboard alone.
  * Method: Chromium on the local cluster. The steps that follow the story use only keys, and axe checks every page.
  */
-import { readFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { BUSYBOX_IMAGE } from "@trireme/extensions";
-import type { AxeResults } from "axe-core";
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { launchBrowser } from "../browser.ts";
@@ -22,9 +19,8 @@ import {
 } from "../cluster.ts";
 import { must } from "../process.ts";
 import { HOSTILE, PAGES, PASSWORD, SHOP, WIKI, breakCheckout, deployShop } from "./shop.ts";
-import { NARROW, type Tab, WIDE, logIn, settled } from "./tab.ts";
+import { NARROW, type Tab, WIDE, logIn, settled, violations } from "./tab.ts";
 
-const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const PASTED = "pasted";
 const MAX_TABS = 150;
 
@@ -80,15 +76,6 @@ async function goTo(text: string): Promise<void> {
   await page.getByRole("option").first().waitFor();
   await page.keyboard.press("Enter");
   await page.getByRole("dialog").waitFor({ state: "detached" });
-}
-
-async function violations(on = page): Promise<string[]> {
-  await on.evaluate(AXE);
-  const { violations: found, passes } = (await on.evaluate("axe.run()")) as AxeResults;
-  expect(passes.map(({ id }) => id)).toContain("color-contrast");
-  return found.flatMap(({ id, nodes }) =>
-    nodes.slice(0, 2).map(({ html, failureSummary }) => `${on.url()} ${id}: ${html.slice(0, 150)} ${failureSummary}`),
-  );
 }
 
 it("logs in once with a link, and leaves no credential in the address", async () => {
@@ -147,7 +134,7 @@ it("leads from a failing project to the log of its removed pod, to the change, a
   await shows("changed Deployment checkout", page.getByRole("article"));
   await activate(anchor("Review and undo this change"));
   await shows("db-primary", page.getByRole("dialog"));
-  expect(await violations()).toEqual([]);
+  expect(await violations(page)).toEqual([]);
   await activate(button("Undo…"));
   await shows("Change Deployment checkout");
   await activate(button("Undo"));
@@ -180,7 +167,7 @@ it("opens a terminal, which the keyboard can leave", async () => {
   await shows("/ #", page.locator(".xterm-rows"));
   await page.keyboard.type("echo $((6 * 7))-$HOSTNAME\n");
   await shows("42-pages-", page.locator(".xterm-rows"));
-  expect(await violations()).toEqual([]);
+  expect(await violations(page)).toEqual([]);
   await page.keyboard.press("F6");
   await button("Open terminal").and(page.locator(":focus")).waitFor();
 });
@@ -207,13 +194,13 @@ it("deploys a pasted compose file after it has shown the plan", async () => {
   );
   await activate(button("Show the plan"));
   await shows("Create Deployment worker");
-  expect(await violations()).toEqual([]);
+  expect(await violations(page)).toEqual([]);
   await activate(button("Deploy"));
   await page.getByRole("heading", { name: PASTED }).waitFor();
   await shows("Healthy");
   await activate(anchor("Releases"));
   await shows("Succeeded: revision 1");
-  expect(await violations()).toEqual([]);
+  expect(await violations(page)).toEqual([]);
 });
 
 it("shows markup and escape sequences as text", async () => {
@@ -286,7 +273,7 @@ it(
       ] as const) {
         await page.setViewportSize(viewport);
         await page.emulateMedia({ colorScheme });
-        found.push(...(await violations()));
+        found.push(...(await violations(page)));
         if (await page.evaluate("document.documentElement.scrollWidth > innerWidth")) found.push(`${path} is too wide`);
       }
     }

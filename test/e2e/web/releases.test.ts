@@ -78,8 +78,8 @@ it("shows the releases, and why the latest has failed", async () => {
   await tab.open(RELEASES);
   await shows("was rolled back to revision 1");
   await shows("code 1");
-  expect(await tab.page.getByRole("table", { name: "Releases" }).innerText()).toMatch(
-    /3\s+good\s+rollback to 1[^]*2\s+failed\s+web interface\s+admin[^]*1\s+good\s+web interface\s+admin/,
+  expect(await tab.page.getByRole("list", { name: "Releases" }).innerText()).toMatch(
+    /3\s+good\s+automatic rollback to 1[^]*2\s+failed\s+web interface by admin.*\s+web: command changed[^]*1\s+good/,
   );
 });
 

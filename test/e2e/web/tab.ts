@@ -1,4 +1,10 @@
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import type { AxeResults } from "axe-core";
 import type { Browser, Page } from "playwright-core";
+import { expectThat } from "../process.ts";
+
+const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
 /** A logged-in tab of the web interface. */
 export interface Tab {
@@ -46,4 +52,17 @@ export async function settled(page: Page): Promise<void> {
   await page.locator("h1").waitFor();
   await page.getByRole("status", { name: "Connection" }).getByText("Live").waitFor();
   await page.locator(".loading").first().waitFor({ state: "detached" });
+}
+
+/** Returns what axe finds on a page. */
+export async function violations(on: Page): Promise<string[]> {
+  await on.evaluate(AXE);
+  const { violations: found, passes } = (await on.evaluate("axe.run()")) as AxeResults;
+  expectThat(
+    passes.some(({ id }) => id === "color-contrast"),
+    "axe has not checked the contrast",
+  );
+  return found.flatMap(({ id, nodes }) =>
+    nodes.slice(0, 2).map(({ html, failureSummary }) => `${on.url()} ${id}: ${html.slice(0, 150)} ${failureSummary}`),
+  );
 }

@@ -9,7 +9,7 @@ import {
   resourceForKind,
 } from "@trireme/api";
 import { TriremeError, errorFrom, ignoring } from "@trireme/base";
-import { memberSelector } from "@trireme/compose";
+import { SECRET_LABEL, type StoredSecret, memberSelector, storedSecretsOf } from "@trireme/compose";
 import { COMPOSE_MANAGER } from "@trireme/extensions";
 import {
   type Deployed,
@@ -21,14 +21,18 @@ import {
   obstaclesSince,
   planOf,
   readRecord,
+  recordedChanges,
   runsAgain,
+  selectedObjects,
   submitRelease,
 } from "@trireme/release";
 import { desiredOf } from "../model/editing.ts";
 import { CLAIMS, type Kind, PODS, PROJECTS, SECRETS, pathOf } from "../model/kinds.ts";
+import { can } from "./access.ts";
 import { patch, request } from "./http.ts";
 
 const UNUSED_NAME = "tri-dry-run";
+const METADATA_ONLY = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
 function storeOf(name: string): ProjectStore {
   return {
@@ -64,6 +68,20 @@ export async function readDeployed(name: string): Promise<Deployed> {
   return { ...record, claims, members: members.flat(), warnings };
 }
 
+export async function readSecrets(namespace: string): Promise<StoredSecret[]> {
+  if (!(await can({ verb: "list", kind: SECRETS, namespace }))) {
+    throw new TriremeError(
+      "Forbidden",
+      `You have no permission to deploy ${namespace}. Enter the name of your project, or ask an administrator for the role edit.`,
+    );
+  }
+  const [all, managed] = await Promise.all([
+    request<{ items: KubeObject[] }>(pathOf(SECRETS, namespace), { accept: METADATA_ONLY }),
+    list(SECRETS, namespace, SECRET_LABEL),
+  ]);
+  return storedSecretsOf(all.items, managed);
+}
+
 /** Requests a reviewed release, if `prepare` still leads to the same plan. The controller does all the rest. */
 export async function release(reviewed: Plan, prepare: () => Promise<ReleaseRequest>): Promise<void> {
   const namespace = reviewed.writes.find(({ object }) => object.kind === "Namespace")?.object;
@@ -72,17 +90,23 @@ export async function release(reviewed: Plan, prepare: () => Promise<ReleaseRequ
   const obstacles = obstaclesSince(reviewed, plan);
   const outcome = namespace ? "Only the empty namespace was created." : "Nothing was changed.";
   if (obstacles.length > 0) throw new TriremeError("Conflict", [...obstacles, outcome].join("\n"));
+  await submit(plan);
+}
+
+/** Requests the release of a plan, unless another one was requested since it was made. */
+export async function submit(plan: Plan): Promise<void> {
   const spec = {
     ...plan.spec,
+    changes: recordedChanges(plan.differences),
     origins: plan.deployed.project?.spec.origins ?? [],
     requestID: `tri-${crypto.randomUUID()}`,
   };
-  await submitRelease(storeOf(plan.version.name), plan.version, spec);
+  await submitRelease(storeOf(plan.version.name), plan.version, spec, plan.deployed.project);
 }
 
 /** Changes no object. In a missing namespace, the server cannot dry-run the other objects. */
 export async function planRelease(wanted: ReleaseRequest, { checksPods = true } = {}): Promise<Plan> {
-  const { objects } = wanted.conversion ?? wanted.version;
+  const objects = wanted.conversion?.objects ?? selectedObjects(wanted.version.objects, wanted.spec.skipServices ?? []);
   const writes: Write[] = [];
   for (const object of objects) {
     if (writes[0]?.object.kind === "Namespace") {

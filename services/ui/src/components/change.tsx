@@ -1,27 +1,31 @@
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
+import type { ProjectRevision } from "@trireme/api";
 import {
   CHANGE_PATH,
   type Change,
   type ChangeObjects,
   type CommandEntry,
   type UndoStep,
+  describeEntry,
   isCommandId,
   planUndo,
   readChange,
   readEntry,
   runUndo,
-  summarize,
 } from "@trireme/history";
 import { type ReactNode, useState } from "react";
 import { send } from "../api/http.ts";
+import { useList } from "../api/lists.ts";
 import { desiredOf, masked } from "../model/editing.ts";
 import { counted, formatUser, printable } from "../model/format.ts";
+import { PROJECTS } from "../model/kinds.ts";
 import { command, objectLink } from "../model/links.ts";
 import { Button, Confirm, Modal } from "./action.tsx";
 import { Diff } from "./deferred.tsx";
 import { Icon } from "./icon.tsx";
 import { Age, Command, Loading, Notice, Problems } from "./page.tsx";
+import { StatusLabel } from "./status.tsx";
 
 const PAST = { create: "created", update: "changed", delete: "deleted" } as const;
 const INVERSE = { create: "delete", update: "update", delete: "create" } as const;
@@ -35,32 +39,45 @@ export function ChangeLink({ id, className, children }: { id: string; className?
   );
 }
 
-/** Returns the last key of each changed field, such as `image`. */
-function fieldNames({ fields }: Change): string {
-  const names = fields.map((path) =>
-    path.replace(/^spec\.template\.spec\.(containers\[\d+\]\.)?/, "").replace(/^(spec|metadata)\./, ""),
-  );
-  return printable([...new Set(names)].join(", "));
+/** The outcome of a revision. `text` replaces its word. */
+export function Outcome({
+  of: { outcome },
+  text,
+  isRunning,
+}: {
+  of: ProjectRevision;
+  text?: string | undefined;
+  isRunning?: boolean;
+}) {
+  const tone = outcome === "good" ? "ok" : outcome === "failed" ? "warning" : isRunning ? "busy" : "idle";
+  return <StatusLabel status={{ tone, label: printable(text ?? outcome ?? (isRunning ? "running" : "unknown")) }} />;
 }
 
 /** One change, or the whole `entry` that starts with it. */
 export function ChangeLine({ change, entry }: { change: Change; entry?: CommandEntry | undefined }) {
   const { verb, user, object, time } = change;
-  const { id } = entry ?? change;
-  const [did, what, details] =
-    entry && isCommandId(id)
-      ? ["ran", entry.name || "a release", printable(summarize(entry))]
-      : [`${PAST[verb]} ${object.kind}`, object.name, fieldNames(change)];
+  const { id, name, changes } = entry ?? { id: change.id, name: "", changes: [change] };
+  const projects = useList(PROJECTS).items;
+  const { text, revision, outcome } = describeEntry({ changes }, entry ? projects : []);
+  const namespace = changes.find((one) => one.object.namespace)?.object.namespace;
+  const isCommand = isCommandId(id) || /^(?:tri|web) /.test(name);
+  const [did, what] = revision
+    ? [`released revision ${revision.revision} of`, namespace]
+    : isCommand
+      ? ["ran", name || "a release"]
+      : [`${PAST[verb]} ${object.kind}`, object.name];
+  const mark = isCommand && changes.some((one) => one.verb !== verb) ? "update" : verb;
   return (
     <div className="entry">
-      <span className={`entry-mark ${verb}`}>
-        <Icon name={verb} />
+      <span className={`entry-mark ${mark}`}>
+        <Icon name={mark} />
       </span>
       <div className="entry-text">
         <ChangeLink id={id}>
           {formatUser(user)} {did} <strong>{what}</strong>
         </ChangeLink>
-        <span className="muted">{[object.namespace, details].filter(Boolean).join(" · ")}</span>
+        <span className="muted">{printable([!revision && namespace, text].filter(Boolean).join(" · "))}</span>
+        {revision?.outcome === "failed" && <Outcome of={revision} text={outcome} />}
       </div>
       <Age of={time} ago />
     </div>
@@ -180,10 +197,10 @@ function UndoDialog({ id, change, onClose }: { id: string; change: Change; onClo
 /** A write of a plan. Its diff is rendered once it is opened. */
 export function Step({
   step,
-  open,
+  open = false,
 }: {
   step: Pick<UndoStep, "verb" | "current" | "desired"> & { object: { kind: string; name: string } };
-  open: boolean;
+  open?: boolean;
 }) {
   const [isOpen, setOpen] = useState(open);
   const title = `${STEP_VERBS[step.verb]} ${step.object.kind} ${step.object.name}`;

@@ -7,7 +7,6 @@ import { Card, Notice } from "./page.tsx";
 export function Review({ plan }: { plan: Plan }) {
   const { report = [] } = plan.conversion ?? {};
   const changes = plan.writes.filter(({ verb }) => verb !== "keep");
-  const kept = plan.writes.filter(({ verb }) => verb === "keep");
   const keys = (["ignored", "adapted"] as const).flatMap((wanted) =>
     report.filter(({ outcome }) => outcome === wanted),
   );
@@ -36,30 +35,42 @@ export function Review({ plan }: { plan: Plan }) {
       )}
       <Card
         title="Plan"
-        aside={<span className="muted">{changes.length === 0 ? "No changes" : counted(changes.length, "change")}</span>}
+        aside={
+          <span className="muted">
+            {plan.differences.length + changes.length === 0
+              ? "No changes"
+              : changes.length > 0 && counted(changes.length, "object")}
+          </span>
+        }
       >
         <div className="deploy-list">
+          <ul>
+            {plan.differences.map(({ subject, text }, i) => (
+              <li key={i}>
+                <strong>{printable(subject)}</strong>: {printable(text)}
+              </li>
+            ))}
+          </ul>
           {changes.map((write) => (
-            <Steps key={idOf(write.object)} write={write} open={changes.length === 1} />
+            <Steps key={idOf(write.object)} write={write} />
           ))}
-          {kept.length > 0 && <p className="muted">Unchanged: {kept.map(({ object }) => idOf(object)).join(", ")}.</p>}
         </div>
       </Card>
     </>
   );
 }
 
-function Steps({ write: { verb, object, current, desired = object }, open }: { write: Write; open: boolean }) {
+function Steps({ write: { verb, object, current, desired = object } }: { write: Write }) {
   const named = { kind: object.kind ?? "", name: object.metadata.name };
   return (
     <>
       {(verb === "delete" || verb === "replace") && (
-        <Step open={open} step={{ verb: "delete", object: named, current, desired: undefined }} />
+        <Step step={{ verb: "delete", object: named, current, desired: undefined }} />
       )}
       {(verb === "create" || verb === "replace") && (
-        <Step open={open} step={{ verb: "create", object: named, current: undefined, desired }} />
+        <Step step={{ verb: "create", object: named, current: undefined, desired }} />
       )}
-      {verb === "update" && <Step open={open} step={{ verb, object: named, current, desired }} />}
+      {verb === "update" && <Step step={{ verb, object: named, current, desired }} />}
     </>
   );
 }

@@ -1,4 +1,5 @@
 import { Link, useNavigate } from "@tanstack/react-router";
+import type { Project } from "@trireme/api";
 import {
   type Change,
   type CommandEntry,
@@ -7,13 +8,15 @@ import {
   type HistoryQuery,
   type PodQuery,
   type PostMortem,
+  describeEntry,
   groupByCommand,
 } from "@trireme/history";
 import { type ReactNode, useState } from "react";
+import { useList } from "../api/lists.ts";
 import { useHistory, usePostMortems } from "../api/records.ts";
 import { useNow } from "../api/store.ts";
 import { formatUser, printable } from "../model/format.ts";
-import { PODS } from "../model/kinds.ts";
+import { PODS, PROJECTS } from "../model/kinds.ts";
 import { objectLink } from "../model/links.ts";
 import type { Tone } from "../model/status.ts";
 import { Button } from "./action.tsx";
@@ -51,10 +54,11 @@ export function Timeline({ query, pods, includes = () => true, children }: Timel
   const changes = useHistory({ ...query, type: "change", system: routine, last, limit: LIMIT });
   const events = useHistory({ ...query, type: "event", last, limit: LIMIT });
   const ends = usePostMortems(pods && { ...pods, last }).data;
+  const projects = useList(PROJECTS).items;
   const entries = [changes, events].flatMap(({ data }) => data?.entries ?? []).filter(includes);
   const all: Item[] = [
     ...groupByCommand(entries).map((entry) => ({ ...entry.changes[0]!, id: entry.id, entry })),
-    ...entries.filter((entry) => entry.type === "event").filter(({ severity }) => routine || severity === "Warning"),
+    ...entries.filter((entry) => entry.type === "event").filter((event) => routine || isNotable(event)),
     ...(ends?.items ?? []).map((end) => ({
       ...end,
       type: "end" as const,
@@ -62,7 +66,7 @@ export function Timeline({ query, pods, includes = () => true, children }: Timel
       id: `${end.pod}/${end.container}/${end.startedAt}/${end.finishedAt}`,
     })),
   ];
-  const items = filtered(all, filter, textOf).toSorted((a, b) => b.time - a.time);
+  const items = filtered(all, filter, (item) => textOf(item, projects)).toSorted((a, b) => b.time - a.time);
   const groups = [...Map.groupBy(items, groupOf).values()];
   return (
     <div className="stack">
@@ -102,12 +106,16 @@ export function Timeline({ query, pods, includes = () => true, children }: Timel
   );
 }
 
-function textOf(item: Item): string {
+/** The row of a release already shows its rollback. */
+const isNotable = ({ severity, object, reason }: EventEntry): boolean =>
+  severity === "Warning" && !(object.kind === PROJECTS.kind && reason === "RolledBack");
+
+function textOf(item: Item, projects: readonly Project[]): string {
   if (item.type === "end") return `${item.namespace} ${item.pod} ${describeEnd(item)} ${item.lastLines.join(" ")}`;
   const about = ({ object }: HistoryEntry): string => `${object.namespace} ${object.kind} ${object.name}`;
   if (item.type === "event") return `${about(item)} ${item.reason} ${item.message}`;
   const changes = item.entry.changes.map((one) => `${about(one)} ${one.verb}d ${one.fields.join(" ")}`);
-  return `${item.user} ${item.entry.name} ${changes.join(" ")}`;
+  return `${item.user} ${item.entry.name} ${describeEntry(item.entry, projects).text} ${changes.join(" ")}`;
 }
 
 /** Repeated failures and events share one line. */

@@ -6,6 +6,7 @@ import { counted } from "../model/format.ts";
 import { type Kind, pathOf } from "../model/kinds.ts";
 import { command } from "../model/links.ts";
 import { Confirm, DialogButton } from "./action.tsx";
+import { StopButtons } from "./stop-buttons.tsx";
 
 interface Target {
   readonly kind: Kind;
@@ -15,7 +16,7 @@ interface Target {
 const commandOf = ({ kind, object: { metadata } }: Target, verb: string, suffix = ""): string =>
   command("tri", verb, `${kind.kind.toLowerCase()}/${metadata.name}${suffix}`, "-n", metadata.namespace);
 
-/** The buttons that scale and restart a workload, as far as its kind allows. */
+/** The buttons that scale, restart, stop and start a workload, as far as its kind allows. */
 export function WorkloadActions(target: Target) {
   const { kind, object } = target;
   const { namespace, name } = object.metadata;
@@ -54,6 +55,7 @@ export function WorkloadActions(target: Target) {
           Restart
         </DialogButton>
       )}
+      <StopButtons name={name} workloads={[target]} />
     </>
   );
 }

@@ -1,21 +1,18 @@
 /** Converts a pasted file for the cluster, with the volumes and images that its project has there. */
-import { type ConfigMap, type KubeObject, podSpecOf } from "@trireme/api";
+import { type ConfigMap, podSpecOf } from "@trireme/api";
 import { TriremeError, ignoring } from "@trireme/base";
 import {
   ComposeError,
   type Conversion,
   PULLED,
   type Pin,
-  SECRET_LABEL,
   type ServiceImage,
-  type StoredSecret,
   canonicalReport,
   dnsLabel,
   imageInfoOf,
   pinsByImage,
   platformMismatch,
   pulledPins,
-  storedSecretsOf,
 } from "@trireme/compose";
 import { IMAGE_API_PATH, type InspectRequest, type Inspection, type ProjectImageList } from "@trireme/extensions";
 import {
@@ -28,15 +25,14 @@ import {
 } from "@trireme/release";
 import { can } from "../../api/access.ts";
 import { request } from "../../api/http.ts";
-import { list, readDeployed } from "../../api/release.ts";
-import { CLASSES, CONFIGMAPS, POLICIES, SECRETS, pathOf } from "../../model/kinds.ts";
+import { list, readDeployed, readSecrets } from "../../api/release.ts";
+import { CLASSES, CONFIGMAPS, POLICIES, pathOf } from "../../model/kinds.ts";
 import { type Pasted, convertPasted, loadPasted } from "../../model/pasted-project.ts";
 
 /** Longer than the timeout of an apiserver, whose error is the more precise one. */
 const INSPECT_REQUEST_MS = 70_000;
 /** Maximum duration of an inspection, which may pull the image. */
 const INSPECT_MS = 3_600_000;
-const METADATA_ONLY = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
 /** A release must equal the plan that was reviewed, so the first key of a project is derived from this. */
 const KEY_SEED = crypto.randomUUID();
@@ -70,20 +66,6 @@ export async function preparePasted(pasted: Pasted, options: PlanOptions): Promi
   const report = (await WEB_CODEC.sha256(canonicalReport(conversion))).slice(0, 16);
   const spec = { cause: "web interface", skipServices: kept, removeOrphans: pasted.removeOrphans === true };
   return fileRequest(deployed, conversion, { checksumKey, pins, report, spec });
-}
-
-async function readSecrets(namespace: string): Promise<StoredSecret[]> {
-  if (!(await can({ verb: "list", kind: SECRETS, namespace }))) {
-    throw new TriremeError(
-      "Forbidden",
-      `You have no permission to deploy ${namespace}. Enter the name of your project, or ask an administrator for the role edit.`,
-    );
-  }
-  const [all, managed] = await Promise.all([
-    request<{ items: KubeObject[] }>(pathOf(SECRETS, namespace), { accept: METADATA_ONLY }),
-    list(SECRETS, namespace, SECRET_LABEL),
-  ]);
-  return storedSecretsOf(all.items, managed);
 }
 
 /** A tag keeps the version that the project has used or pulled, unless its `pull_policy` is `always`. */

@@ -4,11 +4,12 @@ import type { HistoryEntry } from "@trireme/history";
 import { type ReactNode, useState } from "react";
 import { useList, useProjects } from "../../api/lists.ts";
 import { Urls, describeSource } from "../../components/project-table.tsx";
-import { ObjectEditor } from "../../components/deferred.tsx";
+import { ObjectEditor, deferred } from "../../components/deferred.tsx";
 import { Logs } from "../../components/logs.tsx";
 import { Card, Loading, Notice, Page, type Period, PeriodChoice, Select, Tabs } from "../../components/page.tsx";
 import { Shell } from "../../components/shell.tsx";
 import { StatusLabel } from "../../components/status.tsx";
+import { StopButtons } from "../../components/stop-buttons.tsx";
 import { Timeline } from "../../components/timeline.tsx";
 import { UsageCharts } from "../../components/usage.tsx";
 import { amountsOfPod } from "../../model/amounts.ts";
@@ -26,7 +27,8 @@ import { LatestRelease, Releases } from "./releases.tsx";
 import { Rollout } from "./rollout.tsx";
 import { Summary } from "./summary.tsx";
 
-const TABS = ["Summary", "Logs", "Usage", "Releases", "Timeline", "YAML", "Terminal"];
+const TABS = ["Summary", "Logs", "Usage", "Releases", "Settings", "Timeline", "YAML", "Terminal"];
+const Settings = deferred(async () => (await import("./settings.tsx")).ProjectSettings);
 const PARENT = { to: "/projects", label: "Projects" };
 /** Each has requests and charts of its own. */
 const MAX_WORKLOADS = 8;
@@ -68,6 +70,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
       parent={PARENT}
       status={<StatusLabel status={project.status} pill />}
       command={triCommand(verb, namespace)}
+      actions={<StopButtons name={`all of ${name}`} workloads={project.workloads} />}
       subtitle={<Subtitle of={project} />}
     >
       <Tabs
@@ -76,7 +79,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
           to: projectLink(project, i === 0 ? undefined : label.toLowerCase()),
         }))}
       />
-      {record && (tab === "summary" || tab === "releases") && <LatestRelease record={record} />}
+      {record && ["summary", "releases", "settings"].includes(tab) && <LatestRelease record={record} />}
       {content}
     </Page>
   );
@@ -116,6 +119,15 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
       return {
         verb: first ? ["rollout", "history", referenceTo(first)] : ["ps"],
         content: <Rollout workloads={workloads.slice(0, MAX_WORKLOADS)} controls={choice} />,
+      };
+    case "settings":
+      return {
+        verb: ["secret", "list"],
+        content: record ? (
+          <Settings record={record} />
+        ) : (
+          <Notice tone="idle">Only a compose project has settings.</Notice>
+        ),
       };
     case "timeline": {
       const pods = { namespace, ...podQueryOf(project.workloads) };

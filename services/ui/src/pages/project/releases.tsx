@@ -1,8 +1,8 @@
 import { type Project, type ProjectRevision, isConditionTrue } from "@trireme/api";
 import { DialogButton } from "../../components/action.tsx";
+import { Outcome } from "../../components/change.tsx";
 import { deferred } from "../../components/deferred.tsx";
 import { Age, Card, Empty, Notice } from "../../components/page.tsx";
-import { type Column, Table } from "../../components/table.tsx";
 import { formatUser, printable } from "../../model/format.ts";
 import { PROJECTS } from "../../model/kinds.ts";
 import type { Tone } from "../../model/status.ts";
@@ -12,11 +12,16 @@ const TONES: Partial<Record<string, Tone>> = { Succeeded: "ok", Suspended: "idle
 
 /** Shows the progress or the outcome of the latest release. */
 export function LatestRelease({ record: { metadata, status = {} } }: { record: Project }) {
-  const { observedGeneration, phase = "", message, problems = [] } = status;
+  const { observedGeneration, message, problems = [], services = [] } = status;
   if (observedGeneration !== metadata.generation) return <Notice tone="busy">The release has not started yet.</Notice>;
-  const details = problems.flatMap((one) => [one.message, one.fix ? `Fix: ${one.fix}` : []].flat()).join("\n");
+  const isFinished = isConditionTrue(status, "Finished");
+  const phase = (status.phase ?? "").replace("Back", " back");
+  const details = [
+    ...problems.flatMap((one) => [one.message, one.fix ? `Fix: ${one.fix}` : []].flat()),
+    ...(isFinished ? [] : services).map((one) => `${one.name}: ${one.status} (${one.ready}/${one.desired})`),
+  ].join("\n");
   return (
-    <Notice tone={TONES[phase] ?? (isConditionTrue(status, "Finished") ? "warning" : "busy")}>
+    <Notice tone={TONES[phase] ?? (isFinished ? "warning" : "busy")}>
       <p role="status">{printable(message ? `${phase}: ${message}` : phase)}</p>
       {details && <pre className="excerpt">{printable(details)}</pre>}
     </Notice>
@@ -26,28 +31,48 @@ export function LatestRelease({ record: { metadata, status = {} } }: { record: P
 export function Releases({ name, record }: { name: string; record: Project | undefined }) {
   const revisions = (record?.status?.revisions ?? []).toReversed();
   if (revisions.length === 0) return <Empty title="The releases are listed from the next apply on." />;
-  const action = ({ revision }: ProjectRevision) => (
+  const latest = revisions[0]!;
+  const action = ({ revision, digest }: ProjectRevision) => (
     <DialogButton
       icon="undo"
       label={`Roll back ${name} to revision ${revision}`}
       needs={{ verb: "patch", kind: PROJECTS, namespace: name }}
-      unless={revision === revisions[0]!.revision && "This is the latest revision."}
+      unless={digest === latest.digest && "The project has this version now."}
       dialog={(onClose) => <Rollback {...{ name, revision, onClose }} />}
     >
       Roll back
     </DialogButton>
   );
-  const columns: Column<ProjectRevision>[] = [
-    { name: "Revision", width: "6rem", cell: ({ revision }) => <strong>{revision}</strong> },
-    { name: "Outcome", cell: ({ outcome = "unknown" }) => outcome },
-    { name: "Cause", className: "optional", cell: ({ cause }) => printable(cause) },
-    { name: "Author", className: "optional", cell: ({ author = "–" }) => printable(formatUser(author)) },
-    { name: "Age", width: "5.5rem", className: "number optional", cell: ({ time }) => <Age of={time} /> },
-    { name: "Actions", width: "8.5rem", className: "number", cell: action },
-  ];
   return (
     <Card title="Releases">
-      <Table label="Releases" columns={columns} rows={revisions} keyOf={({ revision }) => String(revision)} />
+      <ol className="entries" aria-label="Releases">
+        {revisions.map((one) => (
+          <li key={one.revision} className="setting release">
+            <div className="entry-text">
+              <span className="row">
+                <strong>Revision {one.revision}</strong>
+                <Outcome of={one} isRunning={one === latest && !isConditionTrue(record?.status, "Finished")} />
+              </span>
+              <span className="muted">
+                {printable(describeCause(one))} · <Age of={one.time} ago />
+              </span>
+            </div>
+            <ul>
+              {one.changes?.map((line) => (
+                <li key={line}>{printable(line)}</li>
+              ))}
+            </ul>
+            <span className="row">
+              {one === latest ? <span className="tag">latest</span> : one.outcome !== "failed" && action(one)}
+            </span>
+          </li>
+        ))}
+      </ol>
     </Card>
   );
+}
+
+function describeCause({ author, cause, generation }: ProjectRevision): string {
+  if (author !== undefined) return `${cause} by ${formatUser(author)}`;
+  return generation === undefined ? cause : `automatic ${cause}`;
 }

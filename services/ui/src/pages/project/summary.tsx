@@ -39,7 +39,7 @@ const COLUMNS: readonly Column<Workload>[] = [
   { name: "Status", width: "8.5rem", className: "optional", cell: ({ status }) => <StatusLabel status={status} /> },
   { name: "Pods", width: "13rem", className: "optional", cell: (workload) => <PodCount {...workload} /> },
   { name: "Image", className: "optional", cell: ({ template }) => <code>{imagesOf(template)}</code> },
-  { name: "Actions", width: "10.5rem", className: "number", cell: (workload) => <WorkloadActions {...workload} /> },
+  { name: "Actions", width: "14rem", className: "number", cell: (workload) => <WorkloadActions {...workload} /> },
 ];
 
 export function Summary({ project }: { project: ProjectView }) {

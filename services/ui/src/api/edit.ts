@@ -1,0 +1,121 @@
+/** Plans and requests the edits of a project's settings. Only deferred components may import this. */
+import { type Secret, toBase64 } from "@trireme/api";
+import { TriremeError, errorFrom, hasCode, ignoring } from "@trireme/base";
+import { type Edit, SECRET_LABEL, type ServiceSettings, dnsLabel, settingsOf } from "@trireme/compose";
+import {
+  type Plan,
+  editRequest,
+  editedRevision,
+  isSecretName,
+  obstaclesSince,
+  secretConflict,
+  secretRemoval,
+  secretUser,
+  secretWith,
+  secretsIn,
+} from "@trireme/release";
+import { PODS, SECRETS, pathOf } from "../model/kinds.ts";
+import { patch, request } from "./http.ts";
+import { list, planRelease, readDeployed, readSecrets, release, submit } from "./release.ts";
+
+/** What the forms of a project show. It has no secret value. */
+export interface Settings {
+  readonly project: string;
+  readonly revision: number;
+  readonly services: readonly ServiceSettings[];
+  /** `version` is the resourceVersion of its Secret. */
+  readonly secrets: readonly {
+    readonly name: string;
+    readonly changed: string;
+    readonly version?: string | undefined;
+  }[];
+}
+
+/** Returns the settings, or why they cannot be edited. */
+export async function readSettings(project: string): Promise<Settings | string> {
+  const [deployed, managed] = await Promise.all([readDeployed(project), list(SECRETS, project, SECRET_LABEL)]);
+  const base = editedRevision(deployed);
+  if (typeof base === "string") return base;
+  const secrets = managed.flatMap((one) =>
+    secretsIn([one]).map((it) => ({ ...it, version: one.metadata.resourceVersion })),
+  );
+  return { project, revision: base.revision, services: settingsOf(base.version.objects), secrets };
+}
+
+/** A plan, and the function that carries it out and returns a message. */
+export interface PlannedEdit {
+  readonly plan: Plan;
+  run(): Promise<string>;
+}
+
+const STARTED = "The release has started.";
+
+export async function planEdit({ project }: Settings, edit: Edit): Promise<PlannedEdit> {
+  const prepare = async () => editRequest(await readDeployed(project), edit, await readSecrets(project));
+  const plan = await planRelease(await prepare());
+  return { plan, run: () => release(plan, prepare).then(() => STARTED) };
+}
+
+/** Plans to store a secret, and to restart the services that use it. */
+export async function planSecret(seen: Settings, name: string, value: string): Promise<PlannedEdit> {
+  const { project } = seen;
+  if (!isSecretName(name)) throw new TriremeError("Invalid", 'A name consists of letters, digits, "_", "." and "-".');
+  const secret = secretWith(name, toBase64(new TextEncoder().encode(value)));
+  const path = pathOf(SECRETS, project, secret.metadata.name);
+  const old = await ignoring("NotFound", request<Secret>(path));
+  const conflict = secretConflict(old, name);
+  if (conflict !== undefined) throw new TriremeError("Conflict", `${conflict}; choose another name`);
+  const isNew = old?.data?.[name] === undefined;
+  const lead = { subject: `secret ${name}`, text: isNew ? "new" : "changed" };
+  const prepare = async (version?: string) => {
+    const secrets = (await readSecrets(project)).map((one) =>
+      version && one.name === secret.metadata.name ? { ...one, managed: { keys: [name], version } } : one,
+    );
+    const planned = await planRelease(editRequest(await readDeployed(project), { type: "secret", name }, secrets));
+    return { ...planned, differences: [lead, ...planned.differences] };
+  };
+  const plan = await prepare("planned");
+  const isUsed = plan.writes.some(({ verb }) => verb !== "keep");
+  const run = async (): Promise<string> => {
+    const obstacles = obstaclesSince(plan, await prepare("planned"));
+    if (obstacles.length > 0) throw new TriremeError("Conflict", [...obstacles, "Nothing was changed."].join("\n"));
+    const resourceVersion = seen.secrets.find((one) => one.name === name)?.version ?? old?.metadata.resourceVersion;
+    const write = old
+      ? patch(path, { ...secret, metadata: { ...secret.metadata, resourceVersion } })
+      : request(pathOf(SECRETS, project), { method: "POST", body: secret });
+    await write.catch((cause: unknown) => {
+      throw hasCode(cause, "Conflict") || hasCode(cause, "AlreadyExists") ? changedMeanwhile(name) : cause;
+    });
+    if (!isUsed) return `The secret ${name} is stored.`;
+    try {
+      await submit(await prepare());
+    } catch (cause) {
+      const { code, message } = errorFrom(cause);
+      throw new TriremeError(
+        code,
+        `The secret is stored, but not released: ${message}\nSet it again, or run \`tri apply\`.`,
+      );
+    }
+    return STARTED;
+  };
+  if (!isNew && !seen.secrets.some((one) => one.name === name) && old?.metadata.labels?.[SECRET_LABEL])
+    throw changedMeanwhile(name);
+  const caution = "If the release fails, the services return, but the secret keeps its new value.";
+  return { plan: isUsed ? { ...plan, cautions: [...plan.cautions, caution] } : plan, run };
+}
+
+const changedMeanwhile = (name: string): TriremeError =>
+  new TriremeError("Conflict", `Another user has set ${name} since this form was opened. Nothing was changed.`);
+
+export async function removeSecret({ project, secrets }: Settings, name: string): Promise<string> {
+  const path = pathOf(SECRETS, project, dnsLabel(name));
+  const found = await request<Secret>(path);
+  const user = secretUser(await list(PODS, project), found)?.metadata.name;
+  if (user !== undefined) throw new TriremeError("Conflict", `The pod ${user} could not start again without ${name}.`);
+  const { resourceVersion } = found.metadata;
+  if (resourceVersion !== secrets.find((one) => one.name === name)?.version) throw changedMeanwhile(name);
+  const body = secretRemoval(found, name);
+  if (body === undefined) await request(path, { method: "DELETE", body: { preconditions: { resourceVersion } } });
+  else await patch(path, { ...body, metadata: { resourceVersion } });
+  return `The secret ${name} is removed.`;
+}
