@@ -19,7 +19,7 @@ import {
 } from "../cluster.ts";
 import { must } from "../process.ts";
 import { HOSTILE, PAGES, PASSWORD, SHOP, WIKI, breakCheckout, deployShop } from "./shop.ts";
-import { NARROW, type Tab, WIDE, logIn, settled, violations } from "./tab.ts";
+import { NARROW, type Tab, WIDE, logIn, overflows, settled, violations } from "./tab.ts";
 
 const PASTED = "pasted";
 const MAX_TABS = 150;
@@ -114,10 +114,10 @@ it("loads its first page in less than 400 kB", async () => {
 
 it("leads from a failing project to the log of its removed pod, to the change, and to its undo", async () => {
   const health = page.getByRole("status", { name: "Health" });
-  await shows("healthy", health);
+  await shows("Healthy:", health);
   const removed = await breakCheckout();
   await kubectl("delete", "pod", "-n", SHOP, removed);
-  await shows(`${SHOP} is failing`, health);
+  await shows(`${SHOP} is d`, health);
   await activate(anchor(/^Read the log of checkout/));
   const pods = page.getByRole("combobox", { name: "Pod" });
   await page.getByRole("option", { name: `${removed} (removed)` }).waitFor({ state: "attached" });
@@ -138,7 +138,7 @@ it("leads from a failing project to the log of its removed pod, to the change, a
   await activate(button("Undo…"));
   await shows("Change Deployment checkout");
   await activate(button("Undo"));
-  await shows("healthy", health);
+  await shows("Healthy:", health);
 });
 
 it("edits a ConfigMap after it has shown the diff", async () => {
@@ -274,7 +274,7 @@ it(
         await page.setViewportSize(viewport);
         await page.emulateMedia({ colorScheme });
         found.push(...(await violations(page)));
-        if (await page.evaluate("document.documentElement.scrollWidth > innerWidth")) found.push(`${path} is too wide`);
+        found.push(...(await overflows(page)));
       }
     }
     expect(found).toEqual([]);

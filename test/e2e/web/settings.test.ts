@@ -12,7 +12,7 @@ import { BROWSERS, launchBrowser } from "../browser.ts";
 import { type Any, ensureCluster, getJson, kubectl, leaveNamespace, livePods, triOk } from "../cluster.ts";
 import { fetchText } from "../http.ts";
 import { eventually, must } from "../process.ts";
-import { NARROW, type Tab, WIDE, logIn, violations } from "./tab.ts";
+import { NARROW, type Tab, WIDE, logIn, overflows, violations } from "./tab.ts";
 
 const SITE = `[ "$$MODE" != broken ] || { echo "unknown mode"; exit 1; }
 echo -n "$$MODE $$LOGIN" >/tmp/index.html; exec httpd -f -p 8080 -h /tmp`;
@@ -64,11 +64,11 @@ describe.each(BROWSERS)("in %s", (browserName) => {
       .map((pod: Any) => pod.metadata.labels["app.kubernetes.io/name"])
       .toSorted();
 
-  async function check(picture: string): Promise<void> {
+  async function check(): Promise<void> {
     for (const size of [NARROW, WIDE]) {
       await tab.page.setViewportSize(size);
       expect(await violations(tab.page)).toEqual([]);
-      expect(await tab.page.evaluate("document.documentElement.scrollWidth")).toBeLessThanOrEqual(size.width);
+      expect(await overflows(tab.page)).toEqual([]);
     }
   }
 
@@ -100,10 +100,10 @@ describe.each(BROWSERS)("in %s", (browserName) => {
   it("releases a variable, leaves a stopped service alone, and tri plan shows the difference", async () => {
     await triOk("stop", "worker", "-n", name);
     await fill("Change MODE of web", { Value: "busy" });
-    await check("form");
+    await check();
     await button("Show the plan").click();
     await shows("web: environment MODE changed");
-    await check("plan");
+    await check();
     await confirm("Release");
     await shows("Succeeded: revision 2");
     await serves("busy ");
@@ -120,7 +120,7 @@ describe.each(BROWSERS)("in %s", (browserName) => {
     expect(await tab.page.getByRole("list", { name: "Releases" }).innerText()).toMatch(
       /Revision 4\s+good\s+automatic rollback to 2[^]*Revision 3\s+failed\s+edit in the web interface by admin.*\s+web: environment MODE changed\s+Revision 2/,
     );
-    await check("releases");
+    await check();
   });
 
   it("shows the failure and its rollback as one change, as tri history does", async () => {
@@ -129,7 +129,7 @@ describe.each(BROWSERS)("in %s", (browserName) => {
       const row = tab.page.getByRole("listitem").filter({ hasText: `admin released revision 3 of ${name}` });
       expect(await row.innerText()).toMatch(/web: environment MODE changed\s+failed, rollback to 2/);
       expect(await tab.page.locator("main").innerText()).not.toMatch(/tri\.revision|env\[|revision 4 of/);
-      await check(page === "/" ? "overview" : "timeline");
+      await check();
     }
     expect(await triOk("history", "-n", name)).toMatch(/web: environment MODE changed \(failed, rollback to 2\)\n$/);
   });
@@ -165,7 +165,7 @@ describe.each(BROWSERS)("in %s", (browserName) => {
         "kubernetes.io/tls-acme"
       ],
     ).toBe("true");
-    await check("settings");
+    await check();
   });
 
   it("overwrites no change that was made since the plan, and tri apply undoes the edits", async () => {
@@ -200,14 +200,14 @@ describe.each(BROWSERS)("in %s", (browserName) => {
   it("stops the project, and starts a service with its dependency", async () => {
     await tab.open(`/projects/${name}/${name}`);
     await button(`Stop all of ${name}`).click();
-    await check("stop");
+    await check();
     await confirm("Stop");
     expect((await getJson("pods", "-n", name)).items.filter((pod: Any) => pod.status.phase === "Running")).toEqual([]);
     await button("Start web").click();
     await confirm("Start");
     await serves("calm ");
     expect(await running()).toEqual(["db", "web"]);
-    await check("summary");
+    await check();
     await button(`Start all of ${name}`).click();
     await confirm("Start");
     await eventually("the worker runs", async () => expect(await running()).toContain("worker"));

@@ -18,12 +18,16 @@ export const VOLUME_TASK = "trireme.dev/volume-task";
 export const VOLUME_TASK_DONE = "trireme.dev/volume-task-done";
 /** PV annotation: why the last backup has reached only one of two destinations. */
 export const BACKUP_PROBLEM = "backup.trireme.dev/problem";
+/** PV annotation: why the last backup has failed. */
+export const BACKUP_FAILURE = "backup.trireme.dev/failure";
 /** Admin-only annotation that allows a volume to be restored from snapshots of the claim `NAMESPACE/NAME`. */
 export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
 /** Pod annotations with the commands that run before and after a backup, and their container (default: the first). */
 export const BACKUP_HOOKS = {
   pre: "backup.trireme.dev/pre-command",
   post: "backup.trireme.dev/post-command",
+  /** Runs in a verification of the backups, once the copy is healthy. */
+  check: "backup.trireme.dev/check-command",
   container: "backup.trireme.dev/container",
 } as const;
 /** PV annotation. With "true", the node in the label of a hostPath volume backs it up. "false" excludes a driver volume. */
@@ -36,6 +40,7 @@ export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [
   USED_BYTES,
   VOLUME_TASK_DONE,
   SNAPSHOTS,
+  BACKUP_FAILURE,
   BACKUP_PROBLEM,
   VOLUME_DISCARDED,
   VOLUME_HAS_DATA,
@@ -47,6 +52,17 @@ export type VolumeTask =
   /** The other tasks were assigned by release 0.2.0. */
   | { readonly type: "archive"; readonly request: string }
   | { readonly type: "restore" | "extract"; readonly snapshot: string };
+
+/** Parses a hook command, either a JSON array or a shell command line, into argv. */
+export function hookCommand(text: string): readonly string[] {
+  try {
+    const parsed: unknown = JSON.parse(text);
+    if (Array.isArray(parsed) && parsed.every((one) => typeof one === "string")) return parsed;
+  } catch {
+    // Not JSON: treat it as a shell command line.
+  }
+  return ["/bin/sh", "-c", text];
+}
 
 /** Returns the path of a hostPath volume that is backed up, or undefined for all other volumes. */
 export function savedFolderOf({ metadata, spec }: PersistentVolume): string | undefined {

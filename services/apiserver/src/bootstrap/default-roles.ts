@@ -153,8 +153,10 @@ const EDIT: readonly PolicyRule[] = [
   ruleFor(WRITE, "batch", "cronjobs", "jobs"),
   ruleFor(WRITE, "policy", "poddisruptionbudgets"),
   ruleFor(WRITE, "networking.k8s.io", "ingresses", "networkpolicies"),
+  ruleFor(WRITE, "trireme.dev", "notificationchannels"),
   ruleFor(READ_WRITE, "coordination.k8s.io", "leases"),
   ruleFor(WRITE, "trireme.dev", "projects"),
+  ruleFor(WRITE, "trireme.dev", "projectclones"),
   ruleFor("create delete list", IMAGES_RESOURCE.group, IMAGES_RESOURCE.resource),
 ];
 
@@ -185,6 +187,10 @@ const USER_ROLES: readonly ClusterRole[] = [
   ]),
   // An apply chooses the access mode of a claim by its class.
   clusterRole("trireme:storage-class-viewer", [ruleFor(READ_VERBS, "storage.k8s.io", "storageclasses")]),
+  // A HealthReport is current only while the controllers have a leader.
+  clusterRole("trireme:health-viewer", [
+    { ...ruleFor("get", CORE, "componentstatuses"), resourceNames: ["controller-manager"] },
+  ]),
   clusterRole("system:discovery", [
     paths("/api", "/api/*", "/apis", "/apis/*", ...HEALTH, "/openapi", "/openapi/*", ...VERSION),
   ]),
@@ -316,6 +322,7 @@ const BINDINGS: readonly ClusterRoleBinding[] = [
   bindingOf("cluster-admin", group("system:masters")),
   bindingOf("system:basic-user", AUTHENTICATED),
   bindingOf("trireme:storage-class-viewer", group(`system:serviceaccounts:${USERS_NAMESPACE}`)),
+  bindingOf("trireme:health-viewer", AUTHENTICATED),
   bindingOf("system:discovery", AUTHENTICATED),
   bindingOf("system:public-info-viewer", AUTHENTICATED, group("system:unauthenticated")),
   bindingOf("system:monitoring", group("system:monitoring")),

@@ -1,8 +1,9 @@
 /** Reads of endpoints that have no watch. They are repeated while a page shows them and its tab is visible. */
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
-import type { KubeObject } from "@trireme/api";
+import type { ComponentStatus, KubeObject } from "@trireme/api";
 import type { Diagnosis } from "@trireme/diagnosis";
 import { CLUSTER_PATH, type ClusterStatus, WHY_PATH } from "@trireme/extensions";
+import { NO_LEADER } from "@trireme/health";
 import {
   HISTORY_PATH,
   type HistoryPage,
@@ -10,8 +11,6 @@ import {
   POST_MORTEMS_PATH,
   type PodQuery,
   type PostMortemList,
-  USAGE_PATH,
-  type UsageHistory,
   type UsageQuery,
   qualifiedResource,
 } from "@trireme/history";
@@ -73,12 +72,13 @@ export function usePostMortems(query: Recent<PodQuery> | undefined) {
 
 const metricsOf = (kind: Kind): Kind => ({ ...kind, apiVersion: "metrics.k8s.io/v1beta1" });
 
-export function useUsageHistory(query: Recent<UsageQuery>) {
+/** Reads the history of usage, traffic or volumes, which need the same permission. */
+export function useSeries<T>(path: string, query: Recent<UsageQuery>, isWanted = true) {
   const kind = metricsOf(query.node === undefined ? PODS : NODES);
   return useQuery({
-    queryKey: [USAGE_PATH, query],
-    queryFn: ({ signal }) => read<UsageHistory>(USAGE_PATH, query, signal),
-    enabled: useCan({ verb: "list", kind, namespace: query.namespace }) === true,
+    queryKey: [path, query],
+    queryFn: ({ signal }) => read<T>(path, query, signal),
+    enabled: useCan({ verb: "list", kind, namespace: query.namespace }) === true && isWanted,
     refetchInterval: 10_000,
     placeholderData: keepPreviousData,
   });
@@ -132,4 +132,18 @@ export function useCluster(intervalMs: number) {
     refetchInterval: intervalMs,
     retry: false,
   });
+}
+
+const CONTROLLERS_PATH = "/api/v1/componentstatuses/controller-manager";
+
+/** Returns why nothing updates the HealthReports. The request fails without a quorum. */
+export function useControllersProblem(): string | undefined {
+  const { data, isError } = useQuery({
+    queryKey: [CONTROLLERS_PATH],
+    queryFn: ({ signal }) => request<ComponentStatus>(CONTROLLERS_PATH, { signal, timeoutMs: 8000 }),
+    refetchInterval: 5000,
+    retry: 1,
+  });
+  if (isError) return "the cluster does not respond";
+  return data?.conditions?.[0]?.status === "False" ? NO_LEADER : undefined;
 }
