@@ -127,6 +127,7 @@ it.each<[object, Edit, string]>([
   [{}, host("https://a.example.com"), "not a host name"],
   [{ ports: [] }, host("a.example.com"), "port of web is unknown"],
   [{}, variable("A", "${TYPO}"), "no secret TYPO"],
+  [{ environment: { A: "a" } }, variable("A", "a"), "A is unchanged"],
   [{}, variable("A B", ""), "not a valid name"],
 ])("rejects an edit of %j by %j", (before, edit, message) => {
   expect(() => withEdit(converted(web(before)), edit, [])).toThrow(message);

@@ -76,7 +76,9 @@ describe.each(BROWSERS)("in %s", (browserName) => {
     await button(form).click();
     for (const [label, value] of Object.entries(values)) {
       const field = tab.page.getByRole("dialog").getByLabel(label, { exact: true });
-      await (label === "Service" ? field.selectOption(value) : field.fill(value));
+      // In Firefox, React receives no change from `fill`.
+      if (label !== "Service") await field.press("Control+a");
+      await (label === "Service" ? field.selectOption(value) : field.pressSequentially(value));
     }
   }
 

@@ -110,7 +110,8 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectCloneSpec.allow": "What the copy may do although it is a copy: egress, schedules or certificates.",
   "ProjectCloneSpec.verify": "If true, the copy is checked and then removed.",
   ProjectCloneStatus: "Progress of the copy. Written by the controller.",
-  "ProjectCloneStatus.phase": "Pending, Restoring, Starting, Ready, Verified, Failed, or Refused if nothing was created.",
+  "ProjectCloneStatus.phase":
+    "Pending, Restoring, Starting, Ready, Verified, Failed, or Refused if nothing was created.",
   "ProjectCloneStatus.message": "Details of the phase.",
   "ProjectCloneStatus.conditions": "Restored is true once the copy has its data, and Ready once it is healthy.",
   "ProjectCloneStatus.revision": "The revision of the project that is copied.",

@@ -7,6 +7,7 @@ import {
   type Secret,
   type Service,
   envNameProblems,
+  jsonEqual,
   podSpecOf,
   podTemplateOf,
 } from "@trireme/api";
@@ -152,8 +153,10 @@ function editVariable(
   const all = [...kept, ...added.env];
   // A variable can refer only to earlier ones.
   const sorted = sortedByKey(all.filter((one) => !isHelper(one)).map((one) => [one.name, one])).map(([, one]) => one);
-  container.env = [...all.filter(isHelper), ...sorted];
-  if (container.env.length === 0) delete container.env;
+  const env = [...all.filter(isHelper), ...sorted];
+  if (old === data[name] && jsonEqual(env, container.env ?? [])) reject(`${name} is unchanged`);
+  container.env = env;
+  if (env.length === 0) delete container.env;
   stampSecrets(podTemplateOf(workload)!, secrets);
 
   const { namespace = "", labels = {} } = workload.metadata;

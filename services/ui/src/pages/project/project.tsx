@@ -26,7 +26,18 @@ import { Summary } from "./summary.tsx";
 const Settings = deferred(async () => (await import("./settings.tsx")).ProjectSettings);
 const Volumes = deferred(async () => (await import("./volumes.tsx")).Volumes);
 
-const TABS = ["Summary", "Logs", "Usage", "Volumes", "Releases", "Settings", "Timeline", "Notifications", "YAML", "Terminal"];
+const TABS = [
+  "Summary",
+  "Logs",
+  "Usage",
+  "Volumes",
+  "Releases",
+  "Settings",
+  "Timeline",
+  "Notifications",
+  "YAML",
+  "Terminal",
+];
 const PARENT = { to: "/projects", label: "Projects" };
 /** Each has requests and charts of its own. */
 const MAX_WORKLOADS = 8;
