@@ -11,7 +11,7 @@ import { Logs } from "../../components/logs.tsx";
 import { Card, Loading, Notice, Page, type Period, PeriodChoice, Select, Tabs } from "../../components/page.tsx";
 import { Shell } from "../../components/shell.tsx";
 import { StatusLabel } from "../../components/status.tsx";
-import { StopButtons } from "../../components/stop-buttons.tsx";
+import { StopButtons } from "../../components/workload-actions.tsx";
 import { Timeline } from "../../components/timeline.tsx";
 import { RequestCharts, UsageCharts, VolumeCharts } from "../../components/usage.tsx";
 import { amountsOfPod } from "../../model/amounts.ts";
