@@ -116,8 +116,8 @@ it("routes a host to a port that the Service lacks", () => {
 const PROTECTED = {
   labels: {
     "traefik.http.routers.web.rule": "Host(`a.example.com`)",
-    "traefik.http.routers.web.middlewares": "office",
-    "traefik.http.middlewares.office.ipallowlist.sourcerange": "10.0.0.0/8",
+    "traefik.http.routers.web.middlewares": "staff",
+    "traefik.http.middlewares.staff.ipallowlist.sourcerange": "10.0.0.0/8",
   },
 };
 
