@@ -55,12 +55,16 @@ export function backupFindings(context: Context): Finding[] {
 /** Returns the problems of the repository, and of the backup of the cluster's state. */
 export function repositoryFindings(context: Context, volumes: readonly PersistentVolume[]): Finding[] {
   const { now, settings } = context;
-  if (settings === undefined || clusterSettings(settings.data)["backup.repository"] === "") return [];
+  const root = clusterSettings(settings?.data)["backup.repository"];
+  if (settings === undefined || root === "") return [];
   const findings: Finding[] = [];
   const saved = volumes.filter(isSaved).toSorted((a, b) => claimKeyOf(a).localeCompare(claimKeyOf(b)));
   const failing = saved.filter(errorOf);
+  // The error of a destination begins with its name. Others can have the output of a tenant's hook.
+  const isOfRepository = (error: string): boolean =>
+    (error.startsWith(`${root}: `) || error.startsWith("node ")) && /repository/i.test(error);
   const witness =
-    failing.find((volume) => /repository/i.test(errorOf(volume)!)) ??
+    failing.find((volume) => isOfRepository(errorOf(volume)!)) ??
     (failing.length > 1 && failing.length === saved.length ? failing[0] : undefined);
   if (witness !== undefined) {
     const { name, namespace } = witness.spec.claimRef!;

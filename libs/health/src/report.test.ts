@@ -69,12 +69,18 @@ describe("backups", () => {
   });
 
   it("a dead repository is the cause for all volumes, and one volume's own failure is not", () => {
-    const volumes = [volume("data", 0, "unable to open repository"), volume("files", 0)];
+    const volumes = [volume("data", 0, "/backups: unable to open repository"), volume("files", 0)];
     expect(empty().run(10, { settings, cluster: cluster({ volumes }) }).begun).toEqual(["backups/repository"]);
     const effects = empty().run(20, { settings, volumes, ...alert("backups/repository") });
     expect(effects.begun).toEqual(["backup/data<backups/repository"]);
     const own = [volume("data", 0, "/data does not exist"), volume("files", 0)];
     expect(empty().run(60, { settings, cluster: cluster({ volumes: own }) }).begun).toEqual([]);
+  });
+
+  it("a tenant's hook cannot pose as the repository, whose alert would cover the failures of all others", () => {
+    const failure = 'backup.trireme.dev/pre-command of pod "a" failed: /backups: unable to open repository';
+    const volumes = [volume("data", 0, failure), volume("files", 0)];
+    expect(empty().run(60, { settings, cluster: cluster({ volumes }) }).begun).toEqual([]);
   });
 
   it("a failed verification lasts until a newer one succeeds", () => {
