@@ -1,7 +1,7 @@
 import { statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { type PersistentVolume, parseQuantity } from "@trireme/api";
-import { isReadOnlyFolder } from "@trireme/extensions";
+import { copyMarkOf, isReadOnlyFolder } from "@trireme/extensions";
 import { bindHostPath, bindIfNested, folderTarget } from "./bind.ts";
 import { CLAIMS, FOLDERS, readClaimLink, writeLink } from "./claim-links.ts";
 import {
@@ -16,6 +16,7 @@ import { resolveFolder } from "./folders.ts";
 import { setGroup } from "./ownership.ts";
 import { type PreparedVolume, type VolumePlugin, type VolumeRequest, type VolumeStats, statsOf } from "./plugin.ts";
 import { limitSize } from "./quotas.ts";
+import { checkHasOnlyFiles } from "./shared-folder.ts";
 
 export interface LocalOptions {
   /** Root directory that contains the per-pod directories. */
@@ -46,6 +47,7 @@ export class LocalPlugin implements VolumePlugin {
     const dir = join(this.options.root, pod.metadata.uid ?? "");
     await this.register(volume, dir, name);
     const path = await this.persistentPath(volume, dir, name);
+    if (volume.spec.hostPath !== undefined && copyMarkOf(volume)) await checkHasOnlyFiles(path);
     if (volume.spec.hostPath === undefined && !readOnly) await setGroup(pod, path);
     return { path, readOnly: readOnly || isReadOnlyFolder(volume) };
   }

@@ -279,3 +279,22 @@ it("mounts a read-only folder read-only, whatever the pod requests", async () =>
   volume.metadata.annotations = { "trireme.dev/read-only": "true" };
   expect((await prepare(claim)).readOnly).toBe(true);
 });
+
+it("shares no folder with a copy through which it would reach a process of the original", async () => {
+  const [claim, path] = [{ persistentVolumeClaim: { claimName: "data" } }, join(dir, "shared")];
+  mkdirSync(join(path, "run"), { recursive: true });
+  symlinkSync("/", join(path, "root"));
+  const annotations = { "trireme.dev/read-only": "true" };
+  const ofCopy = { ...annotations, "trireme.dev/copy": "{}" };
+  volume = { metadata: { name: "site", annotations: ofCopy }, spec: { hostPath: { path } } };
+  await prepare(claim);
+  const socket = join(path, "run", "db.sock");
+  const server = createServer().listen(socket).unref();
+  await expect.poll(() => existsSync(socket)).toBe(true);
+  await expect(prepare(claim)).rejects.toThrow("run/db.sock is a socket or a pipe");
+  volume.spec.hostPath = { path: socket };
+  await expect(prepare(claim)).rejects.toThrow("is a socket or a pipe");
+  volume.metadata.annotations = annotations;
+  await prepare(claim);
+  server.close();
+});
