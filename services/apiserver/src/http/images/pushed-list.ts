@@ -1,7 +1,13 @@
 import { CONFIGMAPS, type ConfigMap, type KubeObject, NAMESPACES, type Resource } from "@trireme/api";
 import { type Clock, Semaphore, TriremeError, hasCode } from "@trireme/base";
 import { pushedImageKey } from "@trireme/client";
-import { PUSHED_IMAGES_CONFIGMAP, namespaceIdentity, projectOfImage, pushedImages } from "@trireme/extensions";
+import {
+  PUSHED_IMAGES_CONFIGMAP,
+  copyMarkOf,
+  namespaceIdentity,
+  projectOfImage,
+  pushedImages,
+} from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { settingsOf } from "../../admission/settings.ts";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
@@ -97,7 +103,9 @@ export class PushedList {
   private async sweep(now: number, deleted: KubeObject | undefined): Promise<void> {
     const { cache, pipeline } = this.parts;
     const images = deleted === undefined ? [] : await this.of(deleted.metadata.name);
-    const marks = images.map(({ name }) => [markOf(pushedImageKey(name)), `${now} ${namespaceIdentity(deleted!)}`]);
+    // Those of a copy expire at once. They would displace the images of deleted projects.
+    const time = copyMarkOf(deleted) ? 0 : now;
+    const marks = images.map(({ name }) => [markOf(pushedImageKey(name)), `${time} ${namespaceIdentity(deleted!)}`]);
     if (marks.length > 0) await this.patch(Object.fromEntries(marks));
     const identityOf = (name: string): string | undefined => {
       const found = cache.of(NAMESPACES).get(name);
