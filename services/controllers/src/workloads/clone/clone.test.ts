@@ -98,7 +98,15 @@ describe("the steps", () => {
     volumes: [{ name: "a", snapshot: "s1" }],
   };
   function step(clone: ProjectClone, state: Partial<Observed> = {}): string {
-    const empty = { volumes: [], claims: new Map(), project: undefined, siblings: [], maxCopies: 1, now: NOW };
+    const empty = {
+      volumes: [],
+      claims: new Map(),
+      project: undefined,
+      siblings: [],
+      copies: [],
+      maxCopies: 1,
+      now: NOW,
+    };
     const { actions, status } = decideClone({
       source: "blog",
       clone,
@@ -135,6 +143,14 @@ describe("the steps", () => {
     const siblings = [cloneOf({}, undefined, "c0"), cloneOf({}, undefined, "c2")];
     expect(step(cloneOf(), { namespace: undefined, siblings })).toBe("Refused");
     expect(step(cloneOf(), { namespace: undefined, siblings: siblings.slice(1) })).toBe("plan");
+  });
+
+  it("counts a copy until its namespace is gone, which a finalizer of a tenant can delay forever", () => {
+    const copies = [marked("old", cloneOf({}, undefined, "c0"))];
+    expect(step(cloneOf(), { namespace: undefined, copies })).toBe("Pending");
+    expect(step(cloneOf(), { namespace: undefined, copies, maxCopies: 2 })).toBe("plan");
+    const siblings = [cloneOf({}, undefined, "c0")];
+    expect(step(cloneOf(), { namespace: undefined, copies, siblings, maxCopies: 2 })).toBe("plan");
   });
 
   it("checks a verification only after a successful release, and fails it when its time is up", () => {
@@ -218,6 +234,14 @@ it("renames a version, and copies no Secret that it does not need", () => {
   expect(neededBy(version, "Secret", secrets)).toEqual([{ metadata: { name: "used" } }]);
 });
 
+it("finds the Secrets of a large version in linear time", () => {
+  const objects = [{ kind: "ConfigMap", metadata: { name: "big" }, data: { text: "a".repeat(2 ** 23) } }];
+  const secrets = Array.from({ length: 2000 }, (_, i) => ({ metadata: { name: `${i}${"a".repeat(200)}` } }));
+  const start = process.threadCpuUsage();
+  expect(neededBy({ name: "blog", objects, inactive: [], images: {} }, "Secret", secrets)).toEqual([]);
+  expect(process.threadCpuUsage(start).user / 1000).toBeLessThan(500);
+});
+
 it("schedules a verification once it is due, alone, and where there is room", () => {
   const project = (ageMs: number): Project => ({ metadata: { name: "blog", creationTimestamp: ago(ageMs) }, spec: {} });
   const nodes = (usedBytes: number, memoryBytes: number) => {
@@ -242,12 +266,20 @@ it("schedules a verification once it is due, alone, and where there is room", ()
   for (const change of [
     { projects: [project(HOUR)] },
     { clones: [done(6 * DAY)] },
-    { clones: [running] },
+    { clones: [running, done(7 * DAY + HOUR)] },
     { volumes: [] },
     { nodes: nodes(700, 0) },
     { nodes: nodes(0, 700) },
   ])
     expect(next(change), JSON.stringify(change)).toBeUndefined();
+
+  // A tenant can keep its verification from ending, and can stay the most overdue by deleting or blocking each one.
+  expect(next({ clones: [running, done(8 * DAY)] })).toBe("blog");
+  const both = {
+    projects: [{ metadata: { name: "shop", creationTimestamp: ago(90 * DAY) }, spec: {} }, project(30 * DAY)],
+    volumes: [...volumes, { ...volumes[0]!, spec: { claimRef: { namespace: "shop" } } }],
+  };
+  expect([NOW, NOW + HOUR / 2].map((now) => next({ ...both, now })!).toSorted()).toEqual(["blog", "shop"]);
 });
 
 it("describes the last verification", () => {

@@ -70,6 +70,8 @@ export class CloneController implements ReconcilerSpec {
       clones.onChange((change) => (enqueue(change.key), inSource(change))),
       namespaces.onChange((change) => {
         marked(change);
+        const mark = copyMarkOf(change.object);
+        if (mark !== undefined) for (const one of clones.list(mark.source)) enqueue(keyOf(one));
         for (const one of clones.list()) if (one.metadata.name === change.object.metadata.name) enqueue(keyOf(one));
       }),
       volumes.onChange(marked),
@@ -93,6 +95,7 @@ export class CloneController implements ReconcilerSpec {
       claims: boundClaims(caches, name),
       project: caches.projects.get(name, name),
       siblings: caches.clones.list(source),
+      copies: caches.namespaces.list().filter((one) => copyMarkOf(one)?.source === source),
       maxCopies: settingsIn(caches)["clones.max-per-project"],
     });
     if (!decision.actions.some(({ type }) => type === "check")) this.dropCheck(key);

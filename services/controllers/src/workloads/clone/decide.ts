@@ -36,6 +36,8 @@ export interface Observed {
   readonly project: Project | undefined;
   /** All ProjectClones of the source. */
   readonly siblings: readonly ProjectClone[];
+  /** The namespaces of its copies, including those that are being deleted. */
+  readonly copies: readonly Namespace[];
   readonly maxCopies: number;
   readonly now: number;
 }
@@ -123,7 +125,7 @@ function nextStep(observed: Observed, clone: ProjectClone): Decision {
 }
 
 /** Counts the copies that have begun or come first, so that concurrent requests cannot exceed the limit. */
-function admit({ maxCopies, now, siblings, source }: Observed, clone: ProjectClone): Decision {
+function admit({ copies, maxCopies, now, siblings, source }: Observed, clone: ProjectClone): Decision {
   const order = ({ metadata }: ProjectClone): string => `${metadata.creationTimestamp} ${metadata.uid}`;
   const others = siblings.filter(
     (one) =>
@@ -132,7 +134,15 @@ function admit({ maxCopies, now, siblings, source }: Observed, clone: ProjectClo
       needsCopy(one) &&
       (one.status?.startTime !== undefined || order(one) < order(clone)),
   );
-  if (others.length < (clone.spec.verify ? 1 : maxCopies)) return { actions: [{ type: "plan" }] };
+  const room = (clone.spec.verify ? 1 : maxCopies) - others.length;
+  // A finalizer or a grace period lets a removed copy keep its pods, volumes and objects.
+  const leaving = copies
+    .map((one) => copyMarkOf(one)!)
+    .filter(
+      ({ uid, verify }) => verify === Boolean(clone.spec.verify) && !others.some((one) => one.metadata.uid === uid),
+    );
+  if (room > leaving.length) return { actions: [{ type: "plan" }] };
+  if (room > 0) return enter(clone, "Pending", `waiting for the removal of ${leaving[0]!.name}`, now);
   if (clone.spec.verify) return enter(clone, "Pending", "waiting for another verification", now);
   const fix = "remove one with `tri down -p NAME`, or raise the cluster setting clones.max-per-project";
   const names = others.map(({ metadata }) => metadata.name).join(", ");

@@ -121,18 +121,25 @@ export function sharedFolderFor(mark: CopyMark, claim: string, { metadata, spec 
   };
 }
 
+/** Returns the keys and the strings in a value, except for those below the key `skipped`. */
+function stringsIn(value: unknown, skipped?: string): Set<unknown> {
+  const found = new Set<unknown>();
+  JSON.stringify(value, (key, one: unknown) => (key === skipped ? undefined : (found.add(key).add(one), one)));
+  return found;
+}
+
 /**
  * Returns those of a project's Secrets or ConfigMaps that a version needs but does not contain. The keys of the
  * project's certificates and its tokens stay behind.
  */
 export function neededBy<T extends KubeObject>(version: ProjectVersion, kind: string, all: readonly T[]): T[] {
   const contained = new Set(version.objects.map(idOf));
-  const text = JSON.stringify(version.objects, (key, value: unknown) => (key === "tls" ? undefined : value));
+  const named = stringsIn(version.objects, "tls");
   return all.filter((object) => {
     const { metadata, type = "" } = object as KubeObject as Secret;
     if (contained.has(`${kind}/${metadata.name}`) || type === "kubernetes.io/service-account-token") return false;
     const isStored = metadata.labels?.[SECRET_LABEL] !== undefined || type.startsWith("kubernetes.io/docker");
-    return isStored || text.includes(JSON.stringify(metadata.name));
+    return isStored || named.has(metadata.name);
   });
 }
 
@@ -142,10 +149,10 @@ export function imagesFor(
   version: ProjectVersion,
   list: Readonly<Record<string, string>>,
 ): Record<string, string | null> {
-  const text = JSON.stringify(version);
+  const named = stringsIn(version);
   const entries = [...pushedImages(list)].flatMap(([image, digest]): [string, string | null][] => {
     if (projectOfImage(image) !== mark.source || list[`${pushedImageKey(image)}.deleted`] !== undefined) return [];
-    if (isPinnedImageName(image) && !text.includes(JSON.stringify(image))) return [];
+    if (isPinnedImageName(image) && !named.has(image)) return [];
     const name = mark.name + image.slice(mark.source.length);
     // The second key is the mark that an earlier namespace of this name may have left.
     return [

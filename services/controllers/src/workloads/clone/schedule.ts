@@ -14,14 +14,19 @@ export interface Scheduling {
 }
 
 const DAY_MS = 86_400_000;
+/** At most one verification is requested in each interval. */
+export const INTERVAL_MS = 30 * 60_000;
 /** A copy may raise the use of a node's disk and memory to this share. */
 const MAX_SHARE = 0.75;
 
-/** Returns the most overdue project that has backups and fits. A project is first due when it is a day old. */
+/**
+ * Returns a project that is due, has backups and fits. It is first due when it is a day old. A tenant can stay due, and
+ * can keep its verification from ending. So the projects take turns, and wait for that of another for at most a day.
+ */
 export function nextVerification(scheduling: Scheduling): string | undefined {
   const { clones, days, now, projects } = scheduling;
   const verifications = clones.filter(({ spec }) => spec.verify);
-  if (!verifications.every(isFinishedVerification)) return undefined;
+  const waitMs = verifications.every(isFinishedVerification) ? 0 : DAY_MS;
   const createdAt = ({ metadata }: Project | ProjectClone): number =>
     parseTime(metadata.creationTimestamp ?? "") ?? now;
   const dueAt = (project: Project): number => {
@@ -30,9 +35,9 @@ export function nextVerification(scheduling: Scheduling): string | undefined {
     const next = own.map((one) => createdAt(one) + (one.status?.phase === "Verified" ? days : 1) * DAY_MS);
     return Math.max(createdAt(project) + DAY_MS, ...next);
   };
-  const due = projects.filter((one) => one.status?.phase !== "Suspended" && dueAt(one) <= now);
-  return due.toSorted((a, b) => dueAt(a) - dueAt(b)).find(({ metadata }) => fits(scheduling, metadata.name))?.metadata
-    .name;
+  const due = projects.filter((one) => one.status?.phase !== "Suspended" && dueAt(one) + waitMs <= now);
+  const names = due.map(({ metadata }) => metadata.name).filter((name) => fits(scheduling, name));
+  return names.toSorted()[Math.floor(now / INTERVAL_MS) % names.length];
 }
 
 /** A copy has its volumes on the nodes of the original, and is assumed to need as much memory there. */

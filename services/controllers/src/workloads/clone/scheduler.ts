@@ -4,9 +4,7 @@ import type { UsageCache } from "@trireme/bus";
 import { hasBackups, isSettingsConfigMap, verificationOf } from "@trireme/extensions";
 import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/context.ts";
 import { settingsIn } from "./copier.ts";
-import { nextVerification } from "./schedule.ts";
-
-const INTERVAL_MS = 30 * 60_000;
+import { INTERVAL_MS, nextVerification } from "./schedule.ts";
 
 /** Requests the periodic verifications of backups, at most one in each interval. */
 export class VerificationScheduler implements ReconcilerSpec {
