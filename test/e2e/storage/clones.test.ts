@@ -115,7 +115,10 @@ services:
   }, 180_000);
 
   it("stays isolated when an administrator applies the project's own file", async () => {
-    await ok(["apply", "-p", "notes-pr-1", "-f", join(work, "compose.yaml")]);
+    const apply = ["apply", "-p", "notes-pr-1", "-f", join(work, "compose.yaml")];
+    expect(await failure(apply)).toContain("tri clone notes notes-pr-1");
+    await ok(["clone", "notes", "notes-pr-1"]);
+    await ok(apply);
     await sh("notes-pr-1", "echo third >>/data/rows; ! touch /fixed/other");
     expect(readFileSync(join(work, "data/rows"), "utf8")).toBe("first\n");
     const open = write("open.yaml", file("network_mode: host"));

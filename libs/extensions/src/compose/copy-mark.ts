@@ -5,6 +5,8 @@ import { type KubeObject, type ProjectClone, parseTime } from "@trireme/api";
 export const COPY_MARK = "trireme.dev/copy";
 /** Namespace annotation that the controller removes once a copy has its data. Until then, admission rejects its pods. */
 export const COPY_RESTORING = "trireme.dev/copy-restoring";
+/** ProjectClone annotation that only admission sets: an administrator has requested or renewed the copy. */
+export const COPY_CONFIRMED = "trireme.dev/copy-confirmed";
 /** The NetworkPolicy that limits the outgoing connections of a copy. */
 export const ISOLATION_POLICY = "tri.isolation";
 /** The ClusterRoles whose bindings in a project also apply to its copies. */
@@ -27,6 +29,15 @@ export function copyMarkFor({ metadata: { name, namespace = "", uid = "" }, spec
 export function copyMarkOf(object: KubeObject | undefined): CopyMark | undefined {
   const text = object?.metadata.annotations?.[COPY_MARK];
   return text === undefined ? undefined : (JSON.parse(text) as CopyMark);
+}
+
+/** Returns why an administrator must not write to a copy: a tenant may have taken the name of its next project. */
+export function unconfirmedCopy({ name, source, uid }: CopyMark, clone: KubeObject | undefined) {
+  if (clone?.metadata.uid === uid && clone.metadata.annotations?.[COPY_CONFIRMED] !== undefined) return undefined;
+  return {
+    message: `${name} is a copy that a user of ${source} has requested, who can read and delete all that it holds`,
+    fix: `free the name with \`tri down -p ${name}\`, or accept the copy with \`tri clone ${source} ${name}\``,
+  };
 }
 
 /** Returns the time at which a copy is removed, in milliseconds since the epoch. */

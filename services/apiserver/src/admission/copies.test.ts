@@ -1,6 +1,14 @@
 /** Goal: a copy stays isolated for every caller, and its author gains nothing. Method: requests to a pipeline. */
 import { type KubeObject, type Resource, resourceForKind } from "@trireme/api";
-import { COPY_MARK, COPY_RESTORING, ISOLATION_POLICY, NETWORKS, controllerUser } from "@trireme/extensions";
+import {
+  COPY_CONFIRMED,
+  COPY_MARK,
+  COPY_RESTORING,
+  ISOLATION_POLICY,
+  NETWORKS,
+  controllerUser,
+  copyMarkFor,
+} from "@trireme/extensions";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../testing/fixture.ts";
 
@@ -17,11 +25,12 @@ const VERSIONS: Record<string, string> = {
   RoleBinding: `${RBAC}/v1`,
 };
 const CONTROLLER = callerNamed(controllerUser("clone-controller"));
-const MARK = JSON.stringify({ source: "blog", name: "copy", uid: "1", allow: [], verify: false });
+const TENANT = callerNamed("ci");
 const POD = { containers: [{ name: "c", image: "x:1" }] };
 const STORAGE = { accessModes: ["ReadWriteOnce"], capacity: { storage: "1Gi" } };
 
 let fixture: Fixture;
+let mark = "";
 
 function create(kind: string, path: string, { metadata, ...content }: Any = {}, caller = ADMIN): Promise<Any> {
   const [name, namespace] = path.split("/").toReversed();
@@ -43,15 +52,24 @@ const binding = (role: string, subject: object) => ({
   subjects: [subject],
 });
 
+/** Requests a copy of `blog`, creates its namespace as the controller does, and returns its mark. */
+async function startCopy(name: string, caller = ADMIN, metadata = {}): Promise<string> {
+  const text = JSON.stringify(
+    copyMarkFor(await create("ProjectClone", `blog/${name}`, { metadata, spec: {} }, caller)),
+  );
+  await create("Namespace", name, { metadata: { annotations: { [COPY_MARK]: text } } }, CONTROLLER);
+  return text;
+}
+
 beforeEach(async () => {
   fixture = await startPipeline();
   await create("Namespace", "blog");
-  await create("Namespace", "copy", { metadata: { annotations: { [COPY_MARK]: MARK } } }, CONTROLLER);
+  await create("RoleBinding", "blog/ci", binding("edit", { apiGroup: RBAC, kind: "User", name: "ci" }));
+  mark = await startCopy("copy");
 });
 afterEach(() => fixture.stop());
 
 it("limits a tenant to unprivileged names with its prefix, and needs the right to release", async () => {
-  await create("RoleBinding", "blog/ci", binding("edit", { apiGroup: RBAC, kind: "User", name: "ci" }));
   await create(
     "ClusterRoleBinding",
     "a",
@@ -66,24 +84,55 @@ it("limits a tenant to unprivileged names with its prefix, and needs the right t
   await expect(patch("ProjectClone", "blog/blog-pr-1", { spec: { allow: ["egress"] } })).rejects.toThrow("immutable");
 });
 
+it("keeps the name of a deleted project from a tenant while its deletion can be undone", async () => {
+  const claimRef = { namespace: "blog-old", name: "data" };
+  await create("PersistentVolume", "kept", { spec: { ...STORAGE, hostPath: { path: "/data" }, claimRef } });
+  await create("Namespace", "blog-going", { metadata: { finalizers: ["example.com/wait"] } });
+  await fixture.pipeline.delete(ADMIN, target("Namespace", "blog-going"), {});
+  for (const name of ["blog-old", "blog-going"]) await expect(startCopy(name, TENANT)).rejects.toThrow("is reserved");
+});
+
+it("keeps what an administrator deploys out of a name that a tenant has taken, until it confirms the copy", async () => {
+  const confirmed = { annotations: { [COPY_CONFIRMED]: "true" } };
+  await startCopy("blog-admin", TENANT, confirmed);
+  await patch("ProjectClone", "blog/blog-admin", { metadata: confirmed }, TENANT);
+  await create(
+    "RoleBinding",
+    "blog-admin/ci",
+    binding("edit", { apiGroup: RBAC, kind: "User", name: "ci" }),
+    CONTROLLER,
+  );
+  await create("Secret", "blog-admin/bait", { metadata: { finalizers: ["example.com/wait"] } }, TENANT);
+  const password = { stringData: { value: "secret" } };
+  await expect(create("Secret", "blog-admin/db", password)).rejects.toThrow("tri clone blog blog-admin");
+  await expect(patch("Secret", "blog-admin/bait", password)).rejects.toThrow("tri down -p blog-admin");
+  await fixture.pipeline.delete(ADMIN, target("Secret", "blog-admin/bait"), {});
+  await expect(patch("Secret", "blog-admin/bait", password)).rejects.toThrow("tri down -p blog-admin");
+  await patch("Secret", "blog-admin/bait", { metadata: { finalizers: null } });
+
+  await patch("ProjectClone", "blog/blog-admin", { spec: { ttlSeconds: 60 } });
+  await patch("ProjectClone", "blog/blog-admin", { spec: { ttlSeconds: 90 } }, TENANT);
+  await create("Secret", "blog-admin/db", password);
+});
+
 it("bounds the ProjectClones of a project", async () => {
-  for (let i = 0; i < 13; i++) await create("ProjectClone", `blog/blog-${i}`, { spec: {} });
+  for (let i = 0; i < 12; i++) await create("ProjectClone", `blog/blog-${i}`, { spec: {} });
   await expect(create("ProjectClone", "blog/blog-x", { spec: {} })).rejects.toThrow("has 13 ProjectClones");
 });
 
 it("lets no caller add, change or remove the mark of a namespace", async () => {
-  const marked = { metadata: { annotations: { [COPY_MARK]: MARK } } };
+  const marked = { metadata: { annotations: { [COPY_MARK]: mark } } };
   expect((await create("Namespace", "forged", marked)).metadata.annotations?.[COPY_MARK]).toBeUndefined();
   expect((await patch("Namespace", "blog", marked)).metadata.annotations?.[COPY_MARK]).toBeUndefined();
   const unmarked = await patch("Namespace", "copy", { metadata: { annotations: { [COPY_MARK]: null } } });
-  expect(unmarked.metadata.annotations[COPY_MARK]).toBe(MARK);
+  expect(unmarked.metadata.annotations[COPY_MARK]).toBe(mark);
 });
 
 it("keeps the controller out of all that is not a copy", async () => {
   await create("PersistentVolume", "data", { spec: { ...STORAGE, hostPath: { path: "/data" } } });
   for (const request of [
     () => create("Secret", "blog/a", {}, CONTROLLER),
-    () => patch("PersistentVolume", "data", { metadata: { annotations: { [COPY_MARK]: MARK } } }, CONTROLLER),
+    () => patch("PersistentVolume", "data", { metadata: { annotations: { [COPY_MARK]: mark } } }, CONTROLLER),
     () => fixture.pipeline.delete(CONTROLLER, target("Namespace", "blog"), {}),
     () => fixture.pipeline.delete(CONTROLLER, target("PersistentVolume", "data"), {}),
   ])
@@ -147,4 +196,11 @@ it("binds no folder or volume of anyone else to a copy", async () => {
   );
   await create("PersistentVolume", "old", { spec: folder });
   await expect(patch("PersistentVolume", "old", { spec: { claimRef } })).rejects.toThrow("shares no folder");
+});
+
+it("keeps a shared folder read-only", async () => {
+  const spec = { ...STORAGE, hostPath: { path: "/data" }, claimRef: { namespace: "copy", name: "data" } };
+  const mode = (value: string | null) => ({ metadata: { annotations: { "trireme.dev/read-only": value } } });
+  await create("PersistentVolume", "shared", { ...mode("true"), spec }, CONTROLLER);
+  await expect(patch("PersistentVolume", "shared", mode(null))).rejects.toThrow("only reads");
 });

@@ -3,6 +3,7 @@ import {
   CLUSTERROLEBINDINGS,
   type KubeObject,
   NAMESPACES,
+  PERSISTENTVOLUMES,
   PROJECTCLONES,
   type PersistentVolume,
   type Pod,
@@ -12,8 +13,10 @@ import {
   type RoleBinding,
 } from "@trireme/api";
 import {
+  COPY_CONFIRMED,
   COPY_MARK,
   COPY_RESTORING,
+  type CopyMark,
   ISOLATION_POLICY,
   LOCAL_PATH_PROVISIONER,
   PUSHED_IMAGES_CONFIGMAP,
@@ -23,6 +26,7 @@ import {
   copyMarkOf,
   copyPodProblem,
   isReadOnlyFolder,
+  unconfirmedCopy,
 } from "@trireme/extensions";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { PROJECT_RULES } from "../auth/project-user.ts";
@@ -44,6 +48,9 @@ const isClone = ({ group, resource }: Resource): boolean =>
 const isIsolation = ({ kind }: Resource, { metadata }: KubeObject): boolean =>
   kind === "NetworkPolicy" && metadata.name === ISOLATION_POLICY;
 
+const mayCreateNamespaces = (authorizer: Authorizer, { user }: AdmissionRequest): boolean =>
+  authorizer.authorize(user, { verb: "create", group: "", resource: "namespaces" }).allowed;
+
 /** Only a copy becomes a precondition of the write. Whether a namespace is one never changes. */
 function copyNamed(cluster: ClusterReads, name = ""): KubeObject | undefined {
   const cached = cluster.peek(NAMESPACES as Resource, undefined, name);
@@ -53,11 +60,22 @@ function copyNamed(cluster: ClusterReads, name = ""): KubeObject | undefined {
 
 /** The author of a ProjectClone must already have the data and the Secrets that it copies, and a right to its name. */
 export function cloneAuthor(authorizer: Authorizer): AdmissionPlugin {
+  const isByAdministrator = (request: AdmissionRequest): boolean =>
+    !request.isUndo && mayCreateNamespaces(authorizer, request);
   return {
     name: "CloneAuthor",
-    appliesTo: ({ resource, old }) => isClone(resource) && old === undefined,
-    validate({ cluster, isUndo, object: { metadata }, resource, user }) {
-      const { name, namespace = "" } = metadata;
+    appliesTo: ({ resource, subresource }) => isClone(resource) && subresource === undefined,
+    mutate(request) {
+      const { object, old } = request;
+      const { [COPY_CONFIRMED]: _, ...annotations } = object.metadata.annotations ?? {};
+      if (old?.metadata.annotations?.[COPY_CONFIRMED] || isByAdministrator(request))
+        annotations[COPY_CONFIRMED] = "true";
+      return { ...object, metadata: { ...object.metadata, annotations } };
+    },
+    validate(request) {
+      const { cluster, object, old, resource, user } = request;
+      if (old !== undefined) return [];
+      const { name, namespace = "" } = object.metadata;
       const reject = (reason: string): never => {
         throw forbidden(resource, name, reason);
       };
@@ -66,10 +84,39 @@ export function cloneAuthor(authorizer: Authorizer): AdmissionPlugin {
       if ([...cluster.list(resource, namespace)].length >= limit) reject(`${namespace} has ${limit} ProjectClones`);
       if (uncovered(authorizer.rulesOf(user, namespace).rules, PROJECT_RULES).length > 0)
         reject(`a copy needs the role "edit" in ${namespace}`);
-      if (!isUndo && authorizer.authorize(user, { verb: "create", group: "", resource: "namespaces" }).allowed)
-        return [];
+      if (isByAdministrator(request)) return [];
       if (!name.startsWith(`${namespace}-`)) reject(`the name of a copy must begin with "${namespace}-"`);
-      return hasPrivileges(cluster, name) ? reject(`the name "${name}" is reserved`) : [];
+      return hasPrivileges(cluster, name) || hasRemains(cluster, name) ? reject(`the name "${name}" is reserved`) : [];
+    },
+  };
+}
+
+/** Whether a project of this name is being deleted, or has left volumes. A successor would prevent its return. */
+function hasRemains(cluster: ClusterReads, name: string): boolean {
+  const namespace = cluster.peek(NAMESPACES as Resource, undefined, name);
+  if (namespace?.metadata.deletionTimestamp && !copyMarkOf(namespace)) return true;
+  const volumes = [...cluster.list(PERSISTENTVOLUMES as Resource)] as PersistentVolume[];
+  return volumes.some((one) => one.spec.claimRef?.namespace === name && !copyMarkOf(one));
+}
+
+/** Keeps an administrator from deploying a project, or its passwords, into a copy that it does not know of. */
+export function unconfirmedCopies(authorizer: Authorizer): AdmissionPlugin {
+  // The components of the cluster bring nothing of their own.
+  const isComponent = (name: string): boolean => name === CONTROLLER || /^system:(?!serviceaccount:)/.test(name);
+  const problemOf = (cluster: ClusterReads, mark: CopyMark) =>
+    unconfirmedCopy(mark, cluster.get(PROJECTCLONES as Resource, mark.source, mark.name));
+  return {
+    name: "UnconfirmedCopies",
+    appliesTo: ({ resource, subresource, user }) =>
+      resource.namespaced && subresource === undefined && !isComponent(user.name),
+    validate(request) {
+      const { cluster, object, old, resource } = request;
+      const mark = copyMarkOf(copyNamed(cluster, object.metadata.namespace));
+      const problem = mark && mayCreateNamespaces(authorizer, request) && problemOf(cluster, mark);
+      // The removal of a copy may need that of a finalizer.
+      if (!problem || (old?.metadata.deletionTimestamp && deepEqual({ ...object, metadata: old.metadata }, old)))
+        return [];
+      throw forbidden(resource, object.metadata.name, `${problem.message}; ${problem.fix}`);
     },
   };
 }
@@ -106,6 +153,10 @@ export const copyMarks: AdmissionPlugin = {
     const { cluster, object, old, resource, user } = request;
     const { annotations = {}, name } = object.metadata;
     if (annotations[COPY_MARK] !== trueMark(request)) throw forbidden(resource, name, `${COPY_MARK} is read-only`);
+    const isFolder = (one: KubeObject | undefined): boolean =>
+      !!copyMarkOf(one) && isReadOnlyFolder(one as PersistentVolume);
+    if (isCore(resource, "persistentvolumes") && isFolder(old) && !isFolder(object))
+      throw forbidden(resource, name, "a copy only reads the folders of its project");
     const { claimRef } = (object as Partial<PersistentVolume>).spec ?? {};
     if (claimRef === undefined || deepEqual(claimRef, (old as PersistentVolume | undefined)?.spec.claimRef)) return [];
     const copy = copyNamed(cluster, claimRef.namespace);

@@ -6,7 +6,7 @@ import { convertedProjects } from "./plugins/converted.ts";
 import { dependsOn } from "./plugins/depends-on.ts";
 import { deprecations } from "./plugins/deprecations.ts";
 import { deviceAdminAccess } from "./plugins/device-admin-access.ts";
-import { cloneAuthor, copies, copyMarks } from "./copies.ts";
+import { cloneAuthor, copies, copyMarks, unconfirmedCopies } from "./copies.ts";
 import { tenantGrants } from "./grants.ts";
 import { hostPorts } from "./plugins/host-ports.ts";
 import { limitRanger } from "./plugins/limit-ranger.ts";
@@ -57,6 +57,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     rbacEscalation(authorizer),
     cloneAuthor(authorizer),
     copyMarks,
+    unconfirmedCopies(authorizer),
     copies,
     projectHosts(authorizer),
     projectAuthor(authorizer),

@@ -1,9 +1,16 @@
 /** What other commands do if their project is a copy. */
-import { NAMESPACES, type Namespace, PROJECTCLONES, type ProjectClone } from "@trireme/api";
+import {
+  NAMESPACES,
+  type Namespace,
+  PROJECTCLONES,
+  type ProjectClone,
+  SELFSUBJECTACCESSREVIEWS,
+  type SelfSubjectAccessReview,
+} from "@trireme/api";
 import { ignoring, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Storage } from "@trireme/compose";
-import { type CopyMark, VOLUME_ANNOTATIONS, copyMarkOf } from "@trireme/extensions";
+import { type CopyMark, VOLUME_ANNOTATIONS, copyMarkOf, unconfirmedCopy } from "@trireme/extensions";
 import { cliError } from "../errors/problem.ts";
 import { printLine } from "../objects/output.ts";
 
@@ -13,6 +20,17 @@ const REMOVAL_MS = 300_000;
 /** Returns undefined unless the project is a copy. A user loses the right to read it while it is removed. */
 export async function readCopyMark(client: ApiClient, project: string): Promise<CopyMark | undefined> {
   return copyMarkOf(await ignoring(["Forbidden", "NotFound"], client.resource<Namespace>(NAMESPACES).get(project)));
+}
+
+/** Throws if admission would reject an administrator's release. By then, the copy would have got its images. */
+export async function requireConfirmed(client: ApiClient, mark: CopyMark): Promise<void> {
+  const clone = client.resource<ProjectClone>(PROJECTCLONES, mark.source).get(mark.name);
+  const problem = unconfirmedCopy(mark, await ignoring(["Forbidden", "NotFound"], clone));
+  if (problem === undefined) return;
+  const spec = { resourceAttributes: { verb: "create", resource: NAMESPACES.resource } };
+  const reviews = client.resource<SelfSubjectAccessReview>(SELFSUBJECTACCESSREVIEWS);
+  const { status } = await reviews.create({ metadata: { name: "" }, spec });
+  if (status?.allowed) throw cliError("conflict", problem.message, { fix: problem.fix });
 }
 
 /** Removes a copy with its data. Returns false if the project is none. */

@@ -11,7 +11,7 @@ import {
   withoutSkipped,
 } from "@trireme/release";
 import type { Access } from "../access/access.ts";
-import { readCopyMark, storageOfCopy } from "../clones/copies.ts";
+import { readCopyMark, requireConfirmed, storageOfCopy } from "../clones/copies.ts";
 import { announceAccess } from "../compose/announce.ts";
 import type { ComposeOptions } from "../compose/read.ts";
 import { printReportIfNew, reportDigest } from "../compose/report.ts";
@@ -47,6 +47,7 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
     readHistory(access.client, draft.name),
     readCopyMark(access.client, draft.name),
   ]);
+  if (copy) await requireConfirmed(access.client, copy);
   if (copy) options.progress.note(`${draft.name} is a temporary copy of ${copy.source}, whose users have access to it`);
   const origins = claimOrigin(
     record.project,
