@@ -105,7 +105,7 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
     const service = active.find((one) => serves(one, route));
     return service ? { route, service } : [];
   });
-  const essential = essentialOf(active, fronts);
+  const essential = essentialOf(services, fronts);
   const lasting = active.filter(({ desired }) => desired > 0);
   const isOut = (state: HealthState): boolean =>
     active.some((one) => one.state === state && essential.has(one)) ||
@@ -124,8 +124,12 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
   const symptom = worstSymptom(context, fronts);
   if (symptom?.state === "Down" && root?.state === "Down") return byRoot("Down");
   if (symptom && (symptom.state === "Down" || !root || (root.desired === 0 && symptom.state === "Degraded"))) {
-    const { state, message, service } = symptom;
-    const fix = sh`tri logs ${`${service.kind.toLowerCase()}/${service.name}`} --tail 50 -n ${context.namespace}`;
+    const { state, message, service, isSilent } = symptom;
+    const target = `${service.kind.toLowerCase()}/${service.name}`;
+    const fix =
+      isSilent && service.kind !== "Pod"
+        ? sh`tri restart ${target} -n ${context.namespace}`
+        : sh`tri logs ${target} --tail 50 -n ${context.namespace}`;
     return { state, service, reason: `${subjectOf(service, services)} ${message}`, fix };
   }
   // Replacements may still start, and a new leader has no responses yet.
@@ -174,9 +178,10 @@ function dependenciesOf(service: Service, byName: ReadonlyMap<string, Service>):
 const indexed = (services: readonly Service[]) => new Map(services.map((one) => [one.name, one]));
 
 /** Returns the services that visitors need: those that they reach, the dependencies of these, and databases. */
-function essentialOf(active: readonly Service[], fronts: readonly { readonly service: Service }[]): Set<Service> {
-  const byName = indexed(active);
-  const found = new Set([...fronts.map(({ service }) => service), ...active.filter(isDatabase)]);
+function essentialOf(services: readonly Service[], fronts: readonly { readonly service: Service }[]): Set<Service> {
+  // A site may depend on its database only through a migration that has completed.
+  const byName = indexed(services);
+  const found = new Set([...fronts.map(({ service }) => service), ...services.filter(isDatabase)]);
   for (const service of found) for (const other of dependenciesOf(service, byName)) found.add(other);
   return found;
 }
