@@ -11,6 +11,7 @@ import { Logs } from "../../components/logs.tsx";
 import { Card, Loading, Notice, Page, type Period, PeriodChoice, Select, Tabs } from "../../components/page.tsx";
 import { Shell } from "../../components/shell.tsx";
 import { StatusLabel } from "../../components/status.tsx";
+import { StopButtons } from "../../components/workload-actions.tsx";
 import { Timeline } from "../../components/timeline.tsx";
 import { RequestCharts, UsageCharts, VolumeCharts } from "../../components/usage.tsx";
 import { amountsOfPod } from "../../model/amounts.ts";
@@ -22,9 +23,21 @@ import { LatestRelease, Releases } from "./releases.tsx";
 import { Rollout } from "./rollout.tsx";
 import { Summary } from "./summary.tsx";
 
+const Settings = deferred(async () => (await import("./settings.tsx")).ProjectSettings);
 const Volumes = deferred(async () => (await import("./volumes.tsx")).Volumes);
 
-const TABS = ["Summary", "Logs", "Usage", "Volumes", "Releases", "Timeline", "Notifications", "YAML", "Terminal"];
+const TABS = [
+  "Summary",
+  "Logs",
+  "Usage",
+  "Volumes",
+  "Releases",
+  "Settings",
+  "Timeline",
+  "Notifications",
+  "YAML",
+  "Terminal",
+];
 const PARENT = { to: "/projects", label: "Projects" };
 /** Each has requests and charts of its own. */
 const MAX_WORKLOADS = 8;
@@ -66,6 +79,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
       parent={PARENT}
       status={<StatusLabel status={project.status} pill />}
       command={triCommand(verb, namespace)}
+      actions={<StopButtons name={`all of ${name}`} workloads={project.workloads} />}
       subtitle={<Subtitle of={project} />}
     >
       <ProjectAlerts of={project} />
@@ -75,7 +89,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
           to: projectLink(project, i === 0 ? undefined : label.toLowerCase()),
         }))}
       />
-      {record && (tab === "summary" || tab === "releases") && <LatestRelease record={record} />}
+      {record && ["summary", "releases", "settings"].includes(tab) && <LatestRelease record={record} />}
       {content}
     </Page>
   );
@@ -117,6 +131,15 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
       return {
         verb: first ? ["rollout", "history", referenceTo(first)] : ["ps"],
         content: <Rollout workloads={workloads.slice(0, MAX_WORKLOADS)} controls={choice} />,
+      };
+    case "settings":
+      return {
+        verb: ["secret", "list"],
+        content: record ? (
+          <Settings record={record} />
+        ) : (
+          <Notice tone="idle">Only a compose project has settings.</Notice>
+        ),
       };
     case "timeline": {
       const pods = { namespace, ...podQueryOf(project.workloads) };

@@ -40,7 +40,7 @@ const COLUMNS: readonly Column<Workload>[] = [
   { name: "Image", className: "optional", cell: ({ template }) => <code>{imagesOf(template)}</code> },
   {
     name: "Actions",
-    width: "10.5rem",
+    width: "14rem",
     className: "number wrapped",
     cell: (workload) => <WorkloadActions {...workload} />,
   },
