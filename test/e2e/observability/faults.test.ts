@@ -117,7 +117,10 @@ describe.concurrent("faults of projects", LONG, () => {
 
   it("a full disk", async () => {
     const [image, disk] = [join(home, "disk"), `${DIR}/hosts/node3`];
-    await must("sh", ["-ec", `truncate -s 3G ${image}; mkfs.ext4 -qm0 ${image}; mkdir ${disk}; mount -o loop ${image} ${disk}`]);
+    await must("sh", [
+      "-ec",
+      `truncate -s 3G ${image}; mkfs.ext4 -qm0 ${image}; mkdir ${disk}; mount -o loop ${image} ${disk}`,
+    ]);
     await ok(["up", "--nodes", "3"]);
     const deploy = { placement: { constraints: ["node.hostname == node3"] } };
     await ok(project("archive", { store: { ...STORE, deploy } }));
@@ -125,10 +128,11 @@ describe.concurrent("faults of projects", LONG, () => {
     const { bavail, bsize } = statfsSync(disk);
     await must("fallocate", ["-l", String(bavail * bsize - 2 ** 24), file]);
     const incident = await reported("kube-system/disk/node3", /the disk of node3 is full since/);
-    const listed = await type(incident.fix);
+    await eventually("the volume is measured again", async () =>
+      expect(await type(incident.fix)).toMatch(/^archive +data .*node3.* \d[.\d]* GB /m),
+    );
     rmSync(file);
     await onCall.resolved(incident);
-    expect(listed).toMatch(/^archive +data .*node3.* \d[.\d]* GB /m);
   });
 
   it("a dead backup repository", async () => {
@@ -147,7 +151,10 @@ describe.concurrent("faults of projects", LONG, () => {
     const file = `${(await volumeOf("sessions")).path}/dump.rdb`;
     writeFileSync(file, "These are not the bytes of a database.");
     await tri(["exec", "-n", "sessions", "store", "--", "redis-cli", "shutdown", "nosave"]);
-    const incident = await reported("sessions/application/sessions", /sessions is down since \S+ store .*crash/);
+    const incident = await reported(
+      "sessions/application/sessions",
+      /sessions is down since \S+ store keeps restarting/,
+    );
     expect(await type(incident.fix)).toContain("Wrong signature");
     rmSync(file);
     await onCall.resolved(incident);
@@ -158,7 +165,10 @@ describe.concurrent("faults of projects", LONG, () => {
     const worker = { ...REDIS, command: [], entrypoint, depends_on: ["queue"] };
     await ok(project("mailer", { web: published(), queue: REDIS, worker }));
     await shell("mailer", "queue", "printf 'config set requirepass new\\nclient kill type normal\\n' | redis-cli");
-    const incident = await reported("mailer/application/mailer", /mailer is degraded since \S+ worker .*crash/);
+    const incident = await reported(
+      "mailer/application/mailer",
+      /mailer is degraded since \S+ worker keeps restarting/,
+    );
     expect(await type(incident.fix)).toContain("NOAUTH");
     await shell("mailer", "queue", "redis-cli -a new config set requirepass ''");
     await onCall.resolved(incident);
