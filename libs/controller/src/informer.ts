@@ -85,8 +85,7 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
   }
 
   list(namespace?: string): readonly T[] {
-    const all = this.core.store.all();
-    return namespace === undefined ? all : all.filter((object) => object.metadata.namespace === namespace);
+    return namespace === undefined ? this.core.store.all() : this.core.store.inNamespace(namespace);
   }
 
   byIndex(indexName: string, value: string): readonly T[] {

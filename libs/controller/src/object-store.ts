@@ -18,6 +18,8 @@ interface Index<T> {
   readonly entries: Map<string, Map<string, T>>;
 }
 
+const BY_NAMESPACE = "metadata.namespace";
+
 /** Indexed cache of objects. `put` and `remove` never replace an object with an older version. */
 export class ObjectStore<T extends ApiObject> {
   private readonly objects = new Map<string, T>();
@@ -33,6 +35,12 @@ export class ObjectStore<T extends ApiObject> {
 
   all(): readonly T[] {
     return [...this.objects.values()];
+  }
+
+  /** The first call creates the index, which most caches never need. */
+  inNamespace(namespace: string): readonly T[] {
+    this.addIndex(BY_NAMESPACE, ({ metadata }) => (metadata.namespace === undefined ? [] : [metadata.namespace]));
+    return this.byIndex(BY_NAMESPACE, namespace);
   }
 
   keys(): readonly string[] {
@@ -81,8 +89,9 @@ export class ObjectStore<T extends ApiObject> {
   }
 
   private set(key: string, object: T, old: T | undefined): Change<T> {
-    for (const index of this.indexes.values()) {
-      if (old !== undefined) removeFromIndex(index, key, old);
+    for (const [name, index] of this.indexes) {
+      // An object stays in its namespace, and keeps its position there.
+      if (old !== undefined && name !== BY_NAMESPACE) removeFromIndex(index, key, old);
       addToIndex(index, key, object);
     }
     this.objects.set(key, object);
