@@ -62,6 +62,16 @@ it("reports from one survivor within a minute, and the end even after a restart"
   expect(texts.slice(1)).toEqual([expect.stringMatching(/^Resolved after \d+m: the majority/)]);
 });
 
+it("announces no end while the majority is lost again, even if another server reports that", async () => {
+  start("s4");
+  await run(45, "ddduu");
+  await run(5, "uuuuu", { writes: true });
+  await run(600, "ddudd");
+  expect(texts).toHaveLength(1);
+  await run(60, "uuuuu", { writes: true });
+  expect(texts.slice(1)).toEqual([expect.stringMatching(/^Resolved/)]);
+});
+
 it("probes nothing while writes succeed, however slow the other servers respond", async () => {
   start("s1");
   await run(600, "udd", { writes: true });

@@ -107,7 +107,9 @@ export class MajorityReporter {
       this.lostChecks = lost === undefined ? 0 : this.lostChecks + 1;
       if (this.lostChecks >= LOST_CHECKS && lost?.reporter === status.server) this.alert = lost.alert;
     }
-    if (this.alert !== undefined || this.notifiers.size > 0) await this.report(channels());
+    // Without an alert, a report announces the end of the outage.
+    const hasEnded = this.notifiers.size > 0 && this.lostChecks === 0;
+    if (this.alert !== undefined || hasEnded) await this.report(channels());
   }
 
   private async report(channels: readonly NotificationChannel[]): Promise<void> {
