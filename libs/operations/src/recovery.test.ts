@@ -69,3 +69,12 @@ it("deletes the record and spends the tokens of the machine, by the names that a
   const record = `delete configmaps/${hostRecordName("lost")}`;
   expect(writes).toEqual(["patch nodes/lost", record, "patch secrets/own", record, "delete nodes/lost"]);
 });
+
+it("marks the lost volumes before it removes the node, and fails if one is not restored", async () => {
+  const { api, writes } = setUp();
+  const plan = await planRecovery(api, "lost", progress);
+  await expect(runRecovery(api, plan, progress, () => {})).rejects.toMatchObject({
+    problems: [{ id: "backup-failed" }],
+  });
+  expect(writes.slice(0, 2)).toEqual(["patch persistentvolumes/pv", "patch nodes/lost"]);
+});

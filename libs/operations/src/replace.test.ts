@@ -1,0 +1,46 @@
+/** Goal: a replacement reports only its own outcome, and overwrites no other request. Method: one fake claim. */
+import { REPLACE_REQUEST } from "@trireme/extensions";
+import { expect, it } from "vitest";
+import type { Api } from "./port.ts";
+import { restoreClaims } from "./replace.ts";
+
+/** The controller ends each request with `phase`, or drops it without one. */
+function restore(phase: string | undefined, annotations = {}) {
+  const claim = {
+    metadata: { name: "data", resourceVersion: "7", annotations },
+    status: { phase: "Bound", conditions: [{ type: "Replaced", reason: "Done", message: "earlier: done" }] },
+  };
+  const patches: unknown[] = [];
+  const resource = () => ({
+    get: async () => structuredClone(claim),
+    list: async () => ({ items: [] }),
+    async patch(_: string, { body }: { body: { metadata: { annotations: Record<string, string> } } }) {
+      const { id, ...request } = JSON.parse(body.metadata.annotations[REPLACE_REQUEST]!) as { id: string };
+      patches.push({ ...body.metadata, annotations: request });
+      if (phase) claim.status.conditions = [{ type: "Replaced", reason: phase, message: `${id}: the reason` }];
+    },
+  });
+  return {
+    patches,
+    done: restoreClaims({ resource } as unknown as Api, "shop", ["data", "logs"], { snapshot: "s1" }, () => {}),
+  };
+}
+
+it("requests the snapshot for all claims, with a precondition", async () => {
+  const { done, patches } = restore("Done");
+  await done;
+  expect(patches).toEqual([{ resourceVersion: "7", annotations: { source: "snapshot", ref: "s1", others: ["logs"] } }]);
+});
+
+it("fails with its request, and if that has vanished", async () => {
+  await expect(restore("Failed").done).rejects.toThrow("the reason");
+  await expect(restore(undefined).done).rejects.toThrow("its outcome is unknown");
+});
+
+it("leaves the request of another client", async () => {
+  const { done, patches } = restore("Done", {
+    [REPLACE_REQUEST]: JSON.stringify({ id: "other", source: "move", node: "n1" }),
+  });
+  await expect(done).rejects.toThrow("is busy");
+  expect(patches).toEqual([]);
+});
