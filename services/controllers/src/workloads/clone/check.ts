@@ -1,5 +1,5 @@
 /** The checks of a verification, once its copy is healthy. */
-import { PODS, type Pod, type Status, claimsOf, containersOf } from "@trireme/api";
+import { type KubeObject, PODS, type Pod, type Status, claimsOf, containersOf, podTemplateOf } from "@trireme/api";
 import { type ApiClient, type StreamingClient, errorFromResponse, objectPath } from "@trireme/client";
 import { BACKUP_HOOKS, NAME_LABEL, hookCommand } from "@trireme/extensions";
 
@@ -12,7 +12,12 @@ const OUTPUT_LENGTH = 2000;
 const STATUS_CHANNEL = 3;
 
 /** Returns why the pods of a copy do not prove its backups, or undefined if they do. */
-export async function checkCopy(client: ApiClient, copy: string, signal: AbortSignal): Promise<string | undefined> {
+export async function checkCopy(
+  client: ApiClient,
+  copy: string,
+  workloads: readonly KubeObject[],
+  signal: AbortSignal,
+): Promise<string | undefined> {
   const serviceOf = ({ metadata }: Pod): string => metadata.labels?.[NAME_LABEL] ?? metadata.name;
   // A stale cache could lack the pod with the check.
   const { items } = await client.resource<Pod>(PODS, copy).list();
@@ -24,6 +29,12 @@ export async function checkCopy(client: ApiClient, copy: string, signal: AbortSi
     return `${serviceOf(pod)} found no database in the backup, and created an empty one\nlog line: ${line}\nfix: ${fix}`;
   }
   const checked = live.filter(({ metadata }) => metadata.annotations?.[BACKUP_HOOKS.check] !== undefined);
+  for (const workload of workloads) {
+    const { annotations, labels } = podTemplateOf(workload)?.metadata ?? {};
+    const service = labels?.[NAME_LABEL] ?? workload.metadata.name;
+    if (annotations?.[BACKUP_HOOKS.check] !== undefined && !checked.some((pod) => serviceOf(pod) === service))
+      return `the check of ${service} did not run, since it has no pod\nfix: move the check to a service that keeps running`;
+  }
   for (const pod of checked) {
     const { status, output } = await runCheck(client, pod, AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]));
     if (status.status === "Success") continue;

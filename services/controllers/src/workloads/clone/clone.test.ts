@@ -201,7 +201,7 @@ describe("the removal", () => {
   });
 
   it("spares a live copy", async () => {
-    const clone = cloneOf({}, { phase: "Failed" });
+    const clone = cloneOf({}, { phase: "Starting", conditions: [{ type: "Restored", status: "True" }] });
     expect(await left(clone, marked("copy", clone), [volume("a", "Released")])).toEqual(["copy", "a"]);
   });
 

@@ -147,7 +147,7 @@ export class CloneController implements ReconcilerSpec {
 
   /** Starts the check of a copy, or returns its outcome. A new leader runs it again. */
   private check(clone: ProjectClone): ProjectCloneStatus | undefined {
-    const { client, clock } = this.context;
+    const { caches, client, clock } = this.context;
     const key = keyOf(clone);
     const known = this.checks.get(key);
     if (known !== undefined) {
@@ -156,7 +156,10 @@ export class CloneController implements ReconcilerSpec {
     }
     const check: Check = { stop: new AbortController() };
     this.checks.set(key, check);
-    void checkCopy(client, clone.metadata.name, check.stop.signal)
+    const { name } = clone.metadata;
+    const kinds = [caches.deployments, caches.statefulSets, caches.daemonSets, caches.cronJobs];
+    const workloads = kinds.flatMap((informer): readonly KubeObject[] => informer.list(name));
+    void checkCopy(client, name, workloads, check.stop.signal)
       .catch((thrown: unknown) => `the copy could not be checked: ${errorFrom(thrown).message}`)
       .then((problem) => {
         check.result = { problem };

@@ -1,0 +1,224 @@
+/** Goal: the requests of each step, their order, and the outcome of a check. Method: a fake API that records them. */
+import * as api from "@trireme/api";
+import type { UsageCache } from "@trireme/bus";
+import { type ApiClient, projectStore } from "@trireme/client";
+import * as extensions from "@trireme/extensions";
+import { encodeVersion } from "@trireme/release";
+import { once } from "node:events";
+import { type AddressInfo, connect } from "node:net";
+import { setImmediate } from "node:timers/promises";
+import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { WebSocketServer } from "ws";
+import { FakeCluster } from "../../../testing/fake-api.ts";
+import type { ControllerContext } from "../../shared/context.ts";
+import { CloneController } from "./controller.ts";
+import { VerificationScheduler } from "./scheduler.ts";
+
+const { BACKUP_HOOKS, COPY_MARK, COPY_RESTORING, NAME_LABEL, REPLACE_REQUEST, RESTORE_SOURCE } = extensions;
+const RESTORED = { phase: "Starting", conditions: [{ type: "Restored", status: "True" }] };
+
+let cluster: FakeCluster;
+let context: ControllerContext;
+let controller: CloneController;
+/** The writes, except those of a status, and the body of the last one by its line. */
+let writes: string[];
+let bodies: Record<string, unknown>;
+let execPort: number;
+let logs: { status: number; body: string };
+
+function put(resource: object, key: string, content = {}, metadata = {}): api.KubeObject {
+  const [name = "", namespace] = key.split("/").toReversed();
+  return cluster.put(resource as api.Resource, {
+    metadata: { name, ...(namespace && { namespace }), ...metadata },
+    ...content,
+  });
+}
+
+function recording(resource: api.Resource, namespace?: string) {
+  const real = cluster.context.client.resource(resource, namespace);
+  const record = (verb: string, name: string, body?: unknown): void => {
+    writes.push(`${verb} ${resource.kind} ${namespace ?? ""}/${name}`);
+    bodies[writes.at(-1)!] = body;
+  };
+  return {
+    ...real,
+    list: async () => ({
+      items: cluster.list(resource.resource).filter((one) => one.metadata.namespace === namespace),
+    }),
+    create: (object: api.KubeObject) => (record("create", object.metadata.name, object), real.create(object)),
+    patch: async (name: string, { body }: { body: unknown }) => record("patch", name, body),
+    delete: async (name: string) => record("delete", name),
+  };
+}
+
+function addClone(spec: object, status: object): void {
+  const startTime = api.formatTime(cluster.clock.now());
+  const content = {
+    spec: { ttlSeconds: 3600, ...spec },
+    status: { phase: "Restoring", namespaceUID: "n", revision: 1, startTime, ...status },
+  };
+  const clone = put(api.PROJECTCLONES, "blog/copy", content, { creationTimestamp: startTime }) as api.ProjectClone;
+  const annotations = { [COPY_MARK]: JSON.stringify(extensions.copyMarkFor(clone)) };
+  put(api.NAMESPACES, "copy", {}, { uid: "n", annotations });
+}
+
+function addVolume(namespace: string, annotations = {}, status = {}): void {
+  const spec = { volumeName: `${namespace}-pv` };
+  const { uid } = put(api.PERSISTENTVOLUMECLAIMS, `${namespace}/data`, { spec, status }).metadata;
+  put(api.PERSISTENTVOLUMES, spec.volumeName, { spec: { claimRef: { uid } } }, { annotations });
+}
+
+async function step(): Promise<string[]> {
+  writes = [];
+  cluster.deliver();
+  await controller.reconcile("blog/copy");
+  return writes;
+}
+
+const statusOf = () => (cluster.list("projectclones")[0] as api.ProjectClone).status!;
+
+beforeEach(() => {
+  [cluster, writes, bodies, logs] = [new FakeCluster(), [], {}, { status: 200, body: "ready" }];
+  const createConnection = () => connect(execPort, "127.0.0.1");
+  const streaming = { currentServer: "server", upgradeOptions: () => ({ createConnection }) };
+  const raw = async () => ({ ...logs, body: Buffer.from(logs.body) });
+  context = { ...cluster.context, client: { resource: recording, raw, ...streaming } as unknown as ApiClient };
+  controller = new CloneController(context);
+});
+
+it("isolates a copy before its claims, fills only an empty volume, and withdraws its grant", async () => {
+  addVolume("blog");
+  addClone({}, { volumes: [{ name: "data", snapshot: "s1", node: "n1" }] });
+  expect(await step()).toEqual(["create NetworkPolicy copy/tri.isolation", "create PersistentVolumeClaim copy/data"]);
+  const annotated = async (): Promise<unknown> =>
+    (await step()).map((line) => [line, (bodies[line] as api.KubeObject).metadata.annotations]);
+  addVolume("copy");
+  expect(await annotated()).toEqual([["patch PersistentVolume /copy-pv", { [RESTORE_SOURCE]: "blog/data" }]]);
+  addVolume("copy", { [RESTORE_SOURCE]: "blog/data" });
+  const request = JSON.stringify({ id: "copy", source: "snapshot", ref: "s1", ifEmpty: true });
+  expect(await annotated()).toEqual([["patch PersistentVolumeClaim copy/data", { [REPLACE_REQUEST]: request }]]);
+  const conditions = [{ type: "Replaced", reason: "Done", message: "copy: done" }];
+  addVolume("copy", { [RESTORE_SOURCE]: "blog/data" }, { conditions });
+  expect(await annotated()).toEqual([["patch PersistentVolume /copy-pv", { [RESTORE_SOURCE]: null }]]);
+});
+
+it("copies no claim that names the volume of someone else, and gives up after 20 s", async () => {
+  addVolume("shop");
+  put(api.PERSISTENTVOLUMECLAIMS, "blog/data", { spec: { volumeName: "shop-pv" } });
+  addClone({}, { volumes: [{ name: "data", snapshot: "s1", node: "n1" }] });
+  expect([await step(), statusOf().phase]).toEqual([[], "Restoring"]);
+  cluster.clock.advance(20_000);
+  expect([await step(), statusOf().phase]).toEqual([[], "Failed"]);
+});
+
+it("admits pods only once the copy has its quota, isolation and Secrets", async () => {
+  const version = { name: "blog", objects: [], inactive: [], images: {} };
+  const { source, secrets } = await encodeVersion(projectStore(context.client, "blog"), version);
+  for (const secret of secrets) cluster.put(api.SECRETS, secret);
+  put(api.PROJECTS, "blog/blog", { status: { revisions: [{ ...source, revision: 1 }] } });
+  put(api.SECRETS, "blog/pull", { type: "kubernetes.io/dockerconfigjson" });
+  put(api.RESOURCEQUOTAS, "blog/quota");
+  addClone({}, {});
+  expect(await step()).toEqual(["create ResourceQuota copy/quota"]);
+  put(api.RESOURCEQUOTAS, "copy/quota", { status: { hard: {} } });
+  expect((await step()).slice(1)).toEqual([
+    "create NetworkPolicy copy/tri.isolation",
+    "create Secret copy/pull",
+    expect.stringContaining("create Secret copy/tri.revision."),
+    "patch Namespace /copy",
+    "create Project copy/copy",
+  ]);
+  expect(bodies["patch Namespace /copy"]).toEqual({ metadata: { uid: "n", annotations: { [COPY_RESTORING]: null } } });
+});
+
+it("passes on the roles of the project while they last, and no others", async () => {
+  const binding = (name: string) => ({
+    roleRef: { kind: "ClusterRole", name },
+    subjects: [{ kind: "User", name: "ann" }],
+  });
+  addClone({}, RESTORED);
+  put(api.ROLEBINDINGS, "blog/ann", binding("edit"));
+  put(api.ROLEBINDINGS, "blog/root", binding("cluster-admin"));
+  put(api.ROLEBINDINGS, "copy/own", binding("view"));
+  expect(await step()).toEqual(["create RoleBinding copy/ann"]);
+  const created = bodies["create RoleBinding copy/ann"] as api.RoleBinding;
+  cluster.put(api.ROLEBINDINGS, { ...created, metadata: { ...created.metadata, namespace: "copy" } });
+  expect(await step()).toEqual([]);
+  cluster.remove(api.ROLEBINDINGS, "blog", "ann");
+  expect(await step()).toEqual(["delete RoleBinding copy/ann"]);
+});
+
+describe("a verification", () => {
+  const labels = { [NAME_LABEL]: "db" };
+  const checked = { labels, annotations: { [BACKUP_HOOKS.check]: "true" } };
+  const spec = { containers: [{ name: "db" }], volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }] };
+
+  async function outcome(): Promise<string> {
+    addClone({ verify: true }, RESTORED);
+    const status = { phase: "Succeeded", conditions: [{ type: "Finished", status: "True" }] };
+    put(api.PROJECTS, "copy/copy", { status });
+    while (statusOf().completionTime === undefined) await step().then(() => setImmediate());
+    return `${statusOf().phase}: ${statusOf().message ?? ""}`;
+  }
+
+  it("succeeds on a quiet log, and fails on a new database or a log that it cannot read", async () => {
+    put(api.PODS, "copy/db-0", { spec }, { labels });
+    expect(await outcome()).toBe("Verified: ");
+    await step();
+    logs = { status: 200, body: "Initializing database files" };
+    expect(await outcome()).toMatch(/^Failed: db found no database/);
+    await step();
+    logs = { status: 502, body: "no node" };
+    expect(await outcome()).toMatch(/^Failed: the copy could not be checked/);
+  });
+
+  it.each([
+    [{ status: "Success" }, "Verified: "],
+    [{ status: "Failure", message: "exit code 1" }, "Failed: the check of db failed: exit code 1\n  no orders"],
+    [undefined, "Failed: the copy could not be checked: the connection to the pod was lost"],
+  ])("has the outcome of its check: %j", async (status, expected) => {
+    const server = new WebSocketServer({ host: "127.0.0.1", port: 0 }).on("connection", (socket) => {
+      socket.send(Buffer.from("\u0001no orders"));
+      if (status) socket.send(Buffer.from(`\u0003${JSON.stringify(status)}`));
+      socket.close();
+    });
+    onTestFinished(() => server.close());
+    await once(server, "listening");
+    execPort = (server.address() as AddressInfo).port;
+    put(api.STATEFULSETS, "copy/db", { spec: { template: { metadata: checked, spec } } });
+    put(api.PODS, "copy/db-0", { spec }, checked);
+    expect(await outcome()).toBe(expected);
+  });
+
+  it("fails if a service with a check has no pod", async () => {
+    put(api.STATEFULSETS, "copy/db", { spec: { template: { metadata: checked, spec } } });
+    put(api.PODS, "copy/db-0", { spec }, { ...checked, deletionTimestamp: "2026-11-22T10:00:00Z" });
+    expect(await outcome()).toMatch(/^Failed: the check of db did not run/);
+  });
+
+  it("is requested once in an interval, unless the setting turns that off", async () => {
+    const settings = (days: string): unknown => {
+      const { name, namespace } = extensions.SETTINGS_CONFIGMAP;
+      const data = { "backup.repository": "/backups", "backup.verify-days": days };
+      return (put(api.CONFIGMAPS, `${namespace}/${name}`, { data }), cluster.deliver());
+    };
+    put(api.PROJECTS, "blog/blog", {}, { creationTimestamp: "2026-01-01T00:00:00Z" });
+    put(api.NODES, "n1", { status: { conditions: [{ type: "Ready", status: "True" }] } });
+    const annotations = { [extensions.SNAPSHOTS]: "s@2026-11-22T09:00:00Z@100" };
+    const volume = { spec: { claimRef: { namespace: "blog" } }, status: { phase: "Bound" } };
+    put(api.PERSISTENTVOLUMES, "pv", volume, {
+      labels: { [api.HOSTNAME_LABEL]: "n1" },
+      annotations: { ...annotations, "pv.kubernetes.io/provisioned-by": extensions.LOCAL_PATH_PROVISIONER },
+    });
+    const usage = { node: () => ({ disk: { usedBytes: 0, capacityBytes: 1000 } }) } as unknown as UsageCache;
+    const scheduler = new VerificationScheduler(context, usage);
+    settings("0");
+    expect([await scheduler.reconcile(), writes]).toEqual([undefined, []]);
+    settings("7");
+    for (let i = 0; i < 2; i++) {
+      expect(await scheduler.reconcile()).toEqual({ requeueAfterMs: 1_800_000 });
+      cluster.clock.advance(1000);
+    }
+    expect(cluster.list("projectclones")).toMatchObject([{ spec: { verify: true } }]);
+  });
+});
