@@ -41,7 +41,6 @@ Pods with their temporary volumes, and other objects without data:
   - services/cli/src/{access/remove,project/stop,recovery/cluster}.ts
   - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
   - services/controllers/src/network/**/*.ts
-  - services/controllers/src/workloads/clone/copier.ts
   - services/controllers/src/workloads/{cronjob/controller,deployment/controller,pod-controller,revisions}.ts
   - services/node-agent/src/{pods/runner/pod-volumes,pods/status/status-writer,storage/volumes/bind,storage/volumes/volumes}.ts
 

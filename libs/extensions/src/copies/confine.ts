@@ -85,11 +85,11 @@ function confineService({ verify }: CopyMark, service: Service, old: Service | u
 
 /** `blog.example.com` becomes `NAME.blog.example.com`, and a rule for all hosts one for `NAME.localhost`. */
 function confineIngress({ allow, name }: CopyMark, ingress: Ingress): void {
-  const rename = (host: string | undefined): string =>
+  const prefixed = (host: string | undefined): string =>
     (host || "localhost").replace(new RegExp(String.raw`^(\*\.)?(?:${name}\.)?`), `$1${name}.`);
   const { rules = [], tls = [] } = ingress.spec!;
-  for (const rule of rules) rule.host = rename(rule.host);
-  for (const one of tls) one.hosts &&= one.hosts.map(rename);
+  for (const rule of rules) rule.host = prefixed(rule.host);
+  for (const one of tls) one.hosts &&= one.hosts.map(prefixed);
   delete ingress.spec!.defaultBackend;
   // An issuer counts these orders against the limits of the project's own domain.
   if (!allow.includes("certificates")) dropAnnotations(ingress, TLS_ACME);

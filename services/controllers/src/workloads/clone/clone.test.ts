@@ -23,7 +23,7 @@ import {
 import { describe, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { CloneController } from "./controller.ts";
-import { type Observed, decideClone } from "./decide.ts";
+import { type Observed, decideClone, inPhase } from "./decide.ts";
 import { neededBy, versionFor } from "./objects.ts";
 import { type Bound, planCopy } from "./plan.ts";
 import { type Scheduling, nextVerification } from "./schedule.ts";
@@ -185,7 +185,7 @@ describe("the removal", () => {
   });
 
   it("spares a live copy", async () => {
-    const clone = cloneOf({}, { phase: "Failed" });
+    const clone = cloneOf({}, inPhase(cloneOf({}, inPhase(cloneOf(), "Starting", "", NOW)), "Failed", "", NOW));
     expect(await left(clone, marked("copy", clone), [volume("a", "Released")])).toEqual(["copy", "a"]);
   });
 
