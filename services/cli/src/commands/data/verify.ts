@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { PROJECTCLONES, PROJECTS, type Project, type ProjectClone } from "@trireme/api";
+import { PROJECTCLONES, PROJECTS, type Project, type ProjectClone, isConditionTrue } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { verificationOf, verificationText } from "@trireme/extensions";
 import { Command } from "commander";
@@ -33,7 +33,9 @@ async function verifyBackups(client: ApiClient, projects: readonly string[]): Pr
     const created = await client.resource<ProjectClone>(PROJECTCLONES, project).create(request);
     const state = `the verification continues in the cluster; see \`tri get projectclones -n ${project}\``;
     const clone = await reportingInterrupt(state, () => awaitClone(client, created, createProgress()));
-    const fix = `to inspect the backups in a copy that stays, run \`tri clone ${project} ${project}-test\``;
+    const fix = isConditionTrue(clone.status, "Restored")
+      ? `to inspect the backups in a copy that stays, run \`tri clone ${project} ${project}-test\``
+      : "see `tri backup status` for the backups and their destination";
     if (clone.status?.phase !== "Verified") problems.push(...cloneError(clone, fix).problems);
     else printLine(`backups of ${project}: ${verificationText([clone], Date.parse(clone.status.completionTime!))}`);
   }
