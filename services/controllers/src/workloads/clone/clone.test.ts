@@ -236,7 +236,7 @@ it("renames a version, and copies no Secret that it does not need", () => {
 
 it("finds the Secrets of a large version in linear time", () => {
   const objects = [{ kind: "ConfigMap", metadata: { name: "big" }, data: { text: "a".repeat(2 ** 23) } }];
-  const secrets = Array.from({ length: 2000 }, (_, i) => ({ metadata: { name: `${i}${"a".repeat(200)}` } }));
+  const secrets = Array.from({ length: 20_000 }, (_, i) => ({ metadata: { name: `${i}${"a".repeat(200)}` } }));
   const start = process.threadCpuUsage();
   expect(neededBy({ name: "blog", objects, inactive: [], images: {} }, "Secret", secrets)).toEqual([]);
   expect(process.threadCpuUsage(start).user / 1000).toBeLessThan(500);
