@@ -72,7 +72,7 @@ export function volumesOf({ volumes }: Context, pod: Pod): PersistentVolume[] {
 }
 
 /** A container is ready for a moment between two crashes. It has recovered once it has run twice as long as before. */
-function crashLoopOf({ timers }: Context, { lastState, restartCount = 0, state }: ContainerStatus) {
+function crashLoopOf({ timers }: Context, { lastState, restartCount, state }: ContainerStatus) {
   const last = lastState?.terminated;
   // The reason of a container that has ended with its machine is unknown.
   if (last === undefined || restartCount < 2 || last.reason?.endsWith("Unknown") || !state?.running) return undefined;
@@ -82,7 +82,7 @@ function crashLoopOf({ timers }: Context, { lastState, restartCount = 0, state }
   return ranMs > RUN_MS.failing ? "unstable" : "failing";
 }
 
-function hasFailed(pod: Pod, { name, ready, restartCount = 0, state }: ContainerStatus, unreadyAt: number): boolean {
+function hasFailed(pod: Pod, { name, ready, restartCount, state }: ContainerStatus, unreadyAt: number): boolean {
   const { running, terminated, waiting } = state ?? {};
   // It has been ready since its start, so its readiness probe fails now.
   if (running) return !ready && pod.status?.phase === "Running" && wasReady(pod, unreadyAt);

@@ -108,7 +108,7 @@ describe("scheduled jobs", () => {
         ...metadata,
         name: `report${seconds}`,
         creationTimestamp: at(seconds),
-        ownerReferences: [{ kind: "CronJob", name: "report", controller: true }],
+        ownerReferences: [{ apiVersion: "batch/v1", kind: "CronJob", name: "report", uid: "u", controller: true }],
       },
       status: { conditions: [{ type, status: "True", lastTransitionTime: at(seconds) }] },
     }) as KubeObject;

@@ -196,5 +196,5 @@ it.each([[[]], [["--server-side"]]])(
 it("removes only the project with down", async () => {
   await ok("down -v");
   expect(await livePods("", NS)).toEqual([]);
-  expect(JSON.parse((await ok("status", "-o", "json")).stdout).health.state).not.toBe("Unknown");
+  expect(JSON.parse((await ok("status -o json")).stdout).health.state).not.toBe("Unknown");
 }, 300_000);

@@ -39,7 +39,7 @@ function create(kind: string, path: string, { metadata, ...content }: Any = {}, 
 }
 
 function target(kind: string, path: string) {
-  const [name, namespace] = path.split("/").toReversed();
+  const [name = "", namespace] = path.split("/").toReversed();
   return { resource: resourceForKind(VERSIONS[kind] ?? "v1", kind) as Resource, namespace, name };
 }
 

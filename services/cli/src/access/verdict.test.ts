@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { isFailure, readVerdict } from "./verdict.ts";
 
 it.each([
-  ["Unavailable", true],
+  ["ServiceUnavailable", true],
   ["NotFound", false],
 ] as const)("after the error %s, that the health is unknown is a failure: %s", async (code, expected) => {
   const reject = () => Promise.reject(new TriremeError(code, "no reports"));

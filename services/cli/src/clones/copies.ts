@@ -58,6 +58,7 @@ export function storageOfCopy(storage: Storage): Storage {
   const { folder, mounts } = VOLUME_ANNOTATIONS;
   const claims = storage.claims
     .filter(({ metadata: { annotations = {} } }) => annotations[folder] === undefined || mounts in annotations)
-    .map(({ spec: { storageClassName: _, ...spec }, ...claim }) => ({ ...claim, spec }));
+    .map((claim) => structuredClone(claim));
+  for (const { spec } of claims) delete spec.storageClassName;
   return { ...storage, claims, machine: undefined, shared: [], folders: [], canMountNfs: false };
 }

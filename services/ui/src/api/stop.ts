@@ -11,7 +11,7 @@ const POLL_MS = 1000;
 
 async function readWorkloads(namespace: string): Promise<Workload[]> {
   const lists = await Promise.all(WORKLOAD_KINDS.map((kind) => list(kind, namespace)));
-  return projectsOf(lists.flat(), Date.now()).flatMap(({ workloads }) => workloads);
+  return projectsOf(lists.flat(), [], Date.now()).flatMap(({ workloads }) => workloads);
 }
 
 const CLIENT: WorkloadClient<Workload> = {

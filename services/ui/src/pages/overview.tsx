@@ -27,19 +27,8 @@ const MAX_PROBLEMS = 4;
 const MAX_PROJECTS = 10;
 const MAX_CHANGES = 6;
 
-export function OverviewPage() {
-  const { items: projects, state, error } = useProjects();
-  const nodes = useList(NODES).items;
-  const servers = useCluster(3000).data?.servers ?? [];
-  const isLoading = state === "loading";
-  const { items: reports, doubt } = useReports();
-  const verdict = doubt === undefined ? verdictOf(reports) : unknownVerdict(doubt);
-  const [first, ...others] = verdict.problems;
-  const quorum = servers.length > 0 ? quorumOf(servers) : undefined;
-  const health =
-    quorum?.tone === "failed" ? { ...quorum, label: "Unknown: the cluster has no quorum." } : bannerOf(verdict);
-  const workloads = projects.flatMap((project) => project.workloads.map((workload) => ({ project, workload })));
-  const problems = [
+function problemsOf(nodes: readonly Node[], projects: readonly ProjectView[]) {
+  return [
     ...nodes
       .filter((node) => isProblem(nodeStatus(node)))
       .map((node) => (
@@ -51,12 +40,28 @@ export function OverviewPage() {
           status={nodeStatus(node)}
         />
       )),
-    ...workloads
-      .filter(({ workload }) => hasFailingPods(workload))
-      .map((one) => <WorkloadProblem key={one.workload.object.metadata.uid} {...one} />),
+    ...projects.flatMap((project) =>
+      project.workloads
+        .filter((workload) => hasFailingPods(workload))
+        .map((workload) => <WorkloadProblem key={workload.object.metadata.uid} project={project} workload={workload} />),
+    ),
   ];
+}
+
+export function OverviewPage() {
+  const { items: projects, state, error } = useProjects();
+  const nodes = useList(NODES).items;
+  const servers = useCluster(3000).data?.servers ?? [];
+  const isLoading = state === "loading";
+  const { items: reports, doubt } = useReports();
+  const verdict = doubt === undefined ? verdictOf(reports) : unknownVerdict(doubt);
+  const [first, ...others] = verdict.problems;
+  const quorum = servers.length > 0 ? quorumOf(servers) : undefined;
+  const health =
+    quorum?.tone === "failed" ? { ...quorum, label: "Unknown: the cluster has no quorum." } : bannerOf(verdict);
+  const problems = problemsOf(nodes, projects);
   const count = (key: "ready" | "wanted"): number =>
-    workloads.reduce((total, { workload }) => total + workload[key], 0);
+    projects.flatMap(({ workloads }) => workloads).reduce((total, workload) => total + workload[key], 0);
   const facts = [
     !isLoading &&
       count("wanted") > 0 &&
