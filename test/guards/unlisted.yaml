@@ -35,6 +35,9 @@ Logs, events and histories, which expire by design:
 
 Pods with their temporary volumes, and other objects without data:
   - libs/controller/src/drain.ts
+  - libs/extensions/src/notifications/channels.ts
+  - services/cli/src/commands/team/notify.ts
+  - services/ui/src/pages/notifications/channels.tsx
   - libs/release/src/stop.ts
   - services/ui/src/api/stop.ts
   - services/apiserver/src/bootstrap/*.ts

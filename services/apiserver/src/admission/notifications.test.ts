@@ -40,7 +40,7 @@ it("lets edit manage channels, but not their status", async () => {
   );
 });
 
-it("rejects a user who may not read the Secret, also for a test", async () => {
+it("rejects a user without access to the Secret, also for a test", async () => {
   const user = await bound("channels", "default", [CHANNELS]);
   await expect(create(user)).rejects.toThrow("may not read its Secret");
   await create();
@@ -48,7 +48,7 @@ it("rejects a user who may not read the Secret, also for a test", async () => {
   await expect(fixture.pipeline.patch(user, TARGET, patch)).rejects.toThrow("may not read its Secret");
 });
 
-it("covers all namespaces only in kube-system, for a user who may see their reports", async () => {
+it("covers all namespaces only in kube-system, for a user with access to their reports", async () => {
   await expect(create(ADMIN, { allNamespaces: true })).rejects.toThrow("only in the namespace kube-system");
   const ofCluster = { namespace: "kube-system", allNamespaces: true };
   await expect(create(await bound("edit", "kube-system"), ofCluster)).rejects.toThrow("may not list the HealthReports");

@@ -24,7 +24,7 @@ interface OperationProps extends Omit<ConfirmProps, "run" | "children"> {
   readonly afterwards?: (id: string) => ReactNode;
 }
 
-/** A dialog for a long operation: it asks, and then shows the progress and the outcome. */
+/** A dialog for a long operation: it shows the question, then the progress and the outcome. */
 export function Operation(props: OperationProps) {
   const { verb, danger, command, run, needs, unless, atOnce, meanwhile, reminder, afterwards, children, ...modal } =
     props;

@@ -37,7 +37,7 @@ interface NotifyOptions extends ScopeOptions {
 }
 
 const HELP = `
-Without -n, a channel covers the whole cluster, or the project of a user who has only one.
+Without -n, a channel covers the whole cluster, or the project of a user with only one.
 
 URLs:
   mail        smtp://USER:PASSWORD@HOST:587?to=ops@example.com    or smtps://

@@ -26,7 +26,7 @@ import { CLAIMS, CONFIGMAPS, VOLUMES } from "../../model/kinds.ts";
 import { command } from "../../model/links.ts";
 import { type ProjectView, referencedNames } from "../../model/projects.ts";
 
-/** The snapshots of a volume that are shown until the user asks for all. */
+/** The snapshots of a volume that are shown until the user expands the list. */
 const FIRST_SNAPSHOTS = 5;
 
 const nameOf = ({ metadata }: PersistentVolumeClaim): string => metadata.name;
