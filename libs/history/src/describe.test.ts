@@ -38,7 +38,7 @@ const revisions = [
   { revision: 2, generation: 2, outcome: "failed", changes: ["web: environment MODE changed"] },
   { revision: 3, generation: 2, outcome: "good", cause: "rollback to 1" },
 ];
-const PROJECT = { metadata: { uid: "u" }, spec: {}, status: { revisions } } as Project;
+const PROJECT = { metadata: { uid: "u" }, status: { revisions } } as unknown as Project;
 
 const rows = (changes: Change[], projects = [PROJECT]) =>
   groupByCommand(changes).map((entry) => describeEntry(entry, projects));

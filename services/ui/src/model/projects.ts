@@ -102,8 +102,7 @@ function toWorkload(object: KubeObject, pods: readonly PodView[], health: Applic
 
 /** Whether a workload has a problem that its pods explain, unlike errors in its responses. */
 export function hasFailingPods({ status, pods, ready, wanted }: Workload): boolean {
-  const hasCrashed = ({ pod }: PodView) =>
-    pod.status?.containerStatuses?.some(({ restartCount }) => restartCount > 1);
+  const hasCrashed = ({ pod }: PodView) => pod.status?.containerStatuses?.some(({ restartCount }) => restartCount > 1);
   return isProblem(status) && (ready < wanted || pods.some((one) => isProblem(one.status) || hasCrashed(one)));
 }
 

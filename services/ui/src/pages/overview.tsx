@@ -43,7 +43,9 @@ function problemsOf(nodes: readonly Node[], projects: readonly ProjectView[]) {
     ...projects.flatMap((project) =>
       project.workloads
         .filter((workload) => hasFailingPods(workload))
-        .map((workload) => <WorkloadProblem key={workload.object.metadata.uid} project={project} workload={workload} />),
+        .map((workload) => (
+          <WorkloadProblem key={workload.object.metadata.uid} project={project} workload={workload} />
+        )),
     ),
   ];
 }
