@@ -35,6 +35,9 @@ Logs, events and histories, which expire by design:
 
 Pods with their temporary volumes, and other objects without data:
   - libs/controller/src/drain.ts
+  - libs/extensions/src/notifications/channels.ts
+  - services/cli/src/commands/team/notify.ts
+  - services/ui/src/pages/notifications/channels.tsx
   - libs/release/src/stop.ts
   - services/ui/src/api/stop.ts
   - services/apiserver/src/bootstrap/*.ts
@@ -43,7 +46,6 @@ Pods with their temporary volumes, and other objects without data:
   - services/cli/src/{access/remove,project/stop,recovery/cluster}.ts
   - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
   - services/controllers/src/network/**/*.ts
-  - services/controllers/src/workloads/clone/copier.ts
   - services/controllers/src/workloads/{cronjob/controller,deployment/controller,pod-controller,revisions}.ts
   - services/node-agent/src/{pods/runner/pod-volumes,pods/status/status-writer,storage/volumes/bind,storage/volumes/volumes}.ts
 

@@ -62,6 +62,12 @@ it("reports from one survivor within a minute, and the end even after a restart"
   expect(texts.slice(1)).toEqual([expect.stringMatching(/^Resolved after \d+m: the majority/)]);
 });
 
+it("reports the loss of half of the servers", async () => {
+  start("s1");
+  await run(45, "ud");
+  expect(texts).toHaveLength(1);
+});
+
 it("announces no end while the majority is lost again, even if another server reports that", async () => {
   start("s4");
   await run(45, "ddduu");
