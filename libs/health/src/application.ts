@@ -4,7 +4,6 @@ import {
   type HealthState,
   type Pod,
   formatTime,
-  labelSelectorMatches,
   podTemplateOf,
 } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
@@ -167,7 +166,9 @@ function templateOf({ workload: { object } }: Service) {
 }
 
 function serves(service: Service, { selector }: Route): boolean {
-  return service.desired > 0 && labelSelectorMatches({ matchLabels: selector }, templateOf(service)?.metadata?.labels);
+  const labels = templateOf(service)?.metadata?.labels;
+  // This runs for each pair of a workload and a route, so it builds no matcher.
+  return service.desired > 0 && Object.keys(selector).every((key) => labels?.[key] === selector[key]);
 }
 
 function dependenciesOf(service: Service, byName: ReadonlyMap<string, Service>): Service[] {
