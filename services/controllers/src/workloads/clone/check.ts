@@ -33,7 +33,7 @@ export async function checkCopy(
     const { annotations, labels } = podTemplateOf(workload)?.metadata ?? {};
     const service = labels?.[NAME_LABEL] ?? workload.metadata.name;
     if (annotations?.[BACKUP_HOOKS.check] !== undefined && !checked.some((pod) => serviceOf(pod) === service))
-      return `the check of ${service} did not run, since it has no pod\nfix: move the check to a service that keeps running`;
+      return `the check of ${service} did not run: it has no pod\nfix: move it to a service that keeps running`;
   }
   for (const pod of checked) {
     const { status, output } = await runCheck(client, pod, AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]));
