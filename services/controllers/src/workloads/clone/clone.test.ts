@@ -23,7 +23,7 @@ import {
 import { describe, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { CloneController } from "./controller.ts";
-import { type Observed, decideClone } from "./decide.ts";
+import { type Observed, decideClone, inPhase } from "./decide.ts";
 import { neededBy, versionFor } from "./objects.ts";
 import { type Bound, planCopy } from "./plan.ts";
 import { type Scheduling, nextVerification } from "./schedule.ts";
@@ -201,7 +201,7 @@ describe("the removal", () => {
   });
 
   it("spares a live copy", async () => {
-    const clone = cloneOf({}, { phase: "Failed" });
+    const clone = cloneOf({}, inPhase(cloneOf({}, inPhase(cloneOf(), "Starting", "", NOW)), "Failed", "", NOW));
     expect(await left(clone, marked("copy", clone), [volume("a", "Released")])).toEqual(["copy", "a"]);
   });
 
@@ -236,7 +236,7 @@ it("renames a version, and copies no Secret that it does not need", () => {
 
 it("finds the Secrets of a large version in linear time", () => {
   const objects = [{ kind: "ConfigMap", metadata: { name: "big" }, data: { text: "a".repeat(2 ** 23) } }];
-  const secrets = Array.from({ length: 2000 }, (_, i) => ({ metadata: { name: `${i}${"a".repeat(200)}` } }));
+  const secrets = Array.from({ length: 20_000 }, (_, i) => ({ metadata: { name: `${i}${"a".repeat(200)}` } }));
   const start = process.threadCpuUsage();
   expect(neededBy({ name: "blog", objects, inactive: [], images: {} }, "Secret", secrets)).toEqual([]);
   expect(process.threadCpuUsage(start).user / 1000).toBeLessThan(500);
