@@ -261,7 +261,7 @@ it("volume restore needs a confirmation", async () => {
 it("undo deletes a claim only by the id that it advises, and after a confirmation", async () => {
   await apply("");
   await claims().create({ metadata: { name: "data" }, spec: SPEC });
-  await expect.poll(() => run("tri history pvc/data")).toContain("create");
+  await expect.poll(() => run("tri history pvc/data")).toContain("volume data: new");
   const undo = await advice(run("tri undo pvc/data --yes"), /tri undo [^`]+(?=` to delete)/);
   await expect(run(undo)).rejects.toThrow("not confirmed");
   await run(`${undo} --dry-run --yes`);
