@@ -27,6 +27,7 @@ import {
   shownImageName,
 } from "@trireme/extensions";
 import { startsFirst } from "./deletions.ts";
+import { KEYS, subjectOf } from "./file-terms.ts";
 import { watchManagersOf } from "./overrides.ts";
 import { desiredState } from "./revisions.ts";
 
@@ -50,39 +51,10 @@ export interface Difference {
 }
 
 const WORKLOADS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"]);
-const NOUNS: Readonly<Record<string, string>> = { PersistentVolumeClaim: "volume" };
 const RESULTS = { created: "new", configured: "changed", replaced: "replaced", deleted: "removed", unchanged: "" };
 
-/** Returns the name of an object that is not a service, such as `volume data`. */
-export const subjectOf = (kind: string, name: string): string => `${NOUNS[kind] ?? kind.toLowerCase()} ${name}`;
 const folderOf = ({ metadata }: KubeObject): string | undefined => metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
 
-/** The keys of a compose file, by the fields of a workload, pod or container that they set. */
-const KEYS: Readonly<Record<string, string>> = {
-  env: "environment",
-  volumeMounts: "volumes",
-  args: "command",
-  command: "entrypoint",
-  workingDir: "working_dir",
-  startupProbe: "healthcheck",
-  readinessProbe: "healthcheck",
-  livenessProbe: "healthcheck",
-  securityContext: "user or privileges",
-  lifecycle: "hooks",
-  ports: "container ports",
-  terminationGracePeriodSeconds: "stop_grace_period",
-  hostAliases: "extra_hosts",
-  dnsConfig: "dns",
-  affinity: "placement",
-  nodeSelector: "placement",
-  topologySpreadConstraints: "placement",
-  hostNetwork: "network_mode",
-  restartPolicy: "restart",
-  imagePullPolicy: "pull_policy",
-  annotations: "labels",
-  "trireme.dev/depends-on": "depends_on",
-  "trireme.dev/secret-versions": "secrets of `tri secret set`",
-};
 /** Fields that have a line of their own, or follow from such fields. */
 const DESCRIBED =
   /^(?:name|image|env|volumeMounts|volumes|containers|initContainers)$|trireme\.dev\/(?!depends-on|secret-versions)|^kubectl\./;
@@ -146,13 +118,6 @@ export function recordedChanges(differences: readonly Difference[]): string[] {
     .map(({ subject, text }) => `${subject}: ${text}`.slice(0, MAX_CHANGE_LENGTH));
   if (lines.length <= MAX_CHANGES) return lines;
   return [...lines.slice(0, MAX_CHANGES - 1), `and ${lines.length - MAX_CHANGES + 1} more`];
-}
-
-/** Returns the key of a compose file that sets a field, given its path such as `spec.template.spec.dnsConfig`. */
-export function keyOfField(path: string): string {
-  const inner = path.replace(/^spec\.(?:jobTemplate\.spec\.)?template\.(?:spec\.(?:containers\[\d+\]\.)?)?/, "");
-  const [field = ""] = inner.replace(/^(?:spec|metadata)\./, "").split(/[.[]/);
-  return inner !== path && Object.hasOwn(KEYS, field) ? KEYS[field]! : field;
 }
 
 type State = NonNullable<ReturnType<typeof stateOf>>;

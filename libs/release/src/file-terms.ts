@@ -1,0 +1,39 @@
+/** The terms of a compose file for objects and their fields. The first page of the web interface loads this module. */
+const NOUNS: Readonly<Record<string, string>> = { PersistentVolumeClaim: "volume" };
+
+/** Returns the name of an object that is not a service, such as `volume data`. */
+export const subjectOf = (kind: string, name: string): string => `${NOUNS[kind] ?? kind.toLowerCase()} ${name}`;
+
+/** The keys of a compose file, by the fields of a workload, pod or container that they set. */
+export const KEYS: Readonly<Record<string, string>> = {
+  env: "environment",
+  volumeMounts: "volumes",
+  args: "command",
+  command: "entrypoint",
+  workingDir: "working_dir",
+  startupProbe: "healthcheck",
+  readinessProbe: "healthcheck",
+  livenessProbe: "healthcheck",
+  securityContext: "user or privileges",
+  lifecycle: "hooks",
+  ports: "container ports",
+  terminationGracePeriodSeconds: "stop_grace_period",
+  hostAliases: "extra_hosts",
+  dnsConfig: "dns",
+  affinity: "placement",
+  nodeSelector: "placement",
+  topologySpreadConstraints: "placement",
+  hostNetwork: "network_mode",
+  restartPolicy: "restart",
+  imagePullPolicy: "pull_policy",
+  annotations: "labels",
+  "trireme.dev/depends-on": "depends_on",
+  "trireme.dev/secret-versions": "secrets of `tri secret set`",
+};
+
+/** Returns the key of a compose file that sets a field, given its path such as `spec.template.spec.dnsConfig`. */
+export function keyOfField(path: string): string {
+  const inner = path.replace(/^spec\.(?:jobTemplate\.spec\.)?template\.(?:spec\.(?:containers\[\d+\]\.)?)?/, "");
+  const [field = ""] = inner.replace(/^(?:spec|metadata)\./, "").split(/[.[]/);
+  return inner !== path && Object.hasOwn(KEYS, field) ? KEYS[field]! : field;
+}
