@@ -18,6 +18,8 @@ export interface HostRecord {
   readonly nodeAuthority?: boolean;
   /** For a server, the newest format of stored objects that it reads. Absent in older releases. */
   readonly storageFormat?: number;
+  /** For a server, whether its admission confines the copies of projects. */
+  readonly confinesCopies?: boolean;
 }
 
 const RESOURCE = CONFIGMAPS as Resource;
@@ -45,7 +47,7 @@ export function recordOf(object: KubeObject): HostRecord | undefined {
   const name = object.metadata.name?.slice(hostRecordName("").length) ?? "";
   const data = (object as ConfigMap).data as Partial<HostData> | undefined;
   if (object.metadata.labels?.[HOST_LABEL] === undefined || name === "") return undefined;
-  const { role, address, hostId, nodeAuthority, storageFormat } = data ?? {};
+  const { role, address, hostId, nodeAuthority, storageFormat, confinesCopies } = data ?? {};
   if ((role !== "server" && role !== "node") || address === undefined || hostId === undefined) return undefined;
   return {
     name,
@@ -54,6 +56,7 @@ export function recordOf(object: KubeObject): HostRecord | undefined {
     hostId,
     ...(nodeAuthority === "true" ? { nodeAuthority: true } : {}),
     ...(storageFormat === undefined ? {} : { storageFormat: Number(storageFormat) }),
+    ...(confinesCopies === "true" ? { confinesCopies: true } : {}),
   };
 }
 

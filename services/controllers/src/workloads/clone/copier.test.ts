@@ -90,8 +90,8 @@ beforeEach(() => {
 
 it("refuses a copy while a server would not confine it", async () => {
   const labels = { [HOST_LABEL]: "server" };
-  put(api.CONFIGMAPS, `kube-system/${hostRecordName("new")}`, { data: { storageFormat: "2" } }, { labels });
-  put(api.CONFIGMAPS, `kube-system/${hostRecordName("old")}`, { data: {} }, { labels });
+  put(api.CONFIGMAPS, `kube-system/${hostRecordName("new")}`, { data: { confinesCopies: "true" } }, { labels });
+  put(api.CONFIGMAPS, `kube-system/${hostRecordName("old")}`, { data: { storageFormat: "2" } }, { labels });
   put(api.NAMESPACES, "blog");
   const metadata = { creationTimestamp: api.formatTime(cluster.clock.now()) };
   const clone = put(api.PROJECTCLONES, "blog/copy", { spec: { ttlSeconds: 3600 } }, metadata) as api.ProjectClone;

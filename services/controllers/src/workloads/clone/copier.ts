@@ -78,11 +78,11 @@ export function boundClaims({ claims, volumes }: Informers, namespace: string): 
   );
 }
 
-/** Returns the servers that would not confine a copy. Those that do also report the formats that they read. */
+/** Returns the servers that would not confine a copy. */
 function olderServers({ configMaps }: Informers): string[] {
   return configMaps
     .list("kube-system")
-    .filter(({ metadata, data }) => metadata.labels?.[HOST_LABEL] === "server" && !data?.["storageFormat"])
+    .filter(({ metadata, data }) => metadata.labels?.[HOST_LABEL] === "server" && !data?.["confinesCopies"])
     .map(({ metadata }) => metadata.name.slice(hostRecordName("").length));
 }
 
