@@ -118,7 +118,7 @@ it("isolates a copy before its claims, fills only an empty volume, and withdraws
   expect(await annotated()).toEqual([["patch PersistentVolume /copy-pv", { [RESTORE_SOURCE]: null }]]);
 });
 
-it("copies no claim that names the volume of someone else, and gives up after 20 s", async () => {
+it("copies no claim that names the volume of someone else, and times out after 20 s", async () => {
   addVolume("shop");
   put(api.PERSISTENTVOLUMECLAIMS, "blog/data", { spec: { volumeName: "shop-pv" } });
   addClone({}, { volumes: [{ name: "data", snapshot: "s1", node: "n1" }] });
