@@ -8,6 +8,7 @@ import {
 } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import { DEPENDS_ON, isStopped, parseDependencies } from "@trireme/extensions";
+import { hasHealthcheck } from "@trireme/release";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
 import type { Application } from "./grouping.ts";
 import { MAINTENANCE_MS } from "./pod.ts";
@@ -150,10 +151,11 @@ function worstSymptom(context: ApplicationContext, fronts: readonly { route: Rou
   const { previous } = context;
   const isKnown = (message: string): boolean => previous?.reason?.endsWith(message) ?? false;
   const symptoms = fronts.flatMap(({ route, service }) => {
-    const { containers = [] } = templateOf(service)?.spec ?? {};
-    const hasHealthcheck = containers.every(({ readinessProbe }) => readinessProbe && !readinessProbe.tcpSocket);
     const usualMs = context.usualMs.get(route.service);
-    const symptom = symptomOf({ ...context, isKnown, hasHealthcheck, usualMs }, route);
+    const symptom = symptomOf(
+      { ...context, isKnown, hasHealthcheck: hasHealthcheck(service.workload.object), usualMs },
+      route,
+    );
     return symptom ? { ...symptom, service } : [];
   });
   return symptoms.toSorted((a, b) => urgencyOf(b) - urgencyOf(a))[0];

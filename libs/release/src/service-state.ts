@@ -10,6 +10,7 @@ import {
   findCondition,
   isConditionTrue,
   isPodReady,
+  podSpecOf,
   rolloutState,
 } from "@trireme/api";
 import { isPullFailure, withoutRuntimePrefix } from "@trireme/diagnosis";
@@ -268,4 +269,10 @@ function ownedBy<T extends KubeObject>(owner: KubeObject, objects: readonly T[])
 
 function isObserved(workload: KubeObject): boolean {
   return ((workload as Deployment).status?.observedGeneration ?? 0) >= (workload.metadata.generation ?? 0);
+}
+
+/** Whether each container has a readiness probe that checks more than an open port. */
+export function hasHealthcheck(workload: KubeObject): boolean {
+  const { containers = [] } = podSpecOf(workload) ?? {};
+  return containers.every(({ readinessProbe }) => readinessProbe && !readinessProbe.tcpSocket);
 }

@@ -1,6 +1,6 @@
 import { NOTIFICATIONCHANNELS, type NotificationChannel, SECRETS } from "@trireme/api";
 import { BoundedMap, ignoring } from "@trireme/base";
-import { CLUSTER_CHANNELS, MAX_NAMESPACE_CHANNELS, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
+import { CLUSTER_CHANNELS, MAX_NAMESPACE_CHANNELS } from "@trireme/extensions";
 import { type Deliver, Notifier, RateLimit, type Restriction, deliver } from "@trireme/notify";
 import { HOST_LABEL } from "@trireme/pki";
 import { canonical } from "../../shared/canonical.ts";
@@ -11,6 +11,7 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
+import { settingsIn } from "../../shared/settings.ts";
 
 /** A channel may be muted for longer than a timer can wait. */
 const MAX_DELAY_MS = 3_600_000;
@@ -127,7 +128,7 @@ export class NotificationController implements ReconcilerSpec {
           ...(status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip),
         ]),
     ];
-    const settings = clusterSettings(configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name)?.data);
+    const settings = settingsIn(this.context.caches);
     return { own: own.filter((one) => one !== undefined), allowed: settings["notifications.allowed-networks"] };
   }
 }

@@ -2,13 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { request } from "node:http";
 import { INGRESSES, INGRESS_PORTS, type Ingress, SECRETS, type Secret, internalIpv4, isNodeReady } from "@trireme/api";
 import { backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
-import {
-  SETTINGS_CONFIGMAP,
-  clusterSettings,
-  isSettingsConfigMap,
-  managedIngresses,
-  planIngresses,
-} from "@trireme/extensions";
+import { isSettingsConfigMap, managedIngresses, planIngresses } from "@trireme/extensions";
 import type { Certificate } from "@trireme/health";
 import { createRequest, createSigningKey, servingPair } from "@trireme/pki";
 import {
@@ -18,6 +12,7 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
+import { settingsIn } from "../../shared/settings.ts";
 import { ACCOUNT, accountKeyOf } from "./account.ts";
 import { AcmeClient, thumbprintOf } from "./client.ts";
 import { ISSUED, type PresentCertificate, type WantedCertificate, dueAt, wantedCertificates } from "./decide.ts";
@@ -93,9 +88,7 @@ export class AcmeController implements ReconcilerSpec {
   }
 
   private async renew(key: string): Promise<Outcome | void> {
-    const settings = clusterSettings(
-      this.context.caches.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name)?.data,
-    );
+    const settings = settingsIn(this.context.caches);
     const wanted = this.wanted().find(({ namespace, secret }) => `${namespace}/${secret}` === key);
     const directory = settings["ingress.acme-directory"];
     this.due.delete(key);

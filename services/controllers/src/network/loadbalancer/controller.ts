@@ -1,6 +1,6 @@
 import { SERVICES, type Service, formatTime, keyOf } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
-import { ANNOUNCED, SETTINGS_CONFIGMAP, announcedBy, clusterSettings } from "@trireme/extensions";
+import { ANNOUNCED, SETTINGS_CONFIGMAP, announcedBy } from "@trireme/extensions";
 import {
   BY_SERVICE,
   type ControllerContext,
@@ -9,6 +9,7 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
+import { settingsIn } from "../../shared/settings.ts";
 import { decideLoadBalancers } from "./decide.ts";
 
 /** All Services are reconciled together, since they share the nodes' ports. */
@@ -51,11 +52,10 @@ export class LoadBalancerController implements ReconcilerSpec {
 
   async reconcile(): Promise<Outcome | void> {
     const { caches, client, clock } = this.context;
-    const settings = this.context.caches.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name);
     const { updates, waiting } = decideLoadBalancers({
       services: caches.services.list(),
       nodes: caches.nodes.list(),
-      setting: clusterSettings(settings?.data)["services.load-balancer"],
+      setting: settingsIn(caches)["services.load-balancer"],
       endpointNodes: (service) => this.endpointNodes(service),
       hostPortOwner: (service) => this.hostPortOwner(service),
     });

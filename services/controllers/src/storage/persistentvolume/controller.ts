@@ -13,14 +13,7 @@ import {
   splitKey,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import {
-  SETTINGS_CONFIGMAP,
-  clusterSettings,
-  isKeptForUndo,
-  isSettingsConfigMap,
-  mountPodName,
-  replacementOf,
-} from "@trireme/extensions";
+import { isKeptForUndo, isSettingsConfigMap, mountPodName, replacementOf } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { canonical } from "../../shared/canonical.ts";
 import {
@@ -33,6 +26,7 @@ import {
 } from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import { controllerOf, isShutDown, withKind } from "../../shared/ownership.ts";
+import { settingsIn } from "../../shared/settings.ts";
 import type { ClaimAction, ClaimObserved } from "./claim-decision.ts";
 import { CLAIM_PROTECTION, decideClaim } from "./decide-claim.ts";
 import { type VolumeAction, decideVolume } from "./decide-volume.ts";
@@ -255,9 +249,7 @@ class VolumeController implements ReconcilerSpec {
         : this.context.caches.claims.get(claimRef.namespace ?? "", claimRef.name ?? "");
     const node = volume.metadata.labels?.[HOSTNAME_LABEL];
     const hasNodeObject = node === undefined || this.context.caches.nodes.get("", node) !== undefined;
-    const settings = clusterSettings(
-      this.context.caches.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name)?.data,
-    );
+    const settings = settingsIn(this.context.caches);
     const { action, status, event, requeueAfterMs } = decideVolume({
       volume,
       claim,

@@ -19,9 +19,10 @@ import {
   type ReconcilerSpec,
   combineSubscriptions,
 } from "../../shared/context.ts";
+import { settingsIn } from "../../shared/settings.ts";
 import { REJECTIONS } from "../project/members.ts";
 import { checkCopy } from "./check.ts";
-import { Copier, boundClaims, settingsIn } from "./copier.ts";
+import { Copier, boundClaims } from "./copier.ts";
 import { type Action, decideClone, inPhase } from "./decide.ts";
 
 /** Indexes volumes by the key of their ProjectClone. */

@@ -27,13 +27,10 @@ import type { ProjectVersion } from "@trireme/compose";
 import {
   COPIED_ROLES,
   COPY_RESTORING,
-  type ClusterSettings,
   type CopyMark,
   PUSHED_IMAGES_CONFIGMAP,
   REPLACE_REQUEST,
   type ReplaceRequest,
-  SETTINGS_CONFIGMAP,
-  clusterSettings,
   copyMarkFor,
   defaultPodSecurity,
   hasBackups,
@@ -43,6 +40,7 @@ import { HOST_LABEL, hostRecordName } from "@trireme/pki";
 import { decodeVersion, lastGoodRevision, listVersionSecrets, projectManifest, writeVersion } from "@trireme/release";
 import type { ControllerContext } from "../../shared/context.ts";
 import type { Informers } from "../../shared/informers.ts";
+import { settingsIn } from "../../shared/settings.ts";
 import { RESTORE_ID, inPhase } from "./decide.ts";
 import {
   claimFor,
@@ -60,10 +58,6 @@ import { type Bound, planCopy } from "./plan.ts";
 const INHERITED = "trireme.dev/inherited";
 /** The part of the list of pushed images that namespaces may fill. */
 const MAX_LIST_BYTES = 768 * 1024;
-
-export function settingsIn({ configMaps }: Informers): ClusterSettings {
-  return clusterSettings(configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name)?.data);
-}
 
 /** Returns the claims of a namespace by name. A tenant can name any volume in a claim, so the volume must agree. */
 export function boundClaims({ claims, volumes }: Informers, namespace: string): Map<string, Bound> {

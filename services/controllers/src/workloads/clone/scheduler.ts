@@ -3,7 +3,7 @@ import { ignoring } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import { hasBackups, isSettingsConfigMap, verificationOf } from "@trireme/extensions";
 import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/context.ts";
-import { settingsIn } from "./copier.ts";
+import { settingsIn } from "../../shared/settings.ts";
 import { INTERVAL_MS, nextVerification } from "./schedule.ts";
 
 /** Requests the periodic verifications of backups, at most one in each interval. */

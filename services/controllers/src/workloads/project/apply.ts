@@ -10,10 +10,11 @@ import {
   runsAgain,
   selectedObjects,
   serviceNames,
+  hasHealthcheck,
   startsFirst,
   undeclaredConflict,
 } from "@trireme/release";
-import { hasHealthcheck, servedBy } from "./endpoints.ts";
+import { servedBy } from "./endpoints.ts";
 import { fail } from "./failure.ts";
 import { notDeleted, removedMembers } from "./prune.ts";
 import {

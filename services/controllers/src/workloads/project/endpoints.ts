@@ -7,7 +7,6 @@ import {
   type Service,
   isConditionTrue,
   labelSelectorMatches,
-  podSpecOf,
 } from "@trireme/api";
 import { SERVES_GATE, schemeOf, urlsOf } from "@trireme/extensions";
 
@@ -95,10 +94,6 @@ export function probesFor(pod: Pod, endpoints: readonly Endpoint[], members: rea
       path: `/api/v1/namespaces/${namespace}/pods/${scheme}:${name}:${port}/proxy${endpoint.path}`,
     };
   });
-}
-
-export function hasHealthcheck(workload: KubeObject): boolean {
-  return podSpecOf(workload)!.containers.every(({ readinessProbe }) => readinessProbe && !readinessProbe.tcpSocket);
 }
 
 export const isUp = ({ metadata, status }: Pod): boolean =>

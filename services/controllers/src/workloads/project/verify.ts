@@ -8,6 +8,7 @@ import {
   type Verdict,
   type Watched,
   currentPods,
+  hasHealthcheck,
   idOf,
   isAwaited,
   isRolledOut,
@@ -18,16 +19,7 @@ import {
   withLog,
 } from "@trireme/release";
 import { canonical } from "../../shared/canonical.ts";
-import {
-  type Endpoint,
-  type Probe,
-  type Response,
-  hasHealthcheck,
-  isGated,
-  isUp,
-  probesFor,
-  servedBy,
-} from "./endpoints.ts";
+import { type Endpoint, type Probe, type Response, isGated, isUp, probesFor, servedBy } from "./endpoints.ts";
 import { fail, fallback, leaveInPlace, rollsBack } from "./failure.ts";
 import {
   type Decision,
