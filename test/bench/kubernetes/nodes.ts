@@ -6,7 +6,7 @@ import { ROOT } from "../../e2e/cluster.ts";
 import { must } from "../../e2e/process.ts";
 import { DIR, type Daemons, type Host, dirOf } from "./hosts.ts";
 import type { Programs } from "./programs.ts";
-import { CLIENT_RATE, kubeconfigFileOf } from "./servers.ts";
+import { CA, CLIENT_RATE, kubeconfigFileOf } from "./servers.ts";
 
 const IMAGES = join(ROOT, ".build/images/images.tar");
 
@@ -55,6 +55,7 @@ function kubeletConfig(node: Host): object {
     apiVersion: "kubelet.config.k8s.io/v1beta1",
     kind: "KubeletConfiguration",
     containerRuntimeEndpoint: `unix://${criSocketOf({ dir: dirOf(node) })}`,
+    authentication: { x509: { clientCAFile: CA } },
     kubeAPIQPS: CLIENT_RATE,
     kubeAPIBurst: CLIENT_RATE,
     cgroupRoot: node.cgroup,

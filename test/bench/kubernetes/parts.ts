@@ -1,6 +1,7 @@
 // The parts of the benchmark.
 import { setTimeout } from "node:timers/promises";
 import { processesIn } from "@trireme/machine";
+import { kubectlPath } from "../../e2e/cluster.ts";
 import { MB, memoryOf, sumOf } from "../memory/readings.ts";
 import { type Figure, median } from "../report/figures.ts";
 import type { Cluster, Pair, Shape } from "./clusters.ts";
@@ -50,33 +51,53 @@ async function* measureApi(clusters: Pair<Cluster>, size: Size, signal: AbortSig
     yield lineOf("1/s", [pair]);
   }
   yield cost("memory, after the load", "MB PSS", serversMemory);
-  yield {
+  yield meanOf(ratios);
+}
+
+function meanOf(ratios: readonly number[]): Line {
+  return {
     figure: "geometric mean of the rates",
     unit: "ratio",
-    value: ratios.reduce((product, ratio) => product * ratio) ** (1 / ratios.length),
+    value: Math.exp(ratios.reduce((sum, ratio) => sum + Math.log(ratio), 0) / ratios.length),
     details: { rows: ratios.length, rowsAhead: ratios.filter((ratio) => ratio > 1).length },
   };
 }
 
-async function* measureDurations(
-  load: Job["load"],
-  clusters: Pair<Cluster>,
-  size: Size,
-  signal: AbortSignal,
-): AsyncGenerator<Line> {
+/** Returns the medians of each figure, and reports the progress. */
+async function measureRounds(load: Job["load"], unit: string, ...args: Parameters<Part["measure"]>): Promise<Line[]> {
   const pairs: Pair<Reading>[] = [];
-  for await (const pair of takeTurns(load, clusters, size, signal)) {
-    console.error(`${pair[0].figure}: ${pair.map(({ value }) => value.toFixed(2)).join(" s, Kubernetes ")} s`);
+  for await (const pair of takeTurns(load, ...args)) {
+    const values = pair.map(({ value }) => `${value.toFixed(2)} ${unit}`);
+    console.error(`${pair[0].figure}: ${values.join(", Kubernetes ")}`);
     pairs.push(pair);
   }
-  for (const rounds of Map.groupBy(pairs, ([{ figure }]) => figure).values()) {
-    const line = lineOf("s", rounds);
-    yield { ...line, details: { ...line.details, rounds: rounds.length } };
-  }
+  return [...Map.groupBy(pairs, ([{ figure }]) => figure).values()].map((rounds) => {
+    const line = lineOf(unit, rounds);
+    return { ...line, details: { ...line.details, rounds: rounds.length } };
+  });
+}
+
+async function* measureMatrix(...args: Parameters<Part["measure"]>): AsyncGenerator<Line> {
+  const ratioOf = ({ value, baseline }: Line): number => value / baseline!;
+  const lines = await measureRounds("matrix", "1/s", ...args);
+  yield* lines.toSorted((a, b) => ratioOf(a) - ratioOf(b));
+  yield meanOf(lines.map(ratioOf));
+}
+
+async function* measureDurations(load: Job["load"], ...args: Parameters<Part["measure"]>): AsyncGenerator<Line> {
+  yield* await measureRounds(load, "s", ...args);
+}
+
+async function* measureClients(...args: Parameters<Part["measure"]>): AsyncGenerator<Line> {
+  // The load's network has no way out.
+  await kubectlPath();
+  yield* measureDurations("clients", ...args);
 }
 
 export const PARTS: Readonly<Record<string, Part>> = {
   api: { nodes: 1, hasKubelets: false, measure: measureApi },
+  matrix: { nodes: 1, hasKubelets: false, measure: measureMatrix },
+  clients: { nodes: 1, hasKubelets: true, measure: measureClients },
   pods: { nodes: 3, hasKubelets: true, measure: (...args) => measureDurations("pods", ...args) },
   "dead-node": { nodes: 3, hasKubelets: true, measure: (...args) => measureDurations("dead-node", ...args) },
 };

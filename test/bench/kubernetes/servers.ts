@@ -7,7 +7,8 @@ import type { Credentials } from "./client.ts";
 import { DIR, type Daemons, type Host, dirOf } from "./hosts.ts";
 import type { Programs } from "./programs.ts";
 
-const [CA, CERT, KEY] = [`${DIR}/ca.crt`, `${DIR}/admin.crt`, `${DIR}/admin.key`];
+export const CA = `${DIR}/ca.crt`;
+const [CERT, KEY] = [`${DIR}/admin.crt`, `${DIR}/admin.key`];
 
 /** Requests per second and burst of Kubernetes' clients, high enough to have no effect. */
 export const CLIENT_RATE = 5000;
@@ -50,6 +51,8 @@ export async function startServers(daemons: Daemons, programs: Programs, servers
       "secure-port": PORTS.https,
       ...{ "etcd-servers": clientUrl, "etcd-cafile": CA, "etcd-certfile": CERT, "etcd-keyfile": KEY },
       ...{ "client-ca-file": CA, "tls-cert-file": CERT, "tls-private-key-file": KEY },
+      ...{ "kubelet-client-certificate": CERT, "kubelet-client-key": KEY },
+      "kubelet-preferred-address-types": "InternalIP",
       "authorization-mode": "Node,RBAC",
       "service-account-key-file": CERT,
       "service-account-signing-key-file": KEY,

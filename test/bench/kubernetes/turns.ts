@@ -9,12 +9,12 @@ import { commandIn } from "./hosts.ts";
 import type { Job, Reading, Size } from "./load.ts";
 
 /** Lets a cluster finish its background work before the other one is measured. */
-const PAUSE_MS = 2000;
+const pauseMsOf = ({ load }: Job): number => (load === "matrix" ? 200 : 2000);
 
 /** Starts a load process in the cluster's cgroup. It needs a node's network to reach Services. */
 function startLoad(job: Job, signal: AbortSignal) {
   const { name, cgroup, servers, nodes } = job.cluster;
-  const { netns } = job.load === "api" ? servers[0]! : nodes[0]!;
+  const { netns } = ["api", "matrix"].includes(job.load) ? servers[0]! : nodes[0]!;
   createCgroup(`${cgroup}/load`);
   const command = [process.execPath, join(import.meta.dirname, "load-process.ts")];
   const child = spawn(...commandIn(`${cgroup}/load`, netns, command), { stdio: ["ignore", 2, 2, "ipc"] });
@@ -22,7 +22,7 @@ function startLoad(job: Job, signal: AbortSignal) {
   child.on("exit", () => exited.abort(new Error(`the load on ${name} failed`)));
   return {
     async takeTurn(): Promise<readonly Reading[] | null> {
-      await setTimeout(PAUSE_MS, undefined, { signal });
+      await setTimeout(pauseMsOf(job), undefined, { signal });
       exited.signal.throwIfAborted();
       child.send(job);
       const [readings] = await once(child, "message", { signal: AbortSignal.any([signal, exited.signal]) }).catch(
