@@ -91,7 +91,7 @@ export {
   packageOf,
   ref,
 } from "./schema/message.ts";
-export type { Cell, PrinterOf } from "./schema/printer.ts";
+export { type Cell, type PrinterOf, type TimedCell, cellsAt } from "./schema/printer.ts";
 export {
   type Conversion,
   type ConversionWebhook,
@@ -109,7 +109,7 @@ export {
   splitKey,
   storedResource,
 } from "./schema/resource.ts";
-export { type Table, tableFor } from "./table.ts";
+export { type Table, printerFor, tableFor } from "./table.ts";
 export {
   type Ipv4,
   type Ipv4Cidr,
@@ -128,7 +128,7 @@ export {
   parsePort,
   parseWireguardKey,
 } from "./values/address.ts";
-export { humanAge, humanDuration } from "./values/age.ts";
+export { ageCell, humanAge, humanDuration } from "./values/age.ts";
 export { fromBase64, toBase64 } from "./values/base64.ts";
 export * from "./values/cluster-ports.ts";
 export { type FieldError, Problems } from "./values/field-error.ts";

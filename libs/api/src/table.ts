@@ -1,6 +1,6 @@
 import { AGE, NAME, printer } from "./behavior/column.ts";
 import { behaviorOf } from "./behaviors.ts";
-import type { Cell, Column } from "./schema/printer.ts";
+import { type Cell, type Column, type PrinterOf, cellsAt } from "./schema/printer.ts";
 import type { KubeObject, Resource } from "./schema/resource.ts";
 
 /** Response for `Accept: application/json;as=Table`. The caller adds resourceVersion and continue to `metadata`. */
@@ -28,9 +28,9 @@ export function tableFor<T extends KubeObject>(
   objects: readonly T[],
   options: TableOptions,
 ): Table {
-  const printer = resource.custom?.printer ?? behaviorOf(resource).printer ?? plainPrinter;
+  const printer = printerFor(resource);
   const rows = objects.map((printed) => {
-    const cells = printer.cells(printed, options.now);
+    const cells = cellsAt(printer.cells(printed), options.now);
     const object = options.shown?.(printed) ?? printed;
     switch (options.includeObject ?? "Metadata") {
       case "None":
@@ -50,6 +50,10 @@ export function tableFor<T extends KubeObject>(
     columnDefinitions: printer.columns,
     rows,
   };
+}
+
+export function printerFor(resource: Pick<Resource, "group" | "kind" | "custom">): PrinterOf<KubeObject> {
+  return resource.custom?.printer ?? behaviorOf(resource).printer ?? plainPrinter;
 }
 
 const plainPrinter = printer([NAME, AGE]);

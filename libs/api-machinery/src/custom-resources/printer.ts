@@ -1,10 +1,10 @@
 import {
-  type Cell,
   type CustomResourceColumnDefinition,
   type KubeObject,
   type PrinterOf,
+  type TimedCell,
+  ageCell,
   firstAt,
-  humanAge,
   parseJsonPath,
 } from "@trireme/api";
 
@@ -32,15 +32,15 @@ export function printerOf(definitions: readonly CustomResourceColumnDefinition[]
         priority,
       })),
     ],
-    cells: (object, now) => [
+    cells: (object) => [
       object.metadata.name,
-      ...columns.map(({ path, type }) => cellOf(type, path && firstAt(path, object), now)),
+      ...columns.map(({ path, type }) => cellOf(type, path && firstAt(path, object))),
     ],
   };
 }
 
 /** Converts a value to a table cell. Returns null if it does not match the column type, as in Kubernetes. */
-function cellOf(type: string, value: unknown, now: number): Cell {
+function cellOf(type: string, value: unknown): TimedCell {
   if (value === undefined) return null;
   switch (type) {
     case "integer":
@@ -50,7 +50,7 @@ function cellOf(type: string, value: unknown, now: number): Cell {
     case "boolean":
       return typeof value === "boolean" ? value : null;
     case "date":
-      return typeof value === "string" ? humanAge(value, now) : null;
+      return typeof value === "string" ? ageCell(value) : null;
     default:
       return typeof value === "object" ? JSON.stringify(value) : String(value);
   }

@@ -1,10 +1,10 @@
-import type { Cell, Column, PrinterOf } from "../schema/printer.ts";
+import type { Column, PrinterOf, TimedCell } from "../schema/printer.ts";
 import type { KubeObject } from "../schema/resource.ts";
-import { humanAge } from "../values/age.ts";
+import { ageCell } from "../values/age.ts";
 
 /** A column definition with a function that computes its cell for each row. */
 export interface ColumnOf<V> extends Column {
-  readonly cell: (of: V, now: number) => Cell;
+  readonly cell: (of: V) => TimedCell;
 }
 
 /** Converts objects of one kind to table rows. */
@@ -33,8 +33,8 @@ export const NAME: ColumnOf<KubeObject> = {
   format: "name",
 };
 /** Column for the time since the object was created. */
-export const AGE: ColumnOf<KubeObject> = text("Age", "Time since creation.", (object, now) =>
-  humanAge(object.metadata.creationTimestamp, now),
+export const AGE: ColumnOf<KubeObject> = text("Age", "Time since creation.", (object) =>
+  ageCell(object.metadata.creationTimestamp),
 );
 
 /** Creation timestamp column, for kinds that kubectl prints without an Age column. */
@@ -47,7 +47,7 @@ export const CREATED_AT: ColumnOf<KubeObject> = {
 export function printer<T extends KubeObject>(columns: readonly ColumnOf<T>[]): Printer {
   return {
     columns: columns.map(headerOf),
-    cells: (object, now) => columns.map((column) => column.cell(object as T, now)),
+    cells: (object) => columns.map((column) => column.cell(object as T)),
   };
 }
 

@@ -11,8 +11,15 @@ export interface Column {
 /** A table cell. Null if a custom resource has no value for the column. */
 export type Cell = string | number | boolean | null;
 
+/** A cell, or its function of the time in epoch milliseconds. It stays valid as long as its object is unchanged. */
+export type TimedCell = Cell | ((now: number) => Cell);
+
+export function cellsAt(cells: readonly TimedCell[], now: number): Cell[] {
+  return cells.map((cell) => (typeof cell === "function" ? cell(now) : cell));
+}
+
 /** Converts objects of one kind to table rows. */
 export interface PrinterOf<T> {
   readonly columns: readonly Column[];
-  cells(object: T, now: number): Cell[];
+  cells(object: T): TimedCell[];
 }

@@ -1,3 +1,4 @@
+import { isBase64 } from "../values/base64.ts";
 import { isQuantity, parseQuantity } from "../values/quantity.ts";
 import { shorten } from "../values/shorten.ts";
 import { type TimeType, canonicalTime } from "../values/time.ts";
@@ -7,7 +8,6 @@ import type { Scalar } from "./message.ts";
 export type ScalarResult = { readonly value: unknown } | { readonly problem: string };
 
 const INT32_MAX = 2 ** 31 - 1;
-const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 /** Length limit for quoted values in errors. */
 const QUOTED_LENGTH = 60;
 
@@ -72,7 +72,7 @@ function readQuantity(value: unknown): ScalarResult {
 function readBytes(value: unknown): ScalarResult {
   if (typeof value !== "string") return expected("base64 text", value);
   const compact = /[\r\n]/.test(value) ? value.replaceAll(/[\r\n]/g, "") : value;
-  if (compact.length % 4 === 0 && BASE64.test(compact)) return { value: compact };
+  if (isBase64(compact)) return { value: compact };
   // The value may be a plain-text secret: never include it in the error.
   return { problem: "expected base64 text; use stringData for plain text, or encode the value" };
 }

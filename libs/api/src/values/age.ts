@@ -9,6 +9,11 @@ export function humanAge(since: string | undefined, now: number): string {
   return start === undefined ? "<unknown>" : humanDuration(now - start);
 }
 
+/** Like {@link humanAge}, as a cell of a table. */
+export function ageCell(since: string | undefined): (now: number) => string {
+  return (now) => humanAge(since, now);
+}
+
 /** Formats a duration with at most two units, like HumanDuration in Kubernetes. */
 export function humanDuration(ms: number): string {
   const seconds = Math.trunc(ms / 1000);

@@ -1,8 +1,10 @@
 /** Encodes objects, lists and watch events as JSON, YAML or protobuf. */
 import { stringifyObject } from "@trireme/api";
 import { encodeProtobuf, protobufListHead, protobufListItem, protobufWatchEvent } from "@trireme/api-machinery";
+import type { WatchItem } from "../registry/watch-session.ts";
 import { formatYaml } from "../yaml/format-yaml.ts";
 import type { Encoding } from "./negotiation.ts";
+import { SLICE_BYTES } from "./slices.ts";
 
 /**
  * Encodes an object, Status or Table. Throws NotAcceptable if protobuf is requested and the kind does not support it.
@@ -14,7 +16,7 @@ export function encode(value: object, encoding: Encoding): Buffer {
     case "yaml":
       return Buffer.from(formatYaml(value));
     case "protobuf":
-      return Buffer.from(encodeProtobuf(value));
+      return bufferOf(encodeProtobuf(value));
   }
 }
 
@@ -24,12 +26,17 @@ export interface ListParts<T> {
   /** Name of the field that holds the items. */
   readonly field: "items" | "rows";
   readonly items: readonly T[];
-  /** Renders an item. For the `json` encoding it may return a Buffer of already serialized JSON. */
-  readonly render: (item: T) => object;
+  /** Returns the parts of an item, as {@link encodeItem} encodes it. */
+  readonly render: (item: T) => readonly Buffer[];
 }
 
-/** Number of items encoded between yields to the event loop. */
-const ITEMS_PER_TURN = 100;
+/** Encodes an object as an item of a list. */
+export function encodeItem(value: object, encoding: Encoding): Buffer {
+  if (encoding === "yaml") return Buffer.from(`- ${formatYaml(value, "  ")}`);
+  return encoding === "json" ? encode(value, encoding) : bufferOf(protobufListItem(value));
+}
+
+const bufferOf = ({ buffer, byteOffset, length }: Uint8Array): Buffer => Buffer.from(buffer, byteOffset, length);
 
 /** Returns a list body as chunks that are rendered as the client reads. `pause` yields to other requests. */
 export async function encodeList<T>(
@@ -39,11 +46,13 @@ export async function encodeList<T>(
 ): Promise<Iterable<Buffer>> {
   if (encoding === "json") return jsonPieces(list);
   if (encoding === "yaml") return yamlPieces(list);
-  // Protobuf needs the total length before the items. Encode them twice to avoid buffering the whole list.
-  let bytes = 0;
-  for (const [i, item] of list.items.entries()) {
-    bytes += protobufListItem(list.render(item)).length;
-    if (i % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await pause();
+  // Protobuf needs the total length before the items. Render them twice, so that a slow client holds no list.
+  let [bytes, pausedAt] = [0, 0];
+  for (const item of list.items) {
+    for (const { length } of list.render(item)) bytes += length;
+    if (bytes - pausedAt < SLICE_BYTES) continue;
+    pausedAt = bytes;
+    await pause();
   }
   return protobufPieces(list, bytes);
 }
@@ -52,8 +61,7 @@ function* jsonPieces<T>({ head, field, items, render }: ListParts<T>): Generator
   yield Buffer.from(`${JSON.stringify(head).slice(0, -1)},"${field}":[`);
   for (const [i, item] of items.entries()) {
     if (i > 0) yield COMMA;
-    const rendered = render(item);
-    yield Buffer.isBuffer(rendered) ? rendered : encode(rendered, "json");
+    yield* render(item);
   }
   yield END;
 }
@@ -63,16 +71,19 @@ const END = Buffer.from("]}\n");
 
 function* yamlPieces<T>({ head, field, items, render }: ListParts<T>): Generator<Buffer> {
   yield Buffer.from(`${formatYaml(head)}${field}:${items.length === 0 ? " []" : ""}\n`);
-  for (const item of items) yield Buffer.from(`- ${formatYaml(render(item), "  ")}`);
+  for (const item of items) yield* render(item);
 }
 
 function* protobufPieces<T>({ head, items, render }: ListParts<T>, bytes: number): Generator<Buffer> {
   yield Buffer.from(protobufListHead(head, bytes));
-  for (const item of items) yield Buffer.from(protobufListItem(render(item)));
+  for (const item of items) yield* render(item);
 }
 
-/** Encodes and frames a watch event: newline-delimited JSON or length-prefixed protobuf. */
-export function encodeEvent(type: string, object: object, encoding: Encoding): Buffer {
-  if (encoding === "protobuf") return Buffer.from(protobufWatchEvent(type, encodeProtobuf(object)));
-  return Buffer.from(`${JSON.stringify({ type, object })}\n`);
+/** Frames an encoded object as a watch event: newline-delimited JSON or length-prefixed protobuf. */
+export function frameEvent(type: WatchItem["type"], object: readonly Buffer[], encoding: Encoding): readonly Buffer[] {
+  if (encoding === "protobuf") return [bufferOf(protobufWatchEvent(type, Buffer.concat(object)))];
+  return [(eventHeads[type] ??= Buffer.from(`{"type":"${type}","object":`)), ...object, EVENT_END];
 }
+
+const eventHeads: Partial<Record<WatchItem["type"], Buffer>> = {};
+const EVENT_END = Buffer.from("}\n");

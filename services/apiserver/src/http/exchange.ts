@@ -1,15 +1,14 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Http2ServerRequest, Http2ServerResponse } from "node:http2";
 import type { Writable } from "node:stream";
-import { pipeline } from "node:stream/promises";
 import type { TLSSocket } from "node:tls";
-import { createGzip } from "node:zlib";
 import { TriremeError } from "@trireme/base";
 import { statusOf } from "@trireme/api";
 import type { RequestAudit } from "../audit/request-audit.ts";
 import type { Credential } from "../auth/tokens/claims.ts";
 import type { Caller } from "../request/request.ts";
 import { encode } from "./encoding.ts";
+import { gzipOf } from "./gzip.ts";
 import { MEDIA_TYPES, errorEncodingOf } from "./negotiation.ts";
 import { SLICE_BYTES, slicesOf } from "./slices.ts";
 
@@ -170,18 +169,7 @@ function begin(pieces: Iterator<Buffer>): [Iterable<Buffer>, boolean] {
 async function sendCompressed(response: Response, pieces: Iterable<Buffer>): Promise<void> {
   response.setHeader("content-encoding", "gzip");
   response.setHeader("vary", "Accept-Encoding");
-  const paced = async function* (): AsyncGenerator<Buffer> {
-    for (const slice of slicesOf(pieces)) {
-      await nextTurn(response);
-      yield slice.bytes;
-    }
-  };
-  // Level 1 is several times faster than higher levels and compresses nearly as well.
-  const gzip = createGzip({ level: 1 });
-  await pipeline(paced, gzip, async () => {
-    // Otherwise leaving the loop replaces the error of `write` with an AbortError.
-    for await (const piece of gzip.iterator({ destroyOnReturn: false })) await write(response, piece as Buffer);
-  });
+  for await (const parts of gzipOf(pieces)) await writeAll(response, parts);
   response.end();
 }
 

@@ -1,10 +1,19 @@
-import { type KubeObject, type Table, apiVersionOf, servedForm, tableFor } from "@trireme/api";
+import {
+  type KubeObject,
+  type Table,
+  apiVersionOf,
+  cellsAt,
+  printerFor,
+  servedForm,
+  stringifyObject,
+  tableFor,
+} from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ListResult, Target } from "../request/request.ts";
 import type { StoredObject } from "../request/stored-object.ts";
-import { type ListParts, encode, encodeList } from "./encoding.ts";
+import { type ListParts, encode, encodeItem, encodeList } from "./encoding.ts";
 import { type Exchange, nextTurn, sendBytes, sendPieces, warningHeaders } from "./exchange.ts";
-import { type Format, MEDIA_TYPES } from "./negotiation.ts";
+import { type Format, MEDIA_TYPES, PLAIN } from "./negotiation.ts";
 
 type Include = "None" | "Metadata" | "Object";
 
@@ -44,9 +53,10 @@ export function sendStored(
   nowMs: number,
   warnings: readonly string[] = [],
 ): void {
-  if (isPlain(format) && isStoredForm(of, stored)) {
-    sendBytes(exchange.response, code, stored.json, MEDIA_TYPES.json, warningHeaders(withDeprecation(of, warnings)));
-  } else sendObject(exchange, code, of, stored.object, format, nowMs, warnings);
+  if (format.as !== undefined) return sendObject(exchange, code, of, stored.object, format, nowMs, warnings);
+  const [body] = renderStored(of, stored, { ...format, dropsManagedFields: false });
+  const headers = warningHeaders(withDeprecation(of, warnings));
+  sendBytes(exchange.response, code, body!, MEDIA_TYPES[format.encoding], headers);
 }
 
 /** Sends an object in the requested format. */
@@ -126,34 +136,57 @@ function listParts(
 ): ListParts<StoredObject> {
   const { resource, served = resource } = of;
   const { apiVersion } = format;
+  const renderItem = (item: StoredObject): readonly Buffer[] => renderStored(of, item, format, true);
   switch (format.as) {
     case "Table": {
       const { kind, columnDefinitions } = tableOf(of, [], query, nowMs);
-      const render = (item: StoredObject): object =>
-        tableOf(of, [trimmed(item.readOnce(), format)], query, nowMs).rows[0]!;
+      const render = rowRenderer(of, format, query, nowMs);
       const head = { kind, apiVersion, metadata, columnDefinitions };
       return { head, field: "rows", items, render };
     }
-    case "PartialObjectMetadataList": {
-      const render = (item: StoredObject): object =>
-        partialOf(servedForm(served, trimmed(item.readOnce(), format)), format);
-      return { head: { kind: format.as, apiVersion, metadata }, field: "items", items, render };
-    }
+    case "PartialObjectMetadataList":
+      return { head: { kind: format.as, apiVersion, metadata }, field: "items", items, render: renderItem };
     case "PartialObjectMetadata":
       throw notConvertible(format, `the requested object is a list (${served.kind}List)`);
     case undefined: {
-      const render = (item: StoredObject): object => {
-        if (!isPlain(format) || !isStoredForm(of, item)) return trimmed(servedForm(served, item.readOnce()), format);
-        return format.dropsManagedFields === true ? Buffer.concat(item.jsonWithoutManagedFields()) : item.json;
-      };
       const head = {
         kind: served.custom?.listKind ?? `${served.kind}List`,
         apiVersion: apiVersionOf(served),
         metadata,
       };
-      return { head, field: "items", items, render };
+      return { head, field: "items", items, render: renderItem };
     }
   }
+}
+
+/** Encodes a stored object or its metadata, alone or as an item of a list. Requests share the bytes where possible. */
+export function renderStored(of: Versions, state: StoredObject, format: Format, isItem = false): readonly Buffer[] {
+  const { encoding, as, apiVersion, dropsManagedFields = false } = format;
+  const isShared = isStoredForm(of, state);
+  if (isShared && encoding === "json" && as === undefined)
+    return dropsManagedFields ? state.jsonWithoutManagedFields() : [state.json];
+  const render = (object: KubeObject): Buffer => {
+    const shown = trimmed(servedForm(of.served ?? of.resource, object), format);
+    return (isItem ? encodeItem : encode)(as === undefined ? shown : partialOf(shown, format), encoding);
+  };
+  if (!isShared) return [render(state.object)];
+  return [state.derived(`${encoding} ${as && apiVersion} ${dropsManagedFields} ${isItem}`, render)];
+}
+
+/** The usual row, with metadata and in JSON, is shared but for the cells that depend on the time. */
+function rowRenderer(of: Versions, format: Format, query: URLSearchParams, nowMs: number) {
+  const printer = printerFor(of.served?.custom === undefined ? of.resource : of.served);
+  const isUsual = format.encoding === "json" && !format.dropsManagedFields && includeOf(query) === "Metadata";
+  const rowOf = (object: KubeObject) => ({
+    cells: printer.cells(object),
+    end: Buffer.from(`,"object":${stringifyObject(partialOf(object, PLAIN))}}`),
+  });
+  return (state: StoredObject): readonly Buffer[] => {
+    if (!isUsual || !isStoredForm(of, state))
+      return [encodeItem(tableOf(of, [trimmed(state.readOnce(), format)], query, nowMs).rows[0]!, format.encoding)];
+    const { cells, end } = state.derived(printer, rowOf);
+    return [Buffer.from(`{"cells":${JSON.stringify(cellsAt(cells, nowMs))}`), end];
+  };
 }
 
 /** Returns an object without the fields that the client has requested to drop. */
@@ -163,13 +196,8 @@ export function trimmed(object: KubeObject, { dropsManagedFields = false }: Form
   return { ...object, metadata };
 }
 
-/** Whether the cached JSON of a stored object can be sent without conversion. */
-export function isPlain({ encoding, as }: Format): boolean {
-  return encoding === "json" && as === undefined;
-}
-
 /** Whether the served version of an object is the stored one. Decodes the object only if the kind has conversions. */
-export function isStoredForm({ resource, served = resource }: Versions, stored: StoredObject): boolean {
+function isStoredForm({ resource, served = resource }: Versions, stored: StoredObject): boolean {
   return served.conversion === undefined || servedForm(served, stored.object) === stored.object;
 }
 

@@ -22,6 +22,7 @@ import { componentStatuses } from "../registry/component-statuses.ts";
 import type { Lists } from "../registry/lists.ts";
 import type { Exchange } from "./exchange.ts";
 import type { Format } from "./negotiation.ts";
+import { encodeItem } from "./encoding.ts";
 import { includeOf, partialOf, sendEncoded, sendListParts } from "./rendering.ts";
 
 /**
@@ -65,7 +66,8 @@ export class ResourceMetrics {
     }
     const kind = isPartial ? "PartialObjectMetadataList" : `${resource.kind}List`;
     const head = { kind, apiVersion: isPartial ? format.apiVersion : apiVersionOf(resource), metadata: {} };
-    await sendListParts(exchange, format, { head, field: "items", items, render });
+    const renderItem = (item: KubeObject): Buffer[] => [encodeItem(render(item), format.encoding)];
+    await sendListParts(exchange, format, { head, field: "items", items, render: renderItem });
   }
 
   /** Returns the metrics of the selected nodes or pods. */

@@ -1,15 +1,15 @@
 import type { IncomingMessage } from "node:http";
-import { type KubeObject, type Table, apiVersionOf, servedForm, statusOf } from "@trireme/api";
+import { type KubeObject, type Table, apiVersionOf, statusOf } from "@trireme/api";
 import { Throttle, sleep } from "@trireme/base";
 import { WatchPacer } from "@trireme/overload";
 import { integerOf } from "../request/query.ts";
-import { type EventType, type StoredObject, frameOf } from "../request/stored-object.ts";
+import type { EventType, StoredObject } from "../request/stored-object.ts";
 import { isComponent } from "../request/user.ts";
 import type { WatchItem, WatchSession } from "../registry/watch-session.ts";
 import { type Exchange, flushHead, nextTurn, writeAll } from "./exchange.ts";
-import { encodeEvent } from "./encoding.ts";
+import { encode, frameEvent } from "./encoding.ts";
 import { type Format, MEDIA_TYPES } from "./negotiation.ts";
-import { type Versions, isPlain, isStoredForm, partialOf, tableOf, trimmed } from "./rendering.ts";
+import { type Versions, partialOf, renderStored, tableOf, trimmed } from "./rendering.ts";
 import { acceptWebSocket, offeredProtocols, sendMessages, wantsWebSocket } from "./web-socket.ts";
 
 /** Maximum watch duration. Clients request 5 to 10 minutes and then reconnect. */
@@ -62,13 +62,13 @@ export async function streamWatch(
 
 async function* batchesOf(
   session: WatchSession,
-  encode: Encoder,
+  encoder: Encoder,
   onEvents: (count: number) => void,
   throttle: Throttle | undefined,
 ): WatchBatches {
   for (let items = await session.next(); items !== undefined; items = await session.next()) {
     onEvents(items.length);
-    yield items.map((item) => () => encode(item));
+    yield items.map((item) => () => encoder(item));
     if (session.isBehind) continue;
     const now = performance.now();
     await pause(session, now + Math.max(pacer.wrote(items.length, now), throttle?.reserve(now) ?? 0));
@@ -105,7 +105,7 @@ export async function sendWatch(exchange: Exchange, { encoding }: Format, batche
 /** Returns one message per event. */
 async function* messagesOf(batches: WatchBatches, pause: () => Promise<void>): AsyncGenerator<Buffer> {
   for await (const batch of batches) {
-    for (const encode of batch) yield Buffer.concat(encode());
+    for (const event of batch) yield Buffer.concat(event());
     await pause();
   }
 }
@@ -114,17 +114,17 @@ type Encoder = (item: WatchItem) => readonly Buffer[];
 
 /** Encodes items lazily, as the client reads them. */
 function* encodeAll(batch: readonly (() => readonly Buffer[])[]): Generator<Buffer> {
-  for (const encode of batch) yield* encode();
+  for (const event of batch) yield* event();
 }
 
 function encoderFor(of: Versions, format: Format, query: URLSearchParams, now: () => number): Encoder {
   const render = rendererFor(of, format, query, now);
-  const event = (type: string, object: object): readonly Buffer[] => [encodeEvent(type, object, format.encoding)];
-  const objectEvent = (type: EventType, state: StoredObject): readonly Buffer[] => {
-    if (!isPlain(format)) return event(type, render.state(trimmed(state.readOnce(), format)));
-    if (isStoredForm(of, state)) return frameOf(type, state, format.dropsManagedFields);
-    return event(type, trimmed(render.state(state.object) as KubeObject, format));
-  };
+  const { encoding } = format;
+  const event = (type: WatchItem["type"], object: object) => frameEvent(type, [encode(object, encoding)], encoding);
+  const objectEvent = (type: EventType, state: StoredObject): readonly Buffer[] =>
+    render.table === undefined
+      ? frameEvent(type, renderStored(of, state, format), encoding)
+      : event(type, render.table(trimmed(state.readOnce(), format)));
   return (item) => {
     switch (item.type) {
       case "BOOKMARK":
@@ -139,9 +139,9 @@ function encoderFor(of: Versions, format: Format, query: URLSearchParams, now: (
   };
 }
 
-/** Converts objects and bookmarks to the requested form. */
+/** Converts bookmarks to the requested form, and objects if that is a Table. */
 interface Renderer {
-  state(object: KubeObject): object;
+  table?(object: KubeObject): object;
   bookmark(revision: number, endsInitial: boolean): object;
 }
 
@@ -156,15 +156,8 @@ function rendererFor(of: Versions, format: Format, query: URLSearchParams, now: 
       ...(endsInitial ? { annotations: INITIAL_END } : {}),
     } as unknown as KubeObject["metadata"],
   });
-  if (format.as === undefined) {
-    return { state: (object) => servedForm(served, object), bookmark: bookmarkOf };
-  }
-  if (format.as !== "Table") {
-    return {
-      state: (object) => partialOf(servedForm(served, object), format),
-      bookmark: (revision, ends) => partialOf(bookmarkOf(revision, ends), format),
-    };
-  }
+  if (format.as === undefined) return { bookmark: bookmarkOf };
+  if (format.as !== "Table") return { bookmark: (revision, ends) => partialOf(bookmarkOf(revision, ends), format) };
   let isFirst = true;
   const table = (objects: KubeObject[], revision: string): Table => {
     const out = tableOf(of, objects, query, now());
@@ -174,7 +167,7 @@ function rendererFor(of: Versions, format: Format, query: URLSearchParams, now: 
     return { ...out, apiVersion: format.apiVersion, columnDefinitions, metadata: { resourceVersion: revision } };
   };
   return {
-    state: (object) => table([object], object.metadata.resourceVersion ?? ""),
+    table: (object) => table([object], object.metadata.resourceVersion ?? ""),
     bookmark(revision, ends) {
       const out = table([], String(revision));
       if (!ends) return out;

@@ -24,6 +24,16 @@ interface Continue {
   readonly after: string;
 }
 
+/** A page of a list at one revision. `after` is the last path of the previous page. */
+type Page = [
+  resource: Resource,
+  prefix: string,
+  selection: Selection,
+  limit: number,
+  revision: number,
+  after: string | undefined,
+];
+
 /** Lists objects from the cache if it is recent enough, else from the store at one revision. */
 export class Lists {
   private readonly store: StoreClient;
@@ -49,14 +59,16 @@ export class Lists {
         throw new TriremeError("BadRequest", "specifying resource version is not allowed when using continue");
       }
       const { rv, after } = parseToken(options.continueToken, prefix);
-      return this.fromStore(resource, prefix, selection, limit, rv === NEWEST ? undefined : rv, after);
+      if (rv === NEWEST) return this.fromStore(resource, prefix, selection, limit, undefined, after);
+      return this.atRevision(resource, prefix, selection, limit, rv, after);
     }
     if (isExact(options)) {
       const revision = parseRevision(options.resourceVersion ?? "");
       await this.reads.notOlderThan(revision);
-      return this.fromStore(resource, prefix, selection, limit, revision, undefined);
+      return this.atRevision(resource, prefix, selection, limit, revision, undefined);
     }
-    if (await this.isCacheRecent(options)) return this.fromCache(resource, prefix, selection, limit);
+    if (await this.isCacheRecent(options))
+      return this.fromCache(resource, prefix, selection, limit, this.cache.revision, undefined);
     return this.fromStore(resource, prefix, selection, limit, undefined, undefined);
   }
 
@@ -68,20 +80,23 @@ export class Lists {
     return this.cache.synced;
   }
 
-  private async fromCache(
-    resource: Resource,
-    prefix: string,
-    selection: Selection,
-    limit: number,
-  ): Promise<ListResult> {
-    const revision = this.cache.revision;
-    let states: Iterable<StoredObject> = this.cache.of(resource).range(prefix);
-    if (selection.prepare !== undefined) {
-      // Copied, since the cache changes during the conversion.
-      const copy = [...states];
-      await selection.prepare(copy);
-      states = copy;
-    }
+  /** Lists from the cache if its history reaches back to the revision. */
+  private async atRevision(...page: Page): Promise<ListResult> {
+    const [resource, , , , revision, after] = page;
+    const isCached = (): boolean =>
+      this.cache.synced && this.cache.of(resource).floor <= revision && revision <= this.cache.revision;
+    // The store alone decides when a revision expires, so that all servers agree.
+    if (isCached()) await this.range({ key: prefixOf(resource), revision }, after);
+    return isCached() ? this.fromCache(...page) : this.fromStore(...page);
+  }
+
+  private async fromCache(...[resource, prefix, selection, limit, revision, after]: Page): Promise<ListResult> {
+    let [from, to] = [prefix, prefix === "" ? undefined : prefixEnd(prefix)];
+    if (selection.name !== undefined && (prefix !== "" || !resource.namespaced))
+      [from, to] = [`${prefix}${selection.name}`, `${prefix}${selection.name}\0`];
+    if (after !== undefined && after >= from) from = `${after}\0`;
+    const states = this.cache.of(resource).snapshot(from, to, revision);
+    if (selection.prepare !== undefined) await selection.prepare(states);
     const items: StoredObject[] = [];
     let rest = 0;
     let last: StoredObject | undefined;
@@ -89,7 +104,8 @@ export class Lists {
       if (!isSelected(selection, state)) continue;
       if (limit > 0 && items.length >= limit) {
         rest += 1;
-        continue;
+        if (selection.matchesAll) continue;
+        break;
       }
       items.push(state);
       last = state;
@@ -113,9 +129,7 @@ export class Lists {
     for (;;) {
       const size = limit > 0 ? Math.min(STORE_PAGE, limit - items.length + 1) : STORE_PAGE;
       const range = { key, rangeEnd, limit: size, ...(revision === undefined ? {} : { revision }) };
-      const page = await this.store.range(range).catch((thrown: unknown) => {
-        throw hasCode(thrown, "Expired") ? expired(thrown, after) : thrown;
-      });
+      const page = await this.range(range, after);
       revision ??= page.revision;
       const states = page.kvs.map(
         (kv) => new StoredObject(parseKey(kv.key)!.path, decodeObject(kv.value, kv.modRevision), kv.modRevision),
@@ -133,6 +147,12 @@ export class Lists {
       if (!page.more || last === undefined) return toResult(revision, items, undefined, undefined);
       key = `${last.key}\0`;
     }
+  }
+
+  private range(request: Parameters<StoreClient["range"]>[0], after: string | undefined) {
+    return this.store.range(request).catch((thrown: unknown) => {
+      throw hasCode(thrown, "Expired") ? expired(thrown, after) : thrown;
+    });
   }
 }
 

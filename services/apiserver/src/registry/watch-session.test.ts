@@ -6,7 +6,6 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, podNamed, startPipeline } from "../../testing/fixture.ts";
 import type { ListOptions, WatchOptions } from "../request/request.ts";
 import { encodeObject } from "../storage/codec.ts";
-import { frameOf } from "../request/stored-object.ts";
 import type { WatchItem, WatchSession } from "./watch-session.ts";
 
 const pods = { resource: PODS as Resource, namespace: "default" };
@@ -69,7 +68,7 @@ describe("a watch", () => {
     const items = await take(session, 2);
     expect(summary(items)).toEqual(["ADDED b", "MODIFIED a"]);
     const { type, state } = items[1] as StateItem;
-    const frame = JSON.parse(Buffer.concat(frameOf(type, state)).toString());
+    const frame = { type, object: JSON.parse(state.json.toString()) };
     expect(frame).toMatchObject({ type: "MODIFIED", object: { kind: "Pod", metadata: { labels: { a: "1" } } } });
   });
 
@@ -282,6 +281,33 @@ describe("lists", () => {
     expect([names(second.items), second.remaining, second.revision]).toEqual([["c", "d"], 1, first.revision]);
     const third = await fixture.pipeline.list(ADMIN, pods, { limit: 2, continueToken: second.continueToken });
     expect([names(third.items), third.continueToken]).toEqual([["e"], undefined]);
+  });
+
+  it("have the states of their revision, from the cache as from the store", async () => {
+    const create = (name: string) => fixture.create(podNamed(name));
+    const remove = (name: string) => fixture.pipeline.delete(ADMIN, { ...pods, name }, {});
+    const label = (name: string, turn: string) =>
+      fixture.pipeline.patch(ADMIN, { ...pods, name }, { type: "merge", body: { metadata: { labels: { turn } } } });
+    const list = async (options: ListOptions) =>
+      (await fixture.pipeline.list(ADMIN, pods, options)).items.map(({ object }) => object);
+    for (const name of ["a", "b", "bb", "c", "d"]) await create(name);
+    const expected = await list({});
+    const { continueToken, revision } = await fixture.pipeline.list(ADMIN, pods, { limit: 1 });
+    for (const name of ["a", "b", "d"]) await label(name, "1");
+    await label("b", "2");
+    await remove("c");
+    await create("c");
+    await create("e");
+    await list({});
+    const check = async (): Promise<void> => {
+      expect(await list({ continueToken })).toEqual(expected.slice(1));
+      const exact = { resourceVersion: String(revision), resourceVersionMatch: "Exact" } as const;
+      expect(await list({ ...exact, fieldSelector: "metadata.name=b" })).toEqual([expected[1]]);
+    };
+    await check();
+    fixture.cache.of(PODS).expire(fixture.cache.revision, 0);
+    expect(fixture.cache.of(PODS).floor).toBeGreaterThan(revision);
+    await check();
   });
 
   it("have pages with a selector", async () => {

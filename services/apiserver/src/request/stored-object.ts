@@ -36,6 +36,7 @@ export class StoredObject {
   private bytes: Buffer | undefined;
   /** The start and end of `managedFields` in the JSON. */
   private managedFields: readonly [number, number] | undefined;
+  private derivations: WeakRef<Map<unknown, unknown>> | undefined;
 
   /**
    * With `encoded`, the object is optional and is kept only until the next full garbage collection, so {@link object}
@@ -98,6 +99,17 @@ export class StoredObject {
     const { json } = this;
     const [start, end] = (this.managedFields ??= findManagedFields(json, this.readOnce()));
     return [json.subarray(0, start), json.subarray(end)];
+  }
+
+  /**
+   * Returns what `compute` derives from the object, such as another encoding. The result is shared under `key` until
+   * the next full garbage collection. Keys must come from a small, fixed set.
+   */
+  derived<T>(key: unknown, compute: (object: KubeObject) => T): T {
+    let known = this.derivations?.deref();
+    if (known === undefined) this.derivations = new WeakRef((known = new Map()));
+    if (!known.has(key)) known.set(key, compute(this.readOnce()));
+    return known.get(key) as T;
   }
 
   /** Frees the JSON unless it is the only form. It is encoded again on the next use. */
@@ -171,16 +183,6 @@ export class StoredEvent {
     this.deleted = undefined;
   }
 }
-
-/** Encodes a watch event as a line of JSON, in parts: the object's bytes are shared by all watches. */
-export function frameOf(type: EventType, state: StoredObject, dropsManagedFields = false): readonly Buffer[] {
-  if (dropsManagedFields) return [FRAME_HEADS[type], ...state.jsonWithoutManagedFields(), FRAME_END];
-  return [FRAME_HEADS[type], state.json, FRAME_END];
-}
-
-const headOf = (type: EventType): Buffer => Buffer.from(`{"type":"${type}","object":`);
-const FRAME_HEADS = { ADDED: headOf("ADDED"), MODIFIED: headOf("MODIFIED"), DELETED: headOf("DELETED") } as const;
-const FRAME_END = Buffer.from("}\n");
 
 function restamp(state: StoredObject, revision: number): StoredObject {
   const metadata = { ...state.object.metadata, resourceVersion: String(revision) };

@@ -55,6 +55,22 @@ export class ResourceCache {
     }
   }
 
+  /**
+   * Returns the objects with a path in `[from, to)` in order, as they were at `revision`. Requires
+   * `revision >= floor`.
+   */
+  snapshot(from: string, to: string | undefined, revision: number): StoredObject[] {
+    const earlier = new Map<string, StoredObject | undefined>();
+    for (const { path, previous } of this.eventsAfter(revision, Infinity)) {
+      if (path >= from && (to === undefined || path < to) && !earlier.has(path)) earlier.set(path, previous);
+    }
+    const states: StoredObject[] = [];
+    this.byPath.scan(from, to, (_, state) => state.revision > revision || states.push(state) > 0);
+    if (earlier.size === 0) return states;
+    for (const state of earlier.values()) if (state !== undefined) states.push(state);
+    return states.sort((a, b) => (a.path < b.path ? -1 : 1));
+  }
+
   /** Adds an object from the initial snapshot without recording an event. */
   addSnapshot(state: StoredObject): void {
     this.byPath.set(state.path, state);

@@ -2,7 +2,7 @@ import { behavior } from "../../behavior/behavior.ts";
 import { AGE, type ColumnOf, NAME, count, flag, printer, text } from "../../behavior/column.ts";
 import { findCondition, isConditionTrue } from "../../objects/conditions.ts";
 import type { KubeObject } from "../../schema/resource.ts";
-import { humanAge, humanDuration } from "../../values/age.ts";
+import { ageCell, humanDuration } from "../../values/age.ts";
 import { parseTime } from "../../values/time.ts";
 import { defaultPodSpec } from "../core/pods/defaults.ts";
 import { TEMPLATE } from "../core/pods/template-columns.ts";
@@ -77,7 +77,7 @@ function completions({ spec, status }: Job): string {
   return parallelism > 1 ? `${succeeded}/1 of ${parallelism}` : `${succeeded}/1`;
 }
 
-function duration({ status }: Job, now: number): string {
+function duration(status: Job["status"], now: number): string {
   const start = status?.startTime === undefined ? undefined : parseTime(status.startTime);
   if (start === undefined) return "";
   const failed = findCondition(status, "Failed", "True");
@@ -89,7 +89,13 @@ const jobPrinter = printer<Job>([
   NAME,
   text("Status", "Status of the Job.", jobState),
   text("Completions", "Successful and desired completions.", completions),
-  text("Duration", "Run time of the Job.", duration),
+  text(
+    "Duration",
+    "Run time of the Job.",
+    ({ status }: Job) =>
+      (now) =>
+        duration(status, now),
+  ),
   AGE,
   ...TEMPLATE,
 ]);
@@ -97,7 +103,7 @@ const jobPrinter = printer<Job>([
 /** The `-o wide` pod template columns, adapted to read from `spec.jobTemplate`. */
 const JOB_TEMPLATE: readonly ColumnOf<CronJob>[] = TEMPLATE.map((column) => ({
   ...column,
-  cell: ({ spec }: CronJob, now: number) => column.cell(spec.jobTemplate, now),
+  cell: ({ spec }: CronJob) => column.cell(spec.jobTemplate),
 }));
 
 const cronJobPrinter = printer<CronJob>([
@@ -108,8 +114,8 @@ const cronJobPrinter = printer<CronJob>([
     spec.suspend === true ? "True" : "False",
   ),
   count("Active", "Number of running Jobs.", ({ status }: CronJob) => status?.active?.length ?? 0),
-  text("Last Schedule", "Time since the last scheduled run.", ({ status }: CronJob, now) =>
-    status?.lastScheduleTime === undefined ? "<none>" : humanAge(status.lastScheduleTime, now),
+  text("Last Schedule", "Time since the last scheduled run.", ({ status }: CronJob) =>
+    status?.lastScheduleTime === undefined ? "<none>" : ageCell(status.lastScheduleTime),
   ),
   AGE,
   ...JOB_TEMPLATE,

@@ -1,6 +1,6 @@
 import { behavior } from "../../behavior/behavior.ts";
 import { AGE, NAME, formatLabels, printer, text, wide } from "../../behavior/column.ts";
-import { humanAge } from "../../values/age.ts";
+import { ageCell } from "../../values/age.ts";
 import { fromBase64, toBase64 } from "../../values/base64.ts";
 import { defaultPodSpec } from "./pods/defaults.ts";
 import { REPLICAS, TEMPLATE, containersOf } from "./pods/template-columns.ts";
@@ -117,11 +117,11 @@ const serviceAccountPrinter = printer<ServiceAccount>([
   AGE,
 ]);
 
-const firstSeen = (event: Event, now: number): string => humanAge(event.firstTimestamp ?? event.eventTime, now);
+const firstSeen = (event: Event) => ageCell(event.firstTimestamp ?? event.eventTime);
 
-function lastSeen(event: Event, now: number): string {
+function lastSeen(event: Event) {
   const last = event.series?.lastObservedTime ?? event.lastTimestamp;
-  return last === undefined ? firstSeen(event, now) : humanAge(last, now);
+  return last === undefined ? firstSeen(event) : ageCell(last);
 }
 
 function eventSource({ source, reportingComponent, reportingInstance }: Event): string {

@@ -22,7 +22,11 @@ export const CHANNEL_BEHAVIOR = behavior(NOTIFICATIONCHANNELS, {
   printer: printer<NotificationChannel>([
     NAME,
     text("Destination", "Where messages go.", ({ status }: NotificationChannel) => orNone(status?.destination)),
-    text("State", "Whether messages are delivered.", channelState),
+    text(
+      "State",
+      "Whether messages are delivered.",
+      (channel: NotificationChannel) => (now) => channelState(channel, now),
+    ),
     AGE,
   ]),
 });

@@ -1,6 +1,6 @@
 import { type Printer, headerOf, orNone, text, wide } from "../../../behavior/column.ts";
 import { findCondition, isConditionTrue } from "../../../objects/conditions.ts";
-import { humanAge, humanDuration } from "../../../values/age.ts";
+import { ageCell, humanDuration } from "../../../values/age.ts";
 import { parseTime } from "../../../values/time.ts";
 import type { Pod } from "./schema.ts";
 import type { ContainerStatus } from "./status-schema.ts";
@@ -98,9 +98,9 @@ function addRestarts(into: Restarts, container: ContainerStatus): void {
   if (at !== undefined && (into.last === undefined || at > into.last)) into.last = at;
 }
 
-function restartsCell({ restarts, lastRestart }: PodSummary, now: number): string {
+function restartsCell({ restarts, lastRestart }: PodSummary) {
   if (restarts === 0 || lastRestart === undefined) return String(restarts);
-  return `${restarts} (${humanDuration(now - lastRestart)} ago)`;
+  return (now: number) => `${restarts} (${humanDuration(now - lastRestart)} ago)`;
 }
 
 function readinessGates(pod: Pod): string {
@@ -118,10 +118,10 @@ const COLUMNS = [
   { ...text<PodView>("Name", "Name of the Pod.", ({ pod }) => pod.metadata.name), format: "name" },
   text<PodView>("Ready", "Ready and total containers.", ({ summary: s }) => `${s.ready}/${s.total}`),
   text<PodView>("Status", "Status of the Pod.", ({ summary }) => summary.status),
-  text<PodView>("Restarts", "Container restarts and the time since the last one.", ({ summary }, now) =>
-    restartsCell(summary, now),
+  text<PodView>("Restarts", "Container restarts and the time since the last one.", ({ summary }) =>
+    restartsCell(summary),
   ),
-  text<PodView>("Age", "Time since creation.", ({ pod }, now) => humanAge(pod.metadata.creationTimestamp, now)),
+  text<PodView>("Age", "Time since creation.", ({ pod }) => ageCell(pod.metadata.creationTimestamp)),
   wide(
     text<PodView>("IP", "IP address of the Pod.", ({ pod }) =>
       orNone(pod.status?.podIPs?.[0]?.ip ?? pod.status?.podIP),
@@ -138,8 +138,8 @@ const COLUMNS = [
 
 export const podPrinter: Printer = {
   columns: COLUMNS.map(headerOf),
-  cells: (object, now) => {
+  cells: (object) => {
     const view = { pod: object as Pod, summary: summarizePod(object as Pod) };
-    return COLUMNS.map((column) => column.cell(view, now));
+    return COLUMNS.map((column) => column.cell(view));
   },
 };
