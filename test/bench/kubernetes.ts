@@ -6,12 +6,13 @@
  * - `api`: requests, watches and a Deployment on nodes without agents; CPU and memory of the servers.
  * - `matrix`: verbs, encodings and selectors for Secrets, Pods and a custom kind of 1 kB to 1 MB, sent as operators do.
  *   The worst cells come first. TRIREME_BENCH_CELLS selects cells by a regular expression.
+ * - `events`: the delay from a write to its event, at the same and at another server, alone and beside other writes.
  * - `clients`: `kubectl logs`, `kubectl cp` and `helm upgrade`.
  * - `pods`: three nodes each, with the same containerd, runc, CNI plugins and images. The time to 3 and to 30 ready
  *   pods, of a rolling update, and until a Service responds.
  * - `dead-node`: the time to replace the pods of one of these nodes, once. It mostly shows each side's timeouts.
  *
- * Figures of `matrix`, `clients` and `pods` are medians of three rounds, or of ROUNDS.
+ * Figures of `matrix`, `events`, `clients` and `pods` are medians of three rounds, or of ROUNDS.
  *
  * FOLDER is a path with a slash. It contains etcd and Kubernetes' programs, which are otherwise searched on PATH.
  * Kubernetes runs with its defaults, but without client-side rate limits, and kube-proxy uses nftables. `small` uses

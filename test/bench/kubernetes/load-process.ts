@@ -1,11 +1,19 @@
 // The load on one cluster. Each message starts a turn, and the reply has its readings, or null after the last turn.
 import { apiLoad } from "./api-load.ts";
 import { clientLoad } from "./client-load.ts";
+import { eventLoad } from "./event-load.ts";
 import type { Job, Load } from "./load.ts";
 import { matrixLoad } from "./matrix/matrix-load.ts";
 import { deadNodeLoad, podLoad } from "./pod-load.ts";
 
-const LOADS = { api: apiLoad, matrix: matrixLoad, clients: clientLoad, pods: podLoad, "dead-node": deadNodeLoad };
+const LOADS = {
+  api: apiLoad,
+  matrix: matrixLoad,
+  events: eventLoad,
+  clients: clientLoad,
+  pods: podLoad,
+  "dead-node": deadNodeLoad,
+};
 
 let load: Load | undefined;
 process.on("message", (job: Job) => {

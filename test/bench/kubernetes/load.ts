@@ -10,7 +10,7 @@ export interface Size {
 
 /** The first message to a load process. */
 export interface Job extends Size {
-  readonly load: "api" | "matrix" | "clients" | "pods" | "dead-node";
+  readonly load: "api" | "matrix" | "events" | "clients" | "pods" | "dead-node";
   readonly cluster: Cluster;
 }
 

@@ -84,20 +84,23 @@ async function* measureMatrix(...args: Parameters<Part["measure"]>): AsyncGenera
   yield meanOf(lines.map(ratioOf));
 }
 
-async function* measureDurations(load: Job["load"], ...args: Parameters<Part["measure"]>): AsyncGenerator<Line> {
-  yield* await measureRounds(load, "s", ...args);
+function mediansOf(load: Job["load"], unit: string): Part["measure"] {
+  return async function* (...args) {
+    yield* await measureRounds(load, unit, ...args);
+  };
 }
 
 async function* measureClients(...args: Parameters<Part["measure"]>): AsyncGenerator<Line> {
   // The load's network has no way out.
   await kubectlPath();
-  yield* measureDurations("clients", ...args);
+  yield* mediansOf("clients", "s")(...args);
 }
 
 export const PARTS: Readonly<Record<string, Part>> = {
   api: { nodes: 1, hasKubelets: false, measure: measureApi },
   matrix: { nodes: 1, hasKubelets: false, measure: measureMatrix },
+  events: { nodes: 1, hasKubelets: false, measure: mediansOf("events", "ms") },
   clients: { nodes: 1, hasKubelets: true, measure: measureClients },
-  pods: { nodes: 3, hasKubelets: true, measure: (...args) => measureDurations("pods", ...args) },
-  "dead-node": { nodes: 3, hasKubelets: true, measure: (...args) => measureDurations("dead-node", ...args) },
+  pods: { nodes: 3, hasKubelets: true, measure: mediansOf("pods", "s") },
+  "dead-node": { nodes: 3, hasKubelets: true, measure: mediansOf("dead-node", "s") },
 };
