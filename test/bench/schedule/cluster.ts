@@ -17,7 +17,7 @@ const TIMEOUT_MS = 30 * 60_000;
 const TIMING = { connectMs: 60_000, silenceMs: 60_000, probeMs: 60_000, requestMs: 60_000 };
 const SCHEDULER_METRICS_PORT = 10_259;
 /** The number of nodes that the default pod range has room for. */
-const DEFAULT_POD_CIDRS = 1792;
+const DEFAULT_POD_CIDRS = 1024;
 const POD_CIDR = "100.64.0.0/10";
 
 /** Runs each workload against real servers. The nodes exist only as objects. */

@@ -23,7 +23,6 @@ import {
 } from "./external-addresses.ts";
 import { deepEqual } from "../equality.ts";
 import { formatBlock, parseAddress } from "./ipv4.ts";
-import { nodeBlocks } from "./node-blocks.ts";
 import type { Effects, Observed } from "../object-store.ts";
 
 /**
@@ -409,9 +408,11 @@ export function allocateNode(
     return { next: withBlock(next, held), preconditions: [], also: [] };
   }
   const isFree = (value: string): boolean => claims.isFree({ kind: "podcidrs", value });
-  for (const { value, enclosing } of nodeBlocks(ranges.pods)) {
-    // Release 0.2.0 allocates only /24s, also in a cluster that was created with what is now the default range.
-    if (!isFree(value) || !isFree(enclosing)) continue;
+  for (let first = ranges.pods.first; first + NODE_BLOCK <= ranges.pods.first + ranges.pods.size; first += NODE_BLOCK) {
+    const value = formatBlock({ first, size: NODE_BLOCK });
+    // Builds between releases 0.2.0 and 0.3.0 have allocated halves to nodes beyond the 256th.
+    const halves = [first, first + NODE_BLOCK / 2].map((at) => formatBlock({ first: at, size: NODE_BLOCK / 2 }));
+    if (![value, ...halves].every(isFree)) continue;
     claims.take({ kind: "podcidrs", value });
     return { next: withBlock(next, value), preconditions: claims.preconditions, also: claims.also };
   }
@@ -420,6 +421,9 @@ export function allocateNode(
     `failed to allocate a podCIDR: the pod range ${formatBlock(ranges.pods)} is full`,
   );
 }
+
+/** The addresses of a node's pods: a /24. */
+const NODE_BLOCK = 256;
 
 function withBlock(node: Node, podCIDR: string): Node {
   return { ...node, spec: { ...node.spec, podCIDR, podCIDRs: [podCIDR] } };
