@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { PURGE, ROOT } from "./files.ts";
 import { type Host, NEEDS, findObstacle } from "./needs.ts";
 import { EMPTY } from "./results.ts";
-import { resume, select } from "./tiers.ts";
+import { resume, select, verdictOf } from "./tiers.ts";
 
 const steps = (...words: string[]) => select(words).stages.flat(2);
 const items = (...words: string[]): string[] => steps(...words).flatMap((step) => step.items);
@@ -70,4 +70,13 @@ it("installs no program for a test that lacks its privileges", () => {
   expect(findObstacle(PURGE, host)).toEqual({ reason: "cannot create containers: no capabilities", programs: [] });
   expect(findObstacle("test/integration/bus.test.ts", host)?.programs).toEqual(["nats-server"]);
   expect(items("unit", "libs/raft").flatMap((item) => findObstacle(item, host) ?? [])).toEqual([]);
+});
+
+it("calls a record green only if the last run of every item of the full tier has passed whole", () => {
+  const [first, ...rest] = full.map((item) => ({ ...EMPTY, item, passed: 1 }));
+  const failed = { ...first!, failures: ["x"] };
+  expect(verdictOf("ab", [failed, first!, ...rest])).toMatch(/^the full tier has passed on these sources \(ab\)/);
+  expect(verdictOf("ab", [first!, failed, ...rest])).toMatch(/^warning: .* items, 1 failed\n/);
+  expect(verdictOf("ab", [{ ...first!, skipped: ["x"] }, ...rest])).toContain("items, 1 skipped a test\n");
+  expect(verdictOf("ab", rest)).toContain("items, 1 did not run\n");
 });

@@ -143,3 +143,22 @@ export function resume(step: Step, earlier: readonly Result[]): Step & { readonl
   const due = narrow(step, (item) => !last.has(item) || hasFailed(last.get(item)!));
   return { ...due, kept: step.items.filter((item) => !due.items.includes(item)).map((item) => last.get(item)!) };
 }
+
+/** Says whether a record is whole and green: the last run of each item of the full tier has passed, without a skip. */
+export function verdictOf(sources: string, record: readonly Result[]): string {
+  const last = new Map(record.map((result) => [result.item, result]));
+  const items = new Set(
+    select(["full"])
+      .stages.flat(2)
+      .flatMap((step) => step.items),
+  );
+  const results = [...items].flatMap((item) => last.get(item) ?? []);
+  const counts = Object.entries({
+    failed: results.filter(hasFailed).length,
+    "skipped a test": results.filter(({ skipped }) => skipped.length > 0).length,
+    "did not run": items.size - results.length,
+  }).filter(([, count]) => count > 0);
+  if (counts.length === 0) return `the full tier has passed on these sources (${sources}): ${items.size} items`;
+  const problems = counts.map(([what, count]) => `${count} ${what}`).join(", ");
+  return `warning: the full tier has not passed on these sources (${sources}): of ${items.size} items, ${problems}\nfix: ./tri test full --resume`;
+}

@@ -44,6 +44,9 @@ export function releaseCommand(): Command {
       if (spawnSync(process.execPath, args, { stdio: "inherit" }).status !== 0)
         throw cliError("setup-failed", "failed to build the release; see above", { place: builder });
       if (sign !== undefined) signRelease(dir, sign);
+      const verdict = join(repoRoot(), "test/runner/verdict.ts");
+      if (spawnSync(process.execPath, [verdict], { stdio: ["ignore", 2, 2] }).status !== 0)
+        throw cliError("setup-failed", "failed to read the record of the tests; see above", { place: verdict });
     });
 }
 
