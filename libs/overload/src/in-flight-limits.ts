@@ -1,6 +1,7 @@
 import { TriremeError } from "@trireme/base";
 import type { Flow, PriorityLevel } from "./flow.ts";
 import { Shares } from "./shares.ts";
+import { trackRequest } from "./time-slice.ts";
 
 /**
  * The kinds of capacity that are limited. `receiving` counts requests whose body is still arriving, `bufferedBytes` the
@@ -71,9 +72,16 @@ export class InFlightLimits {
     if (!this.shares.has(key)) this.shares.set(key, new Shares({ total: seats[seat], perGroup: perUser }));
     // Cap an oversized request at the user's full share, so that it can still run on its own.
     const release = this.shares.get(key)!.tryAcquire(flow.key, Math.min(wanted, perUser));
-    if (release !== undefined) return release;
-    this.onRejected(level, seat);
-    throw tooManyRequests(flow, seat, perUser);
+    if (release === undefined) {
+      this.onRejected(level, seat);
+      throw tooManyRequests(flow, seat, perUser);
+    }
+    let untrack = seat === "readOnly" || seat === "mutating" ? trackRequest(flow) : undefined;
+    return () => {
+      untrack?.();
+      untrack = undefined;
+      release();
+    };
   }
 }
 

@@ -2,6 +2,7 @@ import { setImmediate } from "node:timers/promises";
 import { type Clock, ManualClock, systemClock } from "@trireme/base";
 import { expect, it } from "vitest";
 import type { Flow } from "./flow.ts";
+import { InFlightLimits } from "./in-flight-limits.ts";
 import { TimeSlice } from "./time-slice.ts";
 
 const flowOf = (key: string): Flow => ({ key, level: "system", user: key, isAnonymous: false });
@@ -21,7 +22,7 @@ class SteppingClock implements Clock {
   }
 }
 
-it("leaves as much time to others as a slice has taken", async () => {
+it("pauses once a slice is used up", async () => {
   const clock = new SteppingClock();
   const slice = new TimeSlice(clock, flowOf("alone"));
   clock.step = 19;
@@ -32,7 +33,7 @@ it("leaves as much time to others as a slice has taken", async () => {
   clock.step = 19;
   slice.restart();
   expect(slice.pause()).toBeUndefined();
-  expect(clock.timers).toEqual([38, 200]);
+  expect(clock.timers).toEqual([38 / 4, 200 / 4]);
 });
 
 it("does not pause a small request because the process was preempted", () => {
@@ -62,8 +63,26 @@ it("runs one slice of a user at a time, independently of other users", async () 
     await setImmediate();
     return resumed.splice(0);
   };
-  expect(await advance(29)).toEqual([]);
+  expect(await advance(7)).toEqual([]);
   expect(await advance(1)).toEqual(["tenant", "other"]);
   expect(await advance(1)).toEqual(["tenant"]);
   expect(await advance(1)).toEqual(["tenant"]);
+});
+
+it.each([
+  { by: "self", endsAtMs: 100, pauseMs: 10 },
+  { by: "other", endsAtMs: 20, pauseMs: 20 },
+  { by: "other", endsAtMs: 100, pauseMs: 40 },
+])("pauses $pauseMs ms beside a request of $by that ends after $endsAtMs ms", async ({ by, endsAtMs, pauseMs }) => {
+  const clock = new ManualClock();
+  const release = new InFlightLimits().admit(flowOf(by), "readOnly");
+  clock.after(endsAtMs - 1, release);
+  const [startedAt, slice] = [clock.monotonic(), new TimeSlice(clock, flowOf("self"))];
+  let resumedAt = 0;
+  void slice.next(40).then(() => (resumedAt = clock.monotonic()));
+  for (let ms = 0; ms < 110; ms++) {
+    clock.advance(1);
+    await setImmediate();
+  }
+  expect(resumedAt - startedAt).toBe(pauseMs);
 });
