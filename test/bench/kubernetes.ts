@@ -12,7 +12,7 @@
  *   pods, of a rolling update, and until a Service responds.
  * - `dead-node`: the time to replace the pods of one of these nodes, once. It mostly shows each side's timeouts.
  *
- * Figures of `matrix`, `events`, `clients` and `pods` are medians of three rounds, or of ROUNDS.
+ * Except for `dead-node`, figures are medians of three rounds, or of ROUNDS. Each round of `api` has new clusters.
  *
  * FOLDER is a path with a slash. It contains etcd and Kubernetes' programs, which are otherwise searched on PATH.
  * Kubernetes runs with its defaults, but without client-side rate limits, and kube-proxy uses nftables. `small` uses
@@ -24,7 +24,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { ROOT } from "../e2e/cluster.ts";
 import { withClusters } from "./kubernetes/clusters.ts";
-import { PARTS } from "./kubernetes/parts.ts";
+import { type Line, PARTS, medianLines } from "./kubernetes/parts.ts";
 import { findPrograms, missingMessage, versionsOf } from "./kubernetes/programs.ts";
 import { ROUNDS, formatFigure } from "./report/figures.ts";
 
@@ -61,11 +61,13 @@ for (const [name, part] of parts) {
   };
   const setup = { ...(await versionsOf(programs)), servers: shape.servers, cores: availableParallelism(), isSmall };
   print(JSON.stringify({ bench: "kubernetes", part: name, setup }));
-  await withClusters(programs, shape, interrupt.signal, async (clusters, signal) => {
-    for await (const figure of part.measure(clusters, size, signal)) {
-      print(formatFigure({ bench: "kubernetes", ...figure }));
-    }
-  }).catch((error: Error) => fail(error.message));
+  const runs: Line[] = [];
+  for (let run = part.needsNewClusters ? size.rounds : 1; run > 0; run--) {
+    await withClusters(programs, shape, interrupt.signal, async (clusters, signal) => {
+      runs.push(...(await Array.fromAsync(part.measure(clusters, size, signal))));
+    }).catch((error: Error) => fail(error.message));
+  }
+  for (const line of medianLines(runs)) print(formatFigure({ bench: "kubernetes", ...line }));
   if (words.includes("save")) {
     mkdirSync(DATA, { recursive: true });
     writeFileSync(join(DATA, `kubernetes-${name}.jsonl`), `${lines.join("\n")}\n`);

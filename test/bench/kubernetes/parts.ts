@@ -11,9 +11,11 @@ import { takeTurns } from "./turns.ts";
 /** The time for new clusters to become idle, and then the time over which their CPU is measured. */
 const REST_SECONDS = 30;
 
-type Line = Omit<Figure, "bench">;
+export type Line = Omit<Figure, "bench">;
 
 interface Part extends Omit<Shape, "servers"> {
+  /** Whether the part measures one round, and is repeated as a whole. */
+  readonly needsNewClusters?: boolean;
   measure(clusters: Pair<Cluster>, size: Size, signal: AbortSignal): AsyncGenerator<Line>;
 }
 
@@ -27,6 +29,17 @@ function lineOf(unit: string, rounds: readonly Pair<Reading>[]): Line {
   const [value, baseline] = medians((reading) => reading.value);
   const entries = Object.keys(details).map((name) => [name, medians((reading) => reading.details[name]!)]);
   return { figure, unit, value, baseline, details: Object.fromEntries(entries) };
+}
+
+const ratioOf = ({ value, baseline = 1 }: Line): number => value / baseline;
+
+/** Returns for each figure the line of the run with the median ratio. */
+export function medianLines(lines: readonly Line[]): Line[] {
+  return [...Map.groupBy(lines, ({ figure }) => figure).values()].map((runs) => {
+    const sorted = runs.toSorted((a, b) => ratioOf(a) - ratioOf(b));
+    const line = sorted[runs.length >> 1]!;
+    return runs.length === 1 ? line : { ...line, details: { ...line.details, ratios: sorted.map(ratioOf) } };
+  });
 }
 
 function serversMemory({ servers }: Cluster): number {
@@ -47,6 +60,7 @@ async function* measureApi(clusters: Pair<Cluster>, size: Size, signal: AbortSig
 
   const ratios: number[] = [];
   for await (const pair of takeTurns("api", clusters, size, signal)) {
+    reportProgress(pair, "1/s");
     ratios.push(pair[0].value / pair[1].value);
     yield lineOf("1/s", [pair]);
   }
@@ -63,12 +77,16 @@ function meanOf(ratios: readonly number[]): Line {
   };
 }
 
-/** Returns the medians of each figure, and reports the progress. */
+function reportProgress(pair: Pair<Reading>, unit: string): void {
+  const values = pair.map(({ value }) => `${value.toFixed(2)} ${unit}`);
+  console.error(`${pair[0].figure}: ${values.join(", Kubernetes ")}`);
+}
+
+/** Returns the medians of each figure. */
 async function measureRounds(load: Job["load"], unit: string, ...args: Parameters<Part["measure"]>): Promise<Line[]> {
   const pairs: Pair<Reading>[] = [];
   for await (const pair of takeTurns(load, ...args)) {
-    const values = pair.map(({ value }) => `${value.toFixed(2)} ${unit}`);
-    console.error(`${pair[0].figure}: ${values.join(", Kubernetes ")}`);
+    reportProgress(pair, unit);
     pairs.push(pair);
   }
   return [...Map.groupBy(pairs, ([{ figure }]) => figure).values()].map((rounds) => {
@@ -78,7 +96,6 @@ async function measureRounds(load: Job["load"], unit: string, ...args: Parameter
 }
 
 async function* measureMatrix(...args: Parameters<Part["measure"]>): AsyncGenerator<Line> {
-  const ratioOf = ({ value, baseline }: Line): number => value / baseline!;
   const lines = await measureRounds("matrix", "1/s", ...args);
   yield* lines.toSorted((a, b) => ratioOf(a) - ratioOf(b));
   yield meanOf(lines.map(ratioOf));
@@ -97,7 +114,7 @@ async function* measureClients(...args: Parameters<Part["measure"]>): AsyncGener
 }
 
 export const PARTS: Readonly<Record<string, Part>> = {
-  api: { nodes: 1, hasKubelets: false, measure: measureApi },
+  api: { nodes: 1, hasKubelets: false, needsNewClusters: true, measure: measureApi },
   matrix: { nodes: 1, hasKubelets: false, measure: measureMatrix },
   events: { nodes: 1, hasKubelets: false, measure: mediansOf("events", "ms") },
   clients: { nodes: 1, hasKubelets: true, measure: measureClients },
