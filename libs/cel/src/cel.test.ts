@@ -136,6 +136,7 @@ it.each([
   ["self.a == 'a'", "found no matching overload for '_==_' applied to '(int, string)'"],
   ["self.name.foo()", "undeclared reference to 'foo' (in container '')"],
   ["self.name.startsWith(1)", "found no matching overload for 'startsWith' applied to 'string.(int)'"],
+  ["optional.none() == 1", "found no matching overload for '_==_' applied to '(optional_type(dyn), int)'"],
   ["[1, 'a']", "expected type 'int' but found 'string'"],
   [
     "self.a.all(x, true)",

@@ -312,6 +312,7 @@ function isObject(value: unknown): value is object {
 
 function addEntry(map: Map<unknown, unknown>, key: unknown, value: unknown): void {
   if (value === undefined) return;
+  if (key === null) throw new EvaluationError("unsupported key type: null_type");
   const plain = typeNameOf(key) === "uint" ? (key as { value: bigint }).value : key;
   if (map.has(plain)) throw new EvaluationError(`Failed with repeated key: ${String(plain)}`);
   map.set(plain, value);

@@ -18,6 +18,7 @@ import {
   type Type,
   UINT,
   UNKNOWN,
+  commonType,
   formatType,
   isAssignable,
   listOf,
@@ -156,7 +157,7 @@ export class Checker implements ExpressionChecker {
         if (this.allowsMixed) return DYN;
         throw new SourceError(`expected type '${formatType(common)}' but found '${formatType(type)}'`, at);
       }
-      if (common.kind === "null") common = type;
+      common = commonType(common, type);
     }
     return common ?? UNKNOWN;
   }
@@ -230,10 +231,11 @@ export class Checker implements ExpressionChecker {
     this.allowsMixed ||= name === "format";
     const nodes = args.map((arg) => this.check(arg));
     this.allowsMixed = allowedMixed;
+    const isDynamic = nodes.some((node) => node.type.kind === "dyn");
     const matching = overloads.flatMap((overload) => {
       const bindings: Bindings = new Map();
       const { parameters, result } = overload;
-      if (parameters.length !== nodes.length) return [];
+      if (parameters.length !== nodes.length || (overload.isDynamicOnly && !isDynamic)) return [];
       if (!nodes.every(({ type }, index) => isAssignable(type, parameters[index]!, bindings))) return [];
       return [{ overload, type: resolve(result, bindings) }];
     });
@@ -248,7 +250,6 @@ export class Checker implements ExpressionChecker {
       return { op: "call", name, overloads: [special], isDynamic: false, args: nodes, type: special.result };
     }
     checkLiterals(name, first.overload, nodes, args);
-    const isDynamic = nodes.some((node) => node.type.kind === "dyn");
     return { op: "call", name, overloads: matching.map(({ overload }) => overload), isDynamic, args: nodes, type };
   }
 }

@@ -23,6 +23,8 @@ export interface Overload {
   readonly size?: (sizes: readonly number[]) => number;
   /** Additional runtime cost for functions that are slower here than in Go. Does not affect the estimate. */
   readonly delay?: number;
+  /** Whether only calls with a dyn argument may use this signature. */
+  readonly isDynamicOnly?: boolean;
 }
 
 /** Adds a runtime cost to functions that are slower here than in Go. */

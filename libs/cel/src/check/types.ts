@@ -80,7 +80,8 @@ const NAMES: Partial<Record<Type["kind"], string>> = {
 };
 
 /** Returns a type as cel-go prints it. */
-export function formatType({ kind, name, of }: Type): string {
+export function formatType(type: Type): string {
+  const { kind, name, of } = type === UNKNOWN ? DYN : type;
   const base = name ?? NAMES[kind] ?? kind;
   return of === undefined ? base : `${base}(${of.map(formatType).join(", ")})`;
 }
@@ -95,6 +96,7 @@ export function isAssignable(given: Type, expected: Type, bindings: Bindings): b
     const bound = bindings.get(expected.name!);
     // The element type of a literal such as `[]` is unknown, so let a later argument refine the binding.
     if (bound === undefined || bound.kind === "dyn" || isUnknown(bound)) {
+      if (bound?.of && ![bound.kind, "dyn", "null", "parameter"].includes(given.kind)) return false;
       bindings.set(expected.name!, given);
       return true;
     }
@@ -114,8 +116,15 @@ function isUnknown(type: Type): boolean {
   return type === UNKNOWN || type.kind === "null" || (type.of?.some(isUnknown) ?? false);
 }
 
+/** Returns the type that holds the values of two assignable types. */
+export function commonType(a: Type, b: Type): Type {
+  if (a === UNKNOWN || a.kind === "null" || b.kind === "dyn") return b;
+  return a.of && b.of ? { ...a, of: a.of.map((inner, index) => commonType(inner, b.of![index]!)) } : a;
+}
+
 /** Substitutes bound types for type parameters. Unbound parameters become dyn. */
 export function resolve(type: Type, bindings: Bindings): Type {
+  if (type === UNKNOWN) return type;
   if (type.kind === "parameter") return bindings.get(type.name!) ?? DYN;
   if (type.of === undefined) return type;
   return { ...type, of: type.of.map((inner) => resolve(inner, bindings)) };

@@ -112,7 +112,8 @@ function comparison(name: string, accepts: (order: number) => boolean): Overload
       BOOL,
       ([a, b]) => {
         const order = compare(a, b);
-        return order !== undefined && accepts(order);
+        if (order === undefined) throw new EvaluationError("no such overload");
+        return accepts(order);
       },
       types[0].kind === "string" || types[0].kind === "bytes" ? COMPARES : {},
     ),
@@ -134,9 +135,12 @@ const unwrap = (value: unknown): unknown => (value instanceof Optional ? value.v
 const textOf = (key: unknown): string => String(key instanceof Uint ? key.value : key);
 
 const ACCESS: readonly Overload[] = [
-  define("_[_]", [listOf(A), INT], A, ([list, index]) =>
-    present(itemAt(list, index), () => `index out of bounds: ${textOf(index)}`),
-  ),
+  ...[INT, UINT, DOUBLE].map((type) => ({
+    ...define("_[_]", [listOf(A), type], A, ([list, index]) =>
+      present(itemAt(list, index), () => `index out of bounds: ${textOf(index)}`),
+    ),
+    isDynamicOnly: type !== INT,
+  })),
   define("_[_]", [mapOf(A, B), A], B, ([map, key]) => present(lookUp(map, key), () => `no such key: ${textOf(key)}`)),
   define("_[_]", [optionalOf(listOf(A)), INT], optionalOf(A), ([list, index]) =>
     optional(itemAt((unwrap(list) ?? []) as unknown[], index)),

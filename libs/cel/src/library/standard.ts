@@ -9,6 +9,7 @@ import {
   TIMESTAMP,
   TYPE,
   UINT,
+  UNKNOWN,
   listOf,
   mapOf,
   optionalOf,
@@ -88,7 +89,7 @@ function parsed<T>(value: T | undefined, type: string, text: string): T {
 }
 
 function realToInt(value: number): bigint {
-  if (!Number.isFinite(value)) throw new EvaluationError("integer overflow");
+  if (!Number.isFinite(value) || value <= -(2 ** 63)) throw new EvaluationError("integer overflow");
   return BigInt(Math.trunc(value));
 }
 
@@ -97,8 +98,8 @@ const MAX_DIGITS = 100;
 const wholeOf = (text: string): bigint | undefined =>
   text.length <= MAX_DIGITS && /^[+-]?\d+$/.test(text) ? BigInt(text.replace(/^\+/, "")) : undefined;
 const realOf = (text: string): number | undefined =>
-  text.length <= MAX_DIGITS && /^[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?|Inf|NaN)$/.test(text)
-    ? Number(text.replace("Inf", "Infinity"))
+  text.length <= MAX_DIGITS && /^[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|inf|infinity|nan)$/i.test(text)
+    ? Number(text.replace(/inf.*/i, "Infinity"))
     : undefined;
 
 /** Formats a double like Go. */
@@ -215,7 +216,7 @@ const absent = (): never => {
 };
 
 const OPTIONALS: readonly Overload[] = [
-  define("optional.none", [], optionalOf(A), () => Optional.none, { size: () => 1 }),
+  define("optional.none", [], optionalOf(UNKNOWN), () => Optional.none, { size: () => 1 }),
   define("optional.of", [A], optionalOf(A), ([value]) => new Optional(value)),
   define("optional.ofNonZeroValue", [A], optionalOf(A), ([value]) =>
     isZero(value) ? Optional.none : new Optional(value),

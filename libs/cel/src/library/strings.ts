@@ -64,6 +64,25 @@ function join(list: readonly unknown[], separator: string, spend: Spend): string
   return list.join(separator);
 }
 
+/** Removes Unicode white space. JavaScript's `trim` keeps U+0085 and removes U+FEFF. */
+function trim(text: string, spend: Spend): string {
+  let [start, end] = [0, text.length];
+  while (start < end && /\p{White_Space}/u.test(text[start]!)) start++;
+  while (start < end && /\p{White_Space}/u.test(text[end - 1]!)) end--;
+  spend(Math.floor((text.length - (end - start)) / 4));
+  return text.slice(start, end);
+}
+
+function quote(text: string, spend: Spend): string {
+  // oxlint-disable-next-line no-control-regex
+  const escaped = text.replaceAll(/[\x07-\r"\\]/g, (one) => {
+    spend(1);
+    // The letters of U+0007 to U+000D.
+    return `\\${"abtnvfr"[one.charCodeAt(0) - 7] ?? one}`;
+  });
+  return `"${escaped}"`;
+}
+
 const REPLACES = {
   cost: ([text = 0]: readonly number[]) => readText(text * 2),
   size: ([text = 0, from = 0, to = 0]: readonly number[]) =>
@@ -90,6 +109,13 @@ function display(value: unknown, spend: Spend): string {
   return String(value);
 }
 
+/** Rounds a tie to the even digit, as Go does. JavaScript rounds it away from zero. */
+function toFixed(real: number, precision: number): string {
+  if (Math.abs(real * 2 ** (precision + 1)) % 2 !== 1) return real.toFixed(precision);
+  const truncated = real.toFixed(precision + 1).replace(/\.?5$/, "");
+  return /[02468]$/.test(truncated) ? truncated : real.toFixed(precision);
+}
+
 /** Formats a number for verbs other than `%s`. */
 function formatNumber(verb: string, precision: number, value: unknown): string {
   const whole = value instanceof Uint ? value.value : value;
@@ -98,7 +124,7 @@ function formatNumber(verb: string, precision: number, value: unknown): string {
   };
   if (verb === "f" || verb === "e") {
     const real = typeof whole === "number" || typeof whole === "bigint" ? Number(whole) : fail();
-    if (verb === "f") return real.toFixed(precision);
+    if (verb === "f" || !Number.isFinite(real)) return toFixed(real, precision);
     const [digits, exponent = ""] = real.toExponential(precision).split("e");
     // Use cel-go's scientific notation, e.g. 3.14×10⁰⁰.
     const power = exponent.replace("+", "").replace(/^(-?)(\d)$/, "$10$2");
@@ -191,7 +217,7 @@ export const STRINGS: readonly Overload[] = [
     ([text]) => ascii(text, /[a-z]+/g, (letters) => letters.toUpperCase()),
     READS_TEXT,
   ),
-  method("trim", [STRING], STRING, ([text]: [string]) => text.trim(), READS_TEXT),
+  method("trim", [STRING], STRING, ([text], spend) => trim(text, spend), READS_TEXT),
   method(
     "replace",
     [STRING, STRING, STRING],
@@ -219,7 +245,7 @@ export const STRINGS: readonly Overload[] = [
   method("format", [STRING, listOf(DYN)], STRING, ([text, args], spend) => format(text, args, spend), {
     cost: READS_TEXT.cost!,
   }),
-  define("strings.quote", [STRING], STRING, ([text]) => JSON.stringify(text), {
+  define("strings.quote", [STRING], STRING, ([text], spend) => quote(text, spend), {
     cost: READS_TEXT.cost!,
     size: ([size = 0]) => size * 2 + 2,
   }),

@@ -200,7 +200,8 @@ export function equal(a: unknown, b: unknown, spend: (cost: number) => void): bo
 export function compare(a: unknown, b: unknown): number | undefined {
   const x = numberOf(a);
   const y = numberOf(b);
-  if (x !== undefined && y !== undefined) return order<bigint | number>(x, y);
+  // An integer is rounded to a double before it is compared with one.
+  if (x !== undefined && y !== undefined) return typeof x === typeof y ? order(x, y) : order(Number(x), Number(y));
   if (typeof a === "string" && typeof b === "string") return compareTexts(a, b);
   if (typeof a === "boolean" && typeof b === "boolean") return order(a, b);
   if (a instanceof Timestamp && b instanceof Timestamp) return order(a.nanos, b.nanos);
