@@ -100,8 +100,10 @@ export function dnsSettings(
   const policy = pod.spec.dnsPolicy ?? "ClusterFirst";
   const own = pod.spec.dnsConfig;
   const namespace = pod.metadata.namespace ?? "default";
+  const added = own?.nameservers?.length ?? 0;
   const cluster: DnsSettings = {
-    servers: [...clusterServers],
+    // Kubernetes has one cluster nameserver, so the fallback only takes a place that the pod leaves free.
+    servers: clusterServers.slice(0, Math.max(1, MAX_SERVERS - added)),
     searches: [`${namespace}.svc.${clusterDomain}`, `svc.${clusterDomain}`, clusterDomain],
     options: ["ndots:5"],
   };

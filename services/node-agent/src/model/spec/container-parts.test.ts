@@ -298,6 +298,21 @@ describe("pod files", () => {
     expect(found).toEqual({ ...host, servers: expected });
   });
 
+  it.each([
+    [["192.0.2.1"], ["10.0.0.1", "10.0.0.2", "192.0.2.1"]],
+    [
+      ["192.0.2.1", "192.0.2.2"],
+      ["10.0.0.1", "192.0.2.1", "192.0.2.2"],
+    ],
+    [
+      ["192.0.2.1", "192.0.2.2", "192.0.2.3"],
+      ["10.0.0.1", "192.0.2.1", "192.0.2.2"],
+    ],
+  ])("prefers the nameservers %j of a pod to the cluster's fallback", (nameservers, servers) => {
+    const own = pod({ dnsConfig: { nameservers } });
+    expect(dnsSettings(own, ["10.0.0.1", "10.0.0.2"], "cluster.local", parseResolvConf(""))).toMatchObject({ servers });
+  });
+
   it("supports dnsPolicy", () => {
     const host = parseResolvConf("nameserver 1.1.1.1\nsearch lan\noptions edns0\n");
     expect(dnsSettings(pod(), ["10.0.0.1"], "cluster.local", host)).toEqual({
