@@ -1,4 +1,4 @@
-import { NAMESPACES, type Namespace, PODS, type Pod, type Resource } from "@trireme/api";
+import { CONFIGMAPS, NAMESPACES, type Namespace, PODS, type Pod, type Resource } from "@trireme/api";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { NamespaceController } from "./controller.ts";
@@ -21,4 +21,23 @@ it.each([
   cluster.put(PODS as Resource, { metadata: { name: "db", namespace: "shop" }, spec: { nodeName: "n1" } } as Pod);
   await new NamespaceController(cluster.context).reconcile("/shop");
   expect(cluster.list("pods")).toHaveLength(left);
+});
+
+it.each([
+  [PODS, "kubectl-client-side-apply", 4999, 1],
+  [CONFIGMAPS, "tri", 4999, 1],
+  [CONFIGMAPS, "kubectl", 5000, 0],
+  [CONFIGMAPS, "tri-compose", 0, 0],
+])("leaves the objects of a manifest to its client for 5 s: %#", async (resource, manager, elapsedMs, left) => {
+  const cluster = new FakeCluster();
+  const namespace: Namespace = { metadata: { name: "shop", ...ENDING }, spec: { finalizers: ["kubernetes"] } };
+  cluster.put(NAMESPACES as Resource, namespace);
+  const metadata = { name: "a", namespace: "shop", managedFields: [{ manager }] };
+  cluster.put(resource as Resource, { metadata, spec: {} } as Pod);
+  cluster.deliver();
+  cluster.clock.advance(elapsedMs);
+  // Discovery finds no custom resources.
+  Object.assign(cluster.context.client, { raw: async () => ({ status: 200, body: '{"items":[]}' }) });
+  await new NamespaceController(cluster.context).reconcile("/shop");
+  expect(cluster.list(resource.resource)).toHaveLength(left);
 });

@@ -10,6 +10,7 @@ import {
   splitKey,
 } from "@trireme/api";
 import { hasCode, ignoring } from "@trireme/base";
+import { MANIFEST_MANAGER } from "@trireme/extensions";
 import {
   type ControllerContext,
   type Outcome,
@@ -24,6 +25,8 @@ import { type Remaining, conditionsOf } from "./decide.ts";
 
 // Requeue delay while the namespace still has objects. A pod deletion requeues it sooner.
 const EMPTYING_REQUEUE_MS = 1_000;
+/** Time that a client has to delete the other objects of a manifest after its Namespace, as in Kubernetes. */
+const MANIFEST_GRACE_MS = 5_000;
 const FINALIZER = "kubernetes";
 
 const BUILT_IN: readonly ServedResource[] = RESOURCES.filter((resource) => resource.namespaced);
@@ -60,9 +63,11 @@ export class NamespaceController implements ReconcilerSpec {
     // The cache may still have a namespace that was removed, and whose name a new one has taken.
     const current = await ignoring("NotFound", this.context.client.resource<Namespace>(NAMESPACES).get(name));
     if (current?.metadata.uid !== namespace.metadata.uid) return;
-    const remaining = await this.deleteContent(name);
+    // The absolute value bounds the wait if the clock of the apiserver is ahead.
+    const age = Math.abs(this.context.clock.now() - Date.parse(namespace.metadata.deletionTimestamp));
+    const remaining = await this.deleteContent(name, age < MANIFEST_GRACE_MS);
     const failure = remaining.find((one) => one.failure !== undefined)?.failure;
-    if (failure === undefined && remaining.every(({ objects }) => objects.length === 0)) {
+    if (remaining.every(isEmpty)) {
       await this.finalize(name, namespace.metadata.uid);
       this.context.log.info("deleted namespace content", { namespace: name });
       return;
@@ -76,11 +81,21 @@ export class NamespaceController implements ReconcilerSpec {
    * Deletes the pods, and everything else once they are gone, so that no pod runs without its NetworkPolicies. Uses
    * live lists, since a stale cache cannot prove that the namespace is empty.
    */
-  private async deleteContent(namespace: string): Promise<Remaining[]> {
-    const pods = await this.deleteAll(PODS as Resource, namespace);
-    if (pods.objects.length > 0 || pods.failure !== undefined) return [pods];
-    // Resources can be deleted concurrently because nothing can be created in a terminating namespace.
-    return Promise.all((await this.resources()).map((resource) => this.deleteAll(resource, namespace)));
+  private async deleteContent(namespace: string, isInGrace: boolean): Promise<Remaining[]> {
+    const empty = async (resources: readonly ServedResource[]): Promise<Remaining[]> => {
+      const found = await Promise.all(
+        resources.map(async (resource) => {
+          const { items } = await this.context.client.resource<KubeObject>(resource, namespace).list();
+          return { resource, objects: items };
+        }),
+      );
+      // `kubectl delete -f` would fail with NotFound.
+      if (isInGrace && found.some(({ objects }) => objects.some(isFromManifest))) return found;
+      // Resources can be deleted concurrently because nothing can be created in a terminating namespace.
+      return Promise.all(found.map((one) => this.deleteAll(one, namespace)));
+    };
+    const pods = await empty([PODS as Resource]);
+    return pods.every(isEmpty) ? empty(await this.resources()) : pods;
   }
 
   /** Returns all namespaced resources, with a single version of each custom resource. */
@@ -89,10 +104,9 @@ export class NamespaceController implements ReconcilerSpec {
     return [...BUILT_IN, ...new Map(custom.map((one) => [groupResource(one), one])).values()];
   }
 
-  /** Deletes all objects of a resource. Returns those that still exist. */
-  private async deleteAll(resource: ServedResource, namespace: string): Promise<Remaining> {
+  /** Deletes objects of one resource. Returns those that still exist. */
+  private async deleteAll({ resource, objects: items }: Remaining, namespace: string): Promise<Remaining> {
     const api = this.context.client.resource<KubeObject>(resource, namespace);
-    const { items } = await api.list();
     const objects: KubeObject[] = [];
     const [failure] = await inParallel(items, async (object) => {
       const { name, uid, deletionTimestamp } = object.metadata;
@@ -140,6 +154,13 @@ export class NamespaceController implements ReconcilerSpec {
       if (!hasCode(thrown, "NotFound")) throw thrown;
     }
   }
+}
+
+const isEmpty = ({ objects, failure }: Remaining): boolean => objects.length === 0 && failure === undefined;
+
+/** Whether kubectl or `tri apply` wrote the object. The members of projects and copies have other managers. */
+function isFromManifest({ metadata: { managedFields = [] } }: KubeObject): boolean {
+  return managedFields.some(({ manager = "" }) => manager.startsWith("kubectl") || manager === MANIFEST_MANAGER);
 }
 
 /** Whether an object continues to exist after its deletion was requested. */
