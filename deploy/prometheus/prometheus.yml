@@ -59,7 +59,7 @@ scrape_configs:
     authorization: *token
     tls_config: *ca
     relabel_configs:
-      - { source_labels: [__meta_kubernetes_service_name], regex: kube-state-metrics, action: keep }
+      - { source_labels: [__meta_kubernetes_service_name], regex: trireme-state-metrics, action: keep }
     metric_relabel_configs:
       - { source_labels: [__name__], regex: kube_.*, target_label: instance, replacement: kube-state-metrics }
 

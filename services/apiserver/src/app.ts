@@ -33,6 +33,7 @@ import { passwordRoute } from "./backups/passwords.ts";
 import { pruneOffSite } from "./backups/off-site.ts";
 import { Pruner } from "./backups/pruner.ts";
 import { bootstrap } from "./bootstrap/bootstrap.ts";
+import { restoreDefaults } from "./bootstrap/restore.ts";
 import type { ApiserverConfig } from "./config.ts";
 import { type Core, createCore } from "./core.ts";
 import { GrpcServer } from "./grpc/grpc-server.ts";
@@ -376,6 +377,7 @@ function createTasks(
     new EventExpiry(pipeline, cache, clock, log),
     new DefinitionCleanup(pipeline, cache, clock, log),
     startable(() => new PushedList(core).removeWithNamespaces(clock, log)),
+    startable(() => restoreDefaults({ pipeline, cache, serviceCidr: config.serviceCidr }, clock, log)),
     availability,
     new Pruner({
       ...core,

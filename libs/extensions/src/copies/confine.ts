@@ -15,7 +15,7 @@ import { type CopyMark, ISOLATION_POLICY } from "../compose/copy-mark.ts";
 import { NETWORKS, VOLUME_ANNOTATIONS } from "../compose/labels.ts";
 import { HOST_IP } from "../compose/published-ports.ts";
 import { TLS_ACME } from "../ingress/plan.ts";
-import { LOCAL_PATH_CLASS } from "../volumes/local-path.ts";
+import { FALLBACK_LOCAL_PATH_CLASS, LOCAL_PATH_CLASS } from "../volumes/local-path.ts";
 
 const NETWORK_LABEL = "network.trireme.dev/";
 const OWN_VOLUMES = [
@@ -102,7 +102,8 @@ function confineClaim(mark: CopyMark, claim: PersistentVolumeClaim, old: Persist
   const isShared = spec.volumeName === sharedFolderName(mark, metadata.name);
   // The update that binds a claim names its volume. A volume of anyone else cannot be bound to a copy.
   if (old === undefined && !isShared) delete spec.volumeName;
-  spec.storageClassName = isShared ? "" : LOCAL_PATH_CLASS;
+  const isFallback = old?.spec.storageClassName === FALLBACK_LOCAL_PATH_CLASS;
+  spec.storageClassName = isShared ? "" : isFallback ? FALLBACK_LOCAL_PATH_CLASS : LOCAL_PATH_CLASS;
   spec.accessModes = ["ReadWriteOnce"];
   for (const key of ["dataSource", "dataSourceRef", "selector", "volumeAttributesClassName"] as const) delete spec[key];
   const { folder, nfs, node } = VOLUME_ANNOTATIONS;

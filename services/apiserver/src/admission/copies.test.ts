@@ -17,6 +17,7 @@ type Any = any;
 
 const RBAC = "rbac.authorization.k8s.io";
 const VERSIONS: Record<string, string> = {
+  StorageClass: "storage.k8s.io/v1",
   ClusterRoleBinding: `${RBAC}/v1`,
   CronJob: "batch/v1",
   Ingress: "networking.k8s.io/v1",
@@ -181,6 +182,14 @@ it("gives a copy other hosts and ports, and suspends its schedules", async () =>
 
   const jobTemplate = { spec: { template: { spec: { ...POD, restartPolicy: "Never" } } } };
   expect((await create("CronJob", "copy/a", { spec: { schedule: "* * * * *", jobTemplate } })).spec.suspend).toBe(true);
+});
+
+it("gives a copy the built-in class while an add-on has the name local-path", async () => {
+  await patch("StorageClass", "local-path", { provisioner: "rancher.io/local-path" });
+  await create("PersistentVolumeClaim", "copy/own", { spec: { resources: { requests: STORAGE.capacity } } });
+  await fixture.pipeline.delete(ADMIN, target("StorageClass", "local-path"), {});
+  const { spec } = await patch("PersistentVolumeClaim", "copy/own", { spec: { storageClassName: "local-path" } });
+  expect(spec.storageClassName).toBe("trireme-local-path");
 });
 
 it("binds no folder or volume of anyone else to a copy", async () => {

@@ -6,11 +6,14 @@ import {
   PERSISTENTVOLUMES,
   PROJECTCLONES,
   type PersistentVolume,
+  type PersistentVolumeClaim,
   type Pod,
   type Project,
   ROLEBINDINGS,
   type Resource,
   type RoleBinding,
+  STORAGECLASSES,
+  type StorageClass,
 } from "@trireme/api";
 import {
   COPY_CONFIRMED,
@@ -26,6 +29,7 @@ import {
   copyMarkOf,
   copyPodProblem,
   isReadOnlyFolder,
+  localPathClassName,
   unconfirmedCopy,
 } from "@trireme/extensions";
 import type { Authorizer } from "../auth/authorizer.ts";
@@ -183,6 +187,12 @@ export const copies: AdmissionPlugin = {
   mutate({ cluster, object, old, resource }) {
     const mark = resource.namespaced ? copyMarkOf(copyNamed(cluster, object.metadata.namespace)) : undefined;
     if (mark === undefined) return object;
+    if (isCore(resource, "persistentvolumeclaims") && old === undefined) {
+      const claim = confined(mark, resource.kind, object) as Partial<PersistentVolumeClaim> & KubeObject;
+      const classes = [...cluster.list(STORAGECLASSES as Resource)] as StorageClass[];
+      if (claim.spec?.storageClassName) claim.spec.storageClassName = localPathClassName(classes);
+      return claim;
+    }
     if (resource.kind !== "Project") return confined(mark, resource.kind, object, old);
     // An administrator's request for the project's hosts would share them.
     const { hosts: _, ...spec } = (object as Partial<Project>).spec ?? {};

@@ -3,30 +3,19 @@ import {
   CONFIGMAPS,
   ENDPOINTSLICES,
   type EndpointSlice,
-  INGRESSCLASSES,
-  IS_DEFAULT_INGRESS_CLASS,
-  type IngressClass,
   type KubeObject,
   NAMESPACES,
-  PRIORITYCLASSES,
   type Resource,
   SERVICES,
-  STORAGECLASSES,
-  SYSTEM_PRIORITY_CLASSES,
   type Service,
-  type StorageClass,
   formatIpv4,
 } from "@trireme/api";
-import {
-  INGRESS_CONTROLLER,
-  LOCAL_PATH_PROVISIONER,
-  SETTINGS_CONFIGMAP,
-  describeClusterSettings,
-} from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, describeClusterSettings } from "@trireme/extensions";
 import { hostRecordName } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { APISERVER, PROXY_USER } from "../request/user.ts";
 import { ensureApiServices } from "./api-services.ts";
+import { builtInClasses } from "./classes.ts";
 import { ensureDefaultPolicy } from "./ensure-default-policy.ts";
 import { ensureIpAddresses, ensureServiceCidr } from "./service-addresses.ts";
 import { EXTENSION_CONFIGMAP, NODE_CA_CONFIGMAP } from "../trust/authority-rotation.ts";
@@ -116,18 +105,22 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
     const object = extensionAuthentication(options.rootCa);
     await createOnce(options, CONFIGMAPS as Resource, "kube-system", object);
   }
-  // Create the classes before the default roles, so that they exist before clients can create pods.
-  await Promise.all([
-    ...SYSTEM_PRIORITY_CLASSES.map((one) => createOnce(options, PRIORITYCLASSES as Resource, undefined, one)),
-    createOnce(options, STORAGECLASSES as Resource, undefined, LOCAL_PATH),
-    createOnce(options, INGRESSCLASSES as Resource, undefined, INGRESS_CLASS),
-  ]);
-  await ensureDefaultPolicy(pipeline, CALLER);
-  await createOnce(options, SERVICES as Resource, "default", kubernetesService(serviceCidr));
+  await ensureDefaults(options);
   await ensureServiceCidr(pipeline, cache, CALLER, serviceCidr, Date.now());
   await ensureIpAddresses(pipeline, cache, CALLER);
   await ensureApiServices(pipeline, cache, CALLER);
   await ensureSettings(options);
+}
+
+export type DefaultsOptions = Pick<BootstrapOptions, "pipeline" | "cache" | "serviceCidr">;
+
+/** Creates the built-in classes, the default roles and the Service `kubernetes`. Idempotent. */
+export async function ensureDefaults(options: DefaultsOptions): Promise<void> {
+  const { pipeline, cache, serviceCidr } = options;
+  // Create the classes before the default roles, so that they exist before clients can create pods.
+  await Promise.all(builtInClasses(cache).map(([resource, one]) => createOnce(options, resource, undefined, one)));
+  await ensureDefaultPolicy(pipeline, CALLER);
+  await createOnce(options, SERVICES as Resource, "default", kubernetesService(serviceCidr));
 }
 
 /**
@@ -173,23 +166,8 @@ async function ensureSettings(options: BootstrapOptions): Promise<void> {
   await pipeline.patch(CALLER, { resource, namespace, name }, { type: "merge", body: { metadata: { annotations } } });
 }
 
-/** The built-in StorageClass. Provisions a directory on the node where the claim's first consumer is scheduled. */
-const LOCAL_PATH: StorageClass = {
-  metadata: { name: "local-path", annotations: { "storageclass.kubernetes.io/is-default-class": "true" } },
-  provisioner: LOCAL_PATH_PROVISIONER,
-  allowVolumeExpansion: true,
-  reclaimPolicy: "Delete",
-  volumeBindingMode: "WaitForFirstConsumer",
-};
-
-/** The IngressClass of the built-in proxy. A default class created later takes precedence for new Ingresses. */
-const INGRESS_CLASS: IngressClass = {
-  metadata: { name: "trireme", annotations: { [IS_DEFAULT_INGRESS_CLASS]: "true" } },
-  spec: { controller: INGRESS_CONTROLLER },
-};
-
 async function createOnce(
-  { pipeline, cache }: BootstrapOptions,
+  { pipeline, cache }: DefaultsOptions,
   resource: Resource,
   namespace: string | undefined,
   object: KubeObject,

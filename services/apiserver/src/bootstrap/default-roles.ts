@@ -176,7 +176,8 @@ const USER_ROLES: readonly ClusterRole[] = [
   clusterRole("system:aggregate-to-admin", ADMIN, aggregateTo("admin")),
   clusterRole("system:aggregate-to-edit", EDIT, aggregateTo("edit")),
   clusterRole("system:aggregate-to-view", VIEW, aggregateTo("view")),
-  clusterRole("system:aggregated-metrics-reader", [ruleFor(READ_VERBS, "metrics.k8s.io", "nodes", "pods")], {
+  // Not `system:aggregated-metrics-reader`, which belongs to the manifest of metrics-server.
+  clusterRole("trireme:metrics-reader", [ruleFor(READ_VERBS, "metrics.k8s.io", "nodes", "pods")], {
     ...aggregateTo("admin"),
     ...aggregateTo("edit"),
     ...aggregateTo("view"),

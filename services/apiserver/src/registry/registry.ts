@@ -334,8 +334,8 @@ export class Registry {
     old: KubeObject | undefined,
   ): Promise<void> {
     for (const _ of validationSteps(resource, object)) await slice.pause();
-    const errors =
-      old === undefined ? validateCreate(resource, object) : validateUpdate(resource, object, old, subresource);
+    const isNew = old === undefined || strategyFor(resource).isReplacement?.(object, old);
+    const errors = isNew ? validateCreate(resource, object) : validateUpdate(resource, object, old, subresource);
     // Yield even if validation failed: a rejected write is retried on fresh state, so validation runs again.
     await slice.pause();
     mustBeValid(resource, object, errors);

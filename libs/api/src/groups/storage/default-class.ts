@@ -1,8 +1,9 @@
 import type { KubeObject } from "../../schema/resource.ts";
 import type { StorageClass } from "./schema.ts";
 
+export const IS_DEFAULT_STORAGE_CLASS = "storageclass.kubernetes.io/is-default-class";
 /** Annotations that mark a StorageClass as the default. The second is the legacy beta annotation. */
-const IS_DEFAULT = ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
+const IS_DEFAULT = [IS_DEFAULT_STORAGE_CLASS, "storageclass.beta.kubernetes.io/is-default-class"];
 
 /** Returns whether the StorageClass is annotated as a default class. */
 export function isDefaultClass({ metadata }: StorageClass): boolean {

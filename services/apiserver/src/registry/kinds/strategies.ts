@@ -9,7 +9,7 @@ import { nodes } from "./nodes.ts";
 import { pods } from "./pods.ts";
 import { services } from "./services.ts";
 import { type Strategy, fieldsAt } from "./strategy.ts";
-import { persistentVolumeClaims, persistentVolumes } from "./volumes.ts";
+import { persistentVolumeClaims, persistentVolumes, storageClasses } from "./volumes.ts";
 import { daemonSets, replicaSets, replicationControllers, workload } from "./workloads.ts";
 
 /** Strategies by group-qualified resource name. A kind without special rules needs no entry. */
@@ -64,6 +64,7 @@ export const STRATEGIES: ReadonlyMap<string, Strategy> = new Map(
     "projects.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
     "resourceslices.resource.k8s.io": { hasGeneration: true, fields: fieldsAt("spec.nodeName", "spec.driver") },
     "runtimeclasses.node.k8s.io": { createsOnUpdate: true },
+    "storageclasses.storage.k8s.io": storageClasses,
     "volumeattachments.storage.k8s.io": { statusResets: "metadata" },
   }),
 );

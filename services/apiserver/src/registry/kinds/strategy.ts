@@ -44,6 +44,8 @@ export interface Strategy<T extends KubeObject = KubeObject> {
   readonly statusResets?: "metadata" | "labels" | "ownerReferences";
   /** Subresources that write the status by rules of their own. Each returns the object to store. */
   readonly statusWriters?: Readonly<Record<string, (incoming: KubeObject, current: KubeObject) => KubeObject>>;
+  /** Whether an update replaces a built-in object. It is validated as a create, so immutable fields may change. */
+  isReplacement?(object: T, old: T): boolean;
   /** Sets the fields that the server derives from a change. */
   prepareForUpdate?(object: T, old: T, nowMs: number): T;
   /** Sets or checks fields that depend on the user or the cluster, in creates and updates. Throws to reject them. */

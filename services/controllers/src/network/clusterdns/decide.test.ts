@@ -19,6 +19,11 @@ describe("the DNS Service", () => {
     expect(service.spec.clusterIP).toBe("10.96.0.10");
   });
 
+  it("has no node as endpoint once an add-on has added a selector", () => {
+    const taken = { ...service, spec: { ...service.spec, selector: { "k8s-app": "kube-dns" } } };
+    expect(dnsSlice(taken, [node("n1", "10.0.0.1", true)], undefined)!.endpoints).toEqual([]);
+  });
+
   it("has every node as endpoint, ready or not, and is updated only on changes", () => {
     const nodes = [node("n2", "10.0.0.2", false), node("n1", "10.0.0.1", true)];
     const slice = dnsSlice(service, nodes, undefined)!;

@@ -32,7 +32,9 @@ export function dnsSlice(
   present: EndpointSlice | undefined,
 ): EndpointSlice | undefined {
   const manager = "cluster-dns-controller.trireme";
-  return sliceUpdate(service, { name: DNS_SLICE, manager, ports: PORTS, endpoints: nodeEndpoints(nodes) }, present);
+  // The manifest of CoreDNS takes the Service over by adding a selector.
+  const endpoints = service.spec?.selector === undefined ? nodeEndpoints(nodes) : [];
+  return sliceUpdate(service, { name: DNS_SLICE, manager, ports: PORTS, endpoints }, present);
 }
 
 function tenthAddress(cidr: string): string {
