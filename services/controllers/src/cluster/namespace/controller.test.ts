@@ -24,20 +24,24 @@ it.each([
 });
 
 it.each([
-  [PODS, "kubectl-client-side-apply", 4999, 1],
-  [CONFIGMAPS, "tri", 4999, 1],
-  [CONFIGMAPS, "kubectl", 5000, 0],
-  [CONFIGMAPS, "tri-compose", 0, 0],
-])("leaves the objects of a manifest to its client for 5 s: %#", async (resource, manager, elapsedMs, left) => {
-  const cluster = new FakeCluster();
-  const namespace: Namespace = { metadata: { name: "shop", ...ENDING }, spec: { finalizers: ["kubernetes"] } };
-  cluster.put(NAMESPACES as Resource, namespace);
-  const metadata = { name: "a", namespace: "shop", managedFields: [{ manager }] };
-  cluster.put(resource as Resource, { metadata, spec: {} } as Pod);
-  cluster.deliver();
-  cluster.clock.advance(elapsedMs);
-  // Discovery finds no custom resources.
-  Object.assign(cluster.context.client, { raw: async () => ({ status: 200, body: '{"items":[]}' }) });
-  await new NamespaceController(cluster.context).reconcile("/shop");
-  expect(cluster.list(resource.resource)).toHaveLength(left);
-});
+  [PODS, "kubectl-client-side-apply", "Update", 4999, 1],
+  [CONFIGMAPS, "tri", "Apply", 4999, 1],
+  [CONFIGMAPS, "kubectl", "Apply", 5000, 0],
+  [CONFIGMAPS, "tri-compose", "Apply", 0, 0],
+  [CONFIGMAPS, "tri", "Update", 0, 0],
+])(
+  "leaves the objects of a manifest to its client for 5 s: %#",
+  async (resource, manager, operation, elapsedMs, left) => {
+    const cluster = new FakeCluster();
+    const namespace: Namespace = { metadata: { name: "shop", ...ENDING }, spec: { finalizers: ["kubernetes"] } };
+    cluster.put(NAMESPACES as Resource, namespace);
+    const metadata = { name: "a", namespace: "shop", managedFields: [{ manager, operation }] };
+    cluster.put(resource as Resource, { metadata, spec: {} } as Pod);
+    cluster.deliver();
+    cluster.clock.advance(elapsedMs);
+    // Discovery finds no custom resources.
+    Object.assign(cluster.context.client, { raw: async () => ({ status: 200, body: '{"items":[]}' }) });
+    await new NamespaceController(cluster.context).reconcile("/shop");
+    expect(cluster.list(resource.resource)).toHaveLength(left);
+  },
+);

@@ -158,9 +158,12 @@ export class NamespaceController implements ReconcilerSpec {
 
 const isEmpty = ({ objects, failure }: Remaining): boolean => objects.length === 0 && failure === undefined;
 
-/** Whether kubectl or `tri apply` wrote the object. The members of projects and copies have other managers. */
+/** Whether kubectl wrote the object or `tri` applied it. The objects of projects and copies have other managers. */
 function isFromManifest({ metadata: { managedFields = [] } }: KubeObject): boolean {
-  return managedFields.some(({ manager = "" }) => manager.startsWith("kubectl") || manager === MANIFEST_MANAGER);
+  return managedFields.some(
+    ({ manager = "", operation }) =>
+      manager.startsWith("kubectl") || (manager === MANIFEST_MANAGER && operation === "Apply"),
+  );
 }
 
 /** Whether an object continues to exist after its deletion was requested. */
