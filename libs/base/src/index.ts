@@ -34,6 +34,7 @@ export { EventQueue } from "./event-queue.ts";
 export { EXIT_REMOVED } from "./exit-codes.ts";
 export { fnv1a } from "./fnv1a.ts";
 export { collectWhenIdle } from "./idle-collection.ts";
+export { type Int64, exactNumber, isNumeric, parseJson, toInt64 } from "./json.ts";
 export { Keepalive } from "./keepalive.ts";
 export { ManualClock } from "./manual-clock.ts";
 export { cloneJson, isRecord, ownValue } from "./own-value.ts";

@@ -3,8 +3,8 @@
 import { Packr } from "msgpackr/pack";
 
 // Records require shared structures, without which a peer or another release silently decodes wrong values.
-// `toJSON` can be a key of a user's map.
-const OPTIONS = { useRecords: false, useToJSON: false, int64AsType: "number" } as const;
+// `toJSON` can be a key of a user's map. Only a bigint is written as an integer of 64 bits, and it is read as one.
+const OPTIONS = { useRecords: false, useToJSON: false } as const;
 const packr = new Packr(OPTIONS);
 /** Reads binary values without `subarray`. */
 const copying = new Packr({ ...OPTIONS, copyBuffers: true });

@@ -1,4 +1,4 @@
-import { Semaphore, TriremeError } from "@trireme/base";
+import { Semaphore, TriremeError, parseJson } from "@trireme/base";
 import { CreateBatcher } from "./create-batcher.ts";
 import { collectionPath, objectPath, queryString } from "./paths.ts";
 import { errorFromResponse } from "./status-error.ts";
@@ -126,7 +126,7 @@ async function requestJson(client: ApiClient, method: string, path: string, requ
   const response = await client.raw(method, path, request);
   if (response.status >= 400) throw errorFromResponse(response.status, response.body);
   try {
-    return response.body.length === 0 ? undefined : JSON.parse(response.body.toString("utf8"));
+    return response.body.length === 0 ? undefined : parseJson(response.body.toString("utf8"));
   } catch (cause) {
     throw new TriremeError("InternalError", `${method} ${path}: the response is not JSON`, { cause });
   }

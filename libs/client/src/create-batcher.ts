@@ -1,3 +1,4 @@
+import { parseJson } from "@trireme/base";
 import { errorFromResponse, errorFromStatus } from "./status-error.ts";
 import type { RawResponse } from "./types.ts";
 
@@ -51,7 +52,7 @@ async function send(items: readonly Item[], post: Post): Promise<void> {
     if (status >= 400) throw errorFromResponse(status, body);
     const lines = isBatch ? body.toString().split("\n") : [body.toString()];
     for (const [i, { resolve, reject }] of items.entries()) {
-      const result = JSON.parse(lines[i] ?? "") as { readonly kind?: string; readonly status?: unknown };
+      const result = parseJson(lines[i] ?? "") as { readonly kind?: string; readonly status?: unknown };
       if (result.kind === "Status" && result.status === "Failure") reject(errorFromStatus(result, 500));
       else resolve(result);
     }

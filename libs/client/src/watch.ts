@@ -1,4 +1,4 @@
-import { TriremeError, whenClosed } from "@trireme/base";
+import { TriremeError, parseJson, whenClosed } from "@trireme/base";
 import { LineSplitter } from "./line-splitter.ts";
 import { errorFromResponse, errorFromStatus } from "./status-error.ts";
 import type { OpenResponse, Transport } from "./transport.ts";
@@ -15,7 +15,7 @@ const TYPES: ReadonlySet<string> = new Set(["ADDED", "MODIFIED", "DELETED", "BOO
 function parseEvent<T>(line: string): WatchEvent<T> {
   let parsed: { type?: unknown; object?: unknown };
   try {
-    parsed = JSON.parse(line) as { type?: unknown; object?: unknown };
+    parsed = parseJson(line) as { type?: unknown; object?: unknown };
   } catch (cause) {
     throw new TriremeError("InternalError", "the watch returned invalid JSON", { cause });
   }

@@ -155,7 +155,7 @@ async function waitForReplacement(
 ): Promise<void> {
   // A StatefulSet pod's replacement has the same name, so it is created only once this pod is gone.
   if (controllerOf(pod)?.kind === "StatefulSet") {
-    await waitUntilGone(context, pod, (pod.spec.terminationGracePeriodSeconds ?? 0) * 1000, options);
+    await waitUntilGone(context, pod, Number(pod.spec.terminationGracePeriodSeconds ?? 0) * 1000, options);
   }
   const known = new Set(before.map(({ metadata }) => metadata.uid));
   const isDecided = ({ status }: Pod): boolean =>

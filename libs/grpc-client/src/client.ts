@@ -1,4 +1,5 @@
 import type { KubeObject, Resource } from "@trireme/api";
+import { parseJson } from "@trireme/base";
 import {
   ApplyRequest,
   type ApplyResponse,
@@ -124,7 +125,7 @@ function appliedOf(result: ApplyResponse["results"][number]): Applied {
     namespace: namespace === "" ? undefined : namespace,
     name,
     outcome: result.outcome as Applied["outcome"],
-    object: result.json.length === 0 ? undefined : (JSON.parse(result.json.toString()) as KubeObject),
+    object: result.json.length === 0 ? undefined : (parseJson(result.json.toString()) as KubeObject),
     error: result.error === undefined ? undefined : errorFromStatus(result.error),
     warnings: result.warnings,
   };
@@ -137,7 +138,7 @@ function resourceClient<T extends KubeObject>(
 ): ResourceClient<T> {
   const objectOf = (name: string) => ({ resource, namespace, name });
   const what = (verb: string, name: string): string => `${verb} ${resource.resource} ${name}`;
-  const parse = (json: Buffer): T => JSON.parse(json.toString()) as T;
+  const parse = (json: Buffer): T => parseJson(json.toString()) as T;
   return {
     async get(name, settings = {}) {
       const request = GetRequest.fromPartial({ object: objectOf(name) });

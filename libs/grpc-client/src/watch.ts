@@ -1,6 +1,6 @@
 import type { KubeObject, Resource } from "@trireme/api";
 import { ListRequest, WatchRequest } from "@trireme/proto/trireme/api/v1/manifest";
-import { sleep } from "@trireme/base";
+import { parseJson, sleep } from "@trireme/base";
 import { type StatusError, errorFromStatus, isUnavailable } from "./status-error.ts";
 import type { CallSettings, Transport } from "./transport.ts";
 
@@ -71,7 +71,7 @@ export async function list<T extends KubeObject>(
     (client, metadata, callOptions, done) => client.list(request, metadata, callOptions, done),
   );
   return {
-    items: response.json.map((bytes) => JSON.parse(bytes.toString()) as T),
+    items: response.json.map((bytes) => parseJson(bytes.toString()) as T),
     resourceVersion: response.resourceVersion,
     continueToken: response.continueToken === "" ? undefined : response.continueToken,
   };
@@ -122,7 +122,7 @@ export async function* watch<T extends KubeObject>(
     );
     try {
       for await (const { type, json } of messages) {
-        const object = JSON.parse(json.toString()) as T;
+        const object = parseJson(json.toString()) as T;
         if (type === "ERROR") throw errorFromStatus(object as object);
         version = object.metadata.resourceVersion ?? version;
         if (type !== "BOOKMARK") yield { type: type as WatchEvent<T>["type"], object, resourceVersion: version };

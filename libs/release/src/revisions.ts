@@ -1,4 +1,5 @@
 import { type KubeObject, type ProjectRevision, jsonEqual } from "@trireme/api";
+import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { idOf, ownerOf } from "./selection.ts";
 
@@ -13,7 +14,7 @@ export const MAX_REVISIONS = 10;
 /** Returns a version as it is read back. The Namespace is not part of a release. */
 export function storedForm(version: ProjectVersion): ProjectVersion {
   const objects = version.objects.filter(({ kind }) => kind !== "Namespace");
-  return JSON.parse(JSON.stringify({ ...version, objects })) as ProjectVersion;
+  return parseJson(JSON.stringify({ ...version, objects })) as ProjectVersion;
 }
 
 /** Compares all that a release acts on. The order of the objects does not count. */

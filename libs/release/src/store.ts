@@ -15,7 +15,7 @@ import {
   fromBase64,
   toBase64,
 } from "@trireme/api";
-import { TriremeError, errorFrom, ignoring } from "@trireme/base";
+import { TriremeError, errorFrom, ignoring, parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { ADOPTED_REVISIONS } from "@trireme/extensions";
 import { MAX_REVISIONS, type Revision, storedForm } from "./revisions.ts";
@@ -134,7 +134,7 @@ export async function decodeVersion(
   try {
     const { json, digest } = await inflate(store, secrets, source.secretName);
     if (digest !== source.digest) return `the Secret ${source.secretName} does not match its digest`;
-    return checkedVersion(store.name, JSON.parse(json).application);
+    return checkedVersion(store.name, (parseJson(json) as { application: ProjectVersion }).application);
   } catch (thrown) {
     return errorFrom(thrown).message;
   }

@@ -1,6 +1,6 @@
 import { EVENTS, type Event, type KubeObject, LEASES, PODS, resourceFor, resourceForKind } from "@trireme/api";
 import type { MemoryApi, MemoryRequest } from "@trireme/apiserver";
-import { TriremeError, sleepOn } from "@trireme/base";
+import { TriremeError, parseJson, sleepOn } from "@trireme/base";
 import { eventSubject } from "@trireme/bus";
 import type { ApiClient, ApiObject, ResourceClient, ResourceRef, WatchEvent } from "@trireme/client";
 import { ELECTION_NAMESPACE, type LeaseObject, type LeasePort } from "@trireme/controller";
@@ -90,7 +90,7 @@ async function send<R>({ api, network, process, user, as, fence, onEvent }: Conn
   // As on the wire, the body is copied and loses its undefined fields.
   const request: MemoryRequest = isRead
     ? { ...call, user, as }
-    : { ...call, user, as, fence: fence?.(), body: JSON.parse(JSON.stringify(call.body)) };
+    : { ...call, user, as, fence: fence?.(), body: parseJson(JSON.stringify(call.body)) };
   try {
     return (await network.request(process, request, () => api.call(request))) as R;
   } finally {

@@ -34,7 +34,8 @@ export function estimateFrom(pods: readonly Pod[], nowMs: number, jobMs: number)
     const staysUnready = isNew ? byTemplate.get(templateOf(pod))?.every(isStuck) : isStuck(pod);
     const probes = containers.flatMap(({ startupProbe, readinessProbe }) => [startupProbe, readinessProbe]);
     const delayMs = Math.max(...probes.map((probe) => probe?.initialDelaySeconds ?? 0)) * 1000;
-    const preStopMs = Math.max(...containers.map(({ lifecycle }) => lifecycle?.preStop?.sleep?.seconds ?? 0)) * 1000;
+    const preStopMs =
+      Math.max(...containers.map(({ lifecycle }) => Number(lifecycle?.preStop?.sleep?.seconds ?? 0))) * 1000;
     return {
       startMs: staysUnready ? Infinity : Math.max(delayMs, observed.get(programOf(pod)) ?? delayMs + DEFAULT_START_MS),
       runMs: isNew && controllerOf(pod)?.kind === "Job" ? jobMs : Infinity,

@@ -190,7 +190,7 @@ function longestWaitSeconds({ api }: SimulatedCluster, lost: readonly string[]):
     // The node controller adds a margin to the period.
     ...fencing.map((node) => (2 * fencingPeriodOf(node)) / 1000),
     ...workloads.map(({ spec }) => spec.minReadySeconds ?? 0),
-    ...stranded.flatMap(({ spec }) => (spec.tolerations ?? []).map((one) => one.tolerationSeconds ?? 0)),
+    ...stranded.flatMap(({ spec }) => (spec.tolerations ?? []).map((one) => Number(one.tolerationSeconds ?? 0))),
   );
 }
 

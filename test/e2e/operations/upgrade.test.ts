@@ -161,7 +161,7 @@ it("writes a new format only while all servers report that they read it", async 
   expect(await formatOfNew("news")).toBe(2);
   await report(null);
   expect(await formatOfNew("olds")).toBe(1);
-  await report("2");
+  await report("3");
 });
 
 it(

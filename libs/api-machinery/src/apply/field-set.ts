@@ -1,5 +1,5 @@
 import { type Field, type JsonObject, type Message, type Presence, type Shape, isObject, shorten } from "@trireme/api";
-import { TriremeError, ownValue } from "@trireme/base";
+import { TriremeError, ownValue, parseJson } from "@trireme/base";
 import { type FieldTree, LEAF, isEmpty, nodeOf } from "./field-tree.ts";
 
 /**
@@ -109,6 +109,6 @@ function formatElement(element: string): string {
   const content = element.slice(2);
   if (element.startsWith("f:")) return `.${content}`;
   if (element.startsWith("v:")) return `[=${content}]`;
-  const keys = Object.entries(JSON.parse(content) as JsonObject);
+  const keys = Object.entries(parseJson(content) as JsonObject);
   return `[${keys.map(([key, value]) => `${key}=${JSON.stringify(value)}`).join(",")}]`;
 }

@@ -7,6 +7,7 @@ import {
   humanAge,
   parseJsonPath,
 } from "@trireme/api";
+import { isNumeric } from "@trireme/base";
 
 const NAME = { name: "Name", type: "string", format: "name", description: "Name of the object.", priority: 0 };
 
@@ -44,9 +45,9 @@ function cellOf(type: string, value: unknown, now: number): Cell {
   if (value === undefined) return null;
   switch (type) {
     case "integer":
-      return typeof value === "number" ? Math.trunc(value) : null;
+      return typeof value === "number" ? Math.trunc(value) : typeof value === "bigint" ? value : null;
     case "number":
-      return typeof value === "number" ? value : null;
+      return isNumeric(value) ? value : null;
     case "boolean":
       return typeof value === "boolean" ? value : null;
     case "date":

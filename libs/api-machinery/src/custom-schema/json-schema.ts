@@ -1,4 +1,5 @@
 import { type Problems, isObject } from "@trireme/api";
+import { isNumeric } from "@trireme/base";
 import { compilePattern } from "@trireme/cel";
 
 /** A rule in the Common Expression Language (`x-kubernetes-validations`). */
@@ -20,19 +21,19 @@ export interface JsonSchema {
   readonly default?: unknown;
   readonly example?: unknown;
   readonly nullable?: boolean;
-  readonly maximum?: number;
+  readonly maximum?: number | bigint;
   readonly exclusiveMaximum?: boolean;
-  readonly minimum?: number;
+  readonly minimum?: number | bigint;
   readonly exclusiveMinimum?: boolean;
-  readonly multipleOf?: number;
-  readonly maxLength?: number;
-  readonly minLength?: number;
+  readonly multipleOf?: number | bigint;
+  readonly maxLength?: number | bigint;
+  readonly minLength?: number | bigint;
   readonly pattern?: string;
-  readonly maxItems?: number;
-  readonly minItems?: number;
+  readonly maxItems?: number | bigint;
+  readonly minItems?: number | bigint;
   readonly uniqueItems?: boolean;
-  readonly maxProperties?: number;
-  readonly minProperties?: number;
+  readonly maxProperties?: number | bigint;
+  readonly minProperties?: number | bigint;
   readonly required?: readonly string[];
   readonly enum?: readonly unknown[];
   readonly properties?: Readonly<Record<string, JsonSchema>>;
@@ -216,11 +217,14 @@ function checkShape(shape: Shape, value: unknown, path: string, problems: Proble
       return;
     case "string":
     case "boolean":
-    case "number":
       if (typeof value !== shape) problems.invalid(path, value, `must be a ${shape}`);
       return;
+    case "number":
+      if (!isNumeric(value)) problems.invalid(path, value, "must be a number");
+      return;
     case "integer":
-      if (!Number.isSafeInteger(value)) problems.invalid(path, value, "must be an integer");
+      if (!Number.isSafeInteger(value) && typeof value !== "bigint")
+        problems.invalid(path, value, "must be an integer");
       return;
     case "strings":
       if (!isList || value.some((item) => typeof item !== "string")) {

@@ -1,4 +1,5 @@
 import { type Problems, isObject } from "@trireme/api";
+import { parseJson } from "@trireme/base";
 import { listMapKey } from "./correlation.ts";
 import type { JsonSchema } from "./json-schema.ts";
 import { fieldSchemaOf } from "./schema-node.ts";
@@ -28,7 +29,7 @@ function checkUnique(schema: JsonSchema, list: readonly unknown[], path: string,
     const count = (times.get(key) ?? 0) + 1;
     times.set(key, count);
     // As in Kubernetes, only the second occurrence is reported.
-    if (count === 2) problems.duplicate(`${path}[${index}]`, type === "set" ? item : JSON.parse(key));
+    if (count === 2) problems.duplicate(`${path}[${index}]`, type === "set" ? item : parseJson(key));
   }
 }
 

@@ -55,9 +55,9 @@ class RuleChecker {
     }
     const { items, properties } = schema;
     const values = valueSchemaOf(schema);
-    const next = (part: JsonSchema, limit: number | undefined): Position => ({
+    const next = (part: JsonSchema, limit: number | bigint | undefined): Position => ({
       ...position,
-      count: position.count * Math.max(0, limit ?? Infinity) || 0,
+      count: position.count * Math.max(0, Number(limit ?? Infinity)) || 0,
       isResource: part["x-kubernetes-embedded-resource"] ?? false,
     });
     if (items) {

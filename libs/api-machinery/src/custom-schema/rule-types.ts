@@ -57,7 +57,7 @@ const partType = (schema: JsonSchema): Type | undefined =>
 /** Returns how many elements of `size` bytes fit in a maximum-size request. */
 const fitting = (size: number): number => Math.floor((MAX_REQUEST_BYTES - 2) / size);
 
-const limitOf = (limit: number | undefined): number | undefined =>
+const limitOf = (limit: number | bigint | undefined): number | undefined =>
   typeof limit === "number" ? Math.max(0, limit) : undefined;
 
 function resourceType(schema: JsonSchema, isResource: boolean): Type {

@@ -1,4 +1,5 @@
 import { type JsonObject, Problems, isObject, jsonEqual } from "@trireme/api";
+import { isNumeric } from "@trireme/base";
 import { compilePattern } from "@trireme/cel";
 import { hasFormat } from "../rules/formats.ts";
 import { type Correlation, itemCorrelation } from "./correlation.ts";
@@ -41,7 +42,7 @@ export class ValueValidator {
     }
     this.checkJunctors(schema, value, old, path, problems);
     if (typeof value === "string") this.checkString(schema, value, path, problems);
-    else if (typeof value === "number") checkNumber(schema, value, path, problems);
+    else if (isNumeric(value)) checkNumber(schema, value, path, problems);
     else if (Array.isArray(value)) this.checkList(schema, value, old, path, problems);
     this.checkEnum(schema, value, path, problems);
     if (isObject(value)) this.checkObject(schema, value, old, path, problems);
@@ -57,9 +58,9 @@ export class ValueValidator {
 
   private checkString(schema: JsonSchema, text: string, path: string, problems: Problems): void {
     const { maxLength, minLength, pattern, format } = schema;
-    const isLong = typeof maxLength === "number" && text.length > maxLength && codePoints(text) > maxLength;
-    const isShort = typeof minLength === "number" && codePoints(text) < minLength;
-    if (isLong) problems.tooLong(path, maxLength);
+    const isLong = isNumeric(maxLength) && text.length > maxLength && codePoints(text) > maxLength;
+    const isShort = isNumeric(minLength) && codePoints(text) < minLength;
+    if (isLong) problems.tooLong(path, Number(maxLength));
     else if (isShort) {
       problems.invalid(path, text, `${path} in body should be at least ${minLength} chars long`);
     } else if (pattern) {
@@ -87,20 +88,20 @@ export class ValueValidator {
       const oldItem = itemCorrelation(schema, old);
       list.forEach((item, index) => this.check(items, item, oldItem(item), `${path}[${index}]`, problems));
     }
-    if (typeof minItems === "number" && list.length < minItems) {
+    if (isNumeric(minItems) && list.length < minItems) {
       problems.invalid(path, list.length, `${path} in body should have at least ${minItems} items`);
     }
-    if (typeof maxItems === "number" && list.length > maxItems) problems.tooMany(path, list.length, maxItems);
+    if (isNumeric(maxItems) && list.length > maxItems) problems.tooMany(path, list.length, Number(maxItems));
   }
 
   private checkObject(schema: JsonSchema, object: JsonObject, old: unknown, path: string, problems: Problems): void {
     const { minProperties, maxProperties, required } = schema;
     const keys = Object.keys(object);
-    if (typeof minProperties === "number" && keys.length < minProperties) {
+    if (isNumeric(minProperties) && keys.length < minProperties) {
       problems.invalid(path, keys.length, `${path} in body should have at least ${minProperties} properties`);
     }
-    if (typeof maxProperties === "number" && keys.length > maxProperties) {
-      problems.tooMany(path, keys.length, maxProperties);
+    if (isNumeric(maxProperties) && keys.length > maxProperties) {
+      problems.tooMany(path, keys.length, Number(maxProperties));
     }
     const prefix = path === "" ? "" : `${path}.`;
     const before = isObject(old) ? old : {};
@@ -156,7 +157,8 @@ export class ValueValidator {
 function typeName(value: unknown): string {
   if (value === null) return "null";
   if (Array.isArray(value)) return "array";
-  return typeof value === "number" ? (Number.isInteger(value) ? "integer" : "number") : typeof value;
+  // Any other whole number is outside the range of an int64.
+  return typeof value === "bigint" || Number.isSafeInteger(value) ? "integer" : typeof value;
 }
 
 /** Returns whether the value matches the schema's type, and reports an error if not. */
@@ -169,26 +171,28 @@ function checkType(schema: JsonSchema, value: unknown, path: string, problems: P
   return false;
 }
 
-function checkNumber(schema: JsonSchema, value: number, path: string, problems: Problems): void {
+function checkNumber(schema: JsonSchema, value: number | bigint, path: string, problems: Problems): void {
   const { minimum, maximum, multipleOf, type, format } = schema;
-  const isInt32 = Number.isInteger(value) && Math.abs(value + 0.5) < 2 ** 31;
+  const isInt32 = Number.isInteger(value) && Math.abs(Number(value) + 0.5) < 2 ** 31;
   if (type === "integer" && format === "int32" && !isInt32) {
     problems.invalid(path, value, `Checked value must be of type integer with format int32 in ${path}`);
   }
-  if (typeof multipleOf === "number" && !isMultiple(value, multipleOf)) {
+  if (isNumeric(multipleOf) && !isMultiple(value, multipleOf)) {
     problems.invalid(path, value, `${path} in body should be a multiple of ${multipleOf}`);
   }
-  if (typeof maximum === "number" && (schema.exclusiveMaximum ? value >= maximum : value > maximum)) {
+  if (isNumeric(maximum) && (schema.exclusiveMaximum ? value >= maximum : value > maximum)) {
     const words = schema.exclusiveMaximum ? "less than" : "less than or equal to";
     problems.invalid(path, value, `${path} in body should be ${words} ${maximum}`);
   }
-  if (typeof minimum === "number" && (schema.exclusiveMinimum ? value <= minimum : value < minimum)) {
+  if (isNumeric(minimum) && (schema.exclusiveMinimum ? value <= minimum : value < minimum)) {
     const words = schema.exclusiveMinimum ? "greater than" : "greater than or equal to";
     problems.invalid(path, value, `${path} in body should be ${words} ${minimum}`);
   }
 }
 
-function isMultiple(value: number, factor: number): boolean {
+function isMultiple(given: number | bigint, of: number | bigint): boolean {
+  const [value, factor] = [Number(given), Number(of)];
+  if (typeof given === "bigint" && Number.isInteger(factor)) return factor > 0 && given % BigInt(of) === 0n;
   const quotient = factor < 1 ? (1 / factor) * value : value / factor;
   return factor > 0 && Math.abs(quotient - Math.round(quotient)) < 1e-9 * Math.max(1, Math.abs(quotient));
 }

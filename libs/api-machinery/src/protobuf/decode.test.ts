@@ -118,9 +118,11 @@ describe("decodeProtobuf", () => {
     expect(() => decodeProtobuf(body)).toThrow("the protobuf body is malformed");
   });
 
-  it("rejects packed integers that would be rounded", () => {
+  it("does not round packed integers", () => {
     const groups = field(4, bytes(new Uint8Array(8).fill(0xff), 0x7f));
-    expect(() => decodeProtobuf(envelope("v1", "Pod", field(2, field(14, groups))))).toThrow("would be rounded");
+    expect(decodeProtobuf(envelope("v1", "Pod", field(2, field(14, groups))))).toMatchObject({
+      spec: { securityContext: { supplementalGroups: [2n ** 63n - 1n] } },
+    });
   });
 });
 

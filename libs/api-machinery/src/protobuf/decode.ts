@@ -9,9 +9,9 @@ import {
   toBase64,
   tooManyElements,
 } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { type Int64, TriremeError, parseJson, toInt64 } from "@trireme/base";
 import { messageForKind } from "./messages.ts";
-import { type WireField, readFields, readPacked, toNumber } from "./reader.ts";
+import { type WireField, readFields, readPacked } from "./reader.ts";
 import { slotsOf } from "./slots.ts";
 
 /** Maximum nesting depth, to bound recursion. A level of JSON can be two messages, so this is twice the limit for JSON. */
@@ -149,10 +149,10 @@ function decodeValue(of: Scalar | Message, value: WireField["value"], within: Ne
 function decodeTime(of: "time" | "microTime", value: WireField["value"]): string | undefined {
   // Go encodes its zero time as an empty message, and the epoch as two zeros.
   if (bytesOf(value).length === 0) return undefined;
-  const whole = formatTime(integerOf(childOf(value, 1) ?? 0n) * 1000);
+  const whole = formatTime(Number(integerOf(childOf(value, 1) ?? 0n)) * 1000);
   if (of === "time") return whole;
   // Format the fraction separately: milliseconds in a double cannot hold every microsecond.
-  const micros = Math.floor(integerOf(childOf(value, 2) ?? 0n) / 1000);
+  const micros = Math.floor(Number(integerOf(childOf(value, 2) ?? 0n)) / 1000);
   return whole.replace("Z", `.${String(micros).padStart(6, "0")}Z`);
 }
 
@@ -160,7 +160,7 @@ function decodeRaw(value: WireField["value"]): unknown {
   const raw = textOf(childOf(value, 1));
   if (raw === "") return undefined;
   try {
-    return JSON.parse(raw) as unknown;
+    return parseJson(raw);
   } catch (cause) {
     throw new TriremeError("BadRequest", "a raw field of the protobuf body contains invalid JSON", { cause });
   }
@@ -172,9 +172,9 @@ function childOf(value: WireField["value"], number: number): WireField["value"] 
   return found;
 }
 
-function integerOf(value: WireField["value"]): number {
+function integerOf(value: WireField["value"]): Int64 {
   if (typeof value !== "bigint") return wrongType();
-  return toNumber(value);
+  return toInt64(value);
 }
 
 function bytesOf(value: WireField["value"] | undefined): Uint8Array {

@@ -134,9 +134,9 @@ function writeValue(writer: FieldWriter, number: number, of: Scalar | Message, v
       return writer.integerField(number, value === true ? 1 : 0);
     case "int32":
     case "int64":
-      return writer.integerField(number, value as number);
+      return writer.integerField(number, value as number | bigint);
     case "double":
-      return writer.doubleField(number, value as number);
+      return writer.doubleField(number, Number(value));
     case "quantity":
       return writer.nested(number, () => writer.bytesField(1, value as string));
     case "bytes":

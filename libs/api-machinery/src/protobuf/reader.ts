@@ -1,5 +1,5 @@
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
-import { TriremeError } from "@trireme/base";
+import { type Int64, TriremeError, toInt64 } from "@trireme/base";
 
 /** A field on the wire. Integers are signed 64-bit; bytes are a view of the input. */
 export interface WireField {
@@ -32,26 +32,19 @@ function readBytes(reader: BinaryReader, bytes: Uint8Array): Uint8Array {
   return bytes.subarray(reader.pos - length, reader.pos);
 }
 
-/** Decodes a packed repeated integer field. Throws BadRequest if it is malformed or a value would be rounded. */
-export function readPacked(bytes: Uint8Array): number[] {
+/** Decodes a packed repeated integer field. Throws BadRequest if it is malformed. */
+export function readPacked(bytes: Uint8Array): Int64[] {
   const reader = new BinaryReader(bytes);
-  const values: number[] = [];
+  const values: Int64[] = [];
   try {
     while (reader.pos < reader.len) {
       // Avoid a BigInt for values of one byte, since a field can hold millions.
-      values.push(bytes[reader.pos]! < 0x80 ? reader.uint32() : toNumber(BigInt(reader.int64())));
+      values.push(bytes[reader.pos]! < 0x80 ? reader.uint32() : toInt64(BigInt(reader.int64())));
     }
   } catch (cause) {
-    throw cause instanceof TriremeError ? cause : malformed(cause);
+    throw malformed(cause);
   }
   return values;
-}
-
-/** Converts a bigint to a number. Throws BadRequest if it is outside the safe integer range. */
-export function toNumber(value: bigint): number {
-  const number = Number(value);
-  if (Number.isSafeInteger(number)) return number;
-  throw new TriremeError("BadRequest", `the integer ${value} in the protobuf body would be rounded`);
 }
 
 function malformed(cause: unknown): TriremeError {

@@ -2,7 +2,7 @@ import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 
 /** Writes whole fields: a tag and a value. */
 export class FieldWriter extends BinaryWriter {
-  integerField(number: number, value: number): void {
+  integerField(number: number, value: number | bigint): void {
     this.tag(number, WireType.Varint).int64(value);
   }
 

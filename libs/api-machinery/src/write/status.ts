@@ -1,4 +1,5 @@
 import { type FieldError, type KubeObject, Problems, type Resource, valueAt } from "@trireme/api";
+import { isNumeric } from "@trireme/base";
 
 /** Status fields of built-in kinds that count pods or generations. */
 const COUNTS = [
@@ -11,7 +12,7 @@ export function validateStatus(resource: Resource, object: KubeObject, old: Kube
   const problems = new Problems();
   for (const name of resource.custom === undefined ? COUNTS : []) {
     const value = valueAt(object, ["status", name]);
-    if (typeof value !== "number" || value >= 0 || value === valueAt(old, ["status", name])) continue;
+    if (!isNumeric(value) || value >= 0 || value === valueAt(old, ["status", name])) continue;
     problems.invalid(`status.${name}`, value, "must be greater than or equal to 0");
   }
   return problems.list;

@@ -1,3 +1,4 @@
+import type { Int64 } from "@trireme/base";
 import type { Problems } from "../values/field-error.ts";
 
 export function inRange(path: string, value: number | undefined, min: number, max: number, problems: Problems): void {
@@ -15,6 +16,6 @@ export function validateIntOrPercent(value: number | string, path: string, probl
   }
 }
 
-export function notNegative(value: number | undefined, path: string, problems: Problems): void {
+export function notNegative(value: Int64 | undefined, path: string, problems: Problems): void {
   if (value !== undefined && value < 0) problems.invalid(path, value, "must be greater than or equal to 0");
 }

@@ -49,8 +49,12 @@ describe("decodeStrict", () => {
     expect(message).toContain("spec.template.spec.containers: expected a list, got an object");
   });
 
-  it("rejects integers that would be rounded", () => {
-    expect(failure(() => decodeStrict(PODS, pod({ terminationGracePeriodSeconds: 2 ** 53 })))).toContain("rounded");
+  it("rejects integers that do not fit their field", () => {
+    expect(failure(() => decodeStrict(PODS, pod({ terminationGracePeriodSeconds: 2 ** 63 })))).toContain("64 bits");
+    expect(failure(() => decodeStrict(PODS, pod({ priority: 2n ** 53n })))).toContain("does not fit 32 bits");
+    for (const securityContext of [{ runAsUser: 2n ** 53n }, { supplementalGroups: [1, 2n ** 53n] }]) {
+      expect(failure(() => decodeStrict(PODS, pod({ securityContext })))).toContain("expected an integer within");
+    }
     expect(failure(() => decodeStrict(PODS, pod({ priority: 2 ** 31 })))).toContain("does not fit 32 bits");
     expect(failure(() => decodeStrict(PODS, pod({ priority: 1.5 })))).toContain("spec.priority: expected an integer");
     const exact = Number.MAX_SAFE_INTEGER;

@@ -1,4 +1,4 @@
-import { TriremeError, ownValue } from "@trireme/base";
+import { TriremeError, exactNumber, ownValue } from "@trireme/base";
 import { isObject } from "../values/json.ts";
 import { shorten } from "../values/shorten.ts";
 import { closest } from "../values/suggest.ts";
@@ -102,6 +102,8 @@ function checkKind(schema: Message, value: Record<string, unknown>): void {
 /** As in Go, null in a list or map decodes to the zero value. Helm templates emit null for unset values. */
 const ZERO_VALUES: Readonly<Record<string, unknown>> = { string: "", bytes: "", quantity: "0", strings: [] };
 
+const isBigInt = (value: unknown): boolean => typeof value === "bigint";
+
 class Decoder {
   readonly wrong: { field: string; message: string }[] = [];
   /** Messages for unknown and duplicate fields, in document order and in Kubernetes' wording. */
@@ -184,7 +186,10 @@ class Decoder {
   }
 
   private field(field: Field<unknown, Presence>, value: unknown, path: string, depth: number): unknown {
-    const { shape, of } = field.definition;
+    const { shape, of, safe } = field.definition;
+    if (safe && (Array.isArray(value) ? value.some(isBigInt) : isBigInt(value))) {
+      return this.report(path, `expected an integer within ±${Number.MAX_SAFE_INTEGER}`);
+    }
     if (shape === "one") return this.value(of, value, path, depth);
     if (shape === "list") {
       if (!Array.isArray(value)) return this.report(path, `expected a list, got ${describeValue(value)}`);
@@ -222,6 +227,9 @@ class Decoder {
   private anything(value: unknown, path: string, depth: number): unknown {
     this.count(1);
     if (typeof value === "string") return value.toWellFormed();
+    if (typeof value === "number") {
+      return Number.isFinite(value) ? exactNumber(value) : this.report(path, "the number does not fit 64 bits");
+    }
     if (typeof value !== "object" || value === null) return value;
     if (depth > MAX_DEPTH) return this.report(path, `nested deeper than ${MAX_DEPTH} levels`);
     if (Array.isArray(value)) return value.map((item, index) => this.anything(item, `${path}[${index}]`, depth + 1));

@@ -12,6 +12,7 @@
  * export interface ContainerPort extends Infer<typeof ContainerPort> {}
  * ```
  */
+import type { Int64 } from "@trireme/base";
 
 /** Leaf value types. Some, such as `quantity` and `time`, are strings in JSON but messages in protobuf. */
 export type Scalar =
@@ -34,7 +35,7 @@ interface ScalarTypes {
   string: string;
   bool: boolean;
   int32: number;
-  int64: number;
+  int64: Int64;
   double: number;
   quantity: string;
   intOrString: number | string;
@@ -78,6 +79,7 @@ interface FieldDefinition {
   /** The type in protobuf, if it differs from the type in JSON. */
   readonly wire?: Message;
   readonly unpublished?: boolean;
+  readonly safe?: boolean;
   readonly gate?: { readonly name: string; readonly except: unknown };
 }
 
@@ -117,6 +119,11 @@ export class Field<T, N extends Presence = "optional"> {
   /** Serializes the field even when empty, as Go does for structs and for fields without `omitempty`. */
   neverOmitted(): Field<T, N> {
     return this.with({ neverOmitted: true });
+  }
+
+  /** Rejects integers beyond 2^53, so that the value is no bigint. For fields that the server sets or limits anyway. */
+  safe(): Field<T extends unknown[] ? number[] : number, N> {
+    return new Field({ ...this.definition, safe: true }, this.presence);
   }
 
   /** Marks a map list keyed by these fields. The first key is also the strategic merge patch key. */
@@ -252,8 +259,8 @@ function field<T>(number: number, shape: FieldDefinition["shape"], of: Scalar | 
 export const str = (number: number): Field<string> => field(number, "one", "string");
 export const bool = (number: number): Field<boolean> => field(number, "one", "bool");
 export const int32 = (number: number): Field<number> => field(number, "one", "int32");
-/** A 64-bit integer. JSON values beyond 2^53 are rejected. */
-export const int64 = (number: number): Field<number> => field(number, "one", "int64");
+/** A 64-bit integer, which is a bigint beyond 2^53. */
+export const int64 = (number: number): Field<Int64> => field(number, "one", "int64");
 export const double = (number: number): Field<number> => field(number, "one", "double");
 /** A quantity such as `500m` or `1Gi`. Numbers are decoded to strings. */
 export const quantity = (number: number): Field<string> => field(number, "one", "quantity");

@@ -9,7 +9,7 @@ export interface Column {
 }
 
 /** A table cell. Null if a custom resource has no value for the column. */
-export type Cell = string | number | boolean | null;
+export type Cell = string | number | bigint | boolean | null;
 
 /** Converts objects of one kind to table rows. */
 export interface PrinterOf<T> {

@@ -1,3 +1,4 @@
+import { isNumeric } from "@trireme/base";
 import { isQuantity, parseQuantity } from "../values/quantity.ts";
 import { shorten } from "../values/shorten.ts";
 import { type TimeType, canonicalTime } from "../values/time.ts";
@@ -22,7 +23,7 @@ export function readScalar(type: Exclude<Scalar, "any">, value: unknown): Scalar
     case "int64":
       return readInteger(type, value);
     case "double":
-      return typeof value === "number" ? { value } : expected("a number", value);
+      return isNumeric(value) ? { value: Number(value) } : expected("a number", value);
     case "intOrString":
       return typeof value === "string"
         ? { value: value.toWellFormed() }
@@ -42,13 +43,12 @@ export function readScalar(type: Exclude<Scalar, "any">, value: unknown): Scalar
 }
 
 function readInteger(type: "int32" | "int64", value: unknown, words = `an integer (${type})`): ScalarResult {
-  if (typeof value !== "number") return expected(words, value);
-  if (!Number.isInteger(value)) return expected(words, value);
+  if (!isNumeric(value) || !Number.isInteger(Number(value))) return expected(words, value);
   if (type === "int32" && (value > INT32_MAX || value < -INT32_MAX - 1)) {
     return { problem: `expected ${words}, got ${value}, which does not fit 32 bits` };
   }
-  if (!Number.isSafeInteger(value)) {
-    return { problem: `expected ${words}, got a number beyond ±${Number.MAX_SAFE_INTEGER}, which would be rounded` };
+  if (typeof value === "number" && !Number.isSafeInteger(value)) {
+    return { problem: `expected ${words}, got ${value}, which does not fit 64 bits` };
   }
   return { value: value === 0 ? 0 : value };
 }
@@ -61,8 +61,8 @@ function readTime(type: TimeType, value: unknown): ScalarResult {
 }
 
 function readQuantity(value: unknown): ScalarResult {
-  const text = typeof value === "string" ? value.trim() : value;
-  if ((typeof text !== "string" && typeof text !== "number") || !isQuantity(text)) {
+  const text = typeof value === "string" ? value.trim() : isNumeric(value) ? String(value) : "";
+  if (!isQuantity(text)) {
     return expected("a quantity such as 500m or 1Gi", value);
   }
   // Normalized as in Kubernetes, so that 0.5 and 500m compare equal.
@@ -89,6 +89,7 @@ export function describeValue(value: unknown): string {
     case "string":
       return `the string ${JSON.stringify(shorten(value, QUOTED_LENGTH))}`;
     case "number":
+    case "bigint":
       return `the number ${value}`;
     case "boolean":
       return `the boolean ${value}`;

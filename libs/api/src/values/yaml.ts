@@ -2,20 +2,21 @@
  * Parser options and a duplicate key check for the `yaml` package. Like kubectl, the API parses YAML 1.1 but treats
  * timestamps and sexagesimal numbers as strings.
  */
+import { exactNumber, toInt64 } from "@trireme/base";
 import { fromBase64 } from "./base64.ts";
 
 const NUMBER = /^[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?$/;
 const RADIX_INTEGER = /^([-+]?)0(?:([xX][0-9a-fA-F]+|[bB][01]+)|[oO]?([0-7]+))$/;
 
 /** Parses a plain scalar as a number, or returns it unchanged if it is not numeric. Underscores separate digits. */
-function numberIn(text: string): number | string {
+function numberIn(text: string): number | bigint | string {
   const plain = text.replaceAll("_", "");
   const [, sign, prefixed, octal] = RADIX_INTEGER.exec(plain) ?? [];
   if (sign !== undefined)
-    return Number(prefixed === undefined ? `0o${octal}` : `0${prefixed}`) * (sign === "-" ? -1 : 1);
+    return toInt64(BigInt(prefixed === undefined ? `0o${octal}` : `0${prefixed}`) * (sign === "-" ? -1n : 1n));
   const value = NUMBER.test(plain) ? Number(plain) : Number.NaN;
   // Normalize -0 to 0. Keep the value as a string if it is not numeric or overflows a double.
-  return Number.isFinite(value) ? value || 0 : text;
+  return Number.isFinite(value) ? exactNumber(value || 0, plain) : text;
 }
 
 interface ScalarTag {

@@ -145,7 +145,8 @@ const TYPE_NAMES: Partial<Record<Type["kind"], string>> = {
 
 /** Converts a JSON value to its declared type. Other values are returned unchanged. */
 export function convert(value: unknown, { kind }: Type): Value {
-  if (typeof value === "number") return kind !== "double" && Number.isInteger(value) ? BigInt(value) : value;
+  if (typeof value === "number") return kind !== "double" && Number.isSafeInteger(value) ? BigInt(value) : value;
+  if (typeof value === "bigint" && kind === "double") return Number(value);
   if (typeof value === "string" && kind !== "string") {
     if (kind === "timestamp") return new Timestamp(parseTimestamp(value) ?? 0n);
     if (kind === "duration") return new Duration(parseDuration(value) ?? 0n);

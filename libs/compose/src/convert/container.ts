@@ -28,7 +28,7 @@ export function convertContainer(service: Service): void {
     tty: source.isTrue("tty") || undefined,
   });
   const grace = source.given("stop_grace_period")?.seconds() ?? STOP_GRACE_SECONDS;
-  pod.spec.terminationGracePeriodSeconds = Math.max(grace, pod.spec.terminationGracePeriodSeconds ?? 0);
+  pod.spec.terminationGracePeriodSeconds = Math.max(grace, Number(pod.spec.terminationGracePeriodSeconds ?? 0));
   Object.assign(pod.annotations, annotationsOf(service, "labels"), annotationsOf(service, "annotations"));
   convertRuntime(service);
   convertResources(service);

@@ -14,7 +14,7 @@ import {
   qualifiedNameProblems,
 } from "@trireme/api";
 import { applyDefaults, validateBuiltIn } from "@trireme/api-machinery";
-import { assert } from "@trireme/base";
+import { assert, parseJson } from "@trireme/base";
 import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
 import type { ConvertOptions, ImageInfo, NodeFolder, ProjectVolume } from "../conversion.ts";
 import type { Project } from "../load/load.ts";
@@ -161,7 +161,7 @@ export class Context {
       annotations: unlessEmpty(annotations),
     };
     const json = JSON.stringify({ apiVersion: apiVersionOf(resource), kind, metadata, ...content });
-    const stored = applyDefaults(resource, decodeStrict(resource, JSON.parse(json)).object);
+    const stored = applyDefaults(resource, decodeStrict(resource, parseJson(json)).object);
     // Add a Job's selector for validation, as the apiserver would.
     if (kind === "Job" && pod) (stored as Job).spec.selector = { matchLabels: this.selector(pod) };
     const [error] = validateBuiltIn(resource, stored, behaviorOf(resource));
@@ -171,7 +171,7 @@ export class Context {
         "correct the key that sets this field",
       );
     }
-    this.added.set(`${kind}/${name}`, { object: JSON.parse(json) as KubeObject, source });
+    this.added.set(`${kind}/${name}`, { object: parseJson(json) as KubeObject, source });
   }
 
   has(kind: string, name: string): boolean {

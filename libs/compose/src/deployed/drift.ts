@@ -23,7 +23,7 @@ import {
   decodeStrict,
 } from "@trireme/api";
 import { applyDefaults } from "@trireme/api-machinery";
-import { isRecord } from "@trireme/base";
+import { isRecord, parseJson } from "@trireme/base";
 import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
 import { SECRET_LABEL, isConverted } from "./members.ts";
 
@@ -59,7 +59,7 @@ export function addedFields(desired: KubeObject, after: KubeObject): Drift[] {
   if (resource === undefined || resource.kind === "PersistentVolumeClaim") return [];
   const { kind, singular } = resource;
   const { labels, name, namespace } = desired.metadata;
-  const wanted = applyDefaults(resource, decodeStrict(resource, JSON.parse(JSON.stringify(desired))).object);
+  const wanted = applyDefaults(resource, decodeStrict(resource, parseJson(JSON.stringify(desired))).object);
   const paths = differences(wanted, after, "").filter((path) => !AUTOMATIC.some((one) => one.test(path)));
   // The annotations of these kinds direct traffic.
   if (["Ingress", "Service", "NetworkPolicy"].includes(kind)) {

@@ -11,7 +11,7 @@ import {
   podSpecOf,
   podTemplateOf,
 } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, parseJson } from "@trireme/base";
 import { CONFIG_CHECKSUM, RESTARTS_WITH } from "@trireme/extensions";
 import { environmentSecret, variableOf } from "../convert/environment.ts";
 import { TLS_ACME, tlsOf } from "../convert/ingress.ts";
@@ -129,7 +129,11 @@ const find = <T extends KubeObject>(objects: readonly KubeObject[], kind: string
 function put(objects: KubeObject[], head: KubeObject, content: object | undefined, successor?: KubeObject): void {
   const old = find(objects, head.kind!, head.metadata.name);
   const index = (old ?? successor) ? objects.indexOf((old ?? successor)!) : objects.length;
-  objects.splice(index, old ? 1 : 0, ...(content ? [JSON.parse(JSON.stringify({ ...head, ...content }))] : []));
+  objects.splice(
+    index,
+    old ? 1 : 0,
+    ...(content ? [parseJson(JSON.stringify({ ...head, ...content })) as KubeObject] : []),
+  );
 }
 
 function editVariable(

@@ -1,4 +1,5 @@
 import type { KubeObject, PolicyRule, Role, RoleBinding } from "@trireme/api";
+import { parseJson } from "@trireme/base";
 import { controllerUser } from "@trireme/extensions";
 import { type PolicySource, rulesOf } from "../auth/rbac/policies.ts";
 import { type User, accountNamespace } from "../request/user.ts";
@@ -35,7 +36,7 @@ export async function formerRules(
     records.push(...(await segments.records(segment, 0, Infinity)).filter(({ row }) => isWanted(row)));
     if (++decoded === MAX_SEGMENTS) break;
   }
-  const deleted = records.map(({ objects }) => (JSON.parse(`{${objects}}`) as { before: KubeObject }).before);
+  const deleted = records.map(({ objects }) => (parseJson(`{${objects}}`) as { before: KubeObject }).before);
   const roles = new Map(
     deleted.filter(({ kind }) => kind === "Role").map((role) => [role.metadata.name, role as Role]),
   );

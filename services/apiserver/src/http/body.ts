@@ -1,7 +1,7 @@
 import type { Readable } from "node:stream";
 import type { RepeatedKeys } from "@trireme/api";
 import { decodeProtobuf } from "@trireme/api-machinery";
-import { TriremeError, systemClock } from "@trireme/base";
+import { TriremeError, parseJson, systemClock } from "@trireme/base";
 import { TimeSlice } from "@trireme/overload";
 import { type User, flowOf } from "../request/user.ts";
 import { parseYaml } from "../yaml/yaml-thread.ts";
@@ -105,7 +105,7 @@ export async function parseAnyBody(body: Buffer, contentType: string | undefined
 }
 
 async function parseText(text: string, type: string, user: User): Promise<ParsedBody> {
-  if (type !== YAML_TYPE) return parseJson(text);
+  if (type !== YAML_TYPE) return parseJsonBody(text);
   // Try JSON first, since kubectl sends JSON with the YAML media type. Fall back to YAML for flow mappings.
   const parsed = text.trimStart().startsWith("{") ? jsonIn(text) : undefined;
   if (parsed !== undefined) return parsed;
@@ -120,7 +120,7 @@ export function parseBody(body: Buffer, contentType: string | undefined): unknow
   if (body.length === 0) return undefined;
   const type = mediaTypeOf(contentType);
   if (type === YAML_TYPE) throw unsupported(type, [JSON_TYPE, PROTOBUF_TYPE]);
-  return type === PROTOBUF_TYPE ? decodeProtobuf(body) : parseJson(body.toString()).value;
+  return type === PROTOBUF_TYPE ? decodeProtobuf(body) : parseJsonBody(body.toString()).value;
 }
 
 /** Returns the media type of a body, which is JSON by default. Throws UnsupportedMediaType. */
@@ -138,9 +138,9 @@ function unsupported(type: string, supported: readonly string[]): TriremeError {
   );
 }
 
-function parseJson(text: string): ParsedBody {
+function parseJsonBody(text: string): ParsedBody {
   try {
-    return { value: JSON.parse(text), repeated: { fields: repeatedJsonKeys(text) } };
+    return { value: parseJson(text), repeated: { fields: repeatedJsonKeys(text) } };
   } catch (thrown) {
     if (!(thrown instanceof SyntaxError)) throw thrown;
     throw new TriremeError("BadRequest", `the body is not valid JSON: ${thrown.message}`, { cause: thrown });
@@ -151,7 +151,7 @@ function parseJson(text: string): ParsedBody {
 function jsonIn(text: string): ParsedBody | undefined {
   let value: unknown;
   try {
-    value = JSON.parse(text);
+    value = parseJson(text);
   } catch {
     return undefined;
   }

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import type { KubeObject } from "@trireme/api";
-import { TriremeError, errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom, parseJson } from "@trireme/base";
 import type { Convert } from "../storage/conversions.ts";
 import { type WebhookTransport, webhookUrl } from "../egress/webhook-transport.ts";
 
@@ -28,7 +28,7 @@ export function convertWith(transport: Pick<WebhookTransport, "post">): Convert 
         const reason = signal.aborted ? "context deadline exceeded" : errorFrom(thrown).message;
         throw new Error(`Post "${url.href}": ${reason}`, { cause: thrown });
       });
-      const { response } = JSON.parse(body) as Review;
+      const { response } = parseJson(body) as Review;
       const { result, convertedObjects = [] } = response ?? {};
       if (result?.status !== "Success") throw new Error(result?.message || "the response has no result");
       if (response?.uid !== uid) throw new Error("the response uid does not match the request uid");

@@ -22,7 +22,7 @@ export function toDeletionOptions(options: DeleteOptions, dryRun = false): Delet
   }
   const legacy = orphanDependents === undefined ? undefined : orphanDependents ? "Orphan" : "Background";
   return {
-    gracePeriodSeconds,
+    gracePeriodSeconds: gracePeriodSeconds === undefined ? undefined : Number(gracePeriodSeconds),
     propagationPolicy: propagationPolicy ?? legacy,
     uid: preconditions?.uid,
     resourceVersion: preconditions?.resourceVersion,

@@ -50,7 +50,7 @@ export async function createToken(
   const request = adoptPath(KIND, decoded.object as TokenRequest, target.namespace, target.name);
   const spec: TokenRequestSpec = request.spec ?? {};
   const audiences = (spec.audiences ?? []).length === 0 ? [...API_AUDIENCES] : spec.audiences!;
-  const expirationSeconds = spec.expirationSeconds ?? DEFAULT_SECONDS;
+  const expirationSeconds = Number(spec.expirationSeconds ?? DEFAULT_SECONDS);
   checkExpiration(target, expirationSeconds);
   const account = await read(target);
   if (account === undefined) throw notFound(target.resource, target.name);

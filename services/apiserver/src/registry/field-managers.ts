@@ -1,6 +1,6 @@
 import { ANNOTATIONS_BYTES, type KubeObject } from "@trireme/api";
 import { MAX_MANAGER_LENGTH, serverSideApply, trackScale, trackUpdate, withEmptyFields } from "@trireme/api-machinery";
-import { TriremeError, hasCode } from "@trireme/base";
+import { TriremeError, hasCode, parseJson } from "@trireme/base";
 import type { Caller, PatchOptions, Target, WriteOptions } from "../request/request.ts";
 import { strategyFor } from "./kinds/strategies.ts";
 import { rfc3339 } from "./metadata.ts";
@@ -73,7 +73,7 @@ async function lastAppliedOf(
 ): Promise<KubeObject | undefined> {
   const text = live?.metadata.annotations?.[LAST_APPLIED];
   try {
-    return text ? (await readBody(write, target, JSON.parse(text), {})).object : undefined;
+    return text ? (await readBody(write, target, parseJson(text), {})).object : undefined;
   } catch (thrown) {
     if (thrown instanceof SyntaxError || hasCode(thrown, "BadRequest")) return undefined;
     throw thrown;

@@ -13,7 +13,16 @@ import { fenceCompare, fencedError } from "./fence.ts";
 import { StoreBudget, type WriteKind } from "./store-budget.ts";
 import type { Fence } from "../request/request.ts";
 import type { Author, AuthoredTxn } from "../storage/authors.ts";
-import { FORMAT_GZIP, FORMAT_MSGPACK, decodeObject, encodeObject, sizeOf } from "../storage/codec.ts";
+import {
+  FORMAT_GZIP,
+  FORMAT_INT64,
+  FORMAT_MSGPACK,
+  decodeObject,
+  encodeObject,
+  hasBigInt,
+  needsInt64,
+  sizeOf,
+} from "../storage/codec.ts";
 import { fenceKey, keyOfObject, pathOf } from "../storage/keys.ts";
 import { StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
@@ -182,6 +191,7 @@ export class ObjectStore {
     const preconditions = change.preconditions ?? [];
     const compresses = at.resource.group === CUSTOMRESOURCEDEFINITIONS.group && this.allServersRead(FORMAT_GZIP);
     const value = change.next && encodeObject(change.next, compresses ? FORMAT_GZIP : FORMAT_MSGPACK);
+    if (value !== undefined) this.checkInt64(at, current, change.next!, value);
     const own: TxnOp = value === undefined ? { deleteRange: { key } } : { put: { key, value } };
     const observedKeys = [
       key,
@@ -209,6 +219,18 @@ export class ObjectStore {
     const result = await this.store.txn(request).finally(() => this.budget.reserve(namespace, -added));
     if (!result.succeeded) return readFailure(result, key, preconditions, fence);
     return { after: value && this.cache.written(key, value, result.revision, change.next!) };
+  }
+
+  /**
+   * Throws Forbidden while an older server would round an integer of a built-in kind, possibly to a value that fails
+   * every list of a Go client. Such a server has always rounded those in custom resources and their definitions.
+   */
+  private checkInt64(at: Location, current: StoredObject | undefined, next: KubeObject, value: Uint8Array): void {
+    if (at.resource.custom !== undefined || at.resource.group === CUSTOMRESOURCEDEFINITIONS.group) return;
+    if (!needsInt64(next, value) || hasBigInt(current?.object)) return;
+    // Every recorded server reads format 0. An API in memory has no such records.
+    if (this.allServersRead(FORMAT_INT64) || !this.allServersRead(0)) return;
+    throw forbidden(at.resource, at.name, "an integer beyond 2^53 cannot be stored until all servers are upgraded");
   }
 }
 

@@ -1,4 +1,5 @@
 import { type KubeObject, stringifyObject } from "@trireme/api";
+import { parseJson } from "@trireme/base";
 
 export type EventType = "ADDED" | "MODIFIED" | "DELETED";
 
@@ -82,7 +83,7 @@ export class StoredObject {
    */
   readOnce(): KubeObject {
     const known = this.kept ?? this.decoded?.deref();
-    return known ?? this.encoded?.decode() ?? (JSON.parse(this.bytes!.toString()) as KubeObject);
+    return known ?? this.encoded?.decode() ?? (parseJson(this.bytes!.toString()) as KubeObject);
   }
 
   get json(): Buffer {

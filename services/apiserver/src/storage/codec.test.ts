@@ -1,3 +1,4 @@
+import type { KubeObject } from "@trireme/api";
 import { pack } from "@trireme/bus";
 import { expect, it } from "vitest";
 import { FORMAT_GZIP, decodeObject, encodeObject, uncompressedBytes } from "./codec.ts";
@@ -40,4 +41,13 @@ it("repairs times in maps and in the metadata of custom resources, and no other 
   };
   const read = objects("2026-01-01t00:00:00z").map((object) => decodeObject(encodeObject(object), 7));
   expect(read).toEqual(objects("2026-01-01T00:00:00Z"));
+});
+
+it("reads integers of 64 bits, and those that earlier releases stored as floats, as clients send them", () => {
+  const read = (spec: unknown[], format?: number) =>
+    decodeObject(encodeObject({ ...DEFINITION, spec } as KubeObject, format), 7);
+  const exact = [2n ** 53n, -(2n ** 53n), 2n ** 63n - 1n, -(2n ** 63n), 2 ** 53 - 1, 0.5, 1e19];
+  expect(read(exact)).toMatchObject({ spec: exact });
+  expect(read([1e18])).toMatchObject({ spec: [10n ** 18n] });
+  expect(read([0.5, -1e18], FORMAT_GZIP)).toMatchObject({ spec: [0.5, -(10n ** 18n)] });
 });

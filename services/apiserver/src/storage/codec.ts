@@ -1,5 +1,5 @@
 import { constants, gunzipSync, gzipSync } from "node:zlib";
-import { TriremeError, assert } from "@trireme/base";
+import { TriremeError, assert, parseJson } from "@trireme/base";
 import { pack, unpack } from "@trireme/bus";
 import { type KubeObject, ObjectMeta, repairTimes, resourceForKind } from "@trireme/api";
 
@@ -12,8 +12,16 @@ export const FORMAT_MSGPACK = 1;
  */
 export const FORMAT_GZIP = 2;
 
+/**
+ * Integers beyond 2^53, in either encoding. Never a marker: older releases read such a value, but round the integers.
+ */
+export const FORMAT_INT64 = 3;
+
 /** The newest format that this release reads. Servers report it in their host records. */
-export const NEWEST_FORMAT = 2;
+export const NEWEST_FORMAT = 3;
+
+/** Type bytes of msgpack. */
+const [FLOAT64, INT64] = [0xcb, 0xd3];
 
 /** Byte 1 of a stored value marks the payload as plaintext or encrypted (see `trust/sealing/envelope.ts`). */
 const OPEN = 0;
@@ -60,10 +68,35 @@ export function decodeObject(value: Uint8Array, modRevision: number): KubeObject
   assert(value[0] === FORMAT_MSGPACK || value[0] === FORMAT_GZIP, `stored object has unknown format ${value[0]}`);
   assert(value[1] === OPEN, "an encrypted value was read without the sealed store");
   const payload = value.subarray(2);
-  const object = unpack(value[0] === FORMAT_GZIP ? gunzipSync(payload) : payload) as KubeObject;
+  const body = value[0] === FORMAT_GZIP ? gunzipSync(payload) : payload;
+  const read = unpack(body);
+  // Earlier releases stored large integers as floats. They must equal the integers that clients read and send back.
+  const object = (mayHaveLargeFloat(body) ? parseJson(JSON.stringify(read)) : read) as KubeObject;
   const builtIn = resourceForKind(object.apiVersion ?? "", object.kind ?? "");
   if (builtIn === undefined) repairTimes(ObjectMeta, object.metadata);
   else repairTimes(builtIn.schema, object);
   object.metadata.resourceVersion = String(modRevision);
   return object;
+}
+
+/** Searches for the first two bytes of a float whose magnitude is between 2^49 and 2^65. */
+function mayHaveLargeFloat(body: Uint8Array): boolean {
+  for (let at = indexOf(body, FLOAT64); at !== -1; at = indexOf(body, FLOAT64, at + 1)) {
+    if ((body[at + 1]! & 0x7f) === 0x43) return true;
+  }
+  return false;
+}
+
+/** Whether an object needs {@link FORMAT_INT64}. A search of its msgpack `value` rules out nearly all objects. */
+export function needsInt64(object: KubeObject, value: Uint8Array): boolean {
+  return indexOf(value, INT64) !== -1 && hasBigInt(object);
+}
+
+export function hasBigInt(value: unknown): boolean {
+  return typeof value === "object" && value !== null ? Object.values(value).some(hasBigInt) : typeof value === "bigint";
+}
+
+/** Unlike the method of Uint8Array, that of Buffer uses `memchr`. */
+function indexOf(bytes: Uint8Array, byte: number, from = 0): number {
+  return Buffer.prototype.indexOf.call(bytes, byte, from) as number;
 }

@@ -1,5 +1,5 @@
 import { Worker } from "node:worker_threads";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, parseJson } from "@trireme/base";
 import { Shares } from "@trireme/overload";
 import { type User, flowOf } from "../request/user.ts";
 import type { YamlDocument } from "./read-documents.ts";
@@ -27,7 +27,7 @@ export class YamlThread {
   async parse(text: string, user: User): Promise<YamlDocument[]> {
     const result = await this.turns.run(flowOf(user).key, () => this.send(text));
     if ("problem" in result) throw new TriremeError("BadRequest", `the body is not valid YAML: ${result.problem}`);
-    return JSON.parse(result.json) as YamlDocument[];
+    return parseJson(result.json) as YamlDocument[];
   }
 
   private send(text: string): Promise<Result> {

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { type KubeObject, parseWarnings } from "@trireme/api";
-import { type ErrorCode, errorFrom, hasCode, sleep } from "@trireme/base";
+import { type ErrorCode, errorFrom, hasCode, parseJson, sleep } from "@trireme/base";
 import type { ApiClient, RawResponse } from "@trireme/client";
 import { MANIFEST_MANAGER } from "@trireme/extensions";
 import { desiredState } from "@trireme/release";
@@ -76,7 +76,7 @@ async function planChange(
       .toString()
       .replaceAll(UNUSED_NAME, name)
       .replaceAll(uid, before.metadata.uid ?? "");
-    return { manifest, result: "replaced", before, after: JSON.parse(text) as KubeObject };
+    return { manifest, result: "replaced", before, after: parseJson(text) as KubeObject };
   }
 }
 

@@ -1,4 +1,4 @@
-import { hasCode } from "@trireme/base";
+import { hasCode, parseJson } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
 
 type Parameter = string | number | boolean | readonly string[] | undefined;
@@ -16,7 +16,7 @@ export async function getIfServed<T>(
     [value ?? []].flat().map((one): [string, string] => [name, String(one)]),
   );
   const { body, status } = await client.raw("GET", `${path}?${new URLSearchParams(parameters)}`);
-  if (status === 200) return JSON.parse(body.toString()) as T;
+  if (status === 200) return parseJson(body.toString()) as T;
   const error = errorFromResponse(status, body);
   if (hasCode(error, "Forbidden") || hasCode(error, "NotFound")) return undefined;
   throw error;

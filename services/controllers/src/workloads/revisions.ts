@@ -51,7 +51,7 @@ export function revisionName(owner: Revised, existing: readonly ControllerRevisi
 function historyOf(owner: Revised, existing: readonly ControllerRevision[]): ControllerRevision[] {
   return existing
     .filter((one) => controllerOf(one)?.uid === owner.metadata.uid)
-    .toSorted((a, b) => a.revision - b.revision);
+    .toSorted((a, b) => Number(BigInt(a.revision) - BigInt(b.revision)));
 }
 
 /**
@@ -88,13 +88,14 @@ export function decideRevisions(
   const name = revisionName(owner, existing);
   const own = historyOf(owner, existing);
   const newest = own.at(-1)?.revision ?? 0;
-  // Cap the revision: the API rejects larger integers, and an unwritable history would block every rollout.
-  const revision = Math.min(newest + 1, Number.MAX_SAFE_INTEGER);
+  // Cap the revision: older servers reject larger integers, and an unwritable history would block every rollout.
+  const revision = Math.min(Number(newest) + 1, Number.MAX_SAFE_INTEGER);
   const same = own.find(({ metadata }) => metadata.name === name);
   const actions: RevisionAction[] = [];
   if (same === undefined) actions.push({ type: "create", name, revision });
   // A template that is used again, e.g. after an undo, becomes the newest revision.
-  else if (same.revision < newest) actions.push({ type: "renumber", existing: same, revision });
+  else if (same.revision < newest && same.revision < revision)
+    actions.push({ type: "renumber", existing: same, revision });
   const idle = own.filter(({ metadata }) => metadata.name !== name && !used.has(metadata.name));
   const excess = idle.slice(0, Math.max(0, idle.length - (owner.spec.revisionHistoryLimit ?? 10)));
   return [...actions, ...excess.map((one) => ({ type: "delete" as const, existing: one }))];

@@ -1,7 +1,7 @@
 import { mkdir, readFile, readdir, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import { type Clock, parseJson } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 
 /** Delay that coalesces writes, since a starting pod changes several times per second. */
@@ -34,7 +34,7 @@ export class ManifestStore {
     for (const file of await readdir(this.dir)) {
       if (!file.endsWith(SUFFIX)) continue;
       try {
-        pods.push(JSON.parse(await readFile(join(this.dir, file), "utf8")) as Pod);
+        pods.push(parseJson(await readFile(join(this.dir, file), "utf8")) as Pod);
       } catch (error) {
         this.log.warn("failed to read cached manifest", { file, err: error });
       }

@@ -1,4 +1,4 @@
-import { type ErrorCode, TriremeError } from "@trireme/base";
+import { type ErrorCode, TriremeError, parseJson } from "@trireme/base";
 import { type ClientCommand, commandHeaders } from "@trireme/extensions";
 import type { Send } from "@trireme/history";
 import { logOut, token } from "./session.ts";
@@ -58,7 +58,7 @@ export async function request<T>(path: string, options: RequestOptions = {}): Pr
     throw new TriremeError("Unknown", "the server did not respond", { cause });
   });
   options.onWarnings?.(response.headers.get("warning") ?? "");
-  if (response.ok) return (await response.json()) as T;
+  if (response.ok) return parseJson(await response.text()) as T;
   if (response.status === 401 && options.token === undefined) logOut("expired");
   const isJson = response.headers.get("content-type")?.includes("json");
   throw statusError(

@@ -1,4 +1,4 @@
-import { backoffDelay } from "@trireme/base";
+import { backoffDelay, parseJson } from "@trireme/base";
 import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest } from "@trireme/extensions";
 import { openSocket } from "./session.ts";
 import { Store } from "./store.ts";
@@ -58,7 +58,7 @@ export function connect(): void {
     clearTimeout(silence);
     silence = setTimeout(reconnect, SILENCE_MS);
     reconnects = 0;
-    const message = JSON.parse(data) as WatchMessage;
+    const message = parseJson(data) as WatchMessage;
     const watcher = watchers.get(message.id);
     if (message.type === "END" || message.type === "ERROR") watchers.delete(message.id);
     watcher?.onMessage(message);

@@ -1,6 +1,6 @@
 import { useMutation } from "@tanstack/react-query";
 import type { KubeObject } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, toInt64 } from "@trireme/base";
 import { qualifiedResource } from "@trireme/history";
 import { type ReactNode, useState } from "react";
 import { parse } from "yaml";
@@ -20,13 +20,16 @@ interface Review {
   readonly after: KubeObject;
 }
 
+const parseYaml = (text: string): unknown =>
+  parse(text, (_, value: unknown) => (typeof value === "bigint" ? toInt64(value) : value), { intAsBigInt: true });
+
 /** Sends only the edited fields, so that an edit keeps what others have changed meanwhile. */
 async function reviewEdit(path: string, base: string, text: string): Promise<Review> {
-  const edited: unknown = parse(text);
+  const edited: unknown = parseYaml(text);
   if (typeof edited !== "object" || edited === null || Array.isArray(edited)) {
     throw new TriremeError("BadRequest", "The text is not a YAML mapping.");
   }
-  const changes = (mergePatch(parse(base), edited) ?? {}) as Review["changes"];
+  const changes = (mergePatch(parseYaml(base), edited) ?? {}) as Review["changes"];
   const before = desiredOf(await request<KubeObject>(path));
   const after = desiredOf(await patch<KubeObject>(path, changes, { dryRun: "All", fieldValidation: "Strict" }));
   return { changes, before, after };

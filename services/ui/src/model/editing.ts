@@ -1,5 +1,5 @@
 import { type KubeObject, fromBase64 } from "@trireme/api";
-import { isRecord } from "@trireme/base";
+import { isRecord, parseJson } from "@trireme/base";
 import { desiredState } from "@trireme/history";
 
 const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
@@ -11,7 +11,7 @@ export function desiredOf(object: KubeObject): KubeObject {
   const { [LAST_APPLIED]: _, ...others } = metadata.annotations ?? {};
   const annotations = Object.keys(others).length > 0 ? others : undefined;
   const kept = { name, namespace, labels, annotations, finalizers, ownerReferences };
-  return JSON.parse(JSON.stringify({ apiVersion, kind, metadata: kept, ...rest })) as KubeObject;
+  return parseJson(JSON.stringify({ apiVersion, kind, metadata: kept, ...rest })) as KubeObject;
 }
 
 /** Returns the JSON merge patch (RFC 7386) from `before` to `after`, or undefined if they are equal. */

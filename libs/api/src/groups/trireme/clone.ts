@@ -29,7 +29,7 @@ export const ProjectCloneStatus = trireme("ProjectCloneStatus", {
   startTime: time(3),
   completionTime: time(4),
   conditions: list(5, Condition).by("type"),
-  revision: int64(6),
+  revision: int64(6).safe(),
   volumes: list(7, ProjectCloneVolume),
   namespaceUID: str(8),
 });

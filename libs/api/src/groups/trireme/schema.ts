@@ -39,7 +39,7 @@ export const ProjectSpec = trireme("ProjectSpec", {
 export interface ProjectSpec extends Infer<typeof ProjectSpec> {}
 
 export const ProjectRevision = trireme("ProjectRevision", {
-  revision: int64(1).neverOmitted().always(),
+  revision: int64(1).safe().neverOmitted().always(),
   secretName: str(2).neverOmitted().always(),
   digest: str(3).neverOmitted().always(),
   time: time(4).always(),
@@ -47,7 +47,7 @@ export const ProjectRevision = trireme("ProjectRevision", {
   author: str(6),
   outcome: str(7).oneOf("good", "failed"),
   changes: list(8, "string"),
-  generation: int64(9),
+  generation: int64(9).safe(),
 });
 export interface ProjectRevision extends Infer<typeof ProjectRevision> {}
 
@@ -81,7 +81,7 @@ export const ProjectFolder = trireme("ProjectFolder", {
 export interface ProjectFolder extends Infer<typeof ProjectFolder> {}
 
 export const ProjectStatus = trireme("ProjectStatus", {
-  observedGeneration: int64(1),
+  observedGeneration: int64(1).safe(),
   phase: str(2),
   message: str(3),
   conditions: list(4, Condition).by("type"),

@@ -1,5 +1,5 @@
 import { HTTP_STATUS, type MutatingWebhook, type ValidatingWebhook } from "@trireme/api";
-import { type ErrorCode, TriremeError } from "@trireme/base";
+import { type ErrorCode, TriremeError, parseJson } from "@trireme/base";
 
 /** A mutating or validating webhook. Only mutating webhooks have a `reinvocationPolicy`. */
 export type Webhook = ValidatingWebhook & Pick<MutatingWebhook, "reinvocationPolicy">;
@@ -71,7 +71,7 @@ function denialOf(name: string, status: Response["status"]): TriremeError {
 
 function parse(text: string): unknown {
   try {
-    return JSON.parse(text);
+    return parseJson(text);
   } catch {
     return undefined;
   }

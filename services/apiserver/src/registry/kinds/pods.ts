@@ -54,7 +54,7 @@ function resized(current: Pod, incoming: Pod): Pod {
 function gracePeriod(pod: Pod, requested: number | undefined): number {
   const isOver = pod.status?.phase === "Succeeded" || pod.status?.phase === "Failed";
   if ((pod.spec?.nodeName ?? "") === "" || isOver) return 0;
-  const grace = requested ?? pod.spec?.terminationGracePeriodSeconds ?? 30;
+  const grace = requested ?? Number(pod.spec?.terminationGracePeriodSeconds ?? 30);
   if (!Number.isInteger(grace)) throw new TriremeError("BadRequest", "gracePeriodSeconds must be an integer");
   // As in Kubernetes, a negative grace period is treated as one second.
   return grace < 0 ? 1 : Math.min(grace, MAX_GRACE_SECONDS);

@@ -10,6 +10,7 @@ import {
   isPodTerminal,
   podSpecOf,
 } from "@trireme/api";
+import { parseJson } from "@trireme/base";
 import { serviceName } from "@trireme/compose";
 import { NAME_LABEL, VOLUME_ANNOTATIONS, isStopped } from "@trireme/extensions";
 import { DEFAULT_TIMEOUT_MS, restartEnded } from "@trireme/release";
@@ -169,7 +170,7 @@ async function submitWithSecrets(
         ? { ...value, name: copies.get(value.name) }
         : value;
     };
-    const created = await submit({ ...pod, spec: JSON.parse(JSON.stringify(pod.spec), rename) as Pod["spec"] });
+    const created = await submit({ ...pod, spec: parseJson(JSON.stringify(pod.spec, rename)) as Pod["spec"] });
     const ownerReferences = [{ apiVersion: "v1", kind: "Pod", name: created.metadata.name, uid: created.metadata.uid }];
     for (const name of copies.values())
       await secrets.patch(name, { type: "merge", body: { metadata: { ownerReferences } } });

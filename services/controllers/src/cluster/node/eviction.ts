@@ -13,7 +13,7 @@ export function tolerationSeconds(pod: Pod, taint: Taint, defaultSeconds: number
   const matching = (pod.spec.tolerations ?? []).filter((toleration) => tolerates(toleration, taint));
   if (matching.length === 0) return taint.key === UNREACHABLE || taint.key === NOT_READY ? defaultSeconds : 0;
   const bounded = matching.flatMap(({ tolerationSeconds: seconds }) =>
-    seconds === undefined ? [] : [Math.max(0, seconds)],
+    seconds === undefined ? [] : [Math.max(0, Number(seconds))],
   );
   return bounded.length === 0 ? undefined : Math.min(...bounded);
 }

@@ -9,6 +9,7 @@ import {
   type StatefulSet,
   findCondition,
 } from "@trireme/api";
+import type { Int64 } from "@trireme/base";
 import type { Exposition, SampleLabels } from "@trireme/telemetry";
 import { addCondition, ownerLabels, perObject, secondsOf } from "./series.ts";
 
@@ -52,7 +53,8 @@ const GENERATION = [
 const OBSERVED_GENERATION = [
   "status_observed_generation",
   "Generation observed by the controller.",
-  ({ status }: { readonly status?: { readonly observedGeneration?: number } }) => status?.observedGeneration ?? 0,
+  ({ status }: { readonly status?: { readonly observedGeneration?: Int64 } }) =>
+    Number(status?.observedGeneration ?? 0),
 ] as const;
 
 /**

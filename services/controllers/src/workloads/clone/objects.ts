@@ -8,6 +8,7 @@ import {
   SELECTED_NODE,
   type Secret,
 } from "@trireme/api";
+import { parseJson } from "@trireme/base";
 import { pushedImageKey } from "@trireme/client";
 import { type ProjectVersion, SECRET_LABEL } from "@trireme/compose";
 import {
@@ -72,12 +73,13 @@ export function moved<T extends KubeObject>(mark: CopyMark, object: T): T {
 
 /** Replaces the project's name in labels and selectors, and in the names of its pushed images. */
 function renamed<T>({ source, name }: CopyMark, value: T): T {
-  return JSON.parse(JSON.stringify(value), (key, one: unknown) => {
+  const json = JSON.stringify(value, (key, one: unknown) => {
     if (typeof one !== "string") return one;
     if (key === PART_OF_LABEL && one === source) return name;
     const isImage = (key === "image" || key === "reference") && projectOfImage(one) === source;
     return isImage ? name + one.slice(source.length) : one;
-  }) as T;
+  });
+  return parseJson(json) as T;
 }
 
 export function versionFor(mark: CopyMark, version: ProjectVersion): ProjectVersion {

@@ -170,7 +170,7 @@ function dueStart(
   if (latest === undefined) return { scheduled: undefined, events: [], requeueAfterMs };
   const { startingDeadlineSeconds: deadline } = spec;
   // Start times older than startingDeadlineSeconds are skipped and do not count towards MAX_MISSED.
-  const notBefore = deadline === undefined ? -Infinity : now - deadline * 1000;
+  const notBefore = deadline === undefined ? -Infinity : now - Number(deadline) * 1000;
   if (latest < notBefore) {
     const message = `Missed scheduled time to start a job: ${rfc1123(latest)}`;
     return { scheduled: undefined, events: [{ type: "Warning", reason: "MissSchedule", message }], requeueAfterMs };

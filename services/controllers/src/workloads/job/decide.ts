@@ -164,7 +164,7 @@ export function finishTime({ status }: Job): number | undefined {
 
 function msToDeadline({ spec }: Job, startTime: string | undefined, now: number): number {
   if (spec.activeDeadlineSeconds === undefined || startTime === undefined) return Infinity;
-  return Date.parse(startTime) + spec.activeDeadlineSeconds * 1000 - now;
+  return Date.parse(startTime) + Number(spec.activeDeadlineSeconds) * 1000 - now;
 }
 
 function finishConditions(

@@ -7,6 +7,7 @@ import {
   type Secret,
   podTemplateOf,
 } from "@trireme/api";
+import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { CONFIG_CHECKSUM, NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
 import {
@@ -45,7 +46,7 @@ const SHARED_KINDS = new Set(["ConfigMap", "PersistentVolumeClaim"]);
 /** Returns the version of `spec.objects`. An object without a service's label belongs to the service of its name. */
 export function inlineVersion({ metadata: { name }, spec }: Project): ProjectVersion {
   // An empty key in YAML is null, which the API takes as unset.
-  const given = JSON.parse(JSON.stringify(spec.objects, (_, value: unknown) => value ?? undefined)) as KubeObject[];
+  const given = parseJson(JSON.stringify(spec.objects, (_, value: unknown) => value ?? undefined)) as KubeObject[];
   const objects = given.map((object) => {
     const owner = SHARED_KINDS.has(object.kind ?? "") ? {} : { [NAME_LABEL]: object.metadata.name };
     const labels = { ...owner, ...object.metadata.labels, [PART_OF_LABEL]: name };

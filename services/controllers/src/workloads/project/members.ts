@@ -10,7 +10,7 @@ import {
   podSpecOf,
   resourceForKind,
 } from "@trireme/api";
-import { type ErrorCode, errorFrom, hasCode, ignoring } from "@trireme/base";
+import { type ErrorCode, errorFrom, hasCode, ignoring, parseJson } from "@trireme/base";
 import {
   type ApiClient,
   type ResourceClient,
@@ -160,7 +160,7 @@ export class Members {
     const headers = { "content-type": "application/apply-patch+yaml" };
     const { status, body } = await this.client.raw("PATCH", path, { body: object, headers });
     if (status >= 400) throw errorFromResponse(status, body);
-    return JSON.parse(body.toString()) as KubeObject;
+    return parseJson(body.toString()) as KubeObject;
   }
 
   private clientFor(object: KubeObject): ResourceClient<KubeObject> {

@@ -1,4 +1,4 @@
-import type { Container, Pod } from "@trireme/api";
+import type { Container, Pod, Probe } from "@trireme/api";
 import type { ContainerFact, PodFacts } from "../facts.ts";
 import type { StepOf } from "../step.ts";
 
@@ -8,9 +8,13 @@ export const DEFAULT_GRACE_SECONDS = 30;
 /** Minimum grace period for sidecars, as in kubelet. Does not apply to force deletion. */
 const MIN_SIDECAR_SECONDS = 2;
 
-/** Returns the pod's `terminationGracePeriodSeconds`, or the default. */
-export function ownGraceOf(pod: Pod): number {
-  return pod.spec.terminationGracePeriodSeconds ?? DEFAULT_GRACE_SECONDS;
+/** 68 years. The runtime converts a grace period to nanoseconds in an int64, where a longer one can overflow. */
+const MAX_GRACE_SECONDS = 2 ** 31 - 1;
+
+/** Returns the `terminationGracePeriodSeconds` of the probe or else of the pod, or the default. */
+export function ownGraceOf(pod: Pod, probe?: Probe): number {
+  const seconds = probe?.terminationGracePeriodSeconds ?? pod.spec.terminationGracePeriodSeconds;
+  return Math.min(Number(seconds ?? DEFAULT_GRACE_SECONDS), MAX_GRACE_SECONDS);
 }
 
 /** Returns the grace period set by the delete request, falling back to the one in the pod spec. */

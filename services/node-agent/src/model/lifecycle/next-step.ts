@@ -266,7 +266,7 @@ function runningStep(
   const failed = facts.probes[running.id]?.failed;
   if (failed === undefined) return undefined;
   const probe = failed === "startup" ? container.startupProbe : container.livenessProbe;
-  const grace = probe?.terminationGracePeriodSeconds ?? ownGraceOf(pod);
+  const grace = ownGraceOf(pod, probe);
   return killOne(facts, running, grace, `Container ${container.name} failed ${failed} probe, will be restarted`, now);
 }
 

@@ -37,7 +37,7 @@ export function withDesired(facts: Change, desired: Pod): Change {
   if (facts.pod === undefined) {
     // The previous agent may have changed cgroups without reporting it.
     const { generation = 0 } = desired.metadata;
-    const observed = desired.status?.observedGeneration ?? generation;
+    const observed = Number(desired.status?.observedGeneration ?? generation);
     const isUnsure = observed < generation || findCondition(desired.status, RESIZE_IN_PROGRESS) !== undefined;
     const resize = isUnsure ? { applying: observed } : {};
     return withDesired({ pod: withReportedResources(desired), resize }, desired);

@@ -99,7 +99,7 @@ export class LifecycleHooks {
       const { ok, message } = await tcpCheck(tcpSocket.host || podIP, port, timeoutMs);
       if (!ok) throw new TriremeError("InternalError", message);
     } else if (pause !== undefined) {
-      await sleep(Math.min(pause.seconds * 1000, timeoutMs), signal);
+      await sleep(Math.min(Number(pause.seconds) * 1000, timeoutMs), signal);
     }
   }
 }

@@ -52,7 +52,7 @@ export const ContainerState = core("ContainerState", {
 export interface ContainerState extends Infer<typeof ContainerState> {}
 
 export const LinuxContainerUser = core("LinuxContainerUser", {
-  uid: int64(1).required(),
+  uid: int64(1).safe().required(),
   gid: int64(2).required(),
   supplementalGroups: list(3, "int64"),
 });

@@ -60,7 +60,7 @@ function validateAgainstPod(
   path: string,
   problems: Problems,
 ): void {
-  const grace = Math.max(0, spec.terminationGracePeriodSeconds ?? Infinity);
+  const grace = Math.max(0, Number(spec.terminationGracePeriodSeconds ?? Infinity));
   for (const hook of ["postStart", "preStop"] as const) {
     const seconds = lifecycle?.[hook]?.sleep?.seconds ?? 0;
     if (seconds >= 0 && seconds <= grace) continue;
