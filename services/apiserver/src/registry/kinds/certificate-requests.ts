@@ -80,7 +80,7 @@ function stampRequest(
   const stamped = conditions.map((condition): CertificateSigningRequestCondition => {
     const before = findCondition(current.status, condition.type);
     if (before !== undefined && deepEqual(before, condition)) return condition;
-    const changedAt = before?.status === condition.status ? (before.lastTransitionTime ?? now) : now;
+    const changedAt = before && before.status === condition.status ? (before.lastTransitionTime ?? now) : now;
     return { lastUpdateTime: now, lastTransitionTime: changedAt, ...condition };
   });
   return { ...next, status: { ...next.status, conditions: stamped } };
