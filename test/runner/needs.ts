@@ -54,7 +54,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/bus.test.ts": ["nats-server"],
   "test/integration/control-plane.test.ts": [],
   "test/integration/image-": [...CLUSTER, "docker-registry"],
-  "test/integration/kubectl-times.test.ts": ["unzip"],
+  "test/integration/kubectl-": ["unzip"],
   // With privileges, it also runs with and without nats-server.
   "test/integration/loopback.test.ts": process.getuid?.() === 0 ? ["mount", "nats-server"] : [],
   "test/integration/notify.test.ts": [AIOSMTPD, "openssl"],

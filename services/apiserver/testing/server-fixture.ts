@@ -1,6 +1,6 @@
 /** Test fixture: an apiserver with HTTP and gRPC servers, its own certificates and an in-memory store. */
 import { mkdtempSync, globSync, readFileSync, rmSync } from "node:fs";
-import { type RequestOptions, request as httpsRequest } from "node:https";
+import { type Agent, type RequestOptions, request as httpsRequest } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Bus } from "@trireme/bus";
@@ -115,6 +115,8 @@ export interface SendOptions {
   readonly body?: unknown;
   readonly headers?: Record<string, string>;
   readonly port?: number;
+  /** By default, each request opens a connection. */
+  readonly agent?: Agent;
 }
 
 /** Sends a request using a client certificate from `dir`. */
@@ -122,7 +124,7 @@ export function sendTo(
   dir: string,
   restPort: number,
   path: string,
-  { as = "admin", method = "GET", body, headers = {}, port = restPort }: SendOptions = {},
+  { as = "admin", method = "GET", body, headers = {}, port = restPort, agent }: SendOptions = {},
 ): Promise<Answer> {
   const identity = as === "" ? {} : readKeyPair(dir, as);
   const payload = body === undefined || Buffer.isBuffer(body) ? body : JSON.stringify(body);
@@ -132,7 +134,7 @@ export function sendTo(
     port,
     path,
     method,
-    agent: false,
+    agent: agent ?? false,
     ca: readFileSync(join(dir, "ca.crt")),
     ...identity,
     headers: { ...type, ...headers },
