@@ -3,6 +3,7 @@ import { basename, join } from "node:path";
 import type { KubeObject } from "@trireme/api";
 import { urlsOf } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
+import { formatYaml } from "../objects/output.ts";
 import { nameOf } from "../objects/resolve.ts";
 import { type ManifestObject, parseManifests } from "./parse.ts";
 import { manifestFiles, readManifests } from "./read.ts";
@@ -21,6 +22,11 @@ function problemsOf(text: string): string[] {
 }
 
 describe("parseManifests", () => {
+  it("keeps integers of 64 bits, and so does the output", () => {
+    const text = "apiVersion: example.com/v1\nkind: Topic\nmetadata:\n  name: a\nid: 9223372036854775807\n";
+    expect(formatYaml(parseManifests("file.yaml", text)[0]!.object)).toContain("id: 9223372036854775807\n");
+  });
+
   it("reads the example", () => {
     const file = join(import.meta.dirname, "../../../../deploy/examples/hello.yaml");
     const found = builtIn(parseManifests("hello.yaml", readFileSync(file, "utf8")));

@@ -145,6 +145,7 @@ describe("a Job", () => {
     expect(decide(job({ activeDeadlineSeconds: 15 }, status), [pod("a", "Running")]).requeueAfterMs).toBe(5_000);
     const late = decide(job({ activeDeadlineSeconds: 10 }, status), [pod("a", "Running")]);
     expect(conditionsOf(late)).toEqual(["FailureTarget=True DeadlineExceeded"]);
+    expect(conditionsOf(decide(job({ activeDeadlineSeconds: 2n ** 63n - 1n }, status)))).toEqual([]);
   });
 
   it("deletes its pods while suspended and restarts afterwards", () => {
