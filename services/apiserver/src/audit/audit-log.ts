@@ -1,5 +1,5 @@
 import type { AuditPolicy } from "@trireme/api-machinery";
-import type { Clock } from "@trireme/base";
+import { type Clock, parseJson } from "@trireme/base";
 import { type AuditEvent, type AuditQuery, type AuditSearchResult, matchesAuditQuery } from "@trireme/extensions";
 import { LogFiles } from "./log-files.ts";
 import type { AuditSink } from "./request-audit.ts";
@@ -107,7 +107,7 @@ async function searchFiles(
 
 function parseLine(line: string): AuditEvent | undefined {
   try {
-    return JSON.parse(line) as AuditEvent;
+    return parseJson(line) as AuditEvent;
   } catch (thrown) {
     // The line is being written, or a power failure has left it incomplete.
     if (thrown instanceof SyntaxError) return undefined;

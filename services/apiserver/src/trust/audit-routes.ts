@@ -1,4 +1,4 @@
-import { TriremeError, errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom, parseJson } from "@trireme/base";
 import { AUDIT_PATH, type AuditQuery, type AuditSearchResult } from "@trireme/extensions";
 import { type AuditLog, MAX_SEARCH_CHARACTERS, mergeResults } from "../audit/audit-log.ts";
 import { sendJson } from "../http/exchange.ts";
@@ -19,7 +19,7 @@ export function auditRoutes(authorize: Authorize, audit: AuditLog, peers: Server
   const searchPeer = (address: string, query: URLSearchParams): Promise<AuditSearchResult> =>
     peers
       .call(address, "GET", `${LOCAL_PATH}?${query.toString()}`, undefined, PEER_LIMITS)
-      .then((text) => JSON.parse(text) as AuditSearchResult, incomplete);
+      .then((text) => parseJson(text) as AuditSearchResult, incomplete);
   return [
     get(AUDIT_PATH, authorize, async ({ query, response, signal }) => {
       const parsed = parseQuery(query);

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { errorFrom } from "@trireme/base";
+import { errorFrom, parseJson } from "@trireme/base";
 import { type ApiClient, type RawResponse, errorFromResponse } from "@trireme/client";
 import { type Access, createAccess } from "../access/access.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
@@ -39,7 +39,7 @@ export async function withAdminClient<T>(plan: ClusterPlan, work: (client: ApiCl
 /** Requests JSON from a cluster that may still be starting. Returns undefined after a failure that can pass. */
 export async function tryGet<T>(client: ApiClient, path: string, timeoutMs = 10_000): Promise<T | undefined> {
   const text = await tryGetText(client, path, timeoutMs);
-  return text === undefined ? undefined : (JSON.parse(text) as T);
+  return text === undefined ? undefined : (parseJson(text) as T);
 }
 
 /** Like {@link tryGet}, for plain text. */
@@ -58,5 +58,5 @@ export async function tryGetText(client: ApiClient, path: string, timeoutMs = 10
 /** Parses a JSON response body. Throws the API error if the status is 400 or above. */
 export function parseResponse<T>(response: RawResponse): T {
   if (response.status >= 400) throw errorFromResponse(response.status, response.body);
-  return JSON.parse(response.body.toString()) as T;
+  return parseJson(response.body.toString()) as T;
 }

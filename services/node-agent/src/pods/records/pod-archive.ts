@@ -1,7 +1,7 @@
 import { mkdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
-import { type Clock, Semaphore } from "@trireme/base";
+import { type Clock, Semaphore, parseJson } from "@trireme/base";
 import type { ClusterSettings } from "@trireme/extensions";
 import { type PodIdentity, type PostMortem, identityOf } from "@trireme/history";
 import type { Logger } from "@trireme/telemetry";
@@ -324,7 +324,7 @@ async function writeAtomically(path: string, text: string): Promise<void> {
 /** Returns undefined for a missing or corrupt file. */
 async function readJson<T>(path: string): Promise<T | undefined> {
   try {
-    return JSON.parse(await readFile(path, "utf8")) as T;
+    return parseJson(await readFile(path, "utf8")) as T;
   } catch (error) {
     if (error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
     throw error;
