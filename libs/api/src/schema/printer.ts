@@ -9,7 +9,7 @@ export interface Column {
 }
 
 /** A table cell. Null if a custom resource has no value for the column. */
-export type Cell = string | number | boolean | null;
+export type Cell = string | number | bigint | boolean | null;
 
 /** A cell, or its function of the time in epoch milliseconds. It stays valid as long as its object is unchanged. */
 export type TimedCell = Cell | ((now: number) => Cell);
