@@ -4,7 +4,7 @@ import { encodeProtobuf, protobufListHead, protobufListItem, protobufWatchEvent 
 import type { WatchItem } from "../registry/watch-session.ts";
 import { formatYaml } from "../yaml/format-yaml.ts";
 import type { Encoding } from "./negotiation.ts";
-import { SLICE_BYTES } from "./slices.ts";
+import { SLICE_BYTES } from "./chunks/slices.ts";
 
 /**
  * Encodes an object, Status or Table. Throws NotAcceptable if protobuf is requested and the kind does not support it.

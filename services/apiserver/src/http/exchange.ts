@@ -8,9 +8,9 @@ import type { RequestAudit } from "../audit/request-audit.ts";
 import type { Credential } from "../auth/tokens/claims.ts";
 import type { Caller } from "../request/request.ts";
 import { encode } from "./encoding.ts";
-import { gzipOf } from "./gzip.ts";
+import { gzipOf } from "./chunks/gzip.ts";
 import { MEDIA_TYPES, errorEncodingOf } from "./negotiation.ts";
-import { SLICE_BYTES, slicesOf } from "./slices.ts";
+import { SLICE_BYTES, slicesOf } from "./chunks/slices.ts";
 
 export type Request = IncomingMessage | Http2ServerRequest;
 export type Response = ServerResponse | Http2ServerResponse;
