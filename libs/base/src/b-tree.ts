@@ -120,12 +120,13 @@ function walk<V>(
   visit: (key: string, value: V) => boolean,
 ): typeof DONE | typeof STOPPED | typeof PAST_END {
   if (node.leaf) {
-    for (let i = lowerBound(node.keys, from); i < node.keys.length; i++) {
-      const key = node.keys[i]!;
-      if (to !== undefined && key >= to) return PAST_END;
-      if (!visit(key, node.values[i]!)) return STOPPED;
+    const { keys, values } = node;
+    // Most leaves of a long scan lie within the range, and need only two comparisons.
+    const end = to === undefined || keys.at(-1)! < to ? keys.length : lowerBound(keys, to);
+    for (let i = keys[0]! >= from ? 0 : lowerBound(keys, from); i < end; i++) {
+      if (!visit(keys[i]!, values[i]!)) return STOPPED;
     }
-    return DONE;
+    return end < keys.length ? PAST_END : DONE;
   }
   for (let i = childIndex(node.keys, from); i < node.children.length; i++) {
     const outcome = walk(node.children[i]!, from, to, visit);

@@ -6,7 +6,7 @@ export type { Flow, PriorityLevel } from "./flow.ts";
 export { InFlightLimits, LEVELS, type Seat } from "./in-flight-limits.ts";
 export { PortListener } from "./port-listener.ts";
 export { RequestPacer } from "./request-pacer.ts";
-export { dropResetCalls, dropResetStreams } from "./reset-streams.ts";
+export { dropResetCalls, dropResetStreams, http2ServersOf } from "./reset-streams.ts";
 export { type ShareBounds, Shares } from "./shares.ts";
 export { TimeSlice } from "./time-slice.ts";
 export { WatchPacer } from "./watch-pacer.ts";

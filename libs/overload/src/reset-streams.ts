@@ -17,9 +17,14 @@ export function dropResetStreams(server: EventEmitter): void {
   };
 }
 
-/** Applies {@link dropResetStreams} to a server of grpc-js, which must have its connection injector already. */
-export function dropResetCalls(server: object): void {
+/** Returns the HTTP/2 servers within a server of grpc-js, which must have its connection injector already. */
+export function http2ServersOf(server: object): EventEmitter[] {
   const { http2Servers } = server as { readonly http2Servers?: ReadonlyMap<EventEmitter, unknown> };
   assert(http2Servers !== undefined && http2Servers.size > 0, "HTTP/2 server not found in the grpc-js server");
-  for (const one of http2Servers.keys()) dropResetStreams(one);
+  return [...http2Servers.keys()];
+}
+
+/** Applies {@link dropResetStreams} to a server of grpc-js. */
+export function dropResetCalls(server: object): void {
+  for (const one of http2ServersOf(server)) dropResetStreams(one);
 }

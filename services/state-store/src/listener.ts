@@ -1,10 +1,19 @@
+import type { Http2Session } from "node:http2";
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
-import { dropResetCalls } from "@trireme/overload";
+import { dropResetCalls, http2ServersOf } from "@trireme/overload";
 import { type TlsFiles, TlsListener } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 
 /** Grace period for in-flight calls on shutdown. */
 const DRAIN_MS = 500;
+
+/** With HTTP/2's default of 64 KiB, a large value would take a round trip for each 32 KiB. grpc-js has no option. */
+const WINDOW_BYTES = 1024 * 1024;
+
+function widenWindows(session: Http2Session): void {
+  session.settings({ initialWindowSize: WINDOW_BYTES });
+  session.setLocalWindowSize(WINDOW_BYTES);
+}
 
 /** A gRPC server behind mutual TLS. Clients must present a certificate issued by the store CA. */
 export class GrpcListener {
@@ -16,6 +25,7 @@ export class GrpcListener {
     // The injected connections are already decrypted.
     const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
     dropResetCalls(server);
+    for (const one of http2ServersOf(server)) one.on("session", widenWindows);
     this.tls = new TlsListener({
       files,
       rejectUnauthorized: true,

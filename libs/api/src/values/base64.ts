@@ -22,6 +22,10 @@ export function fromBase64(text: string): Uint8Array {
 /** Whether the text is standard base64 with padding, and without white space. */
 export function isBase64(text: string): boolean {
   const padding = text.endsWith("==") ? 2 : Number(text.endsWith("="));
-  // A search is five times as fast as a pattern for the whole text, whose loop mispredicts its branches.
-  return text.length % 4 === 0 && !/[^A-Za-z0-9+/]/.test(text.slice(0, text.length - padding));
+  // `atob` is several times as fast as a pattern. It skips white space, and then returns fewer bytes.
+  try {
+    return text.length % 4 === 0 && atob(text).length === (text.length / 4) * 3 - padding;
+  } catch {
+    return false;
+  }
 }

@@ -26,6 +26,9 @@ const TCP_KEEPALIVE_MS = 30_000;
 /** Maximum concurrent requests per HTTP/2 connection, as in Kubernetes. */
 const MAX_STREAMS_PER_CONNECTION = 250;
 
+/** Lets the bodies of a connection arrive in parallel. The window of each stream, 64 KiB, bounds what is buffered. */
+const CONNECTION_WINDOW_BYTES = 1024 * 1024;
+
 /** Maximum pipelined requests per HTTP/1.1 connection. Kubernetes clients do not pipeline. */
 const MAX_PIPELINED = 16;
 
@@ -162,6 +165,7 @@ export class HttpsServer {
     });
     this.server.on("session", (session) => {
       this.connections.addSession(session);
+      if (!session.destroyed) session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
       session.on("error", (error) => log.debug("http/2 session failed", { err: error }));
     });
     this.server.on("stream", (stream: ServerHttp2Stream) => {

@@ -65,10 +65,11 @@ export class ResourceCache {
       if (path >= from && (to === undefined || path < to) && !earlier.has(path)) earlier.set(path, previous);
     }
     const states: StoredObject[] = [];
-    this.byPath.scan(from, to, (_, state) => state.revision > revision || states.push(state) > 0);
+    this.byPath.scan(from, to, (_, state) => states.push(state) > 0);
     if (earlier.size === 0) return states;
-    for (const state of earlier.values()) if (state !== undefined) states.push(state);
-    return states.sort((a, b) => (a.path < b.path ? -1 : 1));
+    const replaced = [...earlier.values()].filter((state) => state !== undefined);
+    const all = states.filter((state) => state.revision <= revision).concat(replaced);
+    return all.sort((a, b) => (a.path < b.path ? -1 : 1));
   }
 
   /** Adds an object from the initial snapshot without recording an event. */
