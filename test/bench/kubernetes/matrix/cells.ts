@@ -115,7 +115,7 @@ export class Collection {
       { name: "apply, unchanged", clients, run: () => this.apply("listed-0", { shard: "0" }) },
       { name: "apply, a label", clients, run: () => this.apply(this.nextListed(), { turn: String(this.count) }) },
       { name: "merge patch, a label", clients, run: () => this.patch() },
-      { name: `20 patches to ${WATCHERS} watchers`, clients: 1, run: () => this.watchPatches(20) },
+      { name: `${clients} patches to ${WATCHERS} watchers`, clients: 1, run: () => this.watchPatches(clients) },
       create("JSON", "application/json", json),
       ...(this.kind.hasProtobuf ? [create("protobuf", PROTOBUF, encodeProtobuf)] : []),
       { name: "delete", clients, run: remove },
