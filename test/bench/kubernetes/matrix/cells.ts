@@ -1,5 +1,5 @@
 // The cells of the matrix for one kind and size: verbs, encodings and selectors.
-import { once } from "node:events";
+import { constants } from "node:http2";
 import { encodeProtobuf } from "@trireme/api-machinery";
 import { type Client, until } from "../client.ts";
 import type { Kind, SIZES } from "./objects.ts";
@@ -153,28 +153,31 @@ export class Collection {
     }
   }
 
-  /** Each informer has its own connection, and streams its initial state, as client-go does since 1.35. */
+  /** Each informer has its own connection. It lists from the cache, and then opens its watch. */
   private async inform(): Promise<void> {
-    const query = "watch=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true";
+    const version = await this.version();
     const start = async (): Promise<void> => {
       const operator = this.connect();
-      const { body } = await operator.open({ path: `${this.path}?${query}` });
-      await linesOf(body, this.size.listed + 1);
+      await operator.send({ path: `${this.path}?resourceVersion=0` });
+      await operator.open({ path: `${this.path}?watch=true&resourceVersion=${version}` });
       operator.close();
     };
     await Promise.all(Array.from({ length: INFORMERS }, start));
   }
 
+  private async version(): Promise<string> {
+    const list = `${this.path}?resourceVersion=0&fieldSelector=metadata.name%3Dnone`;
+    return (await this.admin.call<{ metadata: { resourceVersion: string } }>("GET", list)).metadata.resourceVersion;
+  }
+
   private async watchPatches(patches: number): Promise<void> {
-    const list = `${this.path}?fieldSelector=metadata.name%3Dnone`;
-    const { metadata } = await this.admin.call<{ metadata: { resourceVersion: string } }>("GET", list);
-    const path = `${this.path}?watch=true&resourceVersion=${metadata.resourceVersion}`;
+    const path = `${this.path}?watch=true&resourceVersion=${await this.version()}`;
     const watches = await Promise.all(Array.from({ length: WATCHERS }, () => this.operator.open({ path })));
     let finished = 0;
     for (const { body } of watches) void linesOf(body, patches).then(() => finished++);
     for (let sent = 0; sent < patches; sent++) await this.patch();
     await until("all events", () => finished === WATCHERS, 1);
-    await Promise.all(watches.map(({ stream }) => (stream.close(), once(stream, "close"))));
+    for (const { stream } of watches) stream.close(constants.NGHTTP2_CANCEL);
   }
 }
 

@@ -1,5 +1,5 @@
 // The load of the part `matrix`, on the first server. Values are operations per second.
-import { sleep } from "@trireme/base";
+import { assert, sleep } from "@trireme/base";
 import { Client, isOk, until } from "../client.ts";
 import type { Cluster } from "../clusters.ts";
 import { type Job, type Load, type Reading, cpuSecondsOf } from "../load.ts";
@@ -8,6 +8,7 @@ import { KINDS, ROUTE_DEFINITION, SIZES } from "./objects.ts";
 import { Operator } from "./operator.ts";
 
 const [WARM_UP_MS, CELL_MS] = [200, 700];
+const TIMEOUT_MS = 90_000;
 const GET_INTERVAL_MS = 10;
 const SELECTED = new RegExp(process.env["TRIREME_BENCH_CELLS"] ?? "");
 
@@ -25,13 +26,15 @@ async function createOperator(admin: Client, { servers, credentials }: Cluster, 
 }
 
 /** Runs a cell until the operations that began within `ms` have ended. Returns their number. */
-async function repeat({ clients, run }: Cell, ms: number): Promise<number> {
+async function repeat({ name, clients, run }: Cell, ms: number): Promise<number> {
   const end = performance.now() + ms;
   let count = 0;
   const loop = async (): Promise<void> => {
     while (performance.now() < end && (await run()) !== false) count++;
   };
+  const timer = setTimeout(() => assert(false, `timed out in the cell "${name}"`), TIMEOUT_MS);
   await Promise.all(Array.from({ length: clients }, loop));
+  clearTimeout(timer);
   return count;
 }
 
