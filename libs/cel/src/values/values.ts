@@ -166,9 +166,11 @@ export function equal(a: unknown, b: unknown, spend: (cost: number) => void): bo
   if (a === b) return true;
   if (typeof a === "string" || typeof b === "string") return false;
   const x = numberOf(a);
-  // Loose equality compares numbers with bigints by value.
-  // oxlint-disable-next-line eqeqeq
-  if (x !== undefined) return x == numberOf(b);
+  if (x !== undefined) {
+    const y = numberOf(b);
+    // An integer is rounded to a double, as in `compare`.
+    return typeof x === typeof y ? x === y : Number(x) === Number(y);
+  }
   if (typeof a !== "object" || typeof b !== "object" || a === null || b === null) return false;
   spend(1);
   if (Array.isArray(a) || a instanceof Uint8Array) {

@@ -1,10 +1,14 @@
 import { TriremeError, backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
 import {
+  CLUSTERROLEBINDINGS,
+  CLUSTERROLES,
   CONFIGMAPS,
   ENDPOINTSLICES,
   type EndpointSlice,
   type KubeObject,
   NAMESPACES,
+  ROLEBINDINGS,
+  ROLES,
   type Resource,
   SERVICES,
   type Service,
@@ -16,6 +20,7 @@ import type { Logger } from "@trireme/telemetry";
 import { APISERVER, PROXY_USER } from "../request/user.ts";
 import { ensureApiServices } from "./api-services.ts";
 import { builtInClasses } from "./classes.ts";
+import { defaultPolicy } from "./default-roles.ts";
 import { ensureDefaultPolicy } from "./ensure-default-policy.ts";
 import { ensureIpAddresses, ensureServiceCidr } from "./service-addresses.ts";
 import { EXTENSION_CONFIGMAP, NODE_CA_CONFIGMAP } from "../trust/authority-rotation.ts";
@@ -105,7 +110,10 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
     const object = extensionAuthentication(options.rootCa);
     await createOnce(options, CONFIGMAPS as Resource, "kube-system", object);
   }
-  await ensureDefaults(options);
+  // Create the classes before the default roles, so that they exist before clients can create pods.
+  await Promise.all(builtInClasses(cache).map(([resource, one]) => createOnce(options, resource, undefined, one)));
+  await ensureDefaultPolicy(pipeline, CALLER);
+  await createOnce(options, SERVICES as Resource, "default", kubernetesService(serviceCidr));
   await ensureServiceCidr(pipeline, cache, CALLER, serviceCidr, Date.now());
   await ensureIpAddresses(pipeline, cache, CALLER);
   await ensureApiServices(pipeline, cache, CALLER);
@@ -114,13 +122,19 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
 
 export type DefaultsOptions = Pick<BootstrapOptions, "pipeline" | "cache" | "serviceCidr">;
 
-/** Creates the built-in classes, the default roles and the Service `kubernetes`. Idempotent. */
-export async function ensureDefaults(options: DefaultsOptions): Promise<void> {
-  const { pipeline, cache, serviceCidr } = options;
-  // Create the classes before the default roles, so that they exist before clients can create pods.
-  await Promise.all(builtInClasses(cache).map(([resource, one]) => createOnce(options, resource, undefined, one)));
-  await ensureDefaultPolicy(pipeline, CALLER);
-  await createOnce(options, SERVICES as Resource, "default", kubernetesService(serviceCidr));
+/** Returns the built-in classes, the default roles and bindings, and the Service `kubernetes`. */
+export function defaultObjects({ cache, serviceCidr }: DefaultsOptions): (readonly [Resource, KubeObject])[] {
+  const { clusterRoles, clusterRoleBindings, roles, roleBindings } = defaultPolicy();
+  const of = (resource: object, objects: readonly KubeObject[]) =>
+    objects.map((object) => [resource as Resource, object] as const);
+  return [
+    ...builtInClasses(cache),
+    ...of(CLUSTERROLES, clusterRoles),
+    ...of(CLUSTERROLEBINDINGS, clusterRoleBindings),
+    ...of(ROLES, roles),
+    ...of(ROLEBINDINGS, roleBindings),
+    ...of(SERVICES, [kubernetesService(serviceCidr)]),
+  ];
 }
 
 /**
@@ -166,7 +180,7 @@ async function ensureSettings(options: BootstrapOptions): Promise<void> {
   await pipeline.patch(CALLER, { resource, namespace, name }, { type: "merge", body: { metadata: { annotations } } });
 }
 
-async function createOnce(
+export async function createOnce(
   { pipeline, cache }: DefaultsOptions,
   resource: Resource,
   namespace: string | undefined,

@@ -9,7 +9,7 @@ import {
   type StorageClass,
   isDefaultClass,
 } from "@trireme/api";
-import { ManualClock } from "@trireme/base";
+import { ManualClock, sleep } from "@trireme/base";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
@@ -76,4 +76,13 @@ it("keeps a class that a client has deleted and created again as its default", a
     {},
   );
   await soon(classes).toEqual(["local-path a.io/b default", "trireme-local-path trireme.dev/local-path"]);
+});
+
+it("keeps what an administrator has removed from a default role", async () => {
+  const role = { resource: CLUSTERROLES as Resource, name: "system:auth-delegator" };
+  await fixture.pipeline.patch(ADMIN, role, { type: "merge", body: { rules: null } });
+  await fixture.pipeline.delete(ADMIN, LOCAL_PATH, {});
+  await soon(classes).toHaveLength(1);
+  await sleep(100);
+  expect((await fixture.pipeline.get(ADMIN, role)).object).not.toHaveProperty("rules");
 });

@@ -1,50 +1,42 @@
-import {
-  CLUSTERROLEBINDINGS,
-  CLUSTERROLES,
-  INGRESSCLASSES,
-  PRIORITYCLASSES,
-  ROLEBINDINGS,
-  ROLES,
-  SERVICES,
-  STORAGECLASSES,
-} from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import { STORAGECLASSES } from "@trireme/api";
+import { type Clock, backoffDelay } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
-import type { StoredEvent } from "../request/stored-object.ts";
-import { type DefaultsOptions, ensureDefaults } from "./bootstrap.ts";
-import { AUTOUPDATE } from "./default-roles.ts";
+import { pathOf } from "../storage/keys.ts";
+import { type DefaultsOptions, createOnce, defaultObjects } from "./bootstrap.ts";
 
-/** Leaves time for the create of a client that replaces an object by deleting it, as `kubectl replace --force` does. */
-const DELAY_MS = 1000;
+/** The first delay leaves time for a client that replaces an object by deleting it, as `kubectl replace --force` does. */
+const BACKOFF = { baseMs: 1000, maxMs: 60_000 };
 
-/** Restores the built-in classes, roles and Service after a deletion. Runs on every server. Returns the stop function. */
+/**
+ * Creates the built-in classes, roles and Service again after a deletion, and changes none that exists. Runs on every
+ * server. Returns the stop function.
+ */
 export function restoreDefaults(options: DefaultsOptions, clock: Clock, log: Logger): () => void {
   let cancel: (() => void) | undefined;
   let isStopped = false;
-  const request = (): void => {
+  const request = (retries = 0): void => {
     if (isStopped) return;
-    cancel ??= clock.after(DELAY_MS, () => {
+    cancel ??= clock.after(backoffDelay(BACKOFF, retries), () => {
       cancel = undefined;
-      ensureDefaults(options).catch((err: unknown) => {
+      const created = defaultObjects(options).map(([resource, object]) =>
+        createOnce(options, resource, object.metadata.namespace, object),
+      );
+      Promise.all(created).catch((err: unknown) => {
         log.warn("failed to restore default objects, retrying", { err });
-        request();
+        request(retries + 1);
       });
     });
   };
-  const on = (resource: { group: string; resource: string }, matters: (event: StoredEvent) => boolean) =>
-    options.cache.subscribe(resource, { onEvent: (event) => matters(event) && request(), onReset: request });
-  const stops = [
-    // An update can hand `local-path` to another provisioner.
-    on(STORAGECLASSES, () => true),
-    ...[INGRESSCLASSES, PRIORITYCLASSES].map((resource) => on(resource, ({ current }) => !current)),
-    ...[CLUSTERROLES, CLUSTERROLEBINDINGS, ROLES, ROLEBINDINGS].map((resource) =>
-      on(
-        resource,
-        ({ current, previous }) => !current && previous?.object.metadata.annotations?.[AUTOUPDATE] === "true",
-      ),
-    ),
-    on(SERVICES, ({ current, path }) => !current && path === "default/kubernetes"),
-  ];
+  const stops = [...Map.groupBy(defaultObjects(options), ([resource]) => resource)].map(([resource, objects]) => {
+    const paths = new Set(objects.map(([, { metadata }]) => pathOf(metadata.namespace, metadata.name!)));
+    return options.cache.subscribe(resource, {
+      onEvent({ current, path }) {
+        // An update can hand `local-path` to another provisioner.
+        if (resource.kind === STORAGECLASSES.kind || (current === undefined && paths.has(path))) request();
+      },
+      onReset: () => request(),
+    });
+  });
   return () => {
     isStopped = true;
     cancel?.();

@@ -82,7 +82,9 @@ export class Lists {
 
   /** Lists from the cache if its history reaches back to the revision. */
   private async atRevision(...page: Page): Promise<ListResult> {
-    const [resource, , , , revision, after] = page;
+    const [resource, , selection, , revision, after] = page;
+    // A conversion webhook would receive all remaining objects for each page.
+    if (selection.prepare !== undefined) return this.fromStore(...page);
     const isCached = (): boolean =>
       this.cache.synced && this.cache.of(resource).floor <= revision && revision <= this.cache.revision;
     // The store alone decides when a revision expires, so that all servers agree.

@@ -49,11 +49,17 @@ export function Tabs({ tabs }: { tabs: readonly { readonly to: string; readonly 
     <nav className="tabs" aria-label="Sections">
       {tabs.map(({ to, label }) => (
         <Link key={to} to={to} activeOptions={{ exact: true, includeSearch: false }}>
-          {label}
+          {({ isActive }) => <span ref={isActive ? reveal : undefined}>{label}</span>}
         </Link>
       ))}
     </nav>
   );
+}
+
+/** On a phone the tabs scroll sideways, and the current one may lie beyond the edge. */
+function reveal(label: HTMLElement | null): void {
+  const tabs = label?.closest("nav");
+  tabs?.scrollBy({ left: Math.max(0, label!.getBoundingClientRect().right - tabs.getBoundingClientRect().right + 24) });
 }
 
 export function Card({ title, aside, children }: { title: string; aside?: ReactNode; children: ReactNode }) {

@@ -45,3 +45,21 @@ it.each([
     expect(cluster.list(resource.resource)).toHaveLength(left);
   },
 );
+
+it("deletes the other content while one resource cannot be listed, and keeps the namespace", async () => {
+  const cluster = new FakeCluster();
+  const namespace: Namespace = { metadata: { name: "shop", ...ENDING }, spec: { finalizers: ["kubernetes"] } };
+  cluster.put(NAMESPACES as Resource, namespace);
+  cluster.put(CONFIGMAPS as Resource, { metadata: { name: "a", namespace: "shop" } });
+  cluster.deliver();
+  const { client } = cluster.context;
+  const open = client.resource.bind(client);
+  const broken = { list: () => Promise.reject(new Error("conversion failed")) };
+  Object.assign(client, {
+    raw: async () => ({ status: 200, body: '{"items":[]}' }),
+    resource: (of: Resource, scope?: string) => (of.resource === "secrets" ? broken : open(of, scope)),
+  });
+  await expect(new NamespaceController(cluster.context).reconcile("/shop")).rejects.toThrow("conversion failed");
+  expect(cluster.list("configmaps")).toEqual([]);
+  expect(cluster.list("namespaces")).toMatchObject([{ spec: { finalizers: ["kubernetes"] } }]);
+});

@@ -9,7 +9,7 @@ import {
   groupResource,
   splitKey,
 } from "@trireme/api";
-import { hasCode, ignoring } from "@trireme/base";
+import { errorFrom, hasCode, ignoring } from "@trireme/base";
 import { MANIFEST_MANAGER } from "@trireme/extensions";
 import {
   type ControllerContext,
@@ -83,16 +83,11 @@ export class NamespaceController implements ReconcilerSpec {
    */
   private async deleteContent(namespace: string, isInGrace: boolean): Promise<Remaining[]> {
     const empty = async (resources: readonly ServedResource[]): Promise<Remaining[]> => {
-      const found = await Promise.all(
-        resources.map(async (resource) => {
-          const { items } = await this.context.client.resource<KubeObject>(resource, namespace).list();
-          return { resource, objects: items };
-        }),
-      );
+      const found = await Promise.all(resources.map((resource) => this.list(resource, namespace)));
       // `kubectl delete -f` would fail with NotFound.
       if (isInGrace && found.some(({ objects }) => objects.some(isFromManifest))) return found;
       // Resources can be deleted concurrently because nothing can be created in a terminating namespace.
-      return Promise.all(found.map((one) => this.deleteAll(one, namespace)));
+      return Promise.all(found.map((one) => (one.failure ? one : this.deleteAll(one, namespace))));
     };
     const pods = await empty([PODS as Resource]);
     return pods.every(isEmpty) ? empty(await this.resources()) : pods;
@@ -102,6 +97,15 @@ export class NamespaceController implements ReconcilerSpec {
   private async resources(): Promise<readonly ServedResource[]> {
     const custom = (await discoverCustomResources(this.context.client)).filter(({ namespaced }) => namespaced);
     return [...BUILT_IN, ...new Map(custom.map((one) => [groupResource(one), one])).values()];
+  }
+
+  /** A resource that cannot be listed, as without its conversion webhook, must not keep the others. */
+  private async list(resource: ServedResource, namespace: string): Promise<Remaining> {
+    try {
+      return { resource, objects: (await this.context.client.resource<KubeObject>(resource, namespace).list()).items };
+    } catch (thrown) {
+      return { resource, objects: [], failure: errorFrom(thrown) };
+    }
   }
 
   /** Deletes objects of one resource. Returns those that still exist. */
