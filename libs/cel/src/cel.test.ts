@@ -104,6 +104,7 @@ describe("expressions that are true", () => {
     duration('1h30m').getMinutes() == 90 && string(duration('1.5s')) == '1.5s' && duration('1m') > duration('59s')
     int('42') == 42 && string(1.5) == '1.5' && uint(3) == 3u && bytes('é').size() == 2 && int(2.9) == 2 && bool('true')
     'a' < 'b' && 'Z' < 'a' && '\\uffff' < '😀' && [1, 2].exists(x, dyn(x) == 1.0)
+    !(double('NaN') <= 1.0) && dyn(9007199254740993) == 9007199254740992.0
     self.names.all(n, self.names.exists_one(m, m == n)) // comment
   `
       .trim()

@@ -215,7 +215,8 @@ export function compare(a: unknown, b: unknown): number | undefined {
   return undefined;
 }
 
-const order = <T>(x: T, y: T): number => (x < y ? -1 : x > y ? 1 : 0);
+/** NaN is neither less than, equal to nor greater than anything. */
+const order = <T>(x: T, y: T): number => (x < y ? -1 : x > y ? 1 : x === y ? 0 : Number.NaN);
 
 /** Compares strings by code point, matching Go. JavaScript's `<` compares UTF-16 code units instead. */
 function compareTexts(a: string, b: string): number {

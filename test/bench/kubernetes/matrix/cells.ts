@@ -73,17 +73,18 @@ export class Collection {
       clients: size.clients,
       run: () => operator.send({ path: `${path}/${this.nextListed()}`, accept }),
     });
+    // With `resourceVersion=0`, Kubernetes lists from its cache whatever the version of etcd.
     const list = (name: string, query: string, call: Partial<Call> = {}, clients = 1): Cell => ({
       name: `list, ${name}`,
       clients,
-      run: () => operator.send({ ...call, path: `${path}?${query}` }),
+      run: () => operator.send({ ...call, path: `${path}?resourceVersion=0&${query}` }),
     });
     const protobuf = [get("protobuf only", PROTOBUF), list("protobuf only", "", { accept: PROTOBUF })];
     return [
       get("JSON", "application/json"),
       list("JSON", ""),
       list("JSON without gzip", "", { withoutGzip: true }),
-      list("protobuf or JSON", "resourceVersion=0", { accept: `${PROTOBUF},application/json` }),
+      list("protobuf or JSON", "", { accept: `${PROTOBUF},application/json` }),
       ...(this.kind.hasProtobuf ? protobuf : []),
       list("table", "", { accept: as("Table") }),
       list("metadata", "", { accept: as("PartialObjectMetadataList") }),
