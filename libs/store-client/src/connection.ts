@@ -12,7 +12,6 @@ import {
 import { fromServiceError, fromSessionError } from "./errors.ts";
 import type { StoreClientOptions, StoreStatus } from "./types.ts";
 import { toRange } from "./wire.ts";
-import { WriteWindow } from "./write-window.ts";
 
 const STATUS_TIMEOUT_MS = 1000;
 
@@ -52,8 +51,7 @@ export class Connection {
   private readonly maintenance: MaintenanceClient;
   private readonly pending = new Map<bigint, Pending>();
   private stream: ClientDuplexStream<OpenRequest, OpenResponse> | undefined;
-  private waiting: SessionRequest[] = [];
-  private readonly window: WriteWindow;
+  private readonly waiting: SessionRequest[] = [];
   private flushing = false;
   private nextId = 0n;
   private error: TriremeError | undefined;
@@ -68,7 +66,6 @@ export class Connection {
   private constructor(endpoint: string, options: ConnectionOptions) {
     this.endpoint = endpoint;
     this.clock = options.clock;
-    this.window = new WriteWindow(options.clock, () => this.waiting.length > 0 && this.flushSoon());
     this.keepalive = new Keepalive({
       clock: systemClock,
       // An error response also counts, because it is recorded as received.
@@ -238,7 +235,6 @@ export class Connection {
     const pending = this.pending.get(id);
     if (pending === undefined || response === undefined) return;
     this.pending.delete(id);
-    this.window.received(id);
     if (response.$case === "error") pending.reject(fromSessionError(response.value));
     else pending.resolve(response);
     this.closeIfDone();
@@ -248,21 +244,14 @@ export class Connection {
     if (this.retired && this.pending.size === 0) this.close();
   }
 
-  /** Sends the requests of this event loop iteration in one message. Writes also wait for the {@link WriteWindow}. */
+  /** Sends the requests of this event loop iteration in one message. */
   private flushSoon(): void {
     if (this.flushing) return;
     this.flushing = true;
     setImmediate(() => {
       this.flushing = false;
       if (this.error !== undefined || this.waiting.length === 0 || this.stream?.writableNeedDrain === true) return;
-      const isWrite = ({ id }: SessionRequest): boolean => this.pending.get(id)?.write === true;
-      const { isOpen } = this.window;
-      const writes = this.waiting.filter(isWrite);
-      const requests = isOpen ? this.waiting : this.waiting.filter((request) => !isWrite(request));
-      this.waiting = isOpen ? [] : writes;
-      if (isOpen) this.window.sent(writes.map(({ id }) => id));
-      if (requests.length === 0) return;
-      this.stream?.write({ requests });
+      this.stream?.write({ requests: this.waiting.splice(0) });
       this.keepalive.sent();
     });
   }
@@ -271,7 +260,6 @@ export class Connection {
     if (this.error !== undefined) return;
     this.error = error;
     this.keepalive.stop();
-    this.window.open();
     clearInterval(this.checker);
     // Queued requests were never sent.
     for (const { id } of this.waiting) {

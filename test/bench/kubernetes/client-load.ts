@@ -17,7 +17,7 @@ const CHART_OBJECTS = 50;
 const POD_SCRIPT = `yes ${"x".repeat(90)} | head -n ${LOG_LINES}; touch /tmp/ready; exec sleep 9999`;
 const CONTAINER = {
   name: "main",
-  image: "trireme.local/busybox:1",
+  image: "busybox:1.35.0-uclibc",
   command: ["sh", "-c", POD_SCRIPT],
   readinessProbe: { exec: { command: ["test", "-f", "/tmp/ready"] }, periodSeconds: 2 },
 };

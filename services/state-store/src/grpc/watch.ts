@@ -1,4 +1,5 @@
 import { type ServerDuplexStream, type UntypedServiceImplementation, status } from "@grpc/grpc-js";
+import { Throttle } from "@trireme/base";
 import { ERROR_TEXT, type Watcher } from "@trireme/mvcc";
 import {
   type WatchCreateRequest,
@@ -8,7 +9,6 @@ import {
 } from "@trireme/proto/etcdserverpb/rpc";
 import { toKey } from "../apply/convert.ts";
 import { SERVER_ERRORS } from "../errors.ts";
-import { createUpdateThrottle } from "../replica/commit-timer.ts";
 import { roleOf } from "./access.ts";
 import { fromWatchEvent } from "./convert.ts";
 import type { Requests } from "./requests.ts";
@@ -75,7 +75,8 @@ class WatchSession {
   private readonly mayDelay: () => boolean;
   private readonly watches = new Map<bigint, Watch>();
   private readonly ready = new Set<Watch>();
-  private readonly throttle = createUpdateThrottle();
+  /** Batches the events of a session without requests under sustained writes. A short chain is not delayed. */
+  private readonly throttle = new Throttle(40, 32);
   private delayed: NodeJS.Timeout | undefined;
   private nextId = 0n;
   private blocked = false;
