@@ -64,7 +64,7 @@ for (const [name, part] of parts) {
   const runs: Line[] = [];
   for (let run = part.needsNewClusters ? size.rounds : 1; run > 0; run--) {
     await withClusters(programs, shape, interrupt.signal, async (clusters, signal) => {
-      runs.push(...(await Array.fromAsync(part.measure(clusters, size, signal))));
+      for await (const line of part.measure(clusters, size, signal)) runs.push(line);
     }).catch((error: Error) => fail(error.message));
   }
   for (const line of medianLines(runs)) print(formatFigure({ bench: "kubernetes", ...line }));

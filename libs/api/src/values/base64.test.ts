@@ -6,7 +6,7 @@ it("accepts exactly the texts of Go's standard encoding", () => {
   let texts = [""];
   for (let length = 0; length <= 5; length++) {
     expect(texts.filter((text) => isBase64(text) !== pattern.test(text))).toEqual([]);
-    texts = texts.flatMap((text) => [..."A/= -é"].map((next) => text + next));
+    texts = texts.flatMap((text) => ["A", "/", "=", " ", "-", "é"].map((next) => text + next));
   }
   for (const text of ["AA    ==", "AAAA    ", "AA==AAAA", "AA\tA\fAA="]) expect(isBase64(text), text).toBe(false);
 });

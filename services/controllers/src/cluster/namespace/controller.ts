@@ -87,7 +87,7 @@ export class NamespaceController implements ReconcilerSpec {
       // `kubectl delete -f` would fail with NotFound.
       if (isInGrace && found.some(({ objects }) => objects.some(isFromManifest))) return found;
       // Resources can be deleted concurrently because nothing can be created in a terminating namespace.
-      return Promise.all(found.map((one) => (one.failure ? one : this.deleteAll(one, namespace))));
+      return Promise.all(found.map(async (one) => (one.failure ? one : this.deleteAll(one, namespace))));
     };
     const pods = await empty([PODS as Resource]);
     return pods.every(isEmpty) ? empty(await this.resources()) : pods;
