@@ -75,6 +75,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "create services @kube-system",
     "update endpointslices.discovery.k8s.io @kube-system",
     "update ingresses.networking.k8s.io/status",
+    "get secrets",
   ],
   "job-controller": ["create pods", "delete pods", "patch pods", "update jobs.batch/status", "delete jobs.batch"],
   "monitoring-controller": ["create services @kube-system", "update endpointslices.discovery.k8s.io @kube-system"],
@@ -92,7 +93,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "update namespaces/finalize",
   ],
   "node-controller": ["patch nodes", "patch nodes/status", "patch pods/status", "delete pods"],
-  "notification-controller": ["update notificationchannels.trireme.dev/status"],
+  "notification-controller": ["update notificationchannels.trireme.dev/status", "get secrets"],
   "persistent-volume-binder": [
     "create persistentvolumes",
     "patch persistentvolumes",

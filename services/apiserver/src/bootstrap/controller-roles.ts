@@ -92,9 +92,12 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
     ruleFor("get list", "custom.metrics.k8s.io", "*"),
     ruleFor("get list", "external.metrics.k8s.io", "*"),
   ],
-  "ingress-controller": [ruleFor("update", "networking.k8s.io", "ingresses/status")],
+  "ingress-controller": [ruleFor("update", "networking.k8s.io", "ingresses/status"), ruleFor("get", CORE, "secrets")],
   "job-controller": [ruleFor("delete get", "batch", "jobs"), ruleFor("update", "batch", "jobs/status"), PODS_OF_OWNER],
-  "notification-controller": [ruleFor("update", "trireme.dev", "notificationchannels/status")],
+  "notification-controller": [
+    ruleFor("update", "trireme.dev", "notificationchannels/status"),
+    ruleFor("get", CORE, "secrets"),
+  ],
   "node-controller": [
     ruleFor("get patch", CORE, "nodes"),
     ruleFor("patch", CORE, "nodes/status", "pods/status"),

@@ -60,6 +60,11 @@ export function createInformers(factory: InformerFactory) {
   // Metadata only: CRD schemas can be megabytes in size, and no controller needs them.
   const definitions = factory.informer<KubeObject>(CRDS, { metadataOnly: true, transform: essentialMetadata });
   const configMaps = factory.informer(CONFIGMAPS, { transform: trimConfigMap });
+  const secrets = factory.informer<KubeObject>(SECRETS, { metadataOnly: true });
+  const partial = new Map<Resource, Informer<KubeObject>>([
+    [CRDS, definitions],
+    [SECRETS, secrets],
+  ]);
   return {
     attachments: informer(VOLUMEATTACHMENTS),
     autoscalers: informer(HORIZONTALPODAUTOSCALERS),
@@ -93,7 +98,8 @@ export function createInformers(factory: InformerFactory) {
     revisions: informer(CONTROLLERREVISIONS),
     roleBindings: informer(ROLEBINDINGS),
     serviceAccounts: informer(SERVICEACCOUNTS),
-    secrets: informer(SECRETS),
+    /** Metadata only; `readSecret` returns the data. */
+    secrets,
     services: informer(SERVICES),
     statefulSets: informer(STATEFULSETS),
     volumes: informer(PERSISTENTVOLUMES),
@@ -102,7 +108,7 @@ export function createInformers(factory: InformerFactory) {
     /** All resources that take part in garbage collection. Events have neither owners nor dependents. */
     collected: RESOURCES.filter((resource) => resource !== EVENTS).map((resource) => ({
       resource,
-      informer: resource === CRDS ? definitions : informer<KubeObject>(resource),
+      informer: partial.get(resource) ?? informer<KubeObject>(resource),
     })),
     /** Metadata-only informer for CustomResourceDefinitions. */
     definitions,

@@ -11,6 +11,7 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
+import { readSecret } from "../../shared/secrets.ts";
 import { settingsIn } from "../../shared/settings.ts";
 
 /** A channel may be muted for longer than a timer can wait. */
@@ -72,11 +73,11 @@ export class NotificationController implements ReconcilerSpec {
         limit.take(clock.now());
         // The Secret was written just before the request.
         await catchUp([{ resource: SECRETS, informer: caches.secrets }]);
-        await notifier.test(this.stateOf(channel), options);
+        await notifier.test(await this.stateOf(channel), options);
       }
     }
     // The result of a test is stored before another delivery replaces it.
-    if (wakeAt > clock.now()) wakeAt = Math.min(wakeAt, await notifier.step(this.stateOf(channel), options));
+    if (wakeAt > clock.now()) wakeAt = Math.min(wakeAt, await notifier.step(await this.stateOf(channel), options));
     const { status } = notifier;
     const latest = caches.channels.get(namespace, name);
     if (
@@ -100,16 +101,17 @@ export class NotificationController implements ReconcilerSpec {
     return notifier;
   }
 
-  private stateOf(channel: NotificationChannel) {
-    const { healthReports, namespaces, secrets } = this.context.caches;
+  private async stateOf(channel: NotificationChannel) {
+    const { healthReports, namespaces } = this.context.caches;
     const { namespace = "" } = channel.metadata;
+    const secret = await readSecret(this.context, namespace, channel.spec.secretName);
     const isOfCluster = namespace === CLUSTER_CHANNELS && channel.spec.allNamespaces;
     // The applications of a namespace that is being deleted go down on purpose.
     const reports = healthReports
       .list(isOfCluster ? undefined : namespace)
       .filter(({ metadata }) => metadata.name === metadata.namespace)
       .filter(({ metadata }) => !namespaces.get("", metadata.name)?.metadata.deletionTimestamp);
-    return { channel, reports, secret: secrets.get(namespace, channel.spec.secretName) };
+    return { channel, reports, secret };
   }
 
   private restriction(): Restriction {

@@ -3,6 +3,7 @@ import { hasCode, ignoring } from "@trireme/base";
 import type { ResourceClient } from "@trireme/client";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
+import { readSecret } from "../../shared/secrets.ts";
 import type { RootCa } from "./controller.ts";
 
 const TOKEN_SECRET = "kubernetes.io/service-account-token";
@@ -25,18 +26,18 @@ export class TokenController implements ReconcilerSpec {
   constructor(context: ControllerContext, rootCa: RootCa) {
     this.context = context;
     this.rootCa = rootCa;
-    this.context.caches.secrets.addIndex(BY_ACCOUNT, (secret) => (isTokenSecret(secret) ? [accountKey(secret)] : []));
+    this.context.caches.secrets.addIndex(BY_ACCOUNT, (secret) => (namesAccount(secret) ? [accountKey(secret)] : []));
   }
 
   watch(enqueue: (key: string) => void): () => void {
     const enqueueAll = (): void => {
-      for (const { metadata } of this.context.caches.secrets.list().filter(isTokenSecret))
+      for (const { metadata } of this.context.caches.secrets.list().filter(namesAccount))
         enqueue(`${metadata.namespace ?? ""}/${metadata.name}`);
     };
     return combineSubscriptions(
       this.rootCa.onChange?.(enqueueAll) ?? (() => undefined),
       this.context.caches.secrets.onChange(({ type, key, object }) => {
-        if (type !== "deleted" && isTokenSecret(object)) enqueue(key);
+        if (type !== "deleted" && namesAccount(object)) enqueue(key);
       }),
       this.context.caches.serviceAccounts.onChange(({ type, key }) => {
         if (type !== "deleted") return;
@@ -49,8 +50,8 @@ export class TokenController implements ReconcilerSpec {
 
   async reconcile(key: string): Promise<void> {
     const { namespace, name } = splitKey(key);
-    const secret = this.context.caches.secrets.get(namespace, name);
-    if (secret === undefined || !isTokenSecret(secret) || secret.metadata.deletionTimestamp !== undefined) return;
+    const secret = await readSecret(this.context, namespace, name);
+    if (secret?.type !== TOKEN_SECRET || secret.metadata.deletionTimestamp !== undefined) return;
     const secrets = this.context.client.resource<Secret>(SECRETS, namespace);
     try {
       const account = await this.accountOf(secret);
@@ -105,10 +106,11 @@ export class TokenController implements ReconcilerSpec {
   }
 }
 
-function isTokenSecret(secret: Secret): boolean {
-  return secret.type === TOKEN_SECRET;
+/** The cache has no types. Validation requires this annotation of token Secrets. */
+function namesAccount({ metadata }: KubeObject): boolean {
+  return metadata.annotations?.[ACCOUNT_NAME] !== undefined;
 }
 
-function accountKey({ metadata }: Secret): string {
+function accountKey({ metadata }: KubeObject): string {
   return `${metadata.namespace ?? ""}/${metadata.annotations?.[ACCOUNT_NAME] ?? ""}`;
 }

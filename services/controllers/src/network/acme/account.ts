@@ -1,11 +1,11 @@
-import type { Secret } from "@trireme/api";
-import type { Informer } from "@trireme/controller";
+import type { ControllerContext } from "../../shared/context.ts";
+import { readSecret } from "../../shared/secrets.ts";
 
 /** The Secret that stores the cluster's ACME account key. */
 export const ACCOUNT = { namespace: "kube-system", name: "acme-account" } as const;
 
 /** Returns the PEM-encoded account key, or undefined if there is no account. */
-export function accountKeyOf(secrets: Pick<Informer<Secret>, "get">): string | undefined {
-  const key = secrets.get(ACCOUNT.namespace, ACCOUNT.name)?.data?.["key"];
+export async function readAccountKey(context: ControllerContext): Promise<string | undefined> {
+  const key = (await readSecret(context, ACCOUNT.namespace, ACCOUNT.name))?.data?.["key"];
   return key === undefined ? undefined : Buffer.from(key, "base64").toString();
 }

@@ -12,8 +12,9 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
+import { readSecret } from "../../shared/secrets.ts";
 import { settingsIn } from "../../shared/settings.ts";
-import { ACCOUNT, accountKeyOf } from "./account.ts";
+import { ACCOUNT, readAccountKey } from "./account.ts";
 import { AcmeClient, thumbprintOf } from "./client.ts";
 import { ISSUED, type PresentCertificate, type WantedCertificate, dueAt, wantedCertificates } from "./decide.ts";
 
@@ -95,7 +96,7 @@ export class AcmeController implements ReconcilerSpec {
     if (wanted === undefined || directory === "") return void this.failures.delete(key);
     const dueOf = (secret: Secret | undefined): number | undefined =>
       dueAt(wanted, secret, secret && presentCertificate(secret), directory);
-    const due = dueOf(this.context.caches.secrets.get(wanted.namespace, wanted.secret));
+    const due = dueOf(await readSecret(this.context, wanted.namespace, wanted.secret));
     if (due === undefined) return;
     const { clock } = this.context;
     if (due <= clock.now()) this.due.set(key, wanted);
@@ -112,7 +113,7 @@ export class AcmeController implements ReconcilerSpec {
       );
       return { requeueAfterMs: limitedMs };
     }
-    const account = accountKeyOf(this.context.caches.secrets);
+    const account = await readAccountKey(this.context);
     if (account === undefined) return this.createAccount();
     if (!(await this.respondsEverywhere(wanted, account))) return { requeueAfterMs: PROXIES_MS };
     // Do a live read: the cache may not show the latest certificate yet, and issuers rate-limit orders per host.

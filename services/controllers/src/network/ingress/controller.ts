@@ -17,7 +17,8 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
-import { ACCOUNT, accountKeyOf } from "../acme/account.ts";
+import { readSecret } from "../../shared/secrets.ts";
+import { ACCOUNT, readAccountKey } from "../acme/account.ts";
 import { thumbprintOf } from "../acme/client.ts";
 import { SelectorlessServices } from "../selectorless-services.ts";
 import {
@@ -59,8 +60,9 @@ export class IngressController implements ReconcilerSpec {
       ingressClasses.onChange(all),
       caches.services.onChange(ifUsed),
       caches.nodes.onChange(ifUsed),
-      secrets.onChange(({ object: { metadata, type } }) => {
-        if (type === "kubernetes.io/tls" || metadata.name === ACCOUNT.name) ifUsed();
+      secrets.onChange(({ object: { metadata } }) => {
+        const isNamed = ingresses.list(metadata.namespace).some((ingress) => usesSecret(ingress, metadata.name));
+        if (isNamed || metadata.name === ACCOUNT.name) ifUsed();
       }),
       caches.endpointSlices.onChange(({ object: { metadata } }) => {
         if (metadata.namespace === INGRESS_SERVICE.namespace && metadata.name === INGRESS_SLICE) all();
@@ -75,7 +77,7 @@ export class IngressController implements ReconcilerSpec {
     const service = caches.services.get(namespace, name);
     const serviceOf = withApiService((inNamespace, of) => caches.services.get(inNamespace, of));
     const plan = planIngresses(managed, serviceOf);
-    this.report([...plan.problems, ...this.missingClasses(), ...this.unusableSecrets(managed, plan)]);
+    this.report([...plan.problems, ...this.missingClasses(), ...(await this.unusableSecrets(managed, plan))]);
     const published = managed.filter((ingress) => !awaitsBackend(ingress, serviceOf, clock.now()));
     for (const ingress of staleIngresses(published, service)) {
       const api = client.resource<Ingress>(INGRESSES, ingress.metadata.namespace);
@@ -97,7 +99,7 @@ export class IngressController implements ReconcilerSpec {
 
   /** Annotates the Service with the ACME account thumbprint, which the proxies need to answer HTTP-01 challenges. */
   private async publishAccount({ metadata }: Service): Promise<void> {
-    const key = accountKeyOf(this.context.caches.secrets);
+    const key = await readAccountKey(this.context);
     if (key === undefined || metadata.annotations?.[ACME_THUMBPRINT] === thumbprintOf(key)) return;
     const services = this.context.client.resource<Service>(SERVICES, metadata.namespace);
     const annotations = { [ACME_THUMBPRINT]: thumbprintOf(key) };
@@ -114,21 +116,22 @@ export class IngressController implements ReconcilerSpec {
     });
   }
 
-  private unusableSecrets(ingresses: readonly Ingress[], { certificates }: IngressPlan): IngressProblem[] {
+  private async unusableSecrets(
+    ingresses: readonly Ingress[],
+    { certificates }: IngressPlan,
+  ): Promise<IngressProblem[]> {
     const bySecret = new Map(certificates.map((one) => [`${one.namespace}/${one.secret}`, one]));
-    return [...bySecret.values()].flatMap(({ namespace, secret }) => {
-      const data = this.context.caches.secrets.get(namespace, secret)?.data;
+    const problems: IngressProblem[] = [];
+    for (const { namespace, secret } of bySecret.values()) {
+      const data = (await readSecret(this.context, namespace, secret))?.data;
       const text = (key: string): string => Buffer.from(data?.[key] ?? "", "base64").toString();
-      if (data !== undefined && servingPair(text("tls.crt"), text("tls.key")) !== undefined) return [];
+      if (data !== undefined && servingPair(text("tls.crt"), text("tls.key")) !== undefined) continue;
       const reason = data === undefined ? "not found" : "tls.crt and tls.key are not a valid certificate and key pair";
       const message = `Secret ${secret}: ${reason}; its hosts use the default certificate`;
-      return ingresses
-        .filter(
-          ({ metadata, spec }) =>
-            metadata.namespace === namespace && spec?.tls?.some(({ secretName }) => secretName === secret),
-        )
-        .map((ingress) => ({ ingress, reason: "CertificateUnavailable", message }));
-    });
+      const users = ingresses.filter((one) => one.metadata.namespace === namespace && usesSecret(one, secret));
+      problems.push(...users.map((ingress) => ({ ingress, reason: "CertificateUnavailable", message })));
+    }
+    return problems;
   }
 
   /** Emits a warning event for each new problem. A problem that persists is not reported again. */
@@ -143,4 +146,8 @@ export class IngressController implements ReconcilerSpec {
     }
     this.reported = reported;
   }
+}
+
+function usesSecret({ spec }: Ingress, name: string): boolean {
+  return spec?.tls?.some(({ secretName }) => secretName === name) === true;
 }
