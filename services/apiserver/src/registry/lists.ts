@@ -97,7 +97,11 @@ export class Lists {
     if (selection.name !== undefined && (prefix !== "" || !resource.namespaced))
       [from, to] = [`${prefix}${selection.name}`, `${prefix}${selection.name}\0`];
     if (after !== undefined && after >= from) from = `${after}\0`;
-    const states = this.cache.of(resource).snapshot(from, to, revision);
+    const [cache, { label }] = [this.cache.of(resource), selection];
+    const states =
+      label === undefined || selection.name !== undefined || revision < cache.lastChange
+        ? cache.snapshot(from, to, revision)
+        : cache.withLabel(prefix, label.key, label.values, label.of).filter(({ path }) => path >= from);
     if (selection.prepare !== undefined) await selection.prepare(states);
     const items: StoredObject[] = [];
     let rest = 0;

@@ -261,6 +261,22 @@ describe("delete", () => {
     await expect(remove(at(NAMESPACES, "default"))).rejects.toThrow("may not be deleted");
   });
 
+  it("lists the pages of a label at the revision of the first", async () => {
+    for (const name of ["a", "b", "c", "d"]) await fixture.create(podNamed(name, { labels: { app: "web", name } }));
+    const list = (continueToken = "") =>
+      fixture.pipeline.list(ADMIN, at(PODS, ""), { labelSelector: "app=web,name!=b", limit: 1, continueToken });
+    const first = await list();
+    const second = await list(first.continueToken);
+    await fixture.create(podNamed("cc", { labels: { app: "web" } }));
+    await list();
+    const pages = [first, second, await list(second.continueToken)];
+    expect(pages.flatMap(({ items }) => items.map(({ path }) => path))).toEqual([
+      "default/a",
+      "default/c",
+      "default/d",
+    ]);
+  });
+
   it("deletes all objects of a selector", async () => {
     for (let i = 0; i < 40; i++) await fixture.create(podNamed(`p${i}`, { labels: { half: String(i % 2) } }));
     const target = { resource: PODS as Resource, namespace: "default" };

@@ -11,6 +11,7 @@ import {
   servedForm,
 } from "@trireme/api";
 import type { Attributes, StoredObject } from "../request/stored-object.ts";
+import type { LabelOf } from "../storage/label-index.ts";
 import { strategyFor } from "./kinds/strategies.ts";
 import { type FieldGetter, fieldsAt } from "./kinds/strategy.ts";
 
@@ -19,6 +20,8 @@ export interface Selection {
   readonly matchesAll: boolean;
   /** The name in a field selector `metadata.name=<name>`. */
   readonly name: string | undefined;
+  /** A label that all matching objects have, with one of these values. */
+  readonly label: { readonly key: string; readonly values: readonly string[]; readonly of: LabelOf } | undefined;
   /** Set if objects must pass a conversion webhook before `matches`, which throws otherwise. */
   readonly prepare: Prepare | undefined;
   matches(object: KubeObject): boolean;
@@ -62,19 +65,24 @@ export function selectionOf(
   }
   const name = fields.find((one) => one.field === "metadata.name" && one.op === "=")?.value;
   const isVersioned = fields.some(({ field }) => selectable?.has(field));
-  const attributesOf = (object: KubeObject): Attributes => ({
-    labels: object.metadata.labels,
-    fields: Object.fromEntries(Object.entries(getters).map(([field, get]) => [field, get(object)])),
-  });
+  const attributesOf = (state: StoredObject): Attributes => {
+    if (state.attributes !== undefined) return state.attributes;
+    const object = state.readOnce();
+    const values = Object.fromEntries(Object.entries(getters).map(([field, get]) => [field, get(object)]));
+    return (state.attributes = { labels: object.metadata.labels, fields: values });
+  };
+  const labelsOf = (state: StoredObject) => (state.isEncoded ? attributesOf(state) : state.object.metadata).labels;
+  const required = labels.find(({ op }) => op === "=" || op === "in");
   return {
     matchesAll: labels.length === 0 && fields.length === 0,
     name,
+    label: required && { ...required, of: (state) => ownValue(labelsOf(state), required.key) },
     prepare: isVersioned && resource.custom?.webhook !== undefined ? prepare : undefined,
     matches: (object) =>
       requirementsMatch(labels, object.metadata.labels) &&
       fieldsMatch(fields, (field) => ownValue(getters, field)?.(isVersioned ? servedForm(resource, object) : object)),
     matchesEncoded(state) {
-      const known = (state.attributes ??= attributesOf(state.readOnce()));
+      const known = attributesOf(state);
       return requirementsMatch(labels, known.labels) && fieldsMatch(fields, (field) => known.fields[field]);
     },
   };

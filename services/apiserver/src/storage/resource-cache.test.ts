@@ -1,3 +1,4 @@
+import { createPrng } from "@trireme/base";
 import { describe, expect, it } from "vitest";
 import { StoredObject } from "../request/stored-object.ts";
 import { ResourceCache } from "./resource-cache.ts";
@@ -26,5 +27,30 @@ describe("ResourceCache.range", () => {
     for (const { path } of cache.range("")) cache.apply(path, 1 + seen.push(path), undefined, 0);
     expect(seen).toEqual(paths);
     expect(cache.size).toBe(0);
+  });
+});
+
+describe("ResourceCache.withLabel", () => {
+  const labelOf = ({ object }: StoredObject) => object.metadata.labels?.["app"];
+
+  it.each([1, 2, 3])("agrees with a scan after any changes, also once the history is trimmed (seed %i)", (seed) => {
+    const prng = createPrng(seed);
+    const pick = <T>(...items: T[]): T => items[prng.int(0, items.length - 1)]!;
+    const cache = new ResourceCache(0);
+    for (let revision = 1; revision < 2000; revision++) {
+      const [path, app] = [`${pick("a", "ab")}/${prng.int(0, 20)}`, pick("web", "db", "", undefined)];
+      const object = { metadata: { name: path, labels: app === undefined ? {} : { app } } };
+      cache.apply(path, revision, pick(new StoredObject(path, object, revision), undefined), pick(1, 3_000_000));
+      if (prng.int(0, 9) > 0) continue;
+      const [prefix, values] = [pick("", "a/", "none/"), pick(["web"], [""], ["web", "db", "web"])];
+      const scanned = [...cache.range(prefix)].filter((state) => values.includes(labelOf(state)!));
+      expect(cache.withLabel(prefix, "app", values, labelOf)).toEqual(scanned);
+    }
+  });
+
+  it("reads no object again", () => {
+    const cache = cacheOf(pathsIn("a", 100));
+    cache.withLabel("a/", "app", ["web"], labelOf);
+    expect(cache.withLabel("a/", "app", ["db"], () => expect.unreachable())).toEqual([]);
   });
 });

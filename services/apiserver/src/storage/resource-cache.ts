@@ -1,5 +1,6 @@
-import { BTree } from "@trireme/base";
+import { BTree, BoundedMap } from "@trireme/base";
 import { StoredEvent, type StoredObject } from "../request/stored-object.ts";
+import { LabelIndex, type LabelOf } from "./label-index.ts";
 
 /**
  * Events kept per resource for resuming watches: 8 s of history at 500 changes per second, minutes at usual rates.
@@ -15,9 +16,14 @@ const HISTORY_BYTES = 16 * 1024 * 1024;
 /** Objects that a range reads ahead. Its caller may stop after the first. */
 const RANGE_CHUNK = 128;
 
+/** Indexes of each resource. A list that finds none reads all objects of its namespace to build one. */
+const MAX_INDEXES = 32;
+
 /** The objects of one resource in key order, and their recent events. */
 export class ResourceCache {
   private readonly byPath = new BTree<StoredObject>();
+  /** By prefix and label. Lists update them from the history, so that writes pay nothing. */
+  private readonly indexes = new BoundedMap<string, LabelIndex>(MAX_INDEXES);
   private history: StoredEvent[] = [];
   private historyBytes = 0;
   private historyFloor: number;
@@ -72,6 +78,21 @@ export class ResourceCache {
     return all.sort((a, b) => (a.path < b.path ? -1 : 1));
   }
 
+  /** Returns the objects below `prefix` whose label `key` has one of the values, in path order. */
+  withLabel(prefix: string, key: string, values: readonly string[], labelOf: LabelOf): StoredObject[] {
+    const id = `${key} ${prefix}`;
+    let index = this.indexes.get(id);
+    if (index === undefined || index.revision < this.floor) {
+      const states = [...this.range(prefix)];
+      // The client chooses the prefix, also one that no namespace has.
+      if (states.length === 0) return [];
+      index = new LabelIndex(prefix, labelOf, states, this.lastChange);
+    }
+    for (const event of this.eventsAfter(index.revision, Infinity)) index.apply(event, labelOf);
+    this.indexes.set(id, index);
+    return index.find(values).map((path) => this.byPath.get(path)!);
+  }
+
   /** Adds an object from the initial snapshot without recording an event. */
   addSnapshot(state: StoredObject): void {
     this.byPath.set(state.path, state);
@@ -117,9 +138,10 @@ export class ResourceCache {
 
   /**
    * Removes events up to revision `expired`, and frees the JSON of objects replaced up to revision `sent`. Keeps the
-   * newest event, since open watches may not have consumed it yet.
+   * newest event, since open watches may not have consumed it yet. Also drops the indexes.
    */
   expire(expired: number, sent: number): void {
+    this.indexes.clear();
     if (this.history.length > 1 && this.history[0]!.revision <= expired) this.trim(expired);
     for (const event of this.history) {
       if (event.revision > sent) break;
