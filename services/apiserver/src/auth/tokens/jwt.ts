@@ -16,8 +16,10 @@ const MAX_TOKEN_LENGTH = 16 * 1024;
 /** Maximum number of cached tokens per key. Each active ServiceAccount or pod uses one. */
 const MAX_VERIFIED = 4096;
 
-/** Cache of verified tokens: clients send the same token with every request. */
-const verified = new WeakMap<KeyObject, BoundedMap<string, true>>();
+type Claims = Readonly<Record<string, unknown>>;
+
+/** The claims of verified tokens: clients send the same token with every request. */
+const verified = new WeakMap<KeyObject, BoundedMap<string, Claims>>();
 
 export interface TokenKey {
   /** Key id in the token header: a digest of the public key, as in Kubernetes. */
@@ -53,11 +55,12 @@ export function signToken(key: TokenKey, claims: object): string {
 }
 
 /** Verifies a token's signature and returns its claims. Does not check `exp` or `nbf`. */
-export function verifiedClaims(
-  keys: ReadonlyMap<string, TokenKey>,
-  token: string,
-): Record<string, unknown> | undefined {
+export function verifiedClaims(keys: ReadonlyMap<string, TokenKey>, token: string): Claims | undefined {
   if (token.length > MAX_TOKEN_LENGTH) return undefined;
+  for (const { publicKey } of keys.values()) {
+    const known = verified.get(publicKey)?.get(token);
+    if (known !== undefined) return known;
+  }
   const parts = token.split(".");
   if (parts.length !== 3) return undefined;
   const [head, body, mark] = parts as [string, string, string];
@@ -68,14 +71,12 @@ export function verifiedClaims(
   const key = keys.get(header["kid"]);
   const signature = Buffer.from(mark, "base64url");
   if (key === undefined || signature.length !== SIGNATURE_BYTES) return undefined;
-  const known = verified.get(key.publicKey) ?? new BoundedMap(MAX_VERIFIED);
-  if (!known.has(token)) {
-    const content = Buffer.from(`${head}.${body}`);
-    if (!verify("sha256", content, { key: key.publicKey, dsaEncoding: ENCODING }, signature)) return undefined;
-    known.set(token, true);
-    verified.set(key.publicKey, known);
-  }
-  return decode(body);
+  const content = Buffer.from(`${head}.${body}`);
+  if (!verify("sha256", content, { key: key.publicKey, dsaEncoding: ENCODING }, signature)) return undefined;
+  const claims = decode(body);
+  const known = verified.get(key.publicKey) ?? new BoundedMap<string, Claims>(MAX_VERIFIED);
+  if (claims !== undefined) verified.set(key.publicKey, known.set(token, claims));
+  return claims;
 }
 
 function encode(value: object): string {
