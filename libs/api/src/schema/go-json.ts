@@ -4,9 +4,38 @@ import { type JsonObject, isObject } from "../values/json.ts";
 import type { Field, Message, Presence } from "./message.ts";
 
 /** Encodes an API object. Clients compare the `data` of a ControllerRevision with their own encoding of a template. */
-export function stringifyObject(object: { readonly kind?: string | undefined }): string {
+export function stringifyObject(object: Encodable): string {
+  if (object.kind === "Secret" && object.apiVersion === "v1") return stringifySecret(object);
   const json = JSON.stringify(object);
   return object.kind === "ControllerRevision" ? withGoEscapes(json) : json;
+}
+
+interface Encodable {
+  readonly apiVersion?: string | undefined;
+  readonly kind?: string | undefined;
+  readonly data?: unknown;
+}
+
+const LONG_VALUE_CHARACTERS = 16 * 1024;
+
+/** Base64 needs no escapes, and `JSON.stringify` takes 4 ms for each MB to find that out. */
+function stringifySecret(secret: Encodable): string {
+  const { data, ...rest } = secret;
+  const entries = Object.entries(isObject(data) ? data : {});
+  if (!entries.some(([, value]) => isLongAndPlain(value))) return JSON.stringify(secret);
+  let members = "";
+  for (const [key, value] of entries) {
+    const json = isLongAndPlain(value) ? `"${value}"` : JSON.stringify(value);
+    members += `${members && ","}${JSON.stringify(key)}:${json}`;
+  }
+  return `${JSON.stringify(rest).slice(0, -1)},"data":{${members}}}`;
+}
+
+/** The schema has checked that the value is base64. Even another value could not leave its quotes. */
+function isLongAndPlain(value: unknown): value is string {
+  return (
+    typeof value === "string" && value.length > LONG_VALUE_CHARACTERS && !value.includes('"') && !value.includes("\\")
+  );
 }
 
 /** Escapes the characters that Go's encoder escapes in addition. In JSON they occur only inside strings. */

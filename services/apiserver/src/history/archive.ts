@@ -5,7 +5,7 @@ import type { ClusterSettings } from "@trireme/extensions";
 import type { Sealer } from "../trust/sealing/sealer.ts";
 import { type Coverage, NOTHING, rewindTo } from "./coverage.ts";
 import { DataKeys } from "./data-keys.ts";
-import type { HistoryRecord } from "./records.ts";
+import type { NewRecord } from "./records.ts";
 import { type Segment, Segments, type Source } from "./segments.ts";
 
 const DAY_MS = 24 * 3600_000;
@@ -63,7 +63,7 @@ export class Archive {
   }
 
   /** Appends records, and evicts others if the files are too large. Idempotent. */
-  append(records: readonly HistoryRecord[]): Promise<void> {
+  append(records: readonly NewRecord[]): Promise<void> {
     return this.exclusively(async () => {
       await this.segments.append(records);
       await this.evict();

@@ -59,12 +59,12 @@ export class DataKeys {
     this.wrappedBy = ring;
   }
 
-  /** Returns the index of the newest key, a nonce, the ciphertext and its tag. */
-  encrypt(plain: Buffer): Buffer {
+  /** Returns the index of the newest key, a nonce, the ciphertext and its tag, in parts. */
+  encrypt(plain: readonly Buffer[]): Buffer[] {
     const head = randomBytes(INDEX_BYTES + NONCE_BYTES);
     head.writeUInt32BE(this.keys.length / KEY_BYTES - 1);
     const cipher = createCipheriv(CIPHER, this.keyOf(head), head.subarray(INDEX_BYTES));
-    return Buffer.concat([head, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
+    return [head, ...plain.map((part) => cipher.update(part)), cipher.final(), cipher.getAuthTag()];
   }
 
   /** Throws if the data is damaged. */

@@ -10,8 +10,9 @@
  */
 import { promisify } from "node:util";
 import { brotliCompress, brotliCompressSync, brotliDecompressSync, constants, crc32 } from "node:zlib";
+import { isCompressible } from "../storage/compressible.ts";
 import type { DataKeys } from "./data-keys.ts";
-import type { HistoryRecord, Row } from "./records.ts";
+import { type HistoryRecord, type NewRecord, type Part, type Row, lengthOf } from "./records.ts";
 
 /** Describes the records of a frame or a segment. */
 export interface Extent {
@@ -45,7 +46,7 @@ const NUMBER_BYTES = 6;
 const HEADER_BYTES = CRC_BYTES + HEADER.length * NUMBER_BYTES;
 
 /** Shorter texts are not compressed. Compressed ones start with a byte that JSON cannot contain. */
-const MIN_COMPRESSED_CHARACTERS = 1024;
+const MIN_COMPRESSED_BYTES = 1024;
 const COMPRESSED = Buffer.of(1);
 
 /** Unlike gzip's, Brotli's window covers both versions of a large object. Quality 1 compresses about 300 MB/s. */
@@ -53,7 +54,7 @@ const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
 const compress = promisify(brotliCompress);
 
 /** Shorter texts take about a millisecond to compress, which costs less than passing them to the thread pool. */
-const MIN_POOLED_CHARACTERS = 256 * 1024;
+const MIN_POOLED_BYTES = 256 * 1024;
 
 export function union(a: Extent, b: Extent): Extent {
   return {
@@ -67,27 +68,29 @@ export function union(a: Extent, b: Extent): Extent {
 }
 
 export async function encodeFrame(
-  records: readonly HistoryRecord[],
+  records: readonly NewRecord[],
   keys: DataKeys,
-): Promise<{ readonly frame: Buffer; readonly extent: Extent }> {
-  const rowText = records.map(({ row }) => JSON.stringify(row)).join("\n");
-  const objectText = records.map(({ objects }) => objects).join("\n");
+): Promise<{ readonly frame: readonly Buffer[]; readonly extent: Extent }> {
+  const rowText = [records.map(({ row }) => JSON.stringify(row)).join("\n")];
+  const objectText = records.flatMap(({ objects }) => ["\n" as Part].concat(objects)).slice(1);
   const [rows, objects] = await Promise.all([seal(rowText, keys), seal(objectText, keys)]);
   const revisions = records.map(({ row }) => row.entry.revision);
   const times = records.map(({ row }) => row.entry.time);
   const extent: Extent = {
     count: records.length,
-    characters: rowText.length + objectText.length,
+    characters: lengthOf(rowText) + lengthOf(objectText),
     minRevision: Math.min(...revisions),
     maxRevision: Math.max(...revisions),
     minTime: Math.min(...times),
     maxTime: Math.max(...times),
   };
-  const header = { ...extent, rows: rows.length, objects: objects.length };
-  const frame = Buffer.concat([Buffer.alloc(HEADER_BYTES), rows, objects]);
-  for (const [i, name] of HEADER.entries()) frame.writeUIntBE(header[name], CRC_BYTES + i * NUMBER_BYTES, NUMBER_BYTES);
-  frame.writeUInt32BE(crc32(frame.subarray(CRC_BYTES)));
-  return { frame, extent };
+  const header = { ...extent, rows: lengthOf(rows), objects: lengthOf(objects) };
+  const head = Buffer.alloc(HEADER_BYTES);
+  for (const [i, name] of HEADER.entries()) head.writeUIntBE(header[name], CRC_BYTES + i * NUMBER_BYTES, NUMBER_BYTES);
+  // zlib restarts the checksum at an empty buffer.
+  const body = [...rows, ...objects].filter(({ length }) => length > 0);
+  head.writeUInt32BE(body.reduce((crc, part) => crc32(part, crc), crc32(head.subarray(CRC_BYTES))));
+  return { frame: [head, ...body], extent };
 }
 
 /** Yields the frames up to the first one that is incomplete or damaged. */
@@ -115,10 +118,14 @@ export function decodeRecords(frame: Frame, keys: DataKeys): HistoryRecord[] {
   return decodeRows(frame, keys).rows.map((row, i) => ({ row, objects: objects[i]! }));
 }
 
-async function seal(text: string, keys: DataKeys): Promise<Buffer> {
-  if (text.length < MIN_COMPRESSED_CHARACTERS) return keys.encrypt(Buffer.from(text));
-  const packed = text.length < MIN_POOLED_CHARACTERS ? brotliCompressSync(text, BROTLI) : await compress(text, BROTLI);
-  return keys.encrypt(Buffer.concat([COMPRESSED, packed]));
+async function seal(text: readonly Part[], keys: DataKeys): Promise<Buffer[]> {
+  const parts = text.map((part) => (typeof part === "string" ? Buffer.from(part) : part));
+  const bytes = lengthOf(parts);
+  const isShort = bytes < MIN_POOLED_BYTES;
+  if (!isShort && lengthOf(parts.filter(isCompressible)) < bytes / 4) return keys.encrypt(parts);
+  const plain = Buffer.concat(parts, bytes);
+  if (bytes < MIN_COMPRESSED_BYTES) return keys.encrypt([plain]);
+  return keys.encrypt([COMPRESSED, isShort ? brotliCompressSync(plain, BROTLI) : await compress(plain, BROTLI)]);
 }
 
 function unseal(sealed: Buffer, keys: DataKeys): string {

@@ -7,7 +7,7 @@ import type { Author } from "../storage/authors.ts";
 import type { CacheObserver, WatchCache } from "../storage/watch-cache.ts";
 import type { Archive } from "./archive.ts";
 import { skipTo } from "./coverage.ts";
-import { type HistoryRecord, type Write, mayBeRecorded, recordOf } from "./records.ts";
+import { type NewRecord, type Write, lengthOf, mayBeRecorded, recordOf } from "./records.ts";
 import { SEGMENT_CHARACTERS, SEGMENT_RECORDS } from "./segments.ts";
 
 /** Maximum delay of an append. After a crash, the store or a peer still has the writes. */
@@ -32,7 +32,7 @@ export class Recorder implements CacheObserver {
   /** The reason why the last append has failed. */
   failure: string | undefined;
   private readonly parts: RecorderParts;
-  private queue: HistoryRecord[] = [];
+  private queue: NewRecord[] = [];
   private queuedBytes = 0;
   /** Writes up to this revision are not queued. */
   private skipped = 0;
@@ -82,7 +82,7 @@ export class Recorder implements CacheObserver {
     // Described now, while the object is decoded for the cache's listeners.
     const record = this.describe({ resourceId, event, ordinal, author, namespace, namespaceUid, project });
     if (record !== undefined) this.queue.push(record);
-    this.queuedBytes += record?.objects.length ?? 0;
+    this.queuedBytes += lengthOf(record?.objects ?? "");
     if (this.queue.length > MAX_QUEUED_WRITES || this.queuedBytes > MAX_QUEUED_BYTES) {
       onDropped(this.queue.length);
       this.dropQueue(revision);
@@ -137,7 +137,7 @@ export class Recorder implements CacheObserver {
   }
 
   /** An object that cannot be described must not cost the other records of its batch. */
-  private describe(write: Write): HistoryRecord | undefined {
+  private describe(write: Write): NewRecord | undefined {
     const { catalog, log, onDropped } = this.parts;
     try {
       return recordOf(write, catalog);
@@ -149,11 +149,11 @@ export class Recorder implements CacheObserver {
   }
 
   /** Encodes and appends in slices, so that requests are served in between. */
-  private async append(records: readonly HistoryRecord[]): Promise<void> {
+  private async append(records: readonly NewRecord[]): Promise<void> {
     for (let at = 0; at < records.length;) {
       const [start, end] = [at, Math.min(records.length, at + SEGMENT_RECORDS)];
       for (let characters = 0; at < end && characters < SEGMENT_CHARACTERS; at++)
-        characters += records[at]!.objects.length;
+        characters += lengthOf(records[at]!.objects);
       await this.parts.archive.append(records.slice(start, at));
       this.failure = undefined;
     }

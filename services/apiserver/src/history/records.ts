@@ -11,7 +11,7 @@ import { isRecord } from "@trireme/base";
 import { BACKUP_FAILURE, BACKUP_REQUEST, CLUSTER_SAVED, SNAPSHOTS, USED_BYTES } from "@trireme/extensions";
 import type { Change, EventEntry, HistoryEntry } from "@trireme/history";
 import { deepEqual } from "../registry/equality.ts";
-import type { StoredEvent } from "../request/stored-object.ts";
+import type { StoredEvent, StoredObject } from "../request/stored-object.ts";
 import { isComponent } from "../request/user.ts";
 import { type Author, UNRECORDED } from "../storage/authors.ts";
 
@@ -20,6 +20,8 @@ const MAX_FIELDS = 16;
 const MAX_OWNERS = 8;
 const MAX_NAME_CHARACTERS = 253;
 const MAX_TEXT_CHARACTERS = 2048;
+
+const LARGE_BYTES = 32 * 1024;
 
 /** Fields that change without a change of the desired state. */
 const BOOKKEEPING: ReadonlySet<string> = new Set([
@@ -52,6 +54,18 @@ export interface HistoryRecord {
   readonly objects: string;
 }
 
+/** A record that is not stored yet. Its text may be in parts, which share the JSON of large objects with the cache. */
+export interface NewRecord {
+  readonly row: Row;
+  readonly objects: string | readonly Part[];
+}
+
+export type Part = string | Buffer;
+
+export function lengthOf(text: NewRecord["objects"]): number {
+  return typeof text === "string" ? text.length : text.reduce((sum, { length }) => sum + length, 0);
+}
+
 /** A write of one object, as the watch cache has reported it. */
 export interface Write extends Omit<Row, "entry"> {
   readonly resourceId: string;
@@ -74,9 +88,9 @@ export function mayBeRecorded(resourceId: string, event: StoredEvent, author: Au
 }
 
 /** Returns the record of a write, or undefined if it is neither a change of desired state nor an event. */
-export function recordOf(write: Write, catalog: () => ResourceCatalog): HistoryRecord | undefined {
+export function recordOf(write: Write, catalog: () => ResourceCatalog): NewRecord | undefined {
   const { resourceId, event, namespace, namespaceUid } = write;
-  const [before, after] = [event.previous?.readOnce(), event.current?.readOnce()];
+  const [before, after] = [event.previous?.object, event.current?.object];
   const entry =
     resourceId === "core/events"
       ? occurrenceOf(write, before as Event | undefined, after as Event, catalog())
@@ -84,11 +98,11 @@ export function recordOf(write: Write, catalog: () => ResourceCatalog): HistoryR
   if (entry === undefined) return undefined;
   const row = { entry, namespace, namespaceUid };
   if (entry.type === "event") return { row, objects: "" };
-  const members = before === undefined ? [] : [`"before":${jsonOf(before)}`];
-  if (entry.verb !== "delete") members.push(`"after":${jsonOf(after!)}`);
+  const objects = before === undefined ? [] : ['"before":', ...jsonOf(event.previous!)];
+  if (entry.verb !== "delete") objects.push(`${before ? "," : ""}"after":`, ...jsonOf(event.current!));
   const managedFields = before?.metadata.managedFields;
-  if (managedFields !== undefined) members.push(`"managedFields":${JSON.stringify(managedFields)}`);
-  return { row, objects: members.join(",") };
+  if (managedFields !== undefined) objects.push(`,"managedFields":${JSON.stringify(managedFields)}`);
+  return { row, objects };
 }
 
 /** The order of entries: by revision, then by position in the transaction. */
@@ -206,10 +220,13 @@ function countOf({ series, count }: Event): number {
   return series?.count || count || 1;
 }
 
-function jsonOf(object: KubeObject): string {
+function jsonOf(state: StoredObject): readonly Part[] {
+  // The JSON replaces the encoded form in the cache. A copy would wait in the queue until it is old garbage.
+  if (state.isEncoded && state.size > LARGE_BYTES) return state.jsonWithoutManagedFields();
+  const { object } = state;
   const { managedFields: _, ...metadata } = object.metadata;
   const kept: KubeObject = { ...object, metadata };
-  return stringifyObject(kept);
+  return [stringifyObject(kept)];
 }
 
 function clip(text = "", characters = MAX_NAME_CHARACTERS): string {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
 import type { DataKeys } from "./data-keys.ts";
 import { EMPTY, type Extent, type Frame, decodeRecords, decodeRows, encodeFrame, framesOf, union } from "./frames.ts";
-import type { HistoryRecord, Row } from "./records.ts";
+import { type HistoryRecord, type NewRecord, type Row, lengthOf } from "./records.ts";
 import { Summary } from "./summary.ts";
 
 /** A segment is the unit of reading and of eviction. It is closed once it has reached one of these limits. */
@@ -79,17 +79,17 @@ export class Segments {
   }
 
   /** Appends the records that the files do not have yet. */
-  async append(records: readonly HistoryRecord[]): Promise<void> {
+  async append(records: readonly NewRecord[]): Promise<void> {
     for (const [stream, all] of Map.groupBy(records, ({ row }) => this.streamOf(sourceOf(row), row.namespace))) {
       const fresh = await this.withoutKnown(stream, all);
       if (fresh.length === 0) continue;
       const { frame, extent } = await encodeFrame(fresh, this.keys);
       const segment = this.openSegment(stream, extent);
       await this.withFile(segment, constants.O_WRONLY | constants.O_CREAT, async (file) => {
-        const { bytesWritten } = await file.write(frame, 0, frame.length, segment.bytes);
-        if (bytesWritten < frame.length) throw new TriremeError("InternalError", "no space left on device");
+        const { bytesWritten } = await file.writev(frame, segment.bytes);
+        if (bytesWritten < lengthOf(frame)) throw new TriremeError("InternalError", "no space left on device");
       });
-      grow(segment, extent, frame.length);
+      grow(segment, extent, lengthOf(frame));
       for (const { row } of fresh) segment.summary?.add(row);
       this.unsynced.add(segment);
     }
@@ -163,7 +163,7 @@ export class Segments {
     throw new TriremeError("InternalError", `${this.pathOf(segment)} is damaged`);
   }
 
-  private async withoutKnown(stream: Stream, records: readonly HistoryRecord[]): Promise<readonly HistoryRecord[]> {
+  private async withoutKnown(stream: Stream, records: readonly NewRecord[]): Promise<readonly NewRecord[]> {
     const revisions = records.map(({ row }) => row.entry.revision);
     const [min, max] = [Math.min(...revisions), Math.max(...revisions)];
     const known = new Set<string>();

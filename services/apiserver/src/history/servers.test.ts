@@ -142,6 +142,25 @@ describe("the history of several servers", () => {
     expect(await b.objects(entries[0]!.id)).toContain("copied-7");
   });
 
+  it.each([
+    ["random", () => randomBytes(300_000).toString("base64")],
+    ["repetitive", () => randomBytes(3).toString("base64").repeat(100_000)],
+  ])("keeps large %s Secrets across a restart", async (_, value) => {
+    let a = await startWithNamespace("a");
+    const values = [value(), "eA==", value()];
+    for (const [i, key] of values.entries())
+      await a.create(SECRETS, "shop", { metadata: { name: `s${i}` }, data: { key } });
+    const { entries } = await a.page();
+    await a.stop();
+    await compact();
+    a = await start("a");
+    for (const [i, key] of values.toReversed().entries()) {
+      const { after } = JSON.parse(`{${await a.objects(entries[i]!.id)}}`) as { after: KubeObject };
+      expect(after).toMatchObject({ data: { key } });
+      expect(after.metadata.managedFields).toBeUndefined();
+    }
+  });
+
   it("reports a period that no server has recorded", async () => {
     let a = await startWithNamespace("a");
     await a.write("kept");
