@@ -23,8 +23,9 @@ export interface BodyLimits {
   readonly reserve?: (bytes: number) => void;
 }
 
-/** Maximum initial buffer size. The buffer doubles as data arrives, however long the declared length is. */
+/** Maximum initial buffer size. The buffer grows as data arrives, however long the declared length is. */
 const FIRST_BYTES = 16 * 1024;
+const GROWTH = 5;
 
 /**
  * Reads a request body. Copies the data out of its chunks, since a 1-byte chunk can retain a buffer a hundred times its
@@ -36,13 +37,13 @@ export async function readBody(
   { maxBytes = MAX_BODY_BYTES, timeoutMs = BODY_TIMEOUT_MS, reserve = () => {} }: BodyLimits = {},
 ): Promise<Buffer> {
   if (Number(declaredLength ?? 0) > maxBytes) throw tooLarge(maxBytes);
-  const firstBytes = Math.min(FIRST_BYTES, Number(declaredLength) || FIRST_BYTES);
+  const expectedBytes = Number(declaredLength) || maxBytes;
   let body = Buffer.alloc(0);
   let size = 0;
   const append = (chunk: Buffer): void => {
     if (size + chunk.length > maxBytes) throw tooLarge(maxBytes);
     if (size + chunk.length > body.length) {
-      const capacity = Math.min(maxBytes, Math.max(firstBytes, body.length * 2, size + chunk.length));
+      const capacity = Math.max(size + chunk.length, Math.min(expectedBytes, size * GROWTH || FIRST_BYTES));
       reserve(capacity - body.length);
       const grown = Buffer.allocUnsafeSlow(capacity);
       body.copy(grown, 0, 0, size);

@@ -7,6 +7,7 @@ import { statusOf } from "@trireme/api";
 import type { RequestAudit } from "../audit/request-audit.ts";
 import type { Credential } from "../auth/tokens/claims.ts";
 import type { Caller } from "../request/request.ts";
+import { isCompressible } from "../storage/compressible.ts";
 import { encode } from "./encoding.ts";
 import { gzipOf } from "./chunks/gzip.ts";
 import { MEDIA_TYPES, errorEncodingOf } from "./negotiation.ts";
@@ -14,6 +15,7 @@ import { SLICE_BYTES, slicesOf } from "./chunks/slices.ts";
 
 export type Request = IncomingMessage | Http2ServerRequest;
 export type Response = ServerResponse | Http2ServerResponse;
+type Headers = Readonly<Record<string, string | string[]>>;
 
 /** A connection whose client has requested a protocol upgrade. */
 export interface Upgrade {
@@ -78,14 +80,11 @@ export function sendBytes(
   code: number,
   body: Buffer | string,
   contentType = "application/json",
-  headers: Readonly<Record<string, string | string[]>> = {},
+  headers: Headers = {},
 ): void {
   const bytes = typeof body === "string" ? Buffer.from(body) : body;
-  response.statusCode = code;
-  response.setHeader("content-type", contentType);
-  response.setHeader("cache-control", "no-cache, private");
-  for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
-  const isCompressed = bytes.length > COMPRESSED_FROM_BYTES && acceptsGzip(response);
+  setHead(response, code, contentType, headers);
+  const isCompressed = bytes.length > COMPRESSED_FROM_BYTES && acceptsGzip(response) && isCompressible(bytes);
   if (!isCompressed) response.setHeader("content-length", bytes.length);
   if (bytes.length <= SLICE_BYTES || isHead(response)) response.end(bytes);
   // An error means that the client has disconnected.
@@ -95,12 +94,7 @@ export function sendBytes(
     );
 }
 
-export function sendJson(
-  response: Response,
-  code: number,
-  value: unknown,
-  headers: Readonly<Record<string, string | string[]>> = {},
-): void {
+export function sendJson(response: Response, code: number, value: unknown, headers: Headers = {}): void {
   sendBytes(response, code, JSON.stringify(value), "application/json", headers);
 }
 
@@ -123,19 +117,25 @@ export async function sendPieces(
   response: Response,
   pieces: Iterable<Buffer>,
   contentType = "application/json",
-  headers: Readonly<Record<string, string>> = {},
+  headers: Headers = {},
 ): Promise<void> {
-  response.statusCode = 200;
-  response.setHeader("content-type", contentType);
+  setHead(response, 200, contentType, headers);
+  if (isHead(response)) return void response.end();
+  const mayCompress = acceptsGzip(response);
+  const [all, bytes] = begin(pieces[Symbol.iterator](), mayCompress ? COMPRESSED_FROM_BYTES : SHORT_BYTES);
+  if (bytes <= SHORT_BYTES) response.end(Buffer.concat([...all], bytes));
+  else await (mayCompress && bytes > COMPRESSED_FROM_BYTES ? sendCompressed : sendAll)(response, all);
+}
+
+function setHead(response: Response, code: number, type: string, headers: Headers): void {
+  response.statusCode = code;
+  response.setHeader("content-type", type);
   response.setHeader("cache-control", "no-cache, private");
   for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
-  if (isHead(response)) response.end();
-  else if (!acceptsGzip(response)) await sendAll(response, pieces);
-  else {
-    const [first, isLarge] = begin(pieces[Symbol.iterator]());
-    await (isLarge ? sendCompressed(response, first) : sendAll(response, first));
-  }
 }
+
+/** A shorter body is written together with its end. */
+const SHORT_BYTES = 32 * 1024;
 
 /** Bodies above this size are compressed if the client accepts gzip, as in Kubernetes. */
 const COMPRESSED_FROM_BYTES = 128 * 1024;
@@ -149,13 +149,13 @@ export function acceptsEncoding(request: Request, encoding: string): boolean {
   return accepted.split(",").some((token) => token.trim() === encoding);
 }
 
-/** Reads ahead to check whether the body exceeds {@link COMPRESSED_FROM_BYTES}. Also returns the full body. */
-function begin(pieces: Iterator<Buffer>): [Iterable<Buffer>, boolean] {
+/** Reads ahead until the body ends or exceeds `maxBytes`. Returns the full body, and the bytes that were read. */
+function begin(pieces: Iterator<Buffer>, maxBytes: number): [Iterable<Buffer>, number] {
   const first: Buffer[] = [];
   let bytes = 0;
-  while (bytes <= COMPRESSED_FROM_BYTES) {
+  while (bytes <= maxBytes) {
     const { value, done } = pieces.next();
-    if (done === true) return [first, false];
+    if (done === true) return [first, bytes];
     first.push(value);
     bytes += value.length;
   }
@@ -163,7 +163,7 @@ function begin(pieces: Iterator<Buffer>): [Iterable<Buffer>, boolean] {
     yield* first.splice(0);
     yield* { [Symbol.iterator]: () => pieces };
   };
-  return [all(), true];
+  return [all(), bytes];
 }
 
 async function sendCompressed(response: Response, pieces: Iterable<Buffer>): Promise<void> {
