@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { BlockAllocator } from "./block-allocator.ts";
+import { BlockAllocator, unshared } from "./block-allocator.ts";
 
 describe("BlockAllocator", () => {
   it("returns separate memory in few blocks, and none for a byte string that would waste a block", () => {
@@ -11,4 +11,10 @@ describe("BlockAllocator", () => {
     const large = memory.copy(new Uint8Array(100_000));
     expect(large.buffer.byteLength).toBe(100_000);
   });
+});
+
+it("copies a view only if it retains much more than itself", () => {
+  const block = new Uint8Array(1000).fill(1);
+  expect(unshared(block.subarray(10)).buffer).toBe(block.buffer);
+  expect(unshared(block.subarray(100)).buffer.byteLength).toBe(900);
 });

@@ -1,5 +1,5 @@
 /** Size of a block. malloc maps blocks of this size separately, and returns them to the kernel when they are freed. */
-const BLOCK_BYTES = 256 * 1024;
+const BLOCK_BYTES = 512 * 1024;
 
 /** Larger buffers are allocated separately, since they would leave much of a block unused. */
 const MAX_SHARED_BYTES = 16 * 1024;
@@ -30,4 +30,9 @@ export class BlockAllocator {
     copy.set(bytes);
     return copy;
   }
+}
+
+/** Returns bytes that retain at most a sixteenth more memory than their own. Copies them out of a larger buffer. */
+export function unshared(bytes: Uint8Array): Uint8Array {
+  return bytes.buffer.byteLength - bytes.length <= bytes.length / 16 ? bytes : new Uint8Array(bytes);
 }

@@ -8,7 +8,7 @@
 export { AssertionError, assert, assertSafeInteger, unreachable } from "./assert.ts";
 export { BTree } from "./b-tree.ts";
 export { type Backoff, backoffDelay } from "./backoff.ts";
-export { BlockAllocator } from "./block-allocator.ts";
+export { BlockAllocator, unshared } from "./block-allocator.ts";
 export { BoundedMap } from "./bounded-map.ts";
 export {
   type Clock,
@@ -33,7 +33,7 @@ export {
 export { EventQueue } from "./event-queue.ts";
 export { EXIT_REMOVED } from "./exit-codes.ts";
 export { fnv1a } from "./fnv1a.ts";
-export { collectWhenIdle } from "./idle-collection.ts";
+export { collectAfter, collectWhenIdle } from "./collection.ts";
 export { type Int64, exactNumber, isNumeric, parseJson, toInt64 } from "./json/json.ts";
 export { Keepalive } from "./keepalive.ts";
 export { ManualClock } from "./manual-clock.ts";

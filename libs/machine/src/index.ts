@@ -79,6 +79,7 @@ export { isAlive, processIdOf, readLivePid, writePidFile } from "./processes/pro
 export {
   type Programs,
   NODE_ENVIRONMENT,
+  STORE_ENVIRONMENT,
   SMALL_NODE_FLAGS,
   STORE_NODE_FLAGS,
   childrenOf,

@@ -1,3 +1,4 @@
+import { unshared } from "@trireme/base";
 import type { KeyValue } from "./types.ts";
 
 /** One version of a key. A key's versions form a linked list, newest first. */
@@ -25,5 +26,5 @@ export function versionAt(head: Version | undefined, revision: number): Version 
  * garbage collected.
  */
 export function keepLongTerm(version: Version): void {
-  if (version.value.byteLength < version.value.buffer.byteLength) version.value = new Uint8Array(version.value);
+  version.value = unshared(version.value);
 }

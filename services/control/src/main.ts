@@ -1,3 +1,4 @@
+import { setFlagsFromString } from "node:v8";
 import { collectWhenIdle, errorFrom, systemClock } from "@trireme/base";
 import { parseConfigOrExit } from "@trireme/config";
 import { createLogger, serveProfiles } from "@trireme/telemetry";
@@ -6,6 +7,9 @@ import { controlFlags } from "./config.ts";
 
 /** Shutdown timeout. Requests drain within 6 s, but later steps depend on other servers, which may be unresponsive. */
 const STOP_TIMEOUT_MS = 15_000;
+
+// This thread has its heap. Those of the workers see few buffers, and would only keep more garbage.
+setFlagsFromString("--initial-old-space-size=0");
 
 const config = parseConfigOrExit("trireme-control", controlFlags);
 const log = createLogger("control");

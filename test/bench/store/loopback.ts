@@ -10,7 +10,7 @@ import { sleep } from "@trireme/base";
 import { type KeyPair, createCa, issue, writeKeyPair, writePrivateFile } from "@trireme/pki";
 import { MaintenanceClient, type StatusResponse } from "@trireme/proto/etcdserverpb/rpc";
 import { type StoreClient, createStoreClient } from "@trireme/store-client";
-import { NODE_ENVIRONMENT, STORE_NODE_FLAGS } from "@trireme/machine";
+import { STORE_ENVIRONMENT, STORE_NODE_FLAGS } from "@trireme/machine";
 import { PROBE_FLAGS, type ProbeReading, probeEnvironment, readProbe } from "./probe.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -113,7 +113,7 @@ export class LoopbackStores {
   run(member: LoopbackMember): void {
     const log = openSync(join(this.dir, `${member.name}.log`), "a");
     const [program, ...args] = this.options.program === "etcd" ? this.etcd(member) : this.trireme(member);
-    const env = { ...process.env, ...NODE_ENVIRONMENT, ...probeEnvironment(this.probeFile(member)) };
+    const env = { ...process.env, ...STORE_ENVIRONMENT, ...probeEnvironment(this.probeFile(member)) };
     member.child = spawn(program!, args, { cwd: ROOT, stdio: ["ignore", log, log], env });
     closeSync(log);
   }

@@ -34,17 +34,24 @@ const CONTROL_NICE = -5;
 const BACKGROUND_THREADS = Math.max(1, Math.min(4, availableParallelism() - 1));
 
 /** Flags of all services. `collectWhenIdle` uses an experimental Node API, so its warning is suppressed. */
-const NODE_FLAGS = ["--disable-warning=ExperimentalWarning", `--v8-pool-size=${BACKGROUND_THREADS}`];
+const NODE_FLAGS = ["--disable-warning=ExperimentalWarning", "--expose-gc", `--v8-pool-size=${BACKGROUND_THREADS}`];
 
 /**
- * Makes malloc return freed memory to the kernel. Unless the thresholds are fixed, glibc raises them up to 32 MiB after
- * a large allocation. The mmap threshold matches the 64 KiB pools from which Node allocates small buffers.
+ * Makes malloc return a freed buffer of `mappedKib` or more to the kernel, and reuse smaller ones. Unless the thresholds
+ * are fixed, glibc raises them up to 32 MiB after a large allocation.
  */
-export const NODE_ENVIRONMENT = {
-  MALLOC_TRIM_THRESHOLD_: "131072",
-  MALLOC_MMAP_THRESHOLD_: "65536",
+const mallocSettings = (mappedKib: number, spareKib: number) => ({
+  MALLOC_MMAP_THRESHOLD_: String(mappedKib * 1024),
+  MALLOC_TRIM_THRESHOLD_: String(spareKib * 1024),
   MALLOC_ARENA_MAX: "2",
-} as const;
+});
+
+/** Node allocates small buffers from pools of 64 KiB. */
+export const NODE_ENVIRONMENT = mallocSettings(64, 128);
+
+/** Fresh pages would take a fifth of the CPU time of a large write. The blocks of `BlockAllocator` are still mapped. */
+export const STORE_ENVIRONMENT = mallocSettings(512, 4096);
+const CONTROL_ENVIRONMENT = mallocSettings(2048, 4096);
 
 /**
  * With a limit of 2 GiB or more, V8 lets a heap grow fourfold between collections instead of twofold. On small machines
@@ -52,11 +59,27 @@ export const NODE_ENVIRONMENT = {
  */
 const HEAP_LIMIT = totalmem() > 4 * 1024 ** 3 ? ["--max-old-space-size=2000"] : [];
 
-/** Keep the store's memory close to the size of its data. Buffers that are not freed early cause full collections. */
-export const STORE_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2", ...HEAP_LIMIT];
+/**
+ * Keep the store's memory close to the size of its data. V8 starts no full collection until the heap and the new buffers
+ * reach the initial size. Without it, each 10 MB of values would cause one.
+ */
+export const STORE_NODE_FLAGS = [
+  ...NODE_FLAGS,
+  "--max-semi-space-size=2",
+  "--initial-old-space-size=36",
+  ...HEAP_LIMIT,
+];
 
-/** Applies to each thread. By default, its young generation grows to 128 MB under load. */
-const CONTROL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=4"];
+/**
+ * By default, the young generation of each thread grows to 128 MB under load, and the old one fourfold between
+ * collections. Workers omit the initial size.
+ */
+const CONTROL_NODE_FLAGS = [
+  ...NODE_FLAGS,
+  "--max-semi-space-size=4",
+  "--initial-old-space-size=56",
+  "--heap-growing-percent=60",
+];
 
 /** Node flags for processes that hold little state and need only a small young generation. */
 export const SMALL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2"];
@@ -160,12 +183,20 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
     ...(programs.withoutNats ? [] : [nats]),
     {
       ...bundle(host, programs, "store", "state-store", store, STORE_NODE_FLAGS),
+      env: STORE_ENVIRONMENT,
       nice: STORE_NICE,
       final: { code: EXIT_REMOVED, file: stopFile },
     },
     // Start the control plane only once the local store is a voting member, or it would depend on remote stores.
     ...(file.phase === "joined"
-      ? [{ ...bundle(host, programs, "control", "control", control, CONTROL_NODE_FLAGS), nice: CONTROL_NICE, stopFile }]
+      ? [
+          {
+            ...bundle(host, programs, "control", "control", control, CONTROL_NODE_FLAGS),
+            env: CONTROL_ENVIRONMENT,
+            nice: CONTROL_NICE,
+            stopFile,
+          },
+        ]
       : []),
   ];
 }

@@ -186,6 +186,10 @@ export class StoredEvent {
 }
 
 function restamp(state: StoredObject, revision: number): StoredObject {
-  const metadata = { ...state.object.metadata, resourceVersion: String(revision) };
-  return new StoredObject(state.path, { ...state.object, metadata }, revision);
+  const stamped = (object: KubeObject): KubeObject => ({
+    ...object,
+    metadata: { ...object.metadata, resourceVersion: String(revision) },
+  });
+  if (!state.isEncoded) return new StoredObject(state.path, stamped(state.object), revision);
+  return new StoredObject(state.path, undefined, revision, { decode: () => stamped(state.object), yieldsToJson: true });
 }

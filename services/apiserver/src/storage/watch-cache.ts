@@ -1,4 +1,4 @@
-import { BoundedMap, type Clock, assert, backoffDelay, errorFrom, sleep } from "@trireme/base";
+import { BoundedMap, type Clock, assert, backoffDelay, collectAfter, errorFrom, sleep, unshared } from "@trireme/base";
 import {
   CONFIGMAPS,
   CONTROLLERREVISIONS,
@@ -52,9 +52,10 @@ const RETRY_BACKOFF = { baseMs: 100, maxMs: 2000 };
 /** Delay before a waiter requests a watch progress notification. The awaited event usually arrives first. */
 const PROGRESS_DELAY_MS = 20;
 
-/** Limits on the writes that are kept until their watch events arrive: their number, and the size of each. */
+/** Limits on the writes that are kept until their watch events arrive. A large one is kept only as one of a few. */
 const MAX_EXPECTED = 256;
-const MAX_EXPECTED_BYTES = 64 * 1024;
+const FEW_EXPECTED = 8;
+const LARGE_BYTES = 64 * 1024;
 
 /** Receives the events of one resource in order. `onReset` reports that events may have been lost. */
 export interface CacheListener {
@@ -231,7 +232,8 @@ export class WatchCache {
     const cached = this.caches.get(parsed.resourceId)?.get(parsed.path);
     if (cached?.revision === revision) return cached;
     const state = stored(parsed, value, revision, object);
-    if (revision > this.applied && value.length <= MAX_EXPECTED_BYTES) this.expected.set(key, state);
+    const hasRoom = value.length <= LARGE_BYTES || this.expected.size < FEW_EXPECTED;
+    if (revision > this.applied && hasRoom) this.expected.set(key, state);
     return state;
   }
 
@@ -348,6 +350,7 @@ export class WatchCache {
   private apply(events: readonly WatchEvent[], revision: number): void {
     const authors = authorsOf(events);
     for (const { type, kv } of events) {
+      collectAfter(kv.value.length);
       const parsed = parseKey(kv.key);
       if (parsed === undefined) continue;
       const cache = this.cacheOf(parsed.resourceId);
@@ -416,8 +419,7 @@ function stored(
   const isDecoded = !ENCODED.has(id) || path.startsWith("kube-system/");
   if (isDecoded)
     return new StoredObject(path, object ?? decodeObject(value, revision), revision, undefined, sizeOf(value));
-  // Copy the value, so that it does not retain the larger message that it may be a view into.
-  const own = new Uint8Array(value);
+  const own = unshared(value);
   const encoded = { decode: () => decodeObject(own, revision), yieldsToJson: id !== DEFINITIONS };
   return new StoredObject(path, object, revision, encoded, sizeOf(value));
 }

@@ -1,7 +1,7 @@
 import { type Hash, createHash } from "node:crypto";
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import path from "node:path";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, collectAfter } from "@trireme/base";
 import type { SnapshotMeta } from "@trireme/raft";
 import { decodeSnapshotMeta, encodeSnapshotMeta } from "../wal/records.ts";
 import { syncDirectory } from "../wal/wal.ts";
@@ -35,6 +35,7 @@ export async function writeSnapshotFile(
     hash.update(piece);
     await writeAll(handle, piece);
     bytes += piece.length;
+    collectAfter(piece.length);
   };
   try {
     await write(snapshotHead(meta));

@@ -1,5 +1,6 @@
 import { crc32 } from "node:zlib";
 import { setImmediate } from "node:timers/promises";
+import { collectAfter } from "@trireme/base";
 import { type FrameSource, type MvccStore, keyFrames, takeSnapshot } from "@trireme/mvcc";
 
 /** A hash of the keys and their history between two revisions, used to compare replicas. */
@@ -30,6 +31,7 @@ export async function hashFrames(source: FrameSource): Promise<number> {
     let hash = 0;
     for (let frame = source.next(); frame !== undefined; frame = source.next()) {
       hash = crc32(frame, hash);
+      collectAfter(frame.length);
       await setImmediate();
     }
     return hash;

@@ -1,3 +1,4 @@
+/** Garbage collections that V8 does not start by itself. Blocking ones require the flag `--expose-gc`. */
 import { getHeapStatistics } from "node:v8";
 import { measureMemory } from "node:vm";
 import { type Clock, cpuTime, systemClock } from "./clock.ts";
@@ -54,10 +55,23 @@ export function collectWhenIdle(clock: Clock, { mayBlock = true } = {}): () => v
 async function collect(mayBlock: boolean): Promise<void> {
   // Measuring memory triggers a garbage collection; it is the only way to request an incremental one.
   await measureMemory({ mode: "summary", execution: "eager" });
-  if (!mayBlock || !process.features.inspector || getHeapStatistics().used_heap_size > MAX_COMPACTED_BYTES) return;
-  // A session within the process opens no port.
-  const { Session } = await import("node:inspector/promises");
-  const session = new Session();
-  session.connect();
-  await session.post("HeapProfiler.collectGarbage").finally(() => session.disconnect());
+  if (mayBlock && getHeapStatistics().used_heap_size <= MAX_COMPACTED_BYTES)
+    globalThis.gc?.({ type: "major", flavor: "last-resort" });
+}
+
+/** A payload is copied about ten times on its way through a process. */
+const YOUNG_PAYLOAD_BYTES = 2 * 1024 * 1024;
+
+let payloadBytes = 0;
+
+/**
+ * Reports a payload that this thread has handled, and collects the young generation after every 2 MiB. That takes under a
+ * millisecond. V8 would not, since buffers lie outside of its heap, but would start a full collection after each 10 MB
+ * of them.
+ */
+export function collectAfter(bytes: number): void {
+  payloadBytes += bytes;
+  if (payloadBytes < YOUNG_PAYLOAD_BYTES) return;
+  payloadBytes = 0;
+  globalThis.gc?.({ type: "minor" });
 }

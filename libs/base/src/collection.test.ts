@@ -1,6 +1,6 @@
 import { measureMemory } from "node:vm";
 import { describe, expect, it, vi } from "vitest";
-import { collectWhenIdle } from "./idle-collection.ts";
+import { collectWhenIdle } from "./collection.ts";
 import { ManualClock } from "./manual-clock.ts";
 
 // V8 also collects on its own, so freed memory alone proves nothing.
