@@ -125,6 +125,4 @@ export interface HostData {
   readonly nodeAuthority?: "true";
   /** On a server: the newest format of stored objects that it reads. */
   readonly storageFormat?: string;
-  /** Set by a server whose admission confines the copies of projects. */
-  readonly confinesCopies?: "true";
 }

@@ -99,8 +99,8 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
     await updateHost(pipeline, own.name, { address: self.record.address });
   }
   const recorded = (await freshHosts(cache, reads)).find(({ hostId }) => hostId === self?.record.hostId);
-  if (recorded !== undefined && (recorded.storageFormat !== NEWEST_FORMAT || !recorded.confinesCopies)) {
-    await updateHost(pipeline, recorded.name, { storageFormat: String(NEWEST_FORMAT), confinesCopies: "true" });
+  if (recorded !== undefined && recorded.storageFormat !== NEWEST_FORMAT) {
+    await updateHost(pipeline, recorded.name, { storageFormat: String(NEWEST_FORMAT) });
   }
   if (self?.nodeCa !== undefined) {
     const object = { metadata: { name: NODE_CA_CONFIGMAP }, data: { "ca.crt": self.nodeCa } };

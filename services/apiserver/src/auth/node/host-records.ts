@@ -18,8 +18,6 @@ export interface HostRecord {
   readonly nodeAuthority?: boolean;
   /** For a server, the newest format of stored objects that it reads. Absent in older releases. */
   readonly storageFormat?: number;
-  /** For a server, whether its admission confines the copies of projects. */
-  readonly confinesCopies?: boolean;
 }
 
 const RESOURCE = CONFIGMAPS as Resource;
@@ -47,7 +45,7 @@ export function recordOf(object: KubeObject): HostRecord | undefined {
   const name = object.metadata.name?.slice(hostRecordName("").length) ?? "";
   const data = (object as ConfigMap).data as Partial<HostData> | undefined;
   if (object.metadata.labels?.[HOST_LABEL] === undefined || name === "") return undefined;
-  const { role, address, hostId, nodeAuthority, storageFormat, confinesCopies } = data ?? {};
+  const { role, address, hostId, nodeAuthority, storageFormat } = data ?? {};
   if ((role !== "server" && role !== "node") || address === undefined || hostId === undefined) return undefined;
   return {
     name,
@@ -56,7 +54,6 @@ export function recordOf(object: KubeObject): HostRecord | undefined {
     hostId,
     ...(nodeAuthority === "true" ? { nodeAuthority: true } : {}),
     ...(storageFormat === undefined ? {} : { storageFormat: Number(storageFormat) }),
-    ...(confinesCopies === "true" ? { confinesCopies: true } : {}),
   };
 }
 

@@ -90,7 +90,7 @@ beforeEach(() => {
 
 it("refuses a copy while a server would not confine it", async () => {
   const labels = { [HOST_LABEL]: "server" };
-  put(api.CONFIGMAPS, `kube-system/${hostRecordName("new")}`, { data: { confinesCopies: "true" } }, { labels });
+  put(api.CONFIGMAPS, `kube-system/${hostRecordName("new")}`, { data: { storageFormat: "3" } }, { labels });
   put(api.CONFIGMAPS, `kube-system/${hostRecordName("old")}`, { data: { storageFormat: "2" } }, { labels });
   put(api.NAMESPACES, "blog");
   const metadata = { creationTimestamp: api.formatTime(cluster.clock.now()) };

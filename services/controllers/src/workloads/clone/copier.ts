@@ -72,11 +72,11 @@ export function boundClaims({ claims, volumes }: Informers, namespace: string): 
   );
 }
 
-/** Returns the servers that would not confine a copy. */
+/** Returns the servers that would not confine a copy. Storage format 3 is from the same release as copies. */
 function olderServers({ configMaps }: Informers): string[] {
   return configMaps
     .list("kube-system")
-    .filter(({ metadata, data }) => metadata.labels?.[HOST_LABEL] === "server" && !data?.["confinesCopies"])
+    .filter(({ metadata, data }) => metadata.labels?.[HOST_LABEL] === "server" && Number(data?.storageFormat ?? 0) < 3)
     .map(({ metadata }) => metadata.name.slice(hostRecordName("").length));
 }
 
