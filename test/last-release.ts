@@ -10,31 +10,23 @@ export interface Release {
 }
 
 /**
- * Returns the release that upgrade tests start from: the newest one in CHANGELOG.md whose commit is not HEAD. Throws if
- * there is none, or if the repository lacks that commit.
+ * Returns the release that upgrade tests start from: the newest one in CHANGELOG.md that names its commit. A release
+ * does so only after its own tests. Throws if there is none, or if the repository lacks that commit.
  */
 export function lastRelease(): Release {
   const sections = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8").split(/^## (?=\d)/m);
   for (const section of sections.slice(1)) {
     const version = /^\S+/.exec(section)![0];
     const commit = /that\s+of\s+commit\s+([0-9a-f]{8,40})\b/.exec(section)?.[1];
-    if (commit === undefined) throw new Error(`CHANGELOG.md must say of ${version}: "Its code is that of commit HASH"`);
-    const found = resolveCommit(commit);
-    if (found === undefined) {
-      throw new Error(`commit ${commit} of release ${version} is missing: use a full clone, or git fetch --unshallow`);
-    }
-    if (found !== resolveCommit("HEAD")) return { version, commit };
+    if (commit === undefined) continue;
+    if (spawnSync("git", ["cat-file", "-e", commit], { cwd: ROOT }).status === 0) return { version, commit };
+    throw new Error(`commit ${commit} of release ${version} is missing: use a full clone, or git fetch --unshallow`);
   }
-  throw new Error("CHANGELOG.md names no release before this commit");
+  throw new Error('CHANGELOG.md must say of a release: "Its code is that of commit HASH"');
 }
 
 /** Extracts the sources of a release into an existing folder. */
 export function extractRelease({ commit }: Release, dir: string): void {
   const archive = execFileSync("git", ["archive", commit], { cwd: ROOT, maxBuffer: 256 * 1024 * 1024 });
   execFileSync("tar", ["-x", "-C", dir], { input: archive });
-}
-
-function resolveCommit(name: string): string | undefined {
-  const { status, stdout } = spawnSync("git", ["rev-parse", "--verify", `${name}^{commit}`], { cwd: ROOT });
-  return status === 0 ? stdout.toString().trim() : undefined;
 }
