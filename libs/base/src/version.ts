@@ -1,5 +1,5 @@
 /** The version of Trireme. A test keeps it equal to that of package.json and CHANGELOG.md. */
-export const VERSION = "0.2.0";
+export const VERSION = "0.3.0";
 
 /** The minor version of the Kubernetes release that servers and nodes implement. */
 export const KUBERNETES_MINOR = 35;
