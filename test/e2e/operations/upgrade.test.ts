@@ -2,6 +2,7 @@
  * Goal: `tri upgrade` upgrades a running cluster from the last release to the current one: no acknowledged write is
  * lost, no request to a Service fails, no container restarts. Method: that release is checked out of the repository's
  * history and started by its own `tri`; 50 writes and 200 requests a second run through the upgrade.
+ * `TRIREME_UPGRADE_FROM` names another commit to start from.
  */
 import { mkdtempSync, readFileSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -24,7 +25,7 @@ import { CLUSTER, type ClusterStatus, HELLO, ROOT } from "../cluster.ts";
 import { type FollowingClient, followingClient } from "../following-client.ts";
 import { fetchText } from "../http.ts";
 import { type Load, startLoad, startSteadyWriter, sumOf } from "../load.ts";
-import { adoptOldProject } from "./old-project.ts";
+import { type OldProject, adoptOldProject, applyOldProject, replayOldProject } from "./old-project.ts";
 import { eventually, must } from "../process.ts";
 import { expectLeastPrivilege } from "../security/privileges.ts";
 
@@ -34,6 +35,7 @@ const WRITES_PER_SECOND = 50;
 const MAX_INTERRUPTED = 6 * 10;
 
 let checkout = "";
+let project: OldProject;
 /**
  * A kubeconfig that points directly at the first server, so that the client can discover the other servers. Their port
  * differs from the load balancer's.
@@ -73,10 +75,13 @@ async function containers(): Promise<string[]> {
 }
 
 beforeAll(async () => {
-  const release = lastRelease();
+  const commit = process.env["TRIREME_UPGRADE_FROM"];
+  const release = commit ? { version: commit, commit } : lastRelease();
   checkout = mkdtempSync(join(tmpdir(), "trireme-release-"));
   extractRelease(release, checkout);
   await tri(checkout, 600_000, "up", "--servers", "3", "--nodes", "2", "-f", HELLO);
+  project = { cluster: NAME, folder: join(checkout, "applied"), version: release.version };
+  await applyOldProject(project, checkout);
   kubeconfig = join(checkout, "server1.kubeconfig");
   const admin = readFileSync(`/var/lib/trireme/${NAME}/admin.kubeconfig`, "utf8");
   const { servers } = await status();
@@ -164,11 +169,13 @@ it("writes a new format only while all servers report that they read it", async 
   await report("3");
 });
 
-it(
-  "keeps the data of a project of release 0.2.0 through an apply and a rollback",
-  () => adoptOldProject(NAME),
-  600_000,
-);
+it("keeps the data of a project through the upgrade, an apply and a rollback", () => adoptOldProject(project), 600_000);
+
+it("keeps the data of a project of release 0.2.0 through an apply and a rollback", async () => {
+  const replayed = { cluster: NAME, folder: join(checkout, "old-project"), version: "0.2.0" };
+  await replayOldProject(replayed);
+  await adoptOldProject(replayed);
+}, 600_000);
 
 it("restarts nothing if all programs are up to date", async () => {
   const before = pidsOf(await status());
