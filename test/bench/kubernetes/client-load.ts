@@ -1,12 +1,12 @@
 // The load of the part `clients`: kubectl and helm, from the first node's network. Values are seconds.
 import { randomBytes } from "node:crypto";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { PORTS, kubeconfigOf } from "@trireme/machine";
 import { kubectlPath } from "../../e2e/cluster.ts";
 import { must } from "../../e2e/process.ts";
 import { Client } from "./client.ts";
+import { DIR } from "./hosts.ts";
 import { type Job, type Load, type Reading, cpuSecondsOf } from "./load.ts";
 
 const FILE_MB = 50;
@@ -33,7 +33,8 @@ function writeChart(folder: string): void {
 }
 
 export async function* clientLoad({ cluster: { servers, nodes, credentials }, rounds }: Job): Load {
-  const home = mkdtempSync(join(tmpdir(), "trireme-bench-"));
+  // The folder is removed with the hosts.
+  const home = mkdtempSync(join(DIR, "clients-"));
   const { ca, cert, key } = credentials;
   const files = { ca: Buffer.from(ca), cert: Buffer.from(cert), key: Buffer.from(key) };
   writeFileSync(join(home, "config"), kubeconfigOf("bench", `https://${servers[0]!.address}:${PORTS.https}`, files));
@@ -59,6 +60,5 @@ export async function* clientLoad({ cluster: { servers, nodes, credentials }, ro
     yield measure(`kubectl cp from a pod, ${FILE_MB} MB`, "kubectl -n bench cp pod:/tmp/file copy; cmp file copy");
     yield measure(`helm upgrade, ${CHART_OBJECTS} objects`, `helm -n bench upgrade bench chart --set round=${round}`);
   }
-  rmSync(home, { recursive: true });
   yield [];
 }
