@@ -215,6 +215,8 @@ it("applies, patches and shows objects by the schema of the definition", async (
   expect(reported.body).toMatchObject({ metadata: { generation: 2 }, spec: { size: 3 }, ...status });
   const scaled = { spec: { replicas: 3 }, status: { replicas: 2, selector: "app=x" } };
   expect((await send("GET", `${path}/one/scale`)).body).toMatchObject({ kind: "Scale", ...scaled });
+  await send("PATCH", `${path}/one/status`, { status: { size: 2 ** 60 } }, MERGE);
+  expect((await send("GET", `${path}/one/scale`)).body).toMatchObject({ status: { replicas: 2 ** 31 - 1 } });
   await send("PATCH", `${path}/one/scale`, { spec: { replicas: 5 } }, MERGE);
 
   const table = await send("GET", path, undefined, undefined, TABLE);

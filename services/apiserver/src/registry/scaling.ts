@@ -7,7 +7,7 @@ import {
   notFound,
   valueAt,
 } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, isNumeric } from "@trireme/base";
 import type { Caller, NamedTarget, PatchOptions, WriteOptions } from "../request/request.ts";
 import { mustNameManager } from "./field-managers.ts";
 import { strategyFor } from "./kinds/strategies.ts";
@@ -50,7 +50,8 @@ function replicasIn(resource: Resource, object: KubeObject): Replicas {
   const { specReplicas, statusReplicas, selector } = custom.scale;
   const count = (path: readonly string[]): number => {
     const value = valueAt(object, path);
-    return typeof value === "number" ? value : 0;
+    // The fields of a Scale have 32 bits.
+    return isNumeric(value) ? Math.min(Number(value), 2 ** 31 - 1) : 0;
   };
   const labels = selector === undefined ? undefined : valueAt(object, selector);
   return {
