@@ -77,6 +77,6 @@ it("calls a record green only if the last run of every item of the full tier has
   const failed = { ...first!, failures: ["x"] };
   expect(verdictOf("ab", [failed, first!, ...rest])).toMatch(/^the full tier has passed on these sources \(ab\)/);
   expect(verdictOf("ab", [first!, failed, ...rest])).toMatch(/^warning: .* items, 1 failed\n/);
-  expect(verdictOf("ab", [{ ...first!, skipped: ["x"] }, ...rest])).toContain("items, 1 skipped a test\n");
+  expect(verdictOf("ab", [{ ...first!, skipped: ["x"] }, ...rest])).toMatch(/1 skipped a test\nskipped in check: x$/);
   expect(verdictOf("ab", rest)).toContain("items, 1 did not run\n");
 });

@@ -160,5 +160,10 @@ export function verdictOf(sources: string, record: readonly Result[]): string {
   }).filter(([, count]) => count > 0);
   if (counts.length === 0) return `the full tier has passed on these sources (${sources}): ${items.size} items`;
   const problems = counts.map(([what, count]) => `${count} ${what}`).join(", ");
-  return `warning: the full tier has not passed on these sources (${sources}): of ${items.size} items, ${problems}\nfix: ./tri test full --resume`;
+  return [
+    `warning: the full tier has not passed on these sources (${sources}): of ${items.size} items, ${problems}`,
+    ...results.flatMap(({ item, skipped }) => skipped.map((test) => `skipped in ${item}: ${test}`)),
+    // `--resume` does not repeat a skipped test.
+    ...(results.some(hasFailed) || results.length < items.size ? ["fix: ./tri test full --resume"] : []),
+  ].join("\n");
 }
