@@ -4,7 +4,7 @@ import { BlockAllocator, unshared } from "./block-allocator.ts";
 describe("BlockAllocator", () => {
   it("returns separate memory in few blocks, and none for a byte string that would waste a block", () => {
     const memory = new BlockAllocator();
-    const sources = Array.from({ length: 1000 }, (_, i) => new Uint8Array(1 + i).fill(i % 251));
+    const sources = Array.from({ length: 1400 }, (_, i) => new Uint8Array(1 + i).fill(i % 251));
     const copies = sources.map((source) => memory.copy(source));
     expect(copies.every((copy, i) => copy.equals(sources[i]!))).toBe(true);
     expect(new Set(copies.map(({ buffer }) => buffer)).size).toBe(2);

@@ -4,7 +4,7 @@ import { BlockAllocator } from "@trireme/base";
 const MAX_AMPLIFICATION = 1.5;
 
 /** Limits the waste that earlier values, which may be compacted by now, allow for later ones. */
-const MAX_CREDIT_BYTES = 1024 * 1024;
+const MAX_CREDIT_BYTES = 2 * 1024 * 1024;
 
 /**
  * Memory for the values that were written since the last compaction. A value is a view into a block of log entries,
