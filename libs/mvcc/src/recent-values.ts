@@ -14,20 +14,22 @@ const MAX_CREDIT_BYTES = 2 * 1024 * 1024;
 export class RecentValues {
   private readonly copies = new BlockAllocator();
   private creditBytes = 0;
-  /** The last block that was charged. */
+  /** The block of the last value. Its first value decides: a later one would pay for all of it, and use only a part. */
   private block: ArrayBufferLike | undefined;
+  private isCharged = false;
 
   /** Returns the value or a copy of it. The caller must not change its bytes afterwards. */
   retain(value: Uint8Array): Uint8Array {
     const { buffer, length } = value;
-    const credit = Math.min(this.creditBytes, MAX_CREDIT_BYTES) + length * MAX_AMPLIFICATION;
-    const cost = buffer === this.block ? 0 : buffer.byteLength;
-    if (length === 0 || cost > credit) {
-      this.creditBytes = credit - length;
-      return this.copies.copy(value);
+    if (length === 0) return this.copies.copy(value);
+    this.creditBytes = Math.min(this.creditBytes, MAX_CREDIT_BYTES) + length * MAX_AMPLIFICATION;
+    if (buffer !== this.block) {
+      this.block = buffer;
+      this.isCharged = buffer.byteLength <= this.creditBytes;
+      if (this.isCharged) this.creditBytes -= buffer.byteLength;
     }
-    this.creditBytes = credit - cost;
-    this.block = buffer;
-    return value;
+    if (this.isCharged) return value;
+    this.creditBytes -= length;
+    return this.copies.copy(value);
   }
 }
