@@ -96,6 +96,7 @@ export {
   type IdentityRequests,
   HOST_RENEW_PATH,
   MOVE_PATH,
+  STORAGE_FORMAT,
   JOIN_PATH,
   type JoinAnswer,
   type JoinRequest,

@@ -21,6 +21,9 @@ export const HOST_RENEW_PATH = "/trireme/v1/renew-host";
  */
 export const MOVE_PATH = "/trireme/v1/move";
 
+/** The newest format of stored objects that this release reads; see `storage/codec.ts` of the apiserver. */
+export const STORAGE_FORMAT = 4;
+
 export type HostRole = "server" | "node";
 
 /** Certificate requests (PKCS #10, PEM) and public keys for the bus (nkeys, `U...`), by file name. */
@@ -41,6 +44,8 @@ export interface JoinRequest extends IdentityRequests {
   readonly replace?: string;
   /** Set by a joining server if it trusts the node CA. */
   readonly nodeAuthority?: boolean;
+  /** The {@link STORAGE_FORMAT} of its release. */
+  readonly storageFormat?: number;
 }
 
 /** Name and address of a server. */

@@ -4,6 +4,7 @@
  * history and started by its own `tri`; 50 writes and 200 requests a second run through the upgrade.
  * `TRIREME_UPGRADE_FROM` names another commit to start from.
  */
+import { randomBytes } from "node:crypto";
 import { mkdtempSync, readFileSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -148,14 +149,16 @@ it("writes a new format only while all servers report that they read it", async 
   const { endpoints, cacert, cert, key } = (await status()).etcd;
   const etcdctl = ["--endpoints", endpoints.join(","), "--cacert", cacert, "--cert", cert, "--key", key];
   const [group, definitions] = ["upgrade.example.com", client.resource(CUSTOMRESOURCEDEFINITIONS)];
+  const stored = async (path: string): Promise<Buffer> => {
+    const { kvs } = JSON.parse(await must("etcdctl", [...etcdctl, "get", path, "-w", "json"])) as Stored;
+    return Buffer.from(kvs[0]!.value, "base64");
+  };
   const formatOfNew = async (plural: string): Promise<number | undefined> => {
     const versions = [{ name: "v1", served: true, storage: true, schema: { openAPIV3Schema: { type: "object" } } }];
     const spec = { group, names: { plural, kind: plural.toUpperCase() + "X" }, scope: "Cluster", versions };
     const definition = { metadata: { name: `${plural}.${group}` }, spec };
     await definitions.create(definition);
-    const path = `/registry/apiextensions.k8s.io/customresourcedefinitions/${plural}.${group}`;
-    const { kvs } = JSON.parse(await must("etcdctl", [...etcdctl, "get", path, "-w", "json"])) as Stored;
-    return Buffer.from(kvs[0]!.value, "base64")[0];
+    return (await stored(`/registry/apiextensions.k8s.io/customresourcedefinitions/${plural}.${group}`))[0];
   };
   const records = client.resource<ConfigMap>(CONFIGMAPS, "kube-system");
   const report = async (storageFormat: string | null): Promise<void> => {
@@ -163,10 +166,17 @@ it("writes a new format only while all servers report that they read it", async 
     // A consistent read updates the cache of the client's server.
     await records.list();
   };
-  expect(await formatOfNew("news")).toBe(2);
+  const data = { key: randomBytes(30_000).toString("base64") };
+  const isStoredAsBytes = async (name: string): Promise<boolean> => {
+    const secrets = client.resource<Secret>(SECRETS, "default");
+    await secrets.create({ metadata: { name }, data });
+    expect((await secrets.get(name)).data).toEqual(data);
+    return (await stored(`/registry/core/secrets/default/${name}`)).length < data.key.length;
+  };
+  expect([await formatOfNew("news"), await isStoredAsBytes("new")]).toEqual([2, true]);
   await report(null);
-  expect(await formatOfNew("olds")).toBe(1);
-  await report("3");
+  expect([await formatOfNew("olds"), await isStoredAsBytes("old")]).toEqual([1, false]);
+  await report("4");
 });
 
 it("keeps the data of a project through the upgrade, an apply and a rollback", () => adoptOldProject(project), 600_000);

@@ -170,6 +170,12 @@ describe("a join", () => {
   /** The source address of this test's connections. */
   const own = (): string => server().address.replace(/\d+$/, "254");
 
+  it("of a server whose release cannot read the stored objects is rejected", async () => {
+    const guest = { name: GUEST, address: own(), role: "server", at: server().endpoints.https } as const;
+    const { status, body } = await join({ ...guest, token: await newToken({}, "server") });
+    expect([status, body.message]).toEqual([409, expect.stringContaining("runs an older release")]);
+  });
+
   it("takes over a machine's name only with a token that an administrator created for it", async () => {
     const { address } = attacker();
     const grabs: Guest[] = [

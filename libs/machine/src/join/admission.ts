@@ -8,6 +8,7 @@ import {
   type JoinAnswer,
   type JoinRequest,
   MOVE_PATH,
+  STORAGE_FORMAT,
   createHostProof,
   createRequest,
   createSigningKey,
@@ -56,6 +57,7 @@ export async function joinCluster(
     host: await createRequest({ cn: name }, hostKey),
     ...(replace === undefined ? {} : { replace }),
     nodeAuthority: true,
+    storageFormat: STORAGE_FORMAT,
     ...requests,
   };
   const { status, body } = await postPinned(server, ca, JOIN_PATH, { address, body: request });

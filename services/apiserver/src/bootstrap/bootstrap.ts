@@ -15,7 +15,7 @@ import {
   formatIpv4,
 } from "@trireme/api";
 import { SETTINGS_CONFIGMAP, describeClusterSettings } from "@trireme/extensions";
-import { hostRecordName } from "@trireme/pki";
+import { STORAGE_FORMAT, hostRecordName } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { APISERVER, PROXY_USER } from "../request/user.ts";
 import { ensureApiServices } from "./api-services.ts";
@@ -32,7 +32,6 @@ import { deepEqual } from "../registry/equality.ts";
 import { parseBlock } from "../registry/allocation/ipv4.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
-import { NEWEST_FORMAT } from "../storage/codec.ts";
 
 const SYSTEM_NAMESPACES = ["default", "kube-system", "kube-public", "kube-node-lease"];
 
@@ -99,8 +98,8 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
     await updateHost(pipeline, own.name, { address: self.record.address });
   }
   const recorded = (await freshHosts(cache, reads)).find(({ hostId }) => hostId === self?.record.hostId);
-  if (recorded !== undefined && recorded.storageFormat !== NEWEST_FORMAT) {
-    await updateHost(pipeline, recorded.name, { storageFormat: String(NEWEST_FORMAT) });
+  if (recorded !== undefined && recorded.storageFormat !== STORAGE_FORMAT) {
+    await updateHost(pipeline, recorded.name, { storageFormat: String(STORAGE_FORMAT) });
   }
   if (self?.nodeCa !== undefined) {
     const object = { metadata: { name: NODE_CA_CONFIGMAP }, data: { "ca.crt": self.nodeCa } };

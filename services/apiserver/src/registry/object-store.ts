@@ -4,8 +4,10 @@ import {
   HEALTHREPORTS,
   type KubeObject,
   type Resource,
+  SECRETS,
   alreadyExists,
   conflict,
+  resourceForKind,
 } from "@trireme/api";
 import type { Compare, KeyValue, StoreClient, TxnOp, TxnResult } from "@trireme/store-client";
 import { forbidden } from "./errors.ts";
@@ -14,6 +16,7 @@ import { StoreBudget, type WriteKind } from "./store-budget.ts";
 import type { Fence } from "../request/request.ts";
 import type { Author, AuthoredTxn } from "../storage/authors.ts";
 import {
+  FORMAT_BYTES,
   FORMAT_GZIP,
   FORMAT_INT64,
   FORMAT_MSGPACK,
@@ -33,6 +36,11 @@ import type { WatchCache } from "../storage/watch-cache.ts";
  * probability of 1 in 400,000.
  */
 const MAX_ATTEMPTS = 32;
+
+const SMALLER_FORMATS = new Map<unknown, number>([
+  [CUSTOMRESOURCEDEFINITIONS, FORMAT_GZIP],
+  [SECRETS, FORMAT_BYTES],
+]);
 
 /** Identifies an object by resource, namespace and name. */
 export interface Location {
@@ -189,8 +197,7 @@ export class ObjectStore {
   ): Promise<Pick<Outcome, "after"> | Found> {
     const key = keyOfObject(at.resource, at.namespace, at.name);
     const preconditions = change.preconditions ?? [];
-    const compresses = at.resource.group === CUSTOMRESOURCEDEFINITIONS.group && this.allServersRead(FORMAT_GZIP);
-    const value = change.next && encodeObject(change.next, compresses ? FORMAT_GZIP : FORMAT_MSGPACK);
+    const value = change.next && encodeObject(change.next, this.formatOf(change.next));
     if (value !== undefined) this.checkInt64(at, current, change.next!, value);
     const own: TxnOp = value === undefined ? { deleteRange: { key } } : { put: { key, value } };
     const observedKeys = [
@@ -219,6 +226,12 @@ export class ObjectStore {
     const result = await this.store.txn(request).finally(() => this.budget.reserve(namespace, -added));
     if (!result.succeeded) return readFailure(result, key, preconditions, fence);
     return { after: value && this.cache.written(key, value, result.revision, change.next!) };
+  }
+
+  /** Returns the smallest format that all servers read. */
+  private formatOf({ apiVersion = "", kind = "" }: KubeObject): number {
+    const format = SMALLER_FORMATS.get(resourceForKind(apiVersion, kind));
+    return format !== undefined && this.allServersRead(format) ? format : FORMAT_MSGPACK;
   }
 
   /**

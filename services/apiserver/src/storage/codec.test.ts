@@ -1,7 +1,8 @@
+import { randomBytes } from "node:crypto";
 import type { KubeObject } from "@trireme/api";
 import { pack } from "@trireme/bus";
 import { expect, it } from "vitest";
-import { FORMAT_GZIP, decodeObject, encodeObject, uncompressedBytes } from "./codec.ts";
+import { FORMAT_BYTES, FORMAT_GZIP, decodeObject, encodeObject, uncompressedBytes } from "./codec.ts";
 
 const objectOf = (kind: string, bytes = 50_000) => ({ kind, metadata: { name: "a" }, spec: "x".repeat(bytes) });
 const DEFINITION = objectOf("CustomResourceDefinition");
@@ -25,6 +26,17 @@ it("reads definitions that were stored without compression", () => {
 
 it("uses the format of the first release by default", () => {
   expect(encodeObject(objectOf("ConfigMap"))[0]).toBe(1);
+});
+
+it("stores the long values of a Secret as bytes, and returns the texts that were written", () => {
+  // A byte order mark and the start of a large float take other paths of the decoder.
+  const marks = Buffer.of(0xef, 0xbb, 0xbf, 0xcb, 0x43);
+  const long = Buffer.concat([marks, randomBytes(30_000)]).toString("base64");
+  const data = { long, short: "eA==", odd: "QR==".padStart(2000, "A") };
+  const secret = { apiVersion: "v1", kind: "Secret", metadata: { name: "a", resourceVersion: "7" }, data };
+  const value = encodeObject(secret, FORMAT_BYTES);
+  expect(value.length).toBeLessThan(33_000);
+  expect(JSON.stringify(decodeObject(value, 7))).toBe(JSON.stringify(secret));
 });
 
 it("limits the size before compression", () => {

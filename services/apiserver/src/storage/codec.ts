@@ -1,7 +1,7 @@
 import { constants, gunzipSync, gzipSync } from "node:zlib";
 import { TriremeError, assert, parseJson } from "@trireme/base";
 import { pack, unpack } from "@trireme/bus";
-import { type KubeObject, ObjectMeta, repairTimes, resourceForKind } from "@trireme/api";
+import { type KubeObject, ObjectMeta, SECRETS, type Secret, repairTimes, resourceForKind } from "@trireme/api";
 
 /** Format marker in byte 0 of a stored value. It identifies the payload encoding. */
 export const FORMAT_MSGPACK = 1;
@@ -17,8 +17,11 @@ export const FORMAT_GZIP = 2;
  */
 export const FORMAT_INT64 = 3;
 
-/** The newest format that this release reads. Servers report it in their host records. */
-export const NEWEST_FORMAT = 3;
+/** msgpack in which the long values of a Secret are bytes instead of base64. Never a marker: encryption drops it. */
+export const FORMAT_BYTES = 4;
+
+/** Shorter values would save little. */
+const MIN_BYTES_CHARACTERS = 1024;
 
 /** Type bytes of msgpack. */
 const [FLOAT64, INT64] = [0xcb, 0xd3];
@@ -33,7 +36,7 @@ export const MAX_OBJECT_BYTES = 1_400_000;
 /** Encodes an object for the store. The resourceVersion is omitted, since it is derived from the key's mod revision. */
 export function encodeObject(object: KubeObject, format = FORMAT_MSGPACK): Uint8Array {
   const { resourceVersion: _, ...metadata } = object.metadata;
-  const body = pack({ ...object, metadata });
+  const body = pack({ ...(format === FORMAT_BYTES ? withData(object, toBytes) : object), metadata });
   if (body.length > MAX_OBJECT_BYTES) {
     throw new TriremeError(
       "RequestEntityTooLarge",
@@ -42,10 +45,29 @@ export function encodeObject(object: KubeObject, format = FORMAT_MSGPACK): Uint8
   }
   const payload = format === FORMAT_GZIP ? gzipSync(body, { level: constants.Z_BEST_SPEED }) : body;
   const value = Buffer.allocUnsafe(payload.length + 2);
-  value[0] = format;
+  value[0] = format === FORMAT_GZIP ? FORMAT_GZIP : FORMAT_MSGPACK;
   value[1] = OPEN;
   value.set(payload, 2);
   return value;
+}
+
+/** Returns a Secret with its values converted. */
+function withData(secret: KubeObject, convert: (value: string | Buffer) => string | Buffer): KubeObject {
+  const { data } = secret as Secret;
+  if (data === undefined) return secret;
+  const converted = Object.fromEntries(Object.entries(data).map(([key, value]) => [key, convert(value)]));
+  return { ...secret, data: converted } as KubeObject;
+}
+
+function toBytes(value: string | Buffer): string | Buffer {
+  if (typeof value !== "string" || value.length < MIN_BYTES_CHARACTERS) return value;
+  const bytes = Buffer.from(value, "base64");
+  // Several texts decode to the same bytes, and all servers must return the one that was written.
+  return toText(bytes) === value ? bytes : value;
+}
+
+function toText(value: string | Buffer): string {
+  return typeof value === "string" ? value : value.toString("base64");
 }
 
 export function isSealed(value: Uint8Array): boolean {
@@ -69,10 +91,11 @@ export function decodeObject(value: Uint8Array, modRevision: number): KubeObject
   assert(value[1] === OPEN, "an encrypted value was read without the sealed store");
   const payload = value.subarray(2);
   const body = value[0] === FORMAT_GZIP ? gunzipSync(payload) : payload;
-  const read = unpack(body);
-  // Earlier releases stored large integers as floats. They must equal the integers that clients read and send back.
-  const object = (mayHaveLargeFloat(body) ? parseJson(JSON.stringify(read)) : read) as KubeObject;
+  let object = unpack(body) as KubeObject;
   const builtIn = resourceForKind(object.apiVersion ?? "", object.kind ?? "");
+  if (builtIn === SECRETS) object = withData(object, toText);
+  // Earlier releases stored large integers as floats. They must equal the integers that clients read and send back.
+  else if (mayHaveLargeFloat(body)) object = parseJson(JSON.stringify(object)) as KubeObject;
   if (builtIn === undefined) repairTimes(ObjectMeta, object.metadata);
   else repairTimes(builtIn.schema, object);
   object.metadata.resourceVersion = String(modRevision);

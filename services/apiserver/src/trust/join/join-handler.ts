@@ -29,7 +29,7 @@ import { type Request, sendBytes, sendJson } from "../../http/exchange.ts";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { JoinAdmission, type JoinAdmissionParts, type Sign } from "./admission.ts";
 import { type Joiner, usesNodeAuthority } from "./decide.ts";
-import { type HostRecord, freshHosts, revocationReason } from "../../auth/node/host-records.ts";
+import { type HostRecord, allServersRead, freshHosts, revocationReason } from "../../auth/node/host-records.ts";
 import { markNodeAuthority } from "./record-host.ts";
 import { issueNode } from "./issue.ts";
 import { parseHostRenewal, parseJoinRequest, parseMove, parseRenewal } from "./parse.ts";
@@ -90,7 +90,8 @@ export class JoinHandler {
       if (role === "node") {
         return { ...(await issueNode(config.pkiDir, joiner, request, nodeAuthority, clock.now())), nodeAuthority };
       }
-      if (nodeAuthority && request.nodeAuthority !== true) throw olderRelease(name);
+      const lacksFormat = allServersRead(hosts, (request.storageFormat ?? 0) + 1);
+      if (lacksFormat || (nodeAuthority && request.nodeAuthority !== true)) throw olderRelease(name);
       return { certificates: {}, bus: {}, nodeAuthority: request.nodeAuthority === true };
     };
     const { grants, signed } = await this.admission.admit(request.token, joiner, sign, signal);
@@ -193,6 +194,6 @@ function sourceOf(request: Request): string {
 function olderRelease(name: string): TriremeError {
   return new TriremeError(
     "Conflict",
-    `server "${name}" runs an older release than the cluster and would reject the nodes' certificates: update it first`,
+    `server "${name}" runs an older release than the cluster and could not read its objects or verify its nodes: update it first`,
   );
 }

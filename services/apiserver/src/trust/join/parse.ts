@@ -15,6 +15,7 @@ export function parseJoinRequest(body: unknown): JoinRequest {
     host: textOf(from, "host"),
     ...replace,
     nodeAuthority: from["nodeAuthority"] === true,
+    storageFormat: Number(from["storageFormat"]) || 0,
     ...parseRenewal(from),
   };
 }
