@@ -1,4 +1,6 @@
 import { randomBytes } from "node:crypto";
+import { setImmediate } from "node:timers/promises";
+import { queryObjects } from "node:v8";
 import { gunzipSync } from "node:zlib";
 import { expect, it } from "vitest";
 import { gzipOf } from "./gzip.ts";
@@ -22,4 +24,15 @@ it("compresses the text of a response, and stores its random data", async () => 
   const { length } = await compress([noise(4 * 262_140), text(4 * 262_140)]);
   expect(length - 4 * 262_140).toBeGreaterThan(0);
   expect(length - 4 * 262_140).toBeLessThan(20_000);
+});
+
+it("does not retain the parts that it has yielded, while a client reads the rest slowly", async () => {
+  const response = gzipOf([text(20 * 262_140)]);
+  const sent: WeakRef<Buffer>[] = [];
+  for (let i = 0; i < 10; i++) sent.push(new WeakRef((await response.next()).value[0]));
+  await setImmediate();
+  // Runs a full garbage collection.
+  queryObjects(WeakRef);
+  expect(sent.slice(1, 8).filter((part) => part.deref() !== undefined).length).toBe(0);
+  await response.return(undefined);
 });
