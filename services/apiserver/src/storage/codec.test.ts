@@ -51,3 +51,22 @@ it("reads integers of 64 bits, and those that earlier releases stored as floats,
   expect(read([1e18])).toMatchObject({ spec: [10n ** 18n] });
   expect(read([0.5, -1e18], FORMAT_GZIP)).toMatchObject({ spec: [0.5, -(10n ** 18n)] });
 });
+
+it.each([
+  ["the first byte of a float", "\u02c0".repeat(500_000)],
+  ["escapes and a long number", `${"\u0001".repeat(1_000_000)} 1234567890123456 `],
+])("decodes text with %s about as fast as other text", (_, text) => {
+  const cpuMicros = (a: string): number => {
+    // The length of `b` is stored as the first two bytes of a large float.
+    const data = { a, b: "b".repeat(0xcb43) };
+    const value = encodeObject({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: "a" }, data } as KubeObject);
+    const times = Array.from({ length: 5 }, () => {
+      const before = process.threadCpuUsage();
+      decodeObject(value, 7);
+      const { user, system } = process.threadCpuUsage(before);
+      return user + system;
+    });
+    return Math.min(...times);
+  };
+  expect(cpuMicros(text)).toBeLessThan(cpuMicros("\u00e9".repeat(500_000)) * 2 + 5000);
+});

@@ -1,5 +1,5 @@
 import { constants, gunzipSync, gzipSync } from "node:zlib";
-import { TriremeError, assert, parseJson } from "@trireme/base";
+import { TriremeError, assert, exactNumber } from "@trireme/base";
 import { pack, unpack } from "@trireme/bus";
 import { type KubeObject, ObjectMeta, repairTimes, resourceForKind } from "@trireme/api";
 
@@ -71,7 +71,7 @@ export function decodeObject(value: Uint8Array, modRevision: number): KubeObject
   const body = value[0] === FORMAT_GZIP ? gunzipSync(payload) : payload;
   const read = unpack(body);
   // Earlier releases stored large integers as floats. They must equal the integers that clients read and send back.
-  const object = (mayHaveLargeFloat(body) ? parseJson(JSON.stringify(read)) : read) as KubeObject;
+  const object = (mayHaveLargeFloat(body) ? withExactNumbers(read) : read) as KubeObject;
   const builtIn = resourceForKind(object.apiVersion ?? "", object.kind ?? "");
   if (builtIn === undefined) repairTimes(ObjectMeta, object.metadata);
   else repairTimes(builtIn.schema, object);
@@ -81,10 +81,18 @@ export function decodeObject(value: Uint8Array, modRevision: number): KubeObject
 
 /** Searches for the first two bytes of a float whose magnitude is between 2^49 and 2^65. */
 function mayHaveLargeFloat(body: Uint8Array): boolean {
-  for (let at = indexOf(body, FLOAT64); at !== -1; at = indexOf(body, FLOAT64, at + 1)) {
-    if ((body[at + 1]! & 0x7f) === 0x43) return true;
+  // Half of the bytes of a text can be this one, so a native call for each would be slow.
+  for (let at = indexOf(body, FLOAT64); at !== -1 && at < body.length; at++) {
+    if (body[at] === FLOAT64 && (body[at + 1]! & 0x7f) === 0x43) return true;
   }
   return false;
+}
+
+function withExactNumbers(value: unknown): unknown {
+  if (typeof value === "number") return exactNumber(value);
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map(withExactNumbers);
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, withExactNumbers(item)]));
 }
 
 /** Whether an object needs {@link FORMAT_INT64}. A search of its msgpack `value` rules out nearly all objects. */
