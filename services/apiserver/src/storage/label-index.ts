@@ -16,6 +16,11 @@ export class LabelIndex {
     for (const state of states) this.add(state.path, labelOf(state));
   }
 
+  /** The number of different values. */
+  get size(): number {
+    return this.paths.size;
+  }
+
   apply({ revision, path, previous, current }: StoredEvent, labelOf: LabelOf): void {
     this.revision = revision;
     if (!path.startsWith(this.prefix)) return;

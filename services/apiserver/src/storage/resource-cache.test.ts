@@ -48,6 +48,17 @@ describe("ResourceCache.withLabel", () => {
     }
   });
 
+  it("drops the oldest indexes once they have many values for each object", () => {
+    const cache = cacheOf(pathsIn("a", 100));
+    let reads = 0;
+    const find = (key: string) => cache.withLabel("a/", key, ["x"], ({ path }) => (reads++, path));
+    for (const key of "abcdefgh") find(key);
+    find("h");
+    expect(reads).toBe(800);
+    find("a");
+    expect(reads).toBe(900);
+  });
+
   it("reads no object again", () => {
     const cache = cacheOf(pathsIn("a", 100));
     cache.withLabel("a/", "app", ["web"], labelOf);

@@ -19,6 +19,9 @@ const RANGE_CHUNK = 128;
 /** Indexes of each resource. A list that finds none reads all objects of its namespace to build one. */
 const MAX_INDEXES = 32;
 
+/** Label values in all indexes of a resource, per object. They take about the 1 KiB that the store budget adds. */
+const MAX_VALUES_PER_OBJECT = 5;
+
 /** The objects of one resource in key order, and their recent events. */
 export class ResourceCache {
   private readonly byPath = new BTree<StoredObject>();
@@ -90,6 +93,12 @@ export class ResourceCache {
     }
     for (const event of this.eventsAfter(index.revision, Infinity)) index.apply(event, labelOf);
     this.indexes.set(id, index);
+    let excess = [...this.indexes.values()].reduce((sum, { size }) => sum + size, -MAX_VALUES_PER_OBJECT * this.size);
+    for (const [oldest, { size }] of this.indexes) {
+      if (excess <= 0) break;
+      this.indexes.delete(oldest);
+      excess -= size;
+    }
     return index.find(values).map((path) => this.byPath.get(path)!);
   }
 
