@@ -37,6 +37,12 @@ describe("an encoded object", () => {
   });
 });
 
+it("shares only a few derived forms of an object, since one client can request dozens", () => {
+  const state = new StoredObject("default/a", POD, 1);
+  for (let key = 0; key < 5; key++) state.derived(key, () => "first");
+  expect([4, 1, 0].map((key) => state.derived(key, () => "again"))).toEqual(["first", "first", "again"]);
+});
+
 it("a write, the cache and lists share one state, which equals the stored object", async () => {
   const { pipeline, store, stop } = await startPipeline();
   const target = { resource: PODS as Resource, namespace: "default" };

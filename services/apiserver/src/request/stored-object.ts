@@ -1,5 +1,5 @@
 import { type KubeObject, stringifyObject } from "@trireme/api";
-import { parseJson } from "@trireme/base";
+import { BoundedMap, parseJson } from "@trireme/base";
 
 export type EventType = "ADDED" | "MODIFIED" | "DELETED";
 
@@ -15,6 +15,9 @@ export interface Encoded {
   /** Whether the JSON replaces this encoding once it was needed. Otherwise the JSON is encoded for each use. */
   readonly yieldsToJson: boolean;
 }
+
+/** A client can request about 30 forms of an object, and keep them all from being collected by polling one. */
+const MAX_DERIVATIONS = 4;
 
 /**
  * An object at one revision. Its JSON is encoded on first use and shared by all lists and watches.
@@ -104,11 +107,11 @@ export class StoredObject {
 
   /**
    * Returns what `compute` derives from the object, such as another encoding. The result is shared under `key` until
-   * the next full garbage collection. Keys must come from a small, fixed set.
+   * the next full garbage collection, or until newer keys displace it.
    */
   derived<T>(key: unknown, compute: (object: KubeObject) => T): T {
     let known = this.derivations?.deref();
-    if (known === undefined) this.derivations = new WeakRef((known = new Map()));
+    if (known === undefined) this.derivations = new WeakRef((known = new BoundedMap(MAX_DERIVATIONS)));
     if (!known.has(key)) known.set(key, compute(this.readOnce()));
     return known.get(key) as T;
   }
