@@ -71,6 +71,8 @@ export function verifiedClaims(keys: ReadonlyMap<string, TokenKey>, token: strin
   const key = keys.get(header["kid"]);
   const signature = Buffer.from(mark, "base64url");
   if (key === undefined || signature.length !== SIGNATURE_BYTES) return undefined;
+  // The decoder skips invalid characters, so one token would have any number of spellings in the cache.
+  if (signature.toString("base64url") !== mark) return undefined;
   const content = Buffer.from(`${head}.${body}`);
   if (!verify("sha256", content, { key: key.publicKey, dsaEncoding: ENCODING }, signature)) return undefined;
   const claims = decode(body);

@@ -189,6 +189,11 @@ describe("rejected tokens (A6)", () => {
     expect(await reason(token)).toBe("its service account has been deleted");
   });
 
+  it("with characters after the signature, whose variants would fill the cache of verified tokens", async () => {
+    const token = await tokenFor();
+    expect((await review(`${token}=${"x".repeat(15_000)}`)).authenticated).not.toBe(true);
+  });
+
   it("without a valid signature", async () => {
     const [head, body, mark] = (await tokenFor()).split(".") as [string, string, string];
     const kid = KEYS.signing.id;
