@@ -4,7 +4,7 @@ import { encodeProtobuf, protobufListHead, protobufListItem, protobufWatchEvent 
 import type { WatchItem } from "../registry/watch-session.ts";
 import { formatYaml } from "../yaml/format-yaml.ts";
 import type { Encoding } from "./negotiation.ts";
-import { SLICE_BYTES } from "./chunks/slices.ts";
+import { PAUSE, SLICE_BYTES } from "./chunks/slices.ts";
 
 /**
  * Encodes an object, Status or Table. Throws NotAcceptable if protobuf is requested and the kind does not support it.
@@ -40,21 +40,39 @@ const bufferOf = ({ buffer, byteOffset, length }: Uint8Array): Buffer => Buffer.
 
 /** Returns a list body as chunks that are rendered as the client reads. `pause` yields to other requests. */
 export async function encodeList<T>(
-  list: ListParts<T>,
+  parts: ListParts<T>,
   encoding: Encoding,
   pause: () => Promise<void>,
 ): Promise<Iterable<Buffer>> {
+  const list = { ...parts, render: withPauses(parts.render) };
   if (encoding === "json") return jsonPieces(list);
   if (encoding === "yaml") return yamlPieces(list);
   // Protobuf needs the total length before the items. Render them twice, so that a slow client holds no list.
   let [bytes, pausedAt] = [0, 0];
   for (const item of list.items) {
-    for (const { length } of list.render(item)) bytes += length;
-    if (bytes - pausedAt < SLICE_BYTES) continue;
+    const pieces = list.render(item);
+    for (const { length } of pieces) bytes += length;
+    if (bytes - pausedAt < SLICE_BYTES && pieces.at(-1) !== PAUSE) continue;
     pausedAt = bytes;
     await pause();
   }
   return protobufPieces(list, bytes);
+}
+
+/** The rendering time that counts as one step of a user, like a slice. */
+const STEP_MS = 5;
+
+/** Adds pauses by time. The row of a large object can take 30 ms to render, and a thousand rows fit into one slice. */
+function withPauses<T>(render: ListParts<T>["render"]): ListParts<T>["render"] {
+  let usedMs = 0;
+  return (item) => {
+    const started = performance.now();
+    const pieces = render(item);
+    usedMs += performance.now() - started;
+    if (usedMs < STEP_MS) return pieces;
+    usedMs = 0;
+    return [...pieces, PAUSE];
+  };
 }
 
 function* jsonPieces<T>({ head, field, items, render }: ListParts<T>): Generator<Buffer> {

@@ -11,7 +11,7 @@ import { isCompressible } from "../storage/compressible.ts";
 import { encode } from "./encoding.ts";
 import { gzipOf } from "./chunks/gzip.ts";
 import { MEDIA_TYPES, errorEncodingOf } from "./negotiation.ts";
-import { SLICE_BYTES, slicesOf } from "./chunks/slices.ts";
+import { PAUSE, SLICE_BYTES, slicesOf } from "./chunks/slices.ts";
 
 export type Request = IncomingMessage | Http2ServerRequest;
 export type Response = ServerResponse | Http2ServerResponse;
@@ -122,7 +122,7 @@ export async function sendPieces(
   setHead(response, 200, contentType, headers);
   if (isHead(response)) return void response.end();
   const mayCompress = acceptsGzip(response);
-  const [all, bytes] = begin(pieces[Symbol.iterator](), mayCompress ? COMPRESSED_FROM_BYTES : SHORT_BYTES);
+  const [all, bytes] = await begin(response, pieces, mayCompress ? COMPRESSED_FROM_BYTES : SHORT_BYTES);
   if (bytes <= SHORT_BYTES) response.end(Buffer.concat([...all], bytes));
   else await (mayCompress && bytes > COMPRESSED_FROM_BYTES ? sendCompressed : sendAll)(response, all);
 }
@@ -150,13 +150,19 @@ export function acceptsEncoding(request: Request, encoding: string): boolean {
 }
 
 /** Reads ahead until the body ends or exceeds `maxBytes`. Returns the full body, and the bytes that were read. */
-function begin(pieces: Iterator<Buffer>, maxBytes: number): [Iterable<Buffer>, number] {
+async function begin(
+  response: Response,
+  body: Iterable<Buffer>,
+  maxBytes: number,
+): Promise<[Iterable<Buffer>, number]> {
+  const pieces = body[Symbol.iterator]();
   const first: Buffer[] = [];
   let bytes = 0;
   while (bytes <= maxBytes) {
     const { value, done } = pieces.next();
     if (done === true) return [first, bytes];
-    first.push(value);
+    if (value === PAUSE) await nextTurn(response);
+    else first.push(value);
     bytes += value.length;
   }
   const all = function* (): Generator<Buffer> {
@@ -187,7 +193,7 @@ export async function writeAll(
   const turn = turns.get(response);
   await turn?.();
   for (const { bytes, release } of slicesOf(pieces)) {
-    await write(response, bytes, stallMs);
+    await (bytes === PAUSE ? nextTurn(response) : write(response, bytes, stallMs));
     release?.();
     // A short slice is the last one, so there is no need to yield after it.
     if (bytes.length === SLICE_BYTES) await turn?.();

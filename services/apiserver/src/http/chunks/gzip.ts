@@ -1,6 +1,7 @@
 /** Writes gzip (RFC 1952) in independent blocks, and stores those that would hardly shrink. */
 import { constants, crc32, createDeflateRaw } from "node:zlib";
 import { isCompressible } from "../../storage/compressible.ts";
+import { PAUSE } from "./slices.ts";
 
 /** A stored block of deflate has at most 65,535 bytes (RFC 1951, section 3.2.4). */
 const STORED_BYTES = 0xffff;
@@ -42,6 +43,10 @@ export async function* gzipOf(pieces: Iterable<Buffer>): AsyncGenerator<readonly
   };
   try {
     for (const block of blocksOf(pieces)) {
+      if (block === PAUSE) {
+        yield [PAUSE];
+        continue;
+      }
       const parts = await previous();
       pending = isCompressible(block) ? deflate(block) : stored(block);
       checksum = crc32(block, checksum);
@@ -62,6 +67,7 @@ function* blocksOf(pieces: Iterable<Buffer>): Generator<Buffer> {
   let [block, other] = [Buffer.allocUnsafeSlow(BLOCK_BYTES), Buffer.allocUnsafeSlow(BLOCK_BYTES)];
   let size = 0;
   for (const piece of pieces) {
+    if (piece === PAUSE) yield PAUSE;
     for (let from = 0; from < piece.length;) {
       const copied = piece.copy(block, size, from);
       from += copied;

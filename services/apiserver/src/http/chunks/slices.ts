@@ -11,6 +11,9 @@ const MAX_FREE_BLOCKS = 32;
 /** Without reuse, a list would allocate its whole size, and cause a full garbage collection every few lists. */
 const freeBlocks: Buffer[] = [];
 
+/** An empty piece after which the writer yields to other requests, although its slice is not full. */
+export const PAUSE = Buffer.alloc(0);
+
 export interface Slice {
   readonly bytes: Buffer;
   /** Lets a later slice overwrite `bytes`. Optional; call it at most once. */
@@ -22,6 +25,7 @@ export function* slicesOf(pieces: Iterable<Buffer>): Generator<Slice> {
   let parts: Buffer[] = [];
   let size = 0;
   for (const piece of pieces) {
+    if (piece === PAUSE) yield { bytes: PAUSE };
     for (let from = 0; from < piece.length;) {
       const room = SLICE_BYTES - size;
       const part = from === 0 && piece.length <= room ? piece : piece.subarray(from, from + room);
