@@ -1,7 +1,7 @@
 /** Writes gzip (RFC 1952) in independent blocks, and stores those that would hardly shrink. */
-import { once } from "node:events";
 import { constants, crc32, createDeflateRaw } from "node:zlib";
 import { isCompressible } from "../../storage/compressible.ts";
+import { PAUSE } from "./slices.ts";
 
 /** A stored block of deflate has at most 65,535 bytes (RFC 1951, section 3.2.4). */
 const STORED_BYTES = 0xffff;
@@ -26,9 +26,14 @@ export async function* gzipOf(pieces: Iterable<Buffer>): AsyncGenerator<readonly
   const deflater = createDeflateRaw(DEFLATE);
   const output: Buffer[] = [];
   deflater.on("data", (part: Buffer) => output.push(part));
-  const failed = once(deflater, "error").then(([error]) => error as Error);
+  // A race with one promise for the error would retain the output of all blocks.
+  let settle: ((result: Buffer[] | Error) => void) | undefined;
+  deflater.on("error", (error: Error) => settle?.(error));
   const deflate = (block: Buffer): Promise<Buffer[] | Error> =>
-    Promise.race([failed, new Promise<Buffer[]>((resolve) => deflater.write(block, () => resolve(output.splice(0))))]);
+    new Promise((resolve) => {
+      settle = resolve;
+      deflater.write(block, (error) => resolve(error ?? output.splice(0)));
+    });
   let [checksum, size] = [0, 0];
   let pending: Buffer[] | Promise<Buffer[] | Error> = [HEADER];
   const previous = async (): Promise<Buffer[]> => {
@@ -38,6 +43,10 @@ export async function* gzipOf(pieces: Iterable<Buffer>): AsyncGenerator<readonly
   };
   try {
     for (const block of blocksOf(pieces)) {
+      if (block === PAUSE) {
+        yield [PAUSE];
+        continue;
+      }
       const parts = await previous();
       pending = isCompressible(block) ? deflate(block) : stored(block);
       checksum = crc32(block, checksum);
@@ -58,6 +67,7 @@ function* blocksOf(pieces: Iterable<Buffer>): Generator<Buffer> {
   let [block, other] = [Buffer.allocUnsafeSlow(BLOCK_BYTES), Buffer.allocUnsafeSlow(BLOCK_BYTES)];
   let size = 0;
   for (const piece of pieces) {
+    if (piece === PAUSE) yield PAUSE;
     for (let from = 0; from < piece.length;) {
       const copied = piece.copy(block, size, from);
       from += copied;
