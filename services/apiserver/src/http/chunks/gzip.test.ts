@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { measureMemory } from "node:vm";
 import { gunzipSync } from "node:zlib";
 import { expect, it } from "vitest";
 import { gzipOf } from "./gzip.ts";
@@ -22,4 +23,15 @@ it("compresses the text of a response, and stores its random data", async () => 
   const { length } = await compress([noise(4 * 262_140), text(4 * 262_140)]);
   expect(length - 4 * 262_140).toBeGreaterThan(0);
   expect(length - 4 * 262_140).toBeLessThan(20_000);
+});
+
+it("retains no part that was sent", async () => {
+  const blocks = gzipOf([text(8 * 262_140)]);
+  const next = async () => new WeakRef((await blocks.next()).value as object);
+  await next();
+  const sent = await next();
+  for (let i = 0; i < 4; i++) await next();
+  await measureMemory({ execution: "eager" });
+  expect(sent.deref() === undefined).toBe(true);
+  await blocks.return(undefined);
 });

@@ -1,5 +1,4 @@
 /** Writes gzip (RFC 1952) in independent blocks, and stores those that would hardly shrink. */
-import { once } from "node:events";
 import { constants, crc32, createDeflateRaw } from "node:zlib";
 import { isCompressible } from "../../storage/compressible.ts";
 
@@ -26,9 +25,14 @@ export async function* gzipOf(pieces: Iterable<Buffer>): AsyncGenerator<readonly
   const deflater = createDeflateRaw(DEFLATE);
   const output: Buffer[] = [];
   deflater.on("data", (part: Buffer) => output.push(part));
-  const failed = once(deflater, "error").then(([error]) => error as Error);
+  // A race with one promise for the error would retain each block's output until the response ends.
+  let settle: ((result: Buffer[] | Error) => void) | undefined;
+  deflater.on("error", (error) => settle?.(error));
   const deflate = (block: Buffer): Promise<Buffer[] | Error> =>
-    Promise.race([failed, new Promise<Buffer[]>((resolve) => deflater.write(block, () => resolve(output.splice(0))))]);
+    new Promise((resolve) => {
+      settle = resolve;
+      deflater.write(block, (error) => resolve(error ?? output.splice(0)));
+    });
   let [checksum, size] = [0, 0];
   let pending: Buffer[] | Promise<Buffer[] | Error> = [HEADER];
   const previous = async (): Promise<Buffer[]> => {
