@@ -53,3 +53,12 @@ it("one namespace cannot use up the issuer's rate limit", async () => {
   await controller.reconcile("greedy/s149");
   expect(issue).toHaveBeenCalledTimes(102);
 }, 60_000);
+
+it("a certificate stays overdue while its Secret is read", async () => {
+  const { controller } = await start();
+  vi.spyOn(AcmeClient.prototype, "issue").mockRejectedValue(new Error("no such host"));
+  await controller.reconcile("other/s0");
+  const again = controller.reconcile("other/s0");
+  expect(controller.overdue("other")).toMatchObject([{ secret: "s0", error: "no such host" }]);
+  await again;
+});

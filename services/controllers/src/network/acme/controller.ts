@@ -92,11 +92,15 @@ export class AcmeController implements ReconcilerSpec {
     const settings = settingsIn(this.context.caches);
     const wanted = this.wanted().find(({ namespace, secret }) => `${namespace}/${secret}` === key);
     const directory = settings["ingress.acme-directory"];
-    this.due.delete(key);
-    if (wanted === undefined || directory === "") return void this.failures.delete(key);
+    if (wanted === undefined || directory === "") {
+      this.due.delete(key);
+      return void this.failures.delete(key);
+    }
     const dueOf = (secret: Secret | undefined): number | undefined =>
       dueAt(wanted, secret, secret && presentCertificate(secret), directory);
     const due = dueOf(await readSecret(this.context, wanted.namespace, wanted.secret));
+    // Only after the read, during which `overdue` may be called.
+    this.due.delete(key);
     if (due === undefined) return;
     const { clock } = this.context;
     if (due <= clock.now()) this.due.set(key, wanted);
