@@ -11,7 +11,7 @@ import {
 } from "@trireme/api";
 import { ManualClock, sleep } from "@trireme/base";
 import { silentLogger } from "@trireme/telemetry";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 import { restoreDefaults } from "./restore.ts";
 
@@ -85,4 +85,10 @@ it("keeps what an administrator has removed from a default role", async () => {
   await soon(classes).toHaveLength(1);
   await sleep(100);
   expect((await fixture.pipeline.get(ADMIN, role)).object).not.toHaveProperty("rules");
+});
+
+it("retries a failed create", async () => {
+  const create = vi.spyOn(fixture.pipeline, "create").mockRejectedValueOnce(new Error("no leader"));
+  await fixture.pipeline.delete(ADMIN, { resource: INGRESSCLASSES as Resource, name: "trireme" }, {});
+  await soon(async () => create.mock.calls.length).toBe(2);
 });

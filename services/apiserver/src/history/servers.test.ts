@@ -161,6 +161,16 @@ describe("the history of several servers", () => {
     }
   });
 
+  it("keeps both versions of a large object", async () => {
+    const a = await startWithNamespace("a");
+    const data = ["x", "y"].map((letter) => ({ value: letter.repeat(50_000) }));
+    await a.write("large", "shop", data[0]!.value);
+    const target = { resource: CONFIGMAPS as Resource, namespace: "shop", name: "large" };
+    await a.pipeline.patch(ADMIN, target, { type: "merge", body: { data: data[1] } });
+    const objects: unknown = JSON.parse(`{${await a.objects((await a.page()).entries[0]!.id)}}`);
+    expect(objects).toMatchObject({ before: { data: data[0] }, after: { data: data[1] } });
+  });
+
   it("reports a period that no server has recorded", async () => {
     let a = await startWithNamespace("a");
     await a.write("kept");

@@ -37,6 +37,11 @@ describe("an encoded object", () => {
   });
 });
 
+it("only a label with required values selects an index", () => {
+  const keyOf = (labels: string) => selectionOf(PODS, labels, "").label?.key;
+  expect(["a!=x,b notin (x),c,!d", "a!=x,b=x", "a in (x,y)"].map(keyOf)).toEqual([undefined, "b", "a"]);
+});
+
 it("a write, the cache and lists share one state, which equals the stored object", async () => {
   const { pipeline, store, stop } = await startPipeline();
   const target = { resource: PODS as Resource, namespace: "default" };

@@ -48,9 +48,17 @@ describe("ResourceCache.withLabel", () => {
     }
   });
 
-  it("reads no object again", () => {
+  it("has an index for each label", () => {
+    const cache = cacheOf(["a/0"]);
+    expect(cache.withLabel("a/", "app", ["web"], () => "web")).toHaveLength(1);
+    expect(cache.withLabel("a/", "tier", ["db"], () => "db")).toHaveLength(1);
+  });
+
+  it("reads no object again until the index expires", () => {
     const cache = cacheOf(pathsIn("a", 100));
     cache.withLabel("a/", "app", ["web"], labelOf);
     expect(cache.withLabel("a/", "app", ["db"], () => expect.unreachable())).toEqual([]);
+    cache.expire(0, 0);
+    expect(cache.withLabel("a/", "app", ["db"], () => "db")).toHaveLength(100);
   });
 });

@@ -15,3 +15,11 @@ it("reads a Secret once for each change", async () => {
   }
   expect(requests).toHaveBeenCalledTimes(2);
 });
+
+it("returns undefined for a deleted Secret that is still cached", async () => {
+  const cluster = new FakeCluster();
+  cluster.put(SECRETS, { metadata: { namespace: "shop", name: "tls" } });
+  cluster.deliver();
+  cluster.remove(SECRETS, "shop", "tls");
+  expect(await readSecret(cluster.context, "shop", "tls")).toBeUndefined();
+});

@@ -191,6 +191,8 @@ describe("rejected tokens (A6)", () => {
 
   it("without a valid signature", async () => {
     const [head, body, mark] = (await tokenFor()).split(".") as [string, string, string];
+    // The genuine token is cached from here on.
+    expect((await review(`${head}.${body}.${mark}`)).authenticated).toBe(true);
     const kid = KEYS.signing.id;
     const publicPem = KEYS.signing.publicKey.export({ type: "spki", format: "pem" });
     const mac = (key: string | Buffer, content: string): string =>

@@ -1,0 +1,30 @@
+import { INGRESSCLASSES, INGRESSES, type KubeObject, type Resource, SECRETS } from "@trireme/api";
+import { expect, it, vi } from "vitest";
+import { FakeCluster } from "../../../testing/fake-api.ts";
+import { IngressController } from "./controller.ts";
+
+it("checks the Secret of an Ingress again after each change, and ignores other Secrets", async () => {
+  const cluster = new FakeCluster();
+  const controller = new IngressController(cluster.context);
+  const enqueue = vi.fn();
+  controller.watch(enqueue);
+  const enqueuesAfter = (resource: object, object: object): boolean => {
+    cluster.deliver();
+    enqueue.mockClear();
+    cluster.put(resource as Resource, object as KubeObject);
+    cluster.deliver();
+    return enqueue.mock.calls.length > 0;
+  };
+  const named = (name: string) => ({ metadata: { namespace: "shop", name } });
+  enqueuesAfter(INGRESSCLASSES, { metadata: { name: "own" }, spec: { controller: "trireme.dev/ingress" } });
+  const tls = [{ hosts: ["shop.test"], secretName: "tls" }];
+  enqueuesAfter(INGRESSES, { ...named("web"), spec: { ingressClassName: "own", tls } });
+  await controller.reconcile();
+  expect(enqueuesAfter(SECRETS, named("other"))).toBe(false);
+  expect(enqueuesAfter(SECRETS, { ...named("tls"), data: {} })).toBe(true);
+  await controller.reconcile();
+  expect(cluster.events).toEqual([
+    expect.stringContaining("Secret tls: not found"),
+    expect.stringContaining("Secret tls: tls.crt and tls.key are not a valid"),
+  ]);
+});
