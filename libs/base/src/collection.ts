@@ -65,9 +65,8 @@ const YOUNG_PAYLOAD_BYTES = 2 * 1024 * 1024;
 let payloadBytes = 0;
 
 /**
- * Reports a payload that this thread has handled, and collects the young generation after every 2 MiB. That takes under a
- * millisecond. V8 would not, since buffers lie outside of its heap, but would start a full collection after each 10 MB
- * of them.
+ * Reports a payload that this thread has handled, and collects the young generation after every 2 MiB. Buffers lie
+ * outside of V8's heap and do not fill that generation, so each 10 MB of them would otherwise cause a full collection.
  */
 export function collectAfter(bytes: number): void {
   payloadBytes += bytes;

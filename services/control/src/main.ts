@@ -8,7 +8,7 @@ import { controlFlags } from "./config.ts";
 /** Shutdown timeout. Requests drain within 6 s, but later steps depend on other servers, which may be unresponsive. */
 const STOP_TIMEOUT_MS = 15_000;
 
-// This thread has its heap. Those of the workers see few buffers, and would only keep more garbage.
+// The flag has sized this thread's heap. Workers allocate few buffers, so it would only make them keep more garbage.
 setFlagsFromString("--initial-old-space-size=0");
 
 const config = parseConfigOrExit("trireme-control", controlFlags);

@@ -33,12 +33,12 @@ const CONTROL_NICE = -5;
  */
 const BACKGROUND_THREADS = Math.max(1, Math.min(4, availableParallelism() - 1));
 
-/** Flags of all services. `collectWhenIdle` uses an experimental Node API, so its warning is suppressed. */
+/** Flags of all services. `collection.ts` of libs/base calls `gc` and an experimental Node API. */
 const NODE_FLAGS = ["--disable-warning=ExperimentalWarning", "--expose-gc", `--v8-pool-size=${BACKGROUND_THREADS}`];
 
 /**
- * Makes malloc return a freed buffer of `mappedKib` or more to the kernel, and reuse smaller ones. Unless the thresholds
- * are fixed, glibc raises them up to 32 MiB after a large allocation.
+ * Makes malloc return a freed buffer of `mappedKib` or more to the kernel, and reuse smaller ones. Unless the
+ * thresholds are fixed, glibc raises them up to 32 MiB after a large allocation.
  */
 const mallocSettings = (mappedKib: number, spareKib: number) => ({
   MALLOC_MMAP_THRESHOLD_: String(mappedKib * 1024),
@@ -60,8 +60,8 @@ const CONTROL_ENVIRONMENT = mallocSettings(2048, 4096);
 const HEAP_LIMIT = totalmem() > 4 * 1024 ** 3 ? ["--max-old-space-size=2000"] : [];
 
 /**
- * Keep the store's memory close to the size of its data. V8 starts no full collection until the heap and the new buffers
- * reach the initial size. Without it, each 10 MB of values would cause one.
+ * Keep the store's memory close to the size of its data. V8 starts no full collection until the heap and the new
+ * buffers reach the initial size. Without it, each 10 MB of values would cause one.
  */
 export const STORE_NODE_FLAGS = [
   ...NODE_FLAGS,
@@ -72,7 +72,7 @@ export const STORE_NODE_FLAGS = [
 
 /**
  * By default, the young generation of each thread grows to 128 MB under load, and the old one fourfold between
- * collections. Workers omit the initial size.
+ * collections. The initial size is only for the main thread: its `main.ts` resets the flag before a worker starts.
  */
 const CONTROL_NODE_FLAGS = [
   ...NODE_FLAGS,

@@ -25,6 +25,7 @@ export interface BodyLimits {
 
 /** Maximum initial buffer size. The buffer grows as data arrives, however long the declared length is. */
 const FIRST_BYTES = 16 * 1024;
+/** A full buffer grows by this factor, up to the declared length. Each step copies it. */
 const GROWTH = 5;
 
 /**

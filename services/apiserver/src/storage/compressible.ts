@@ -6,8 +6,8 @@ const HASH_BITS = 10;
 const seen = new Int32Array(2 ** HASH_BITS);
 
 /**
- * Estimates whether compression pays: whether a sixteenth of some samples repeats their earlier bytes. Takes about 10 µs. Base64
- * of compressed or encrypted data, as in the releases of helm, costs a compressor 15 to 35 ms per MB and saves a quarter.
+ * Estimates in about 10 µs whether compression pays: a sixteenth of the sampled bytes must repeat earlier ones. Base64
+ * of compressed data, as in the releases of helm, costs a compressor 15 to 35 ms per MB and shrinks by only a quarter.
  */
 export function isCompressible(bytes: Uint8Array): boolean {
   if (bytes.length < SAMPLES * SAMPLE_BYTES) return true;

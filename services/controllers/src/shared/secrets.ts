@@ -6,8 +6,8 @@ import type { ControllerContext } from "./context.ts";
 const read = new WeakMap<KubeObject, Secret>();
 
 /**
- * Returns a Secret with its data, at least as new as its cached metadata. Calls the API once for each change. Controllers
- * need few Secrets, and others can be large, such as the releases of helm.
+ * Returns a Secret with its data, at least as new as its cached metadata. Calls the API once for each change.
+ * Controllers need few Secrets, and others can be large, such as the releases of helm.
  */
 export async function readSecret(
   { caches, client }: Pick<ControllerContext, "caches" | "client">,
