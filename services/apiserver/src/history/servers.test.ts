@@ -1,5 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { cpSync, mkdtempSync, readFileSync, readdirSync, renameSync, rmSync, statSync, truncateSync } from "node:fs";
+import { type FileHandle, open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CONFIGMAPS, type KubeObject, NAMESPACES, PODS, type Resource, SECRETS } from "@trireme/api";
@@ -9,7 +10,7 @@ import type { HistoryPage } from "@trireme/history";
 import { createSealingKey, createSealingRing, writePrivateFile } from "@trireme/pki";
 import { type StoreClient, createMemoryStore } from "@trireme/store-client";
 import { createRegistry, silentLogger as log } from "@trireme/telemetry";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { createCore } from "../core.ts";
 import { ADMIN, KEYS, podNamed } from "../../testing/fixture.ts";
 import type { Caller } from "../request/request.ts";
@@ -184,6 +185,18 @@ describe("the history of several servers", () => {
     expect(await a.names()).toEqual(["kept"]);
     expect((await a.page()).problems).toEqual([expect.stringContaining("may be missing")]);
     expect((await a.page({ since: Date.now() + 1000 })).problems).toEqual([]);
+  });
+
+  it("reports a partial write, as on a full disk", async () => {
+    const a = await startWithNamespace("a");
+    await a.page();
+    const file = await open(import.meta.filename);
+    const writev = vi.spyOn(Object.getPrototypeOf(file) as FileHandle, "writev");
+    onTestFinished(() => writev.mockRestore());
+    await file.close();
+    writev.mockResolvedValue({ bytesWritten: 60, buffers: [] });
+    await a.write("lost");
+    expect((await a.page()).problems).toContainEqual(expect.stringContaining("no space left"));
   });
 
   it("responds without a quorum", async () => {

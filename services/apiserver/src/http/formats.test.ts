@@ -2,6 +2,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
+import { CONFIGMAPS, type Resource } from "@trireme/api";
 import { decodeProtobuf, encodeProtobuf } from "@trireme/api-machinery";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
@@ -12,7 +13,9 @@ import {
   sendTo,
   startServer,
 } from "../../testing/server-fixture.ts";
+import { StoredObject } from "../request/stored-object.ts";
 import { formatOf, watchFormatOf } from "./negotiation.ts";
+import { renderStored } from "./rendering.ts";
 
 const MAPS = "/api/v1/namespaces/default/configmaps";
 const PROTOBUF = "application/vnd.kubernetes.protobuf";
@@ -67,6 +70,13 @@ describe("Accept", () => {
     expect((await review(table)).json).toMatchObject({ code: 406, reason: "NotAcceptable" });
     expect((await review(`${table}, application/json`)).json).toMatchObject({ kind: "SelfSubjectAccessReview" });
   });
+});
+
+it("an object and an item of a list do not share their bytes", () => {
+  const state = new StoredObject("default/a", { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "a" } }, 1);
+  const render = (isItem: boolean) =>
+    renderStored({ resource: CONFIGMAPS as Resource }, state, formatOf(PROTOBUF), isItem);
+  expect(render(true)).not.toEqual(render(false));
 });
 
 describe("clients that accept only protobuf", () => {
