@@ -26,5 +26,6 @@ export function releaseConflict({ change: { object, verb }, before, after }: Cha
   if (builtInKind(object) !== "Secret") return undefined;
   if (isOfRevision({ object })) return `${name} records a release of a compose project. ${rollback}`;
   const release = HELM_RECORD.exec(object.name)?.[1];
-  return release && `${name} records a release of Helm. Use \`helm rollback ${release} -n ${object.namespace}\`.`;
+  const fix = `Use \`helm rollback ${release} -n ${object.namespace}\`, or \`helm install\` if it is uninstalled.`;
+  return release && `${name} records a release of Helm. ${fix}`;
 }

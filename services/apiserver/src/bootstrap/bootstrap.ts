@@ -5,16 +5,23 @@ import {
   CONFIGMAPS,
   ENDPOINTSLICES,
   type EndpointSlice,
+  IS_DEFAULT_STORAGE_CLASS,
   type KubeObject,
   NAMESPACES,
   ROLEBINDINGS,
   ROLES,
   type Resource,
   SERVICES,
+  STORAGECLASSES,
   type Service,
   formatIpv4,
 } from "@trireme/api";
-import { SETTINGS_CONFIGMAP, describeClusterSettings } from "@trireme/extensions";
+import {
+  FALLBACK_LOCAL_PATH_CLASS,
+  LOCAL_PATH_CLASS,
+  SETTINGS_CONFIGMAP,
+  describeClusterSettings,
+} from "@trireme/extensions";
 import { STORAGE_FORMAT, hostRecordName } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { APISERVER, PROXY_USER } from "../request/user.ts";
@@ -187,8 +194,17 @@ export async function createOnce(
 ): Promise<void> {
   const name = object.metadata.name!;
   if (cache.of(resource).get(namespace === undefined ? name : `${namespace}/${name}`) !== undefined) return;
+  if (resource === STORAGECLASSES && name === LOCAL_PATH_CLASS) await demoteFallback(pipeline, cache);
   // Another server may have created it concurrently.
   await ignoring("AlreadyExists", pipeline.create(CALLER, { resource, namespace }, object, {}));
+}
+
+/** `local-path` takes over as the default. A crash before its creation leaves none, so it is created as the default. */
+async function demoteFallback(pipeline: RequestPipeline, cache: WatchCache): Promise<void> {
+  if (cache.of(STORAGECLASSES).get(FALLBACK_LOCAL_PATH_CLASS) === undefined) return;
+  const target = { resource: STORAGECLASSES as Resource, name: FALLBACK_LOCAL_PATH_CLASS };
+  const body = { metadata: { annotations: { [IS_DEFAULT_STORAGE_CLASS]: null } } };
+  await ignoring("NotFound", pipeline.patch(CALLER, target, { type: "merge", body }));
 }
 
 function kubernetesService(serviceCidr: string): Service {

@@ -62,7 +62,10 @@ it("hands local-path to an add-on and takes it back, while the built-in provisio
   await soon(classes).toEqual(["local-path rancher.io/local-path", fallback]);
   await expect(setProvisioner("example.com/other")).rejects.toThrow("updates to provisioner are forbidden");
   await fixture.pipeline.delete(ADMIN, LOCAL_PATH, {});
-  await soon(classes).toEqual(["local-path trireme.dev/local-path default", fallback]);
+  await soon(classes).toEqual([
+    "local-path trireme.dev/local-path default",
+    "trireme-local-path trireme.dev/local-path",
+  ]);
 });
 
 it("keeps a class that a client has deleted and created again as its default", async () => {

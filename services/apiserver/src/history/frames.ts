@@ -49,7 +49,7 @@ const HEADER_BYTES = CRC_BYTES + HEADER.length * NUMBER_BYTES;
 const MIN_COMPRESSED_BYTES = 1024;
 const COMPRESSED = Buffer.of(1);
 
-/** Unlike gzip's, Brotli's window covers both versions of a large object. Quality 1 compresses about 300 MB/s. */
+/** Unlike gzip's, Brotli's window covers both versions of a large text. Quality 1 compresses about 300 MB/s. */
 const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
 const compress = promisify(brotliCompress);
 
@@ -87,7 +87,7 @@ export async function encodeFrame(
   const header = { ...extent, rows: lengthOf(rows), objects: lengthOf(objects) };
   const head = Buffer.alloc(HEADER_BYTES);
   for (const [i, name] of HEADER.entries()) head.writeUIntBE(header[name], CRC_BYTES + i * NUMBER_BYTES, NUMBER_BYTES);
-  // zlib restarts the checksum at an empty buffer.
+  // zlib restarts the checksum at a null pointer, which an empty buffer may have.
   const body = [...rows, ...objects].filter(({ length }) => length > 0);
   head.writeUInt32BE(body.reduce((crc, part) => crc32(part, crc), crc32(head.subarray(CRC_BYTES))));
   return { frame: [head, ...body], extent };
