@@ -38,7 +38,7 @@ const HOST = "127.0.0.1";
 const BASE = "/api/v1/namespaces/default";
 const POD = `${BASE}/pods/web`;
 /** Large enough to be compressed, and to be written in several slices. */
-const TEXT = `${randomBytes(15_000).toString("base64").repeat(7)}the end`;
+const TEXT = `${randomBytes(15_000).toString("base64").replaceAll(/.{20}/g, "$&".repeat(7))}the end`;
 const END = /the end/;
 const GZIP = { "accept-encoding": "gzip" };
 const SPDY = { connection: "Upgrade", upgrade: "SPDY/3.1", "x-stream-protocol-version": "v4.channel.k8s.io" };
