@@ -106,7 +106,7 @@ export class TokenController implements ReconcilerSpec {
   }
 }
 
-/** The cache has no types. Validation requires this annotation of token Secrets. */
+/** The cached metadata lacks a Secret's `type`. Validation requires this annotation on token Secrets. */
 function namesAccount({ metadata }: KubeObject): boolean {
   return metadata.annotations?.[ACCOUNT_NAME] !== undefined;
 }
