@@ -45,8 +45,12 @@ const skipWithReason: Plugin = {
   },
 };
 
-/** A unit test that changes or measures its process gets a new one. The others share processes and loaded modules. */
-const USES_PROCESS = /\bvi\s*\.(mock|doMock|spyOn|stub|useFakeTimers)|\bprocess\.(chdir|env|memoryUsage|on|set)/;
+/**
+ * A unit test that changes or measures its process gets a new one, as does one whose comment says "needs a new process".
+ * The others share processes and loaded modules.
+ */
+const USES_PROCESS =
+  /\bvi\s*\.(mock|doMock|spyOn|stub|useFakeTimers)|\bprocess\.(chdir|env|memoryUsage|on|set)|needs a new process/;
 const isolated = testFiles("unit").filter((file) => USES_PROCESS.test(readFileSync(join(ROOT, file), "utf8")));
 
 /** Node loads the modules itself, which takes a third of the CPU time of Vite's transformation. */

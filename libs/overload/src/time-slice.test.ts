@@ -1,3 +1,4 @@
+// This file needs a new process: a pause depends on all requests in flight, also on those that other tests left.
 import { setImmediate } from "node:timers/promises";
 import { type Clock, ManualClock, systemClock } from "@trireme/base";
 import { expect, it } from "vitest";
