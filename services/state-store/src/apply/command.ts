@@ -1,4 +1,4 @@
-import { assert, collectAfter } from "@trireme/base";
+import { assert } from "@trireme/base";
 import { asBuffer, serialize } from "@trireme/proto/bytes";
 import type * as mvcc from "@trireme/mvcc";
 import { Command as WireCommand } from "@trireme/proto/trireme/store/v1/command";
@@ -49,7 +49,6 @@ export function counterOf(data: Uint8Array, instance: Buffer): number | undefine
 export function decodeCommand(entry: Entry): mvcc.Command | undefined {
   const data = payloadOf(entry);
   if (data === undefined) return undefined;
-  collectAfter(data.length);
   assert(data[0] === VERSION, `unsupported entry version ${data[0]}`);
   const { command } = WireCommand.decode(asBuffer(data).subarray(HEADER_BYTES));
   assert(command !== undefined, "unsupported command in a log entry");

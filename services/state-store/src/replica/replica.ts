@@ -1,5 +1,5 @@
 import path from "node:path";
-import { type Clock, RunningClock, assert, sleep } from "@trireme/base";
+import { type Clock, RunningClock, assert, collectAfter, sleep } from "@trireme/base";
 import type { Command, MvccStore, Outcome, WatchHub } from "@trireme/mvcc";
 import {
   type ConfOperation,
@@ -381,6 +381,7 @@ export class Replica implements PeerHandler, RaftNode {
     const started = clock.monotonic();
     let changedMembers = false;
     for (const entry of entries) {
+      collectAfter(entry.data.length);
       const command = decodeCommand(entry);
       const outcome = this.store.apply(entry.index, command);
       onApplied(command, outcome);

@@ -1,6 +1,6 @@
 import type { Duplex } from "node:stream";
 import type { ServerDuplexStream } from "@grpc/grpc-js";
-import { TriremeError, collectAfter } from "@trireme/base";
+import { TriremeError } from "@trireme/base";
 import type { TunnelHeader, TunnelOpen, TunnelRequest, TunnelResponse } from "@trireme/proto/trireme/node/v1/node";
 
 /** The gRPC side of a tunnel. */
@@ -58,7 +58,6 @@ export async function serveTunnel(call: TunnelCall, source: StreamSource): Promi
 
   const forward = (data: Buffer): void => {
     idle.refresh();
-    collectAfter(data.length);
     if (call.write({ data })) return;
     socket.pause();
     call.once("drain", () => socket.resume());
@@ -75,7 +74,6 @@ export async function serveTunnel(call: TunnelCall, source: StreamSource): Promi
 
   call.on("data", ({ data }: TunnelRequest) => {
     idle.refresh();
-    collectAfter(data.length);
     if (socket.destroyed || socket.writableEnded || socket.write(data)) return;
     call.pause();
     socket.once("drain", () => call.resume());
