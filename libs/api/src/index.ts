@@ -67,6 +67,7 @@ export {
   isStricter,
   podSecurityPolicy,
 } from "./pod-security/policy.ts";
+export * from "./pod-template.ts";
 export * from "./rollouts.ts";
 export { type CronSchedule, parseCronSchedule } from "./schedule/cron.ts";
 export { nextStart, passedStarts } from "./schedule/next-start.ts";

@@ -1,5 +1,6 @@
 /** The progress and the revisions of Deployments, StatefulSets and DaemonSets, as clients show and change them. */
 import type { ControllerRevision, DaemonSet, Deployment, PodTemplateSpec, ReplicaSet, StatefulSet } from "./kinds.ts";
+import { POD_TEMPLATE_HASH } from "./pod-template.ts";
 import type { KubeObject } from "./schema/resource.ts";
 
 const REVISION = "deployment.kubernetes.io/revision";
@@ -52,7 +53,7 @@ function toRevision(object: KubeObject): WorkloadRevision {
   const { annotations = {} } = object.metadata;
   const template: PodTemplateSpec & { $patch?: string } = structuredClone((data as ReplicaSet).spec?.template ?? {});
   delete template.$patch;
-  delete template.metadata?.labels?.["pod-template-hash"];
+  delete template.metadata?.labels?.[POD_TEMPLATE_HASH];
   const [digits = 0] = /^\d+$/.exec(String(revision ?? annotations[REVISION])) ?? [];
   return { number: BigInt(digits), cause: annotations[CHANGE_CAUSE], template, object };
 }

@@ -3,14 +3,16 @@ import { describe, expect, it } from "vitest";
 import { type Dependents, serviceState } from "./service-state.ts";
 
 describe("serviceState", () => {
+  const template = (image: string, labels = {}) => ({ metadata: { labels }, spec: { containers: [{ image }] } });
   const deployment = {
     kind: "Deployment",
     metadata: { name: "web", uid: "web", generation: 2 },
-    spec: { replicas: 1 },
+    spec: { replicas: 1, template: template("10") },
     status: { observedGeneration: 2 },
   };
   const replicaSets = ["9", "10"].map((uid) => ({
     metadata: { uid, ownerReferences: [{ uid: "web" }], annotations: { "deployment.kubernetes.io/revision": uid } },
+    spec: { template: template(uid, { "pod-template-hash": uid }) },
   }));
   const summary = (pod: object, uid = "10", workload: KubeObject = deployment): string => {
     const pods = [{ metadata: { name: "p", ownerReferences: [{ uid }] }, spec: {}, ...pod }];
@@ -81,6 +83,15 @@ describe("serviceState", () => {
 
   it("ignores the pods of the version that is being replaced", () => {
     expect(summary(crashing, "9")).toBe("starting / Starting");
+  });
+
+  it.each([
+    ["has no ReplicaSet yet", "11"],
+    ["returns to an earlier ReplicaSet", "9"],
+  ])("ignores the old pods while a Deployment that stops them first %s", (_, image) => {
+    const updated = { ...deployment, spec: { replicas: 1, template: template(image) } };
+    const completed = container({ ready: true, state: { terminated: { exitCode: 0 } } });
+    for (const pod of [crashing, completed]) expect(summary(pod, "10", updated)).toBe("starting / Starting");
   });
 
   it("states that a running Job has no result yet", () => {

@@ -12,6 +12,7 @@ import {
   isPodReady,
   podSpecOf,
   rolloutState,
+  templatesEqual,
 } from "@trireme/api";
 import { isPullFailure, withoutRuntimePrefix } from "@trireme/diagnosis";
 import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted, onSuccessOf, stopsAfter } from "@trireme/extensions";
@@ -190,10 +191,11 @@ export function currentPods(workload: KubeObject, { pods, replicaSets }: Depende
   if (!isObserved(workload)) return [];
   const active = pods.filter(({ status }) => status?.phase !== "Failed");
   if (workload.kind === "Deployment") {
-    const revisionOf = ({ metadata }: KubeObject): number =>
-      Number(metadata.annotations?.["deployment.kubernetes.io/revision"]);
-    const [latest] = ownedBy(workload, replicaSets).toSorted((a, b) => revisionOf(b) - revisionOf(a));
-    return latest === undefined ? [] : ownedBy(latest, active);
+    // Not by revision: with the strategy Recreate, the old set has the highest one until its pods are gone.
+    const { template } = (workload as Deployment).spec;
+    return ownedBy(workload, replicaSets)
+      .filter(({ spec }) => templatesEqual(spec.template, template))
+      .flatMap((set) => ownedBy(set, active));
   }
   const revision = (workload as StatefulSet).status?.updateRevision;
   return ownedBy(workload, active).filter(

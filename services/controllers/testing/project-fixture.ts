@@ -40,8 +40,8 @@ export function pod(name: string, status: object = READY, spec = {}, metadata = 
 }
 
 export function live(members: readonly KubeObject[], ...pods: Pod[]): Live {
-  const replicaSets = pods.map(({ metadata: { name } }) =>
-    member("ReplicaSet", name, { ownerReferences: [{ uid: `Deployment/${name}` }] }),
+  const replicaSets = members.flatMap(({ kind, metadata: { name, uid }, spec }: KubeObject & { spec?: unknown }) =>
+    kind === "Deployment" ? member("ReplicaSet", name, { ownerReferences: [{ uid }] }, { spec }) : [],
   );
   return { members, pods, replicaSets: replicaSets as unknown as Live["replicaSets"] };
 }

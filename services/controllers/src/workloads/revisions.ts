@@ -8,10 +8,11 @@ import {
   type Resource,
   asGoMap,
   repairTimes,
+  templatesEqual,
 } from "@trireme/api";
 import { assert, cloneJson, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { templateHash, templatesEqual } from "./deployment/template.ts";
+import { templateHash } from "./deployment/template.ts";
 import { controllerOf, controllerReference } from "../shared/ownership.ts";
 
 /** Pod label that identifies the revision the pod was created from. */

@@ -7,6 +7,7 @@ import {
   keyOf,
   labelSelectorMatches,
   splitKey,
+  templatesEqual,
 } from "@trireme/api";
 import { hasCode, ignoring } from "@trireme/base";
 import { canonical } from "../../shared/canonical.ts";
@@ -26,7 +27,6 @@ import { revisionOf } from "./annotations.ts";
 import { type DeploymentAction, decideDeployment } from "./decide.ts";
 import { replicasOf } from "./limits.ts";
 import { rolledBack } from "./rollback.ts";
-import { templatesEqual } from "./template.ts";
 
 /** Rolls out and scales Deployments by managing their ReplicaSets. */
 export class DeploymentController implements ReconcilerSpec {

@@ -2,10 +2,12 @@ import {
   type Deployment,
   type DeploymentCondition,
   type DeploymentStatus,
+  POD_TEMPLATE_HASH,
   type Pod,
   type ReplicaSet,
   findCondition,
   isPodTerminal,
+  templatesEqual,
 } from "@trireme/api";
 import { DEPLOYMENTS } from "@trireme/api";
 import { byAge, claim, controllerReference } from "../../shared/ownership.ts";
@@ -23,7 +25,7 @@ import { isRollingUpdate, replicasOf } from "./limits.ts";
 import { becameStable, rollbackTarget } from "./rollback.ts";
 import { newSetReplicas, scaleProportionally, scaleDownOldSets } from "./rolling.ts";
 import { deploymentStatus, isComplete, isProgressStale } from "./status.ts";
-import { POD_TEMPLATE_HASH, templateHash, templatesEqual } from "./template.ts";
+import { templateHash } from "./template.ts";
 
 /** Observed state of a Deployment. */
 export interface DeploymentObserved {

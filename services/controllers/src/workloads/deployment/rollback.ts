@@ -1,10 +1,15 @@
 /** Automatic rollback of Deployments that have the annotation {@link AUTO_ROLLBACK}. */
-import { AUTO_ROLLBACK, type Deployment, type DeploymentStatus, type ReplicaSet } from "@trireme/api";
+import {
+  AUTO_ROLLBACK,
+  type Deployment,
+  type DeploymentStatus,
+  POD_TEMPLATE_HASH,
+  type ReplicaSet,
+} from "@trireme/api";
 import { isReleased } from "@trireme/extensions";
 import { STABLE_REPLICA_SET, byRevision } from "./annotations.ts";
 import { availableOf, replicasOf } from "./limits.ts";
 import { hasTimedOut, isComplete, isProgressStale } from "./status.ts";
-import { POD_TEMPLATE_HASH } from "./template.ts";
 
 const CHANGE_CAUSE = "kubernetes.io/change-cause";
 
