@@ -28,8 +28,8 @@ import { type Route, get, post } from "../../http/routes.ts";
 import { type Request, sendBytes, sendJson } from "../../http/exchange.ts";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { JoinAdmission, type JoinAdmissionParts, type Sign } from "./admission.ts";
-import { type Joiner, usesNodeAuthority } from "./decide.ts";
-import { type HostRecord, allServersRead, freshHosts, revocationReason } from "../../auth/node/host-records.ts";
+import { type Joiner, usesNewerFormat, usesNodeAuthority } from "./decide.ts";
+import { type HostRecord, freshHosts, revocationReason } from "../../auth/node/host-records.ts";
 import { markNodeAuthority } from "./record-host.ts";
 import { issueNode } from "./issue.ts";
 import { parseHostRenewal, parseJoinRequest, parseMove, parseRenewal } from "./parse.ts";
@@ -90,7 +90,7 @@ export class JoinHandler {
       if (role === "node") {
         return { ...(await issueNode(config.pkiDir, joiner, request, nodeAuthority, clock.now())), nodeAuthority };
       }
-      const lacksFormat = allServersRead(hosts, (request.storageFormat ?? 0) + 1);
+      const lacksFormat = usesNewerFormat(hosts, request.storageFormat ?? 0);
       if (lacksFormat || (nodeAuthority && request.nodeAuthority !== true)) throw olderRelease(name);
       return { certificates: {}, bus: {}, nodeAuthority: request.nodeAuthority === true };
     };
