@@ -2,7 +2,6 @@ import { type ChildProcess, type ChildProcessByStdio, spawn } from "node:child_p
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
-import { text } from "node:stream/consumers";
 import { afterAll, expect } from "vitest";
 import type { LoadReport } from "./http.ts";
 import type { GeneratorReport, Rates } from "./load-generator.ts";
@@ -27,12 +26,8 @@ afterAll(() => {
 export function startLoad(url: string, rates: Rates, netOf?: number): Load {
   const enter = netOf === undefined ? [] : ["nsenter", `--net=/proc/${netOf}/ns/net`];
   const child = startClient(enter, "load-generator.ts", url, JSON.stringify(rates));
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-  const next = async (): Promise<GeneratorReport> => {
-    const line = await lines.next();
-    if (line.done === true) throw new Error("the load generator exited");
-    return JSON.parse(line.value) as GeneratorReport;
-  };
+  const nextLine = lineReader(child.stdout, "the load generator");
+  const next = async (): Promise<GeneratorReport> => JSON.parse(await nextLine()) as GeneratorReport;
   return {
     results() {
       child.stdin.write("\n");
@@ -45,18 +40,30 @@ export function startLoad(url: string, rates: Rates, netOf?: number): Load {
   };
 }
 
-/** Starts a writer that creates ConfigMaps at a constant rate. */
-export function startSteadyWriter(
+/** Starts a writer that creates ConfigMaps at a constant rate. Returns once it knows all servers. */
+export async function startSteadyWriter(
   kubeconfig: string,
   perSecond: number,
   prefix = "w",
-): { stop(): Promise<SteadyReport> } {
+): Promise<{ stop(): Promise<SteadyReport> }> {
   const child = startClient([], "steady-writer.ts", kubeconfig, String(perSecond), prefix);
+  const next = lineReader(child.stdout, "the writer");
+  await next();
   return {
     async stop() {
       child.stdin.end();
-      return JSON.parse(await text(child.stdout)) as SteadyReport;
+      return JSON.parse(await next()) as SteadyReport;
     },
+  };
+}
+
+/** Returns a function that reads a client's next line, and throws if the client has exited. */
+function lineReader(input: Readable, client: string): () => Promise<string> {
+  const lines = createInterface({ input })[Symbol.asyncIterator]();
+  return async () => {
+    const line = await lines.next();
+    if (line.done === true) throw new Error(`${client} exited`);
+    return line.value;
   };
 }
 

@@ -1,8 +1,8 @@
 /**
  * `node steady-writer.ts KUBECONFIG RATE PREFIX`: creates RATE ConfigMaps per second in `default` with unique names
- * that start with PREFIX until its standard input ends, then prints a {@link SteadyReport}. Writes are paced by elapsed
- * time, because timers fire less often on a loaded machine. It is a separate process, so that the test does not delay
- * its writes.
+ * that start with PREFIX until its standard input ends. It prints a line when it starts, and a {@link SteadyReport} at
+ * the end. Writes are paced by elapsed time, because timers fire less often on a loaded machine. It is a separate
+ * process, so that the test does not delay its writes.
  */
 import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import { followingClient } from "./following-client.ts";
@@ -26,6 +26,7 @@ const MAX_OPEN = 10;
 const [kubeconfig = "", rate, prefix] = process.argv.slice(2);
 const perSecond = Number(rate);
 const { client, close } = await followingClient(kubeconfig);
+process.stdout.write("connected\n");
 const maps = client.resource<ConfigMap>(CONFIGMAPS, "default");
 const acknowledged: string[] = [];
 const underWay = new Set<Promise<void>>();

@@ -108,7 +108,7 @@ describe("machines that join", () => {
     expect((await client.resource<Any>(SERVICES, "default").get("kubernetes")).metadata.name).toBe("kubernetes");
     const before = await containers();
     load = startLoad(url, { fresh: 100, kept: 100 });
-    const writing = startSteadyWriter(KUBECONFIG, WRITES_PER_SECOND);
+    const writing = await startSteadyWriter(KUBECONFIG, WRITES_PER_SECOND);
 
     await machines.follow("Three servers");
     await eventually("three voting members", async () => {

@@ -108,7 +108,7 @@ async function upgradeUnderLoad(round: string): Promise<void> {
   const url = `http://${old.nodes[0]!.address}:30080/`;
   await eventually("the node has the rules of the Service", () => fetchText(url));
   load = startLoad(url, { fresh: 100, kept: 100 });
-  const writing = startSteadyWriter(kubeconfig, WRITES_PER_SECOND, round);
+  const writing = await startSteadyWriter(kubeconfig, WRITES_PER_SECOND, round);
 
   await tri(ROOT, 600_000, "upgrade");
 
