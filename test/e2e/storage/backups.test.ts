@@ -97,7 +97,8 @@ it("one command enables the backups of volumes and of the cluster's state", asyn
   const enabled = await triOk("backup", "enable", repository);
   expect(enabled).toMatch(/password of the repository.*\n\n {2}[0-9a-f]{40}\n/);
   expect(enabled).toContain(`backup of volume ${NS}/${CLAIM}`);
-  expect(readdirSync(join(repository, "cluster/snapshots"))).toHaveLength(1);
+  // A server may have saved the state too, once it saw the setting.
+  expect(readdirSync(join(repository, "cluster/snapshots"))).not.toEqual([]);
   expect(await triOk("backup", "status")).toMatch(/^Cluster state: saved \w+ ago/m);
 
   // The next test shows that the stored password still works.
