@@ -199,7 +199,8 @@ describe("an NFS volume", () => {
   });
 
   it("with a stopped server is named by why, and delays no other pod", async () => {
-    await vm.ok("systemctl stop nfs-server", SLOW);
+    // The agent notices within 40 s of the guest's clock, which polling slows down twentyfold.
+    await vm.ok("systemctl stop nfs-server && sleep 40", SLOW);
     await soon("the agent reports the volume", async () =>
       expect(JSON.stringify(await api("GET", "/api/v1/namespaces/files/events"))).toContain("VolumeConditionAbnormal"),
     );
