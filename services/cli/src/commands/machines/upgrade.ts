@@ -20,6 +20,7 @@ import { installRelease } from "../../machine/install-release.ts";
 import { findPrograms } from "../../machine/programs.ts";
 import { installedRelease } from "../../machine/release.ts";
 import { installedEnvironment } from "../../service-settings.ts";
+import { requireUpgradable } from "../../machine/upgrade-check.ts";
 import { upgradeHost } from "../../machine/upgrade-host.ts";
 import { createProgress } from "../../progress.ts";
 import { type ClusterOption, withCluster, dataDirOption } from "../options/cluster-option.ts";
@@ -88,6 +89,7 @@ async function upgradeMachine(dir: string, cgroup: string): Promise<readonly str
   }
   const { address, name, role, withNode } = file;
   const host = { name, role, withNode, address, dir, cgroup };
+  await requireUpgradable([host]);
   await updateUnits(host);
   if (!runsCurrentSpecs(supervisor.pid)) {
     await restartSupervisor(host);
