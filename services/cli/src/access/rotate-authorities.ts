@@ -116,11 +116,6 @@ export class AuthorityRotator {
     const { client } = createAccess([`${address}:${PORTS.https}`], tls);
     try {
       const response = await client.raw(method, ROTATION_PATH, { body });
-      if (response.status === 403 || response.status === 404) {
-        throw cliError("conflict", `server "${name}" runs a release that cannot rotate CAs; ${this.state}`, {
-          fix: "upgrade all machines first",
-        });
-      }
       if (response.status !== 200) throw errorFromResponse(response.status, response.body);
       return (JSON.parse(response.body.toString()) as { rotation?: Rotation }).rotation;
     } finally {
@@ -158,10 +153,10 @@ export class AuthorityRotator {
         if ((node === undefined && role === "server") || annotations[REFRESH_COMPLETED] === request) continue;
         if (node !== undefined && annotations[REFRESH_REQUESTED] !== request)
           await nodes.patch(name, { type: "merge", body });
-        waiting.push(`node "${name}" has not confirmed: it is off, cut off, or of a release that cannot rotate CAs`);
+        waiting.push(`node "${name}" has not confirmed: it is off or cut off`);
       }
       return waiting;
-    }, "start or upgrade the node, or remove it with `tri node remove`");
+    }, "start the node, or remove it with `tri node remove`");
   }
 
   /** Repeats `attempt` until it returns no problems. Throws them after the timeout. */

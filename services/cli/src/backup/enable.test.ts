@@ -1,4 +1,4 @@
-import { AGENT_LEVEL, clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { checkPeers, scheduleOf } from "./enable.ts";
 
@@ -15,9 +15,8 @@ it.each(["30s", "0m", "7m", "90m", "48h"])("--every %s is refused", (every) => {
   expect(() => scheduleOf({ every })).toThrow("does not divide");
 });
 
-it("copies between machines need two nodes, all of this release", () => {
-  const node = (name: string, level: string) => ({ metadata: { name, annotations: { [AGENT_LEVEL]: level } } });
-  expect(() => checkPeers([node("a", "3")])).toThrow("need a second node");
-  expect(() => checkPeers([node("a", "3"), node("b", "2")])).toThrow("the older release on b");
-  checkPeers([node("a", "3"), node("b", "3")]);
+it("copies between machines need two nodes", () => {
+  const node = (name: string) => ({ metadata: { name } });
+  expect(() => checkPeers([node("a")])).toThrow("need a second node");
+  checkPeers([node("a"), node("b")]);
 });

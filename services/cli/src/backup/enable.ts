@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { CONFIGMAPS, type ConfigMap, NODES, type Node } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { AGENT_LEVEL, SETTINGS_CONFIGMAP, isBackedUpKind, isDriverVolume } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, isBackedUpKind, isDriverVolume } from "@trireme/extensions";
 import { requestBackup } from "@trireme/operations";
 import { withPlace } from "../errors/classify.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
@@ -45,11 +45,6 @@ export function checkPeers(nodes: readonly Node[]): void {
       fix: "add a node, or name a repository: `tri backup enable /mnt/backups` or `tri backup enable s3:https://HOST/BUCKET`",
     });
   }
-  const old = nodes.flatMap(({ metadata }) => (Number(metadata.annotations?.[AGENT_LEVEL]) >= 3 ? [] : metadata.name));
-  if (old.length === 0) return;
-  throw cliError("conflict", `the older release on ${old.join(", ")} cannot hold backups`, {
-    fix: "run `tri upgrade` first",
-  });
 }
 
 /** Turns on the copies between nodes: hourly, unless a schedule has been chosen. */

@@ -1,9 +1,7 @@
 import { NAMESPACES } from "@trireme/api";
-import { hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type Change, type HistoryEntry, type HistoryQuery, type Send, readHistory } from "@trireme/history";
 import { ignoreNotFound } from "../access/access.ts";
-import { cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
 import { printNote } from "../objects/output.ts";
 import { type Reference, parseReferences } from "../objects/resolve.ts";
@@ -20,10 +18,7 @@ export function isChangeId(words: readonly string[]): boolean {
 
 /** Returns the matching entries, newest first. Prints why some may be missing. */
 export async function search<T extends HistoryEntry = Change>(client: ApiClient, query: HistoryQuery): Promise<T[]> {
-  const page = await readHistory(sender(client), { type: "change", ...query }).catch((cause: unknown) => {
-    if (!hasCode(cause, "NotFound")) throw cause;
-    throw cliError("not-found", "this server keeps no history", { cause, fix: "upgrade it with `tri upgrade`" });
-  });
+  const page = await readHistory(sender(client), { type: "change", ...query });
   for (const problem of page.problems) printNote(`Entries may be missing: ${problem}`);
   if (query.since !== undefined && query.since < page.keptSince) {
     printNote(`The history starts at ${new Date(page.keptSince).toISOString().replace(/\.\d+/, "")}.`);

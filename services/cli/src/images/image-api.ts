@@ -23,11 +23,6 @@ const TRANSIENT: readonly ErrorCode[] = ["Unknown", "ServiceUnavailable", "Timeo
 /** Interval between progress reports of an upload. */
 const REPORT_MS = 3_000;
 
-/** Whether an error of {@link ImageApi} means that the cluster's release has no image API. */
-export function isOlderRelease(thrown: unknown): boolean {
-  return hasCode(thrown, "MethodNotAllowed");
-}
-
 /** The client for the images of one namespace. All operations are idempotent. */
 export class ImageApi {
   readonly namespace: string;
@@ -106,15 +101,7 @@ export class ImageApi {
       try {
         const response = await this.client.raw("POST", path, options);
         if (response.status === 200) return JSON.parse(response.body.toString()) as T;
-        const error = errorFromResponse(response.status, response.body);
-        const isUnknownPath =
-          response.status === 404 && error.message.includes("could not find the requested resource");
-        throw isUnknownPath
-          ? new TriremeError(
-              "MethodNotAllowed",
-              "the cluster runs an older release, in which projects have no images of their own: upgrade it first",
-            )
-          : error;
+        throw errorFromResponse(response.status, response.body);
       } catch (thrown) {
         if (!TRANSIENT.includes(errorFrom(thrown).code) || attempt === ATTEMPTS) throw thrown;
       }

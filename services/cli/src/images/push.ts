@@ -175,7 +175,6 @@ async function post<T>(
   const url = `/api/v1/nodes/${encodeURIComponent(node)}/proxy${IMAGES_PATH}${path}`;
   const headers = { "content-type": "application/octet-stream" };
   const response = await client.raw("POST", url, { body, headers, timeoutMs });
-  if (response.status === 405) throw new TriremeError("Invalid", `${node} runs an older release: upgrade it first`);
   if (response.status !== 200) throw errorFromResponse(response.status, response.body);
   return JSON.parse(response.body.toString()) as T;
 }

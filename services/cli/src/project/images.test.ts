@@ -1,5 +1,3 @@
-import { statusOf } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type Conversion, type Pin, type ProjectVersion, type ServiceImage, imageInfoOf } from "@trireme/compose";
 import type { InspectRequest, Inspection } from "@trireme/extensions";
@@ -15,8 +13,7 @@ const PIN: Pin = {
 };
 
 interface Cluster {
-  /** Undefined for a release without the image API. */
-  readonly inspect?: (request: InspectRequest) => Inspection;
+  readonly inspect: (request: InspectRequest) => Inspection;
   readonly architectures?: readonly string[];
   /** The pins of the latest revision. */
   readonly pins?: unknown;
@@ -24,8 +21,6 @@ interface Cluster {
 
 function clientOf({ architectures = ["amd64"], inspect }: Cluster): ApiClient {
   const raw = async (_: string, path: string, { body }: { body: string }) => {
-    const notFound = new TriremeError("NotFound", "the server could not find the requested resource");
-    if (inspect === undefined) return { status: 404, body: JSON.stringify(statusOf(notFound)) };
     const result = path.includes("/list?")
       ? { images: [{ name: "shop.trireme.local/nginx:1" }], architectures }
       : inspect(JSON.parse(body));
@@ -86,8 +81,6 @@ describe("resolveImages", () => {
     expect((await resolve(mixed, { architecture: "amd64" })).notes).toBe("");
     await expect(resolve(mixed, { architecture: "arm64" })).rejects.toThrow("must run on arm64");
   });
-
-  it("stops on an older release", () => expect(resolve({})).rejects.toThrow("older release"));
 });
 
 describe("imageInfoOf", () => {

@@ -14,11 +14,10 @@ import {
 import { type Inspection, projectImageName, projectOfImage } from "@trireme/extensions";
 import { shownPlace } from "../compose/read.ts";
 import { CliError, type Problem } from "../errors/problem.ts";
-import { ImageApi, isOlderRelease } from "../images/image-api.ts";
+import { ImageApi } from "../images/image-api.ts";
 import { printable } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { buildForProject } from "./build.ts";
-import { olderRelease } from "./release.ts";
 import { readPulled } from "./pins.ts";
 
 export interface ImageOptions {
@@ -54,22 +53,18 @@ export async function resolveImages(
   const latest = versions.at(-1);
   const api = new ImageApi(client, name);
   if (isPlan) for (const { service } of builds) progress.note(`the image of ${service} is not built for a plan`);
-  try {
-    if (build && !isPlan) await buildForProject(api, selected(builds, options), progress);
-    const known = await knownPins(client, name, versions);
-    const isBuilt = (image: string): boolean => builds.some((one) => one.image === image);
-    const pins = await inspectImages(api, draft.images, { ...options, known, isBuilt });
-    const own = [...pins].map(([{ service }, pin]): [string, Pin] => [service, pin]);
-    return {
-      images: new Map([...pins].map(([{ key }, pin]) => [key, imageInfoOf(pin)])),
-      stored: {
-        images: pick(inactive, latest?.images),
-        pins: { ...pick(inactive, latest?.pins), ...Object.fromEntries(own) },
-      },
-    };
-  } catch (thrown) {
-    throw isOlderRelease(thrown) ? olderRelease(thrown) : thrown;
-  }
+  if (build && !isPlan) await buildForProject(api, selected(builds, options), progress);
+  const known = await knownPins(client, name, versions);
+  const isBuilt = (image: string): boolean => builds.some((one) => one.image === image);
+  const pins = await inspectImages(api, draft.images, { ...options, known, isBuilt });
+  const own = [...pins].map(([{ service }, pin]): [string, Pin] => [service, pin]);
+  return {
+    images: new Map([...pins].map(([{ key }, pin]) => [key, imageInfoOf(pin)])),
+    stored: {
+      images: pick(inactive, latest?.images),
+      pins: { ...pick(inactive, latest?.pins), ...Object.fromEntries(own) },
+    },
+  };
 }
 
 /** Returns the versions that a project has used or pulled. Later ones take precedence. */

@@ -21,7 +21,6 @@ import { readHistory } from "./history.ts";
 import { claimOrigin } from "./origin.ts";
 import { rejectProblems } from "./release.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
-import { warnOfOldNodes } from "./old-nodes.ts";
 import { readStoredSecrets } from "./secrets.ts";
 import type { Source } from "./source.ts";
 import { type StorageOptions, readClasses, readMountedFolders, readStorage } from "./storage.ts";
@@ -87,7 +86,6 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   printReportIfNew(whole, latest?.report, options);
   const conversion = withoutSkipped(whole, skipped);
   rejectProblems([undeclaredConflict(members, conversion) ?? []].flat());
-  await warnOfOldNodes(access.client, conversion.objects, options.progress);
   // Only the caller's own files may request a host. The skipped services come from the history.
   const hosts = ingressHostsOf(conversion.objects);
   return {

@@ -1,6 +1,6 @@
 /** Requests a release from the project's controller, and follows it. */
 import { PROJECTS, type Project, type ProjectProblem, type ProjectSpec } from "@trireme/api";
-import { errorFrom, hasCode, sleep } from "@trireme/base";
+import { hasCode, sleep } from "@trireme/base";
 import { type ApiClient, projectStore } from "@trireme/client";
 import { releaseProgress, writeSpec } from "@trireme/release";
 import { plainLine } from "../colour.ts";
@@ -22,15 +22,9 @@ export async function submit(request: () => Promise<Project>): Promise<Project> 
     try {
       return await request();
     } catch (cause) {
-      if (hasCode(cause, "NotFound") && errorFrom(cause).details.kind === undefined) throw olderRelease(cause);
       if (!(isTransient(cause) || hasCode(cause, "Unknown")) || performance.now() > deadline) throw cause;
     }
   }
-}
-
-export function olderRelease(cause: unknown): CliError {
-  const fix = "finish its upgrade with `tri upgrade`, or use the `tri` of its release";
-  return cliError("not-ready", "the cluster runs an older release, which cannot release projects", { fix, cause });
 }
 
 /** Waits until `isEnough` accepts the Project, or its release has ended. Throws if another request supersedes it. */

@@ -17,17 +17,12 @@ import { listUsers } from "./accounts.ts";
 const ADMIN = "admin";
 
 async function listCredentials(client: ApiClient): Promise<readonly ListedCredential[]> {
-  const response = await client.raw("GET", CREDENTIALS_PATH);
-  if (response.status !== 404) return parseResponse<CredentialList>(response).items;
-  throw cliError("unavailable", "the server's release cannot list or revoke certificates and sessions", {
-    fix: "upgrade all servers",
-  });
+  return parseResponse<CredentialList>(await client.raw("GET", CREDENTIALS_PATH)).items;
 }
 
-/** Returns the ServiceAccounts of the users whose token has ended. Servers of earlier releases end none. */
+/** Returns the ServiceAccounts of the users whose token has ended. */
 export async function revokedAccounts(client: ApiClient): Promise<readonly string[]> {
-  const response = await client.raw("GET", CREDENTIALS_PATH);
-  return response.status === 404 ? [] : (parseResponse<CredentialList>(response).revokedAccounts ?? []);
+  return parseResponse<CredentialList>(await client.raw("GET", CREDENTIALS_PATH)).revokedAccounts ?? [];
 }
 
 export async function printCredentials(client: ApiClient): Promise<void> {
@@ -70,6 +65,6 @@ export async function revokeCredentials(client: ApiClient, target: string, force
   }
   if (problems.length === 0) return;
   throw cliError("unavailable", `not all servers have confirmed the revocation: ${problems.join("; ")}`, {
-    fix: "it is stored, and each server enforces it once it runs this release and reaches the others",
+    fix: "it is stored, and each server enforces it once it reaches the others",
   });
 }

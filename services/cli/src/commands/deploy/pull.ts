@@ -3,7 +3,7 @@ import { isBuiltInImage } from "@trireme/extensions";
 import { Command } from "commander";
 import { withComposeOptions } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
-import { ImageApi, isOlderRelease } from "../../images/image-api.ts";
+import { ImageApi } from "../../images/image-api.ts";
 import { printLine } from "../../objects/output.ts";
 import { createProgress } from "../../progress.ts";
 import { readHistory } from "../../project/history.ts";
@@ -45,12 +45,7 @@ export function pullCommand(): Command {
       const versions = (await readHistory(client, project.name)).revisions.map(({ version }) => version);
       const known = await knownPins(client, project.name, versions);
       const request = { known, progress, pull: "always", isPlan: true } as const;
-      const pins = await inspectImages(new ImageApi(client, project.name), wanted, request).catch((thrown: unknown) => {
-        if (!isOlderRelease(thrown)) throw thrown;
-        throw cliError("not-ready", "the cluster runs an older release, which cannot pull images", {
-          fix: "run `tri upgrade`",
-        });
-      });
+      const pins = await inspectImages(new ImageApi(client, project.name), wanted, request);
       const pulled = [...pins.values()].filter(isFromRegistry);
       if (pulled.length > 0) await writePulled(client, project.name, pulled);
       for (const service of selected) {

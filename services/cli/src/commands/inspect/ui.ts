@@ -2,7 +2,6 @@ import { LOGIN_CODES_PATH, type LoginCode, UI_PATH } from "@trireme/extensions";
 import { Command } from "commander";
 import { isTunnel } from "../../access/ssh-tunnel.ts";
 import { plainLine } from "../../colour.ts";
-import { cliError } from "../../errors/problem.ts";
 import { parseResponse } from "../../local/api.ts";
 import { printLine, printNote } from "../../objects/output.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
@@ -25,12 +24,6 @@ export function uiCommand(): Command {
       if (options.host === false) return disableWebHost(client);
       if (options.host !== undefined) await enableWebHost(client, options.host);
       const response = await client.raw("POST", `${LOGIN_CODES_PATH}?loopback=${isLoopback(client.currentServer)}`);
-      // Older servers respond with 404 to administrators, and with 403 to others.
-      if (response.status === 404 || (response.status === 403 && response.body.includes(LOGIN_CODES_PATH))) {
-        throw cliError("not-found", `the server at ${client.currentServer} has no web interface`, {
-          fix: "upgrade the cluster to this release",
-        });
-      }
       const { code, fingerprints, loopback, host: name = options.host } = parseResponse<LoginCode>(response);
       const address = client.currentServer;
       // The balancer of a local cluster leads to a different server, and so certificate, for each connection.
