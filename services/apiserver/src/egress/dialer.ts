@@ -171,9 +171,5 @@ function unreachable({ address, port }: DialTarget, errorCode: string): TriremeE
 
 function fromDial(target: DialTarget, error: ServiceError): TriremeError {
   if (error.code === status.ABORTED) return unreachable(target, error.details);
-  if (error.code === status.UNIMPLEMENTED) {
-    const message = `the agent of node "${target.node}" cannot connect to pods: update the node to this release`;
-    return new TriremeError("ServiceUnavailable", message, { cause: error });
-  }
   return fromAgent(target.node, error, `connect to ${target.address}:${target.port}`);
 }

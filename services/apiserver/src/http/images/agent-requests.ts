@@ -10,10 +10,7 @@ import type { Endpoints } from "../../egress/endpoints.ts";
 import { readBody } from "../body.ts";
 import { AGENT_HTTPS_PORT } from "../proxy/resource-proxy.ts";
 
-/**
- * Posts to the HTTPS server of a node's agent and returns the parsed response. Throws the agent's error,
- * MethodNotAllowed if its release lacks the path, or ServiceUnavailable.
- */
+/** Posts to the HTTPS server of a node's agent and parses the response. Throws its error, or ServiceUnavailable. */
 export type PostToAgent = <T>(node: Node, path: string, body: Buffer | string, signal: AbortSignal) => Promise<T>;
 
 export interface AgentParts {
@@ -43,7 +40,6 @@ export function createPostToAgent({ agents, dialer, endpoints }: AgentParts): Po
     } finally {
       connection?.destroy();
     }
-    if (status === 405) throw new TriremeError("MethodNotAllowed", `node "${name}" runs an older release`);
     if (status !== 200) throw errorFromResponse(status, content);
     return JSON.parse(content.toString()) as T;
   };

@@ -71,7 +71,7 @@ describe("an inspection", () => {
   });
 
   it("pulls on one working node if none has the image, and sends pull secrets only with the pull", async () => {
-    const { inspect, sent } = create({ nodes: { a: { fails: "MethodNotAllowed" }, b: "", c: "" } });
+    const { inspect, sent } = create({ nodes: { a: { fails: "ServiceUnavailable" }, b: "", c: "" } });
     expect(await inspect()).toMatchObject({ image: { reference: `db:1@${rootOf(NEWEST)}` } });
     expect(sent.filter((one) => !one.startsWith("a"))).toEqual(["b Never", "c Never", "b IfNotPresent with secrets"]);
   });
@@ -97,13 +97,6 @@ describe("an inspection", () => {
     for (const wanted of [{ known, pull: "always" }, { known: `other:1@${rootOf(ONE)}` }] as const) {
       await expect(inspect(wanted)).rejects.toThrow("no node of the cluster is Ready");
     }
-  });
-
-  it("reports an older release only if all nodes run one", async () => {
-    const old = { fails: "MethodNotAllowed" } as const;
-    await expect(create({ nodes: { a: old } }).inspect()).rejects.toMatchObject({ code: "MethodNotAllowed" });
-    const { inspect } = create({ nodes: { a: { fails: "ServiceUnavailable" }, b: old } });
-    await expect(inspect()).rejects.toMatchObject({ code: "ServiceUnavailable" });
   });
 });
 

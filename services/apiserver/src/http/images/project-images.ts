@@ -256,7 +256,7 @@ export class ProjectImages {
     return installed;
   }
 
-  /** Returns the response of the first node that is reachable and has the image API. */
+  /** Returns the response of the first node that is reachable. */
   private async first<T>(nodes: readonly Node[], send: (node: Node) => Promise<T>): Promise<Answer<T>> {
     let failure: unknown;
     for (const node of nodes.slice(0, MAX_NODES)) {
@@ -264,8 +264,7 @@ export class ProjectImages {
         return { node, result: await send(node) };
       } catch (thrown) {
         skipUnavailable(thrown);
-        // Report an older release only if all nodes run one.
-        if (!hasCode(failure, "ServiceUnavailable")) failure = thrown;
+        failure = thrown;
       }
     }
     throw failure;
@@ -333,7 +332,7 @@ function architecturesOf(nodes: readonly Node[]): string[] {
   return [...new Set(nodes.flatMap((node) => architectureOf(node) ?? []))];
 }
 
-/** Rethrows an error, unless the node is unreachable or runs an older release. */
+/** Rethrows an error, unless the node is unreachable. */
 function skipUnavailable(thrown: unknown): undefined {
-  if (!hasCode(thrown, "ServiceUnavailable") && !hasCode(thrown, "MethodNotAllowed")) throw thrown;
+  if (!hasCode(thrown, "ServiceUnavailable")) throw thrown;
 }

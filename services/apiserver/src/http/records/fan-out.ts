@@ -60,8 +60,6 @@ export class FanOut {
       } catch (thrown) {
         // The error may contain addresses and paths, which are not for tenants.
         this.log.debug("failed to read records of node", { node: node.metadata.name, err: errorFrom(thrown) });
-        if (hasCode(thrown, "MethodNotAllowed")) return ["it runs an older release, which keeps no records"];
-        if (hasCode(thrown, "NotFound")) return ["it runs an older release, which does not keep these records"];
         return [timeout.aborted || hasCode(thrown, "ServiceUnavailable") ? "it did not respond" : "the query failed"];
       }
     };

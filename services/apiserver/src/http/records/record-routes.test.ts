@@ -81,7 +81,6 @@ it("merges logs without gaps, and reports the nodes that are missing", async () 
     a: { lines: [line(1), line(4), line(5, "other")], pods },
     b: { lines: [line(2), line(3)], pods, truncated: true },
     down: {},
-    old: new TriremeError("MethodNotAllowed", ""),
     cut: new TriremeError("ServiceUnavailable", "10.0.0.1"),
     malformed: { lines: [{ ...line(6), text: {} }] },
   });
@@ -91,7 +90,6 @@ it("merges logs without gaps, and reports the nodes that are missing", async () 
     truncated: true,
     problems: [
       'node "down": it is unreachable',
-      'node "old": it runs an older release, which keeps no records',
       'node "cut": it did not respond',
       'node "malformed": the query failed',
     ],
@@ -152,12 +150,11 @@ it("adds up the traffic of all nodes, also of those without pods", async () => {
     b: web([3, null], [50, null]),
     foreign: web([7, 7], [7, 7], "other"),
     hostile: web([-1, "1"], [1e308, {}]),
-    old: new TriremeError("NotFound", ""),
   });
   time.now += HOUR;
   expect(await get(TRAFFIC_PATH, `namespace=shop&node=a&since=${time.now - 15_000}`)).toMatchObject({
     ...web([4, 0], [40, null]),
-    problems: ['node "old": it runs an older release, which does not keep these records'],
+    problems: [],
   });
 });
 
