@@ -11,7 +11,7 @@ const OUTAGE_MS = 60_000;
 const CORDON_MS = 20_000;
 
 /** What else happens when the node of the volume is cut off. */
-export const TWISTS = ["nothing else", "a starting pod", "an older agent", "its removal", "a move back"] as const;
+export const TWISTS = ["nothing else", "a starting pod", "a fenced pod", "its removal", "a move back"] as const;
 
 /** The actions on a workload with a single-writer volume. */
 export class Failover {
@@ -56,9 +56,9 @@ export class Failover {
       const node = await nodes.get(name);
       const announce = (uids: string[]) =>
         patch(name, { metadata: { annotations: { [FENCED_PODS]: fencedPodsValue(node, 8000, uids) } } });
-      if (twist === "an older agent") await announce([pod.metadata.uid!]);
+      if (twist === "a fenced pod") await announce([pod.metadata.uid!]);
       cluster.agents.setLost(name, true);
-      if (twist === "an older agent") this.disk.kill(name);
+      if (twist === "a fenced pod") this.disk.kill(name);
       if (twist === "its removal") await nodes.delete(name);
       if (this.options.detach !== "revokes") {
         await sleep(OUTAGE_MS);

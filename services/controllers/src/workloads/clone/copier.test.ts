@@ -3,7 +3,6 @@ import * as api from "@trireme/api";
 import type { UsageCache } from "@trireme/bus";
 import { type ApiClient, projectStore } from "@trireme/client";
 import * as extensions from "@trireme/extensions";
-import { HOST_LABEL, hostRecordName } from "@trireme/pki";
 import { encodeVersion } from "@trireme/release";
 import { once } from "node:events";
 import { type AddressInfo, connect } from "node:net";
@@ -13,7 +12,6 @@ import { WebSocketServer } from "ws";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import type { ControllerContext } from "../../shared/context.ts";
 import { CloneController } from "./controller.ts";
-import { Copier } from "./copier.ts";
 import { VerificationScheduler } from "./scheduler.ts";
 
 const { BACKUP_HOOKS, COPY_MARK, COPY_RESTORING, NAME_LABEL, REPLACE_REQUEST, RESTORE_SOURCE } = extensions;
@@ -86,20 +84,6 @@ beforeEach(() => {
   const raw = async () => ({ ...logs, body: Buffer.from(logs.body) });
   context = { ...cluster.context, client: { resource: recording, raw, ...streaming } as unknown as ApiClient };
   controller = new CloneController(context);
-});
-
-it("refuses a copy while a server would not confine it", async () => {
-  const labels = { [HOST_LABEL]: "server" };
-  put(api.CONFIGMAPS, `kube-system/${hostRecordName("new")}`, { data: { storageFormat: "3" } }, { labels });
-  put(api.CONFIGMAPS, `kube-system/${hostRecordName("old")}`, { data: { storageFormat: "2" } }, { labels });
-  put(api.NAMESPACES, "blog");
-  const metadata = { creationTimestamp: api.formatTime(cluster.clock.now()) };
-  const clone = put(api.PROJECTCLONES, "blog/copy", { spec: { ttlSeconds: 3600 } }, metadata) as api.ProjectClone;
-  cluster.deliver();
-  expect(await new Copier(context, clone).plan()).toMatchObject({
-    phase: "Refused",
-    message: expect.stringMatching(/^old runs a release without copies/),
-  });
 });
 
 it("isolates a copy before its claims, fills only an empty volume, and withdraws its grant", async () => {

@@ -36,7 +36,6 @@ import {
   hasBackups,
   isReadOnlyFolder,
 } from "@trireme/extensions";
-import { HOST_LABEL, hostRecordName } from "@trireme/pki";
 import { decodeVersion, lastGoodRevision, listVersionSecrets, projectManifest, writeVersion } from "@trireme/release";
 import type { ControllerContext } from "../../shared/context.ts";
 import type { Informers } from "../../shared/informers.ts";
@@ -72,14 +71,6 @@ export function boundClaims({ claims, volumes }: Informers, namespace: string): 
   );
 }
 
-/** Returns the servers that would not confine a copy. Storage format 3 is from the same release as copies. */
-function olderServers({ configMaps }: Informers): string[] {
-  return configMaps
-    .list("kube-system")
-    .filter(({ metadata, data }) => metadata.labels?.[HOST_LABEL] === "server" && Number(data?.storageFormat ?? 0) < 3)
-    .map(({ metadata }) => metadata.name.slice(hostRecordName("").length));
-}
-
 /** The requests that fill one copy. Each method is idempotent. */
 export class Copier {
   private readonly context: ControllerContext;
@@ -96,9 +87,6 @@ export class Copier {
     const { caches, clock } = this.context;
     const { clone, mark } = this;
     const now = clock.now();
-    const [older] = olderServers(caches);
-    if (older !== undefined)
-      return inPhase(clone, "Refused", `${older} runs a release without copies\nfix: run \`tri upgrade\` on it`, now);
     // The command before this one may have made a backup.
     await this.context.catchUp([{ resource: PERSISTENTVOLUMES, informer: caches.volumes }]);
     const revision = lastGoodRevision(await this.revisions());
