@@ -5,7 +5,7 @@
 import { createInterface } from "node:readline";
 import type { EndpointSlice, Ipv4, Ipv4Cidr, Namespace, NetworkPolicy, Node, Pod, Service } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import { AGENT_LEVEL, clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/extensions";
 import { BridgePorts, PolicyEnforcer, type PolicyEnforcerOptions, ServiceProxy } from "@trireme/node-agent";
 import { silentLogger } from "@trireme/telemetry";
 
@@ -28,7 +28,7 @@ const addressOf = (node: number): Ipv4 => `192.0.2.${node}` as Ipv4;
 const cidrOf = (node: number): Ipv4Cidr => `10.244.${node}.0/24` as Ipv4Cidr;
 const NODES = [1, 2];
 const nodes = NODES.map((node): Node => ({
-  metadata: { name: `n${node}`, annotations: { [AGENT_LEVEL]: "2" } },
+  metadata: { name: `n${node}` },
   spec: { podCIDR: cidrOf(node) },
   status: { addresses: [{ type: "InternalIP", address: addressOf(node) }] },
 }));

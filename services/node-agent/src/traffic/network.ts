@@ -19,7 +19,6 @@ import type { Logger } from "@trireme/telemetry";
 import type { NodeCache } from "../cluster/informers.ts";
 import { isHeartbeat } from "../model/heartbeats.ts";
 import type { Drainer } from "./drain/drainer.ts";
-import { hasProxySource } from "./network/ingress-identity.ts";
 import { IngressProxy } from "./ingress/ingress-proxy.ts";
 import type { AgentMetrics } from "../metrics.ts";
 import type { LiveConfig } from "../cluster/live-config.ts";
@@ -256,7 +255,7 @@ export class Network {
       [...new Set(values.filter((value) => value !== undefined))].toSorted();
     return {
       podCidrs: valid([...nodes.map((node) => parseIpv4Cidr(node.spec?.podCIDR)), podCidr]),
-      proxyTargets: valid(nodes.filter(hasProxySource).map((node) => parseIpv4Cidr(node.spec?.podCIDR))),
+      proxyTargets: valid(nodes.map((node) => parseIpv4Cidr(node.spec?.podCIDR))),
       allowsMetadata: settings.current["network.cloud-metadata"] === "allow",
       loadBalancer: settings.current["services.load-balancer"],
       isExcluded: own !== undefined && isExcludedFromLoadBalancers(own),

@@ -70,7 +70,7 @@ export class ImageHandler {
     }
     const { searchParams: query } = new URL(request.url ?? "/", "https://node");
     const namespace = query.get("namespace") ?? "";
-    // There is no uid before the namespace exists, or from an older apiserver.
+    // There is no uid before the namespace exists.
     const uid = query.get("uid") ?? namespace;
     const body = await readBody(request);
     switch (path) {

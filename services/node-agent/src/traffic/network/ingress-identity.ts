@@ -1,6 +1,5 @@
 /** How packet filters tell the connections of the ingress proxy from other traffic of its node. */
-import { type Ipv4, type Ipv4Cidr, type Node, formatIpv4, ipv4Bounds } from "@trireme/api";
-import { AGENT_LEVEL } from "@trireme/extensions";
+import { type Ipv4, type Ipv4Cidr, formatIpv4, ipv4Bounds } from "@trireme/api";
 import { USERS } from "@trireme/machine";
 
 /** Group of haproxy's workers, which identifies their sockets on their own node. */
@@ -12,9 +11,4 @@ export const PROXY_GID = USERS.ingress;
  */
 export function proxySource(podCidr: Ipv4Cidr): Ipv4 {
   return formatIpv4(ipv4Bounds(podCidr).first + 1);
-}
-
-/** Whether a node uses and admits {@link proxySource}. Older agents identify a proxy by the address of its node. */
-export function hasProxySource({ metadata }: Node): boolean {
-  return Number(metadata.annotations?.[AGENT_LEVEL]) >= 2;
 }

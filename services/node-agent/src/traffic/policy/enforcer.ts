@@ -6,7 +6,7 @@ import type { Change, Informer } from "@trireme/controller";
 import type { ClusterSettings } from "@trireme/extensions";
 import { BRIDGE_SYSCTLS, runTool, setSysctls, tryTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
-import { hasProxySource, proxySource } from "../network/ingress-identity.ts";
+import { proxySource } from "../network/ingress-identity.ts";
 import { tunnelSource } from "../network/paths.ts";
 import { LocalPods, byAddress, podAddress } from "./local-pods.ts";
 import { withEnforcedLevels } from "./peers.ts";
@@ -282,17 +282,12 @@ function aliasesOf(node: Node): [Ipv4, Ipv4][] {
 
 /** Returns the source IPs of the node's ingress proxy. */
 function proxiesOf(node: Node): Ipv4[] {
-  if (!hasProxySource(node)) return aliasesOf(node).flat();
   const cidr = parseIpv4Cidr(node.spec?.podCIDR);
   return cidr === undefined ? [] : [proxySource(cidr)];
 }
 
 function isMoved(before: Node, after: Node): boolean {
-  return (
-    internalIpv4(before) !== internalIpv4(after) ||
-    before.spec?.podCIDR !== after.spec?.podCIDR ||
-    hasProxySource(before) !== hasProxySource(after)
-  );
+  return internalIpv4(before) !== internalIpv4(after) || before.spec?.podCIDR !== after.spec?.podCIDR;
 }
 
 /** Whether a pod change leaves all rules unchanged. */
