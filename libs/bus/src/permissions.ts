@@ -59,8 +59,7 @@ export function nodePermissions(node: string): BusPermissions {
       ownNodeSubject(node),
       nodePeersSubject(),
       acksOfTopic("proxy"),
-      // Only agents of release 0.2.0 follow the stream of whole Nodes.
-      ...[SERVICES, ENDPOINT_SLICES, NODES, NAMESPACES, VOLUMES, POLICIES].map(eventSubject),
+      ...[SERVICES, ENDPOINT_SLICES, NAMESPACES, VOLUMES, POLICIES].map(eventSubject),
     ],
   };
 }

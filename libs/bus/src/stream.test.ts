@@ -58,7 +58,7 @@ describe("subjects", () => {
     expect(
       maySubscribe(podsOnNodeSubject("n1")) && maySubscribe(eventSubject({ group: "", resource: "services" })),
     ).toBe(true);
-    for (const resource of ["secrets", "configmaps", "pods"]) {
+    for (const resource of ["secrets", "configmaps", "pods", "nodes"]) {
       expect(maySubscribe(eventSubject({ group: "", resource }))).toBe(false);
     }
     expect(maySubscribe(acksOfTopic("proxy"))).toBe(true);

@@ -47,7 +47,7 @@ async function send(items: readonly Item[], post: Post): Promise<void> {
   const bodies = items.map(({ body }) => body).join();
   try {
     const { status, body } = await (isBatch ? post(`[${bodies}]`, BATCH_MEDIA_TYPE) : post(bodies, "application/json"));
-    // The server is of an older release, or has no batches for this kind. It has created nothing.
+    // The server has no batches for this kind. It has created nothing.
     if (isBatch && status === 415) return items.forEach((item) => void send([item], post));
     if (status >= 400) throw errorFromResponse(status, body);
     const lines = isBatch ? body.toString().split("\n") : [body.toString()];

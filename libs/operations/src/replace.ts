@@ -18,7 +18,7 @@ interface Claim {
   readonly name: string;
 }
 
-/** How long the controller may take to accept a request. That of an older release ignores it. */
+/** How long the controller may take to accept a request. */
 const ACCEPT_TIMEOUT_MS = 60_000;
 /** Attempts of a write that races with updates of the claim's status. */
 const MAX_ATTEMPTS = 20;
@@ -158,12 +158,12 @@ async function readClaim(claim: Claim, uid: string | undefined): Promise<Persist
   }
 }
 
-/** Removes a request that was not accepted, which would otherwise overwrite the volume after a later upgrade. */
+/** Removes a request that was not accepted, which would otherwise overwrite the volume later. */
 async function withdraw(claim: Claim, id: string): Promise<never> {
   await writeRequest(claim, async (present) => (present?.id === id ? null : undefined));
   throw problemError("not-ready", "the cluster has not accepted the request, so it was withdrawn", {
     place: placeOf(claim),
-    fix: "see `tri status` and `tri events`; a cluster of an older release needs `tri upgrade`",
+    fix: "see `tri status` and `tri events`",
   });
 }
 

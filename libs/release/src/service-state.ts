@@ -15,7 +15,7 @@ import {
   templatesEqual,
 } from "@trireme/api";
 import { isPullFailure, withoutRuntimePrefix } from "@trireme/diagnosis";
-import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted, onSuccessOf, stopsAfter } from "@trireme/extensions";
+import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted, stopsAfter } from "@trireme/extensions";
 import { startsFirst, writtenBy } from "./deletions.ts";
 
 /** A service is `waiting` while its dependencies are not up. */
@@ -74,10 +74,6 @@ const ENDED_AT_ONCE = {
 } as const;
 /** A container that ends within this time has not replaced a server. The default of `minReadySeconds`. */
 const AT_ONCE_MS = 6_000;
-const RESTARTED = {
-  ...CRASHING,
-  fix: 'its node runs an older release, which restarts a service that has ended: upgrade the cluster, or add `restart: "no"`',
-} as const;
 const NO_NODES = {
   ...PERSISTENT,
   fix:
@@ -252,12 +248,11 @@ function diagnoseContainer(pod: Pod, { name, state, lastState, restartCount }: C
   if (exit === undefined) return { phase: "starting", status: message === "" ? "Starting" : `Starting: ${message}` };
   const cause = exit.reason === "OOMKilled" ? "out of memory" : withoutRuntimePrefix(exit.message ?? "");
   // Containers that were lost with their node have an unknown reason and do not indicate a crash loop.
-  const isTask = onSuccessOf(pod, name) === "complete";
   const isLoop = restartCount > 0 && !exit.reason?.endsWith("Unknown");
   return {
     phase: "failing",
     status: `Exited with code ${exit.exitCode}${cause ? `: ${cause}` : ""}`,
-    failure: isLoop ? (exit.exitCode === 0 && isTask ? RESTARTED : CRASHING) : undefined,
+    failure: isLoop ? CRASHING : undefined,
   };
 }
 

@@ -7,7 +7,7 @@ import { caddyRoutes } from "./proxies/caddy.ts";
 import type { Proxy } from "./proxies/detect.ts";
 import { nginxProxyRoutes } from "./proxies/nginx-proxy.ts";
 import { keyOf, resolveRoutes } from "./proxies/resolve.ts";
-import { HOST, type Route, coversPath, isInspected, protectionOf, withoutSlash } from "./proxies/route.ts";
+import { HOST, type Route, coversPath, protectionOf, withoutSlash } from "./proxies/route.ts";
 import { traefikRoutes } from "./proxies/traefik.ts";
 
 type ServedRoute = Route & { readonly backend: NonNullable<Route["backend"]> };
@@ -36,12 +36,6 @@ export function addIngresses(context: Context, proxies: readonly Proxy[]): void 
   for (const [{ note }, group] of Map.groupBy(routes, ({ origin }) => origin)) {
     const urls = group.map(({ host, path, scheme }) => `${scheme}://${host || "*"}${path}`);
     note("adapted", `an Ingress for ${[...new Set(urls)].join(", ")}`);
-  }
-  // A cluster that inspects no images may be of release 0.2.0.
-  for (const { annotations, origin, users } of context.isPortable || services.some(isInspected) ? [] : routes) {
-    if (users) origin.note("adapted", "nodes of release 0.2.0 lack basic authentication, and respond with status 503");
-    if (Object.keys(annotations).some((key) => key.startsWith(PROXY_PREFIX)))
-      origin.note("adapted", "nodes of release 0.2.0 omit its headers and compression");
   }
   addObjects(context, routes);
 }
