@@ -146,7 +146,6 @@ describe("wrong calls", () => {
 it.each([
   ["this term", 2, ["readIndexResp"]],
   ["a later term", 3, ["heartbeat", "heartbeat"]],
-  ["a release that sends no term", 0, ["heartbeat", "heartbeat"]],
 ])("a leader confirms a follower's read of %s", (_, term, sent) => {
   const raft = member();
   const envelope = { from: 2n, to: 1n, term: 2 };

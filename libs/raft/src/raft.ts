@@ -204,7 +204,7 @@ export class Raft {
     const reason = core.role === "leader" ? this.refuse(message.entries) : "noLeader";
     if (reason !== undefined) {
       const overloaded = reason === "tooManyUncommitted";
-      if (proposalId !== 0n) core.send({ type: "propRefused", to, term: 0, proposalId, overloaded });
+      core.send({ type: "propRefused", to, term: 0, proposalId, overloaded });
       return;
     }
     for (const { type, data } of message.entries) if (type !== "empty") this.submit(type, data);

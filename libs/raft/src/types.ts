@@ -69,7 +69,7 @@ export interface ConfChange {
 interface Envelope {
   readonly from: NodeId;
   readonly to: NodeId;
-  /** The sender's term; 0 in `prop`, `propRefused` and `transferLeader`. Release 0.2.0 sends 0 in `readIndex` too. */
+  /** The sender's term; 0 in `prop`, `propRefused` and `transferLeader`. */
   readonly term: number;
 }
 
@@ -140,7 +140,7 @@ export interface TimeoutNowMessage extends Envelope {
 export interface PropMessage extends Envelope {
   readonly type: "prop";
   readonly entries: readonly { readonly type: EntryType; readonly data: Uint8Array }[];
-  /** Echoed in `propRefused`. 0 if the sender does not support that message. */
+  /** Echoed in `propRefused`. */
   readonly proposalId: bigint;
 }
 
