@@ -7,8 +7,8 @@ import { decideClaim } from "./decide-claim.ts";
 
 type Changes = Record<string, string | undefined>;
 
-function nodeNamed(name: string): Node {
-  const annotations = { [x.LOCAL_PATH_ROOT]: `/${name}` };
+function nodeNamed(name: string, level = "3"): Node {
+  const annotations = { [x.LOCAL_PATH_ROOT]: `/${name}`, [x.AGENT_LEVEL]: level };
   return { metadata: { name, annotations }, status: { conditions: [{ type: "Ready", status: "True" }] } };
 }
 
@@ -215,6 +215,7 @@ describe("a replacement", () => {
   });
 
   it.each<[string, (world: World) => unknown]>([
+    ["older release", ({ nodes }) => nodes.set("n1", nodeNamed("n1", "2"))],
     ["no controller would restart", ({ pods }) => Object.assign(pods[0]!.metadata, { ownerReferences: [] })],
     ["cordoned", ({ nodes }) => nodes.set("n1", { ...nodeNamed("n1"), spec: { unschedulable: true } })],
     [
@@ -265,8 +266,11 @@ describe("a request of release 0.2.0", () => {
     expect(claims["a"]!.metadata).toEqual(new World().claims["a"]!.metadata);
   });
 
-  it("for an unfinished restore is taken over", () => {
+  it("for an unfinished restore stays with an old agent, and is taken over for a new one", () => {
     const world = new World().annotate({ [x.RESTORE_REQUEST]: "latest" }, { [x.VOLUME_TASK]: "restore latest" });
+    world.nodes.set("n1", nodeNamed("n1", "2"));
+    expect(world.run().paths[0]).toBe("blocked");
+    world.nodes.set("n1", nodeNamed("n1"));
     expect([world.run().phases[0], world.paths]).toEqual(["Done", AT_HOME]);
   });
 

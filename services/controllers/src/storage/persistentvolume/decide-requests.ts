@@ -29,7 +29,7 @@ import {
 } from "@trireme/extensions";
 import { advanceReplacement, record } from "./advance-replacement.ts";
 import { type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
-import { isAvailable, nodeOf, startReplacement } from "./start-replacement.ts";
+import { hasOldAgent, isAvailable, nodeOf, startReplacement } from "./start-replacement.ts";
 import { startClassMove } from "./class-move.ts";
 
 type Changes = Readonly<Record<string, string | undefined>>;
@@ -129,7 +129,9 @@ function convertOldRequest(observed: ClaimObserved, volume: PersistentVolume): S
   const [task, here] = [volumeTaskOf(volume), nodeOf(volume)];
   if (task !== undefined && task.type !== "backup") {
     if (task.type !== "restore") return annotateVolume(volume, NO_TASK);
-    if (isVolumeTaskDone(volume) && snapshot !== undefined) return annotateClaim(claim, NO_OLD_REQUEST);
+    const isDone = isVolumeTaskDone(volume);
+    if (isDone && snapshot !== undefined) return annotateClaim(claim, NO_OLD_REQUEST);
+    if (!isDone && isAvailable(observed, here) && hasOldAgent(observed, here)) return { isWaiting: true };
     return annotateVolume(volume, { ...NO_TASK, [MOVED_FROM]: undefined, [VOLUME_HAS_DATA]: "true" });
   }
   if ((snapshot ?? node) === undefined || annotations[REPLACE_REQUEST] !== undefined) return undefined;

@@ -85,7 +85,7 @@ class World {
   }
 
   private reconcile(name: string): void {
-    const annotations = { [x.LOCAL_PATH_ROOT]: "/l", [CSI_NODE_ID_ANNOTATION]: '{"d":"id"}' };
+    const annotations = { [x.LOCAL_PATH_ROOT]: "/l", [x.AGENT_LEVEL]: "3", [CSI_NODE_ID_ANNOTATION]: '{"d":"id"}' };
     const node = (one: string): Node => ({
       metadata: { name: one, annotations },
       status: { conditions: [{ type: "Ready", status: this.ready.includes(one) ? "True" : "Unknown" }] },

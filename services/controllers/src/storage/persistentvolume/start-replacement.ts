@@ -11,6 +11,7 @@ import {
   uniqueVolumeName,
 } from "@trireme/api";
 import {
+  AGENT_LEVEL,
   COPY_LABEL,
   LOCAL_PATH_PROVISIONER,
   type ReplaceRequest,
@@ -28,6 +29,9 @@ import {
 import { matchesNodeSelector, nodeCanAccessVolume, untoleratedTaint } from "@trireme/scheduling";
 import { type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
 
+/** The first {@link AGENT_LEVEL} that runs replacements. Older agents would mount a volume during its switch. */
+const REQUIRED_LEVEL = 3;
+
 export const nodeOf = (volume: PersistentVolume): string =>
   isDriverVolume(volume) ? "" : (volume.metadata.labels?.[HOSTNAME_LABEL] ?? "");
 export const claimOf = ({ spec }: PersistentVolume): string => spec.claimRef?.name ?? "";
@@ -35,6 +39,10 @@ export const claimOf = ({ spec }: PersistentVolume): string => spec.claimRef?.na
 export function isAvailable({ node }: ClaimObserved, name: string): boolean {
   const found = node(name);
   return found !== undefined && isNodeReady(found);
+}
+
+export function hasOldAgent({ node }: ClaimObserved, name: string): boolean {
+  return Number(node(name)?.metadata.annotations?.[AGENT_LEVEL] ?? 0) < REQUIRED_LEVEL;
 }
 
 /** Returns the first phase of a request, or the reason for refusing it. `first` is the volume of the request's claim. */
@@ -97,7 +105,10 @@ export function mountNodeOf(observed: ClaimObserved, members: readonly Persisten
   const used = usersOf(observed, members).flatMap(({ spec }) => spec.nodeName ?? []);
   const others = (observed.nodes?.() ?? []).flatMap(({ metadata, spec }) => (spec?.unschedulable ? [] : metadata.name));
   return [...used.toSorted(), ...members.flatMap((one) => backupNodeOf(one) ?? []), ...others.toSorted()].find(
-    (name) => isAvailable(observed, name) && members.every((one) => canMount(one, observed.node(name)!)),
+    (name) =>
+      isAvailable(observed, name) &&
+      !hasOldAgent(observed, name) &&
+      members.every((one) => canMount(one, observed.node(name)!)),
   );
 }
 
@@ -116,6 +127,7 @@ function targetOf(observed: ClaimObserved, members: readonly PersistentVolume[],
 export function nodeProblem(observed: ClaimObserved, { node, from = node }: Replacement): string | undefined {
   for (const name of [node, from]) {
     if (!isAvailable(observed, name)) return `node "${name}" is not available`;
+    if (hasOldAgent(observed, name)) return `node "${name}" runs an older release: run \`tri upgrade\``;
   }
   return undefined;
 }
