@@ -110,7 +110,7 @@ export class AuthorityRotator {
     return [...found.values()].flatMap((rotation) => rotation ?? []);
   }
 
-  private async callServer({ name, address }: Host, method: string, body?: Rotation): Promise<Rotation | undefined> {
+  private async callServer({ address }: Host, method: string, body?: Rotation): Promise<Rotation | undefined> {
     const read = (file: string): string => readFileSync(`${this.target.pkiDir}/${file}`, "utf8");
     const tls = { ca: read("ca.crt"), cert: read("apiserver-client.crt"), key: read("apiserver-client.key") };
     const { client } = createAccess([`${address}:${PORTS.https}`], tls);
