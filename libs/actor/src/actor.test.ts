@@ -253,19 +253,29 @@ describe("supervision", () => {
     expect(restarted).toMatchObject([{ actor: "web-1" }]);
   });
 
-  it("restarts a child again if its restart fails, and not after it has stopped", () => {
-    const { system, clock } = setup();
-    let attempts = 0;
-    const restart = (): void => {
-      attempts += 1;
-      throw new Error("again");
+  it("restarts an actor again if its restart fails, and not after it has stopped", () => {
+    const { system, spec, settle, clock } = setup();
+    let starts = 0;
+    const started = (): Message => {
+      if (++starts > 1) throw new Error("again");
+      return boom;
     };
-    const supervisor = system.supervise({ id: "task", behaviour: "task", restart, stop: async () => {} });
-    supervisor.fail(boom.error);
+    const ref = system.spawn({ ...spec, started });
+    settle();
     clock.advance(100);
     clock.advance(200);
-    supervisor.close();
+    void ref.stop();
     clock.advance(60_000);
-    expect([attempts, system.size]).toEqual([2, 0]);
+    expect([starts, system.size]).toEqual([3, 0]);
+  });
+
+  it("escalates a failed assertion in an effect of an earlier incarnation", async () => {
+    const { system, spec, settle, escalated } = setup();
+    const ref = system.spawn({ ...spec, execute: () => Promise.reject(new AssertionError("late")) });
+    ref.send({ type: "fork", n: 1 });
+    ref.send(boom);
+    settle();
+    await Promise.resolve();
+    expect(escalated).toMatchObject([{ error: { message: expect.stringContaining("late") } }]);
   });
 });

@@ -7,7 +7,7 @@
  * - set `onEscalate` unless an escalated failure should end the process.
  */
 export { ACTORS_PATH, actorsPage } from "./page.ts";
-export type { Supervisor } from "./supervisor.ts";
+export { isBug } from "./supervision.ts";
 export { ActorSystem, type ActorSystemOptions } from "./system.ts";
 export type {
   ActorRef,

@@ -29,6 +29,11 @@ export interface SupervisionOutcome {
   readonly delayMs: number;
 }
 
+/** Whether `error` is a failed assertion. Continuing from a fresh state would hide the bug and might do damage. */
+export function isBug(error: unknown): boolean {
+  return error instanceof Error && error.name === "AssertionError";
+}
+
 /** Decides how to handle a failure, given the times of earlier restarts. */
 export function decideSupervision(
   supervision: Supervision,
@@ -37,9 +42,8 @@ export function decideSupervision(
   now: number,
 ): SupervisionOutcome {
   const recent = earlier.filter((at) => now - at < supervision.windowMs);
-  // A failed assertion is a bug: continuing from a fresh state would hide it and might do damage.
-  const isBug = error instanceof Error && error.name === "AssertionError";
-  if (isBug || recent.length >= supervision.maxRestarts) return { directive: "escalate", restarts: recent, delayMs: 0 };
+  if (isBug(error) || recent.length >= supervision.maxRestarts)
+    return { directive: "escalate", restarts: recent, delayMs: 0 };
   const delayMs = backoffDelay({ baseMs: supervision.backoffMs, maxMs: MAX_BACKOFF_MS }, recent.length);
   return { directive: "restart", restarts: [...recent, now], delayMs };
 }

@@ -3,8 +3,7 @@ import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { Actor, type ActorRuntime, type Runnable } from "./actor.ts";
 import { actorMetrics } from "./metrics.ts";
 import { exposeActors } from "./page.ts";
-import { Supervisor, type SupervisorRuntime } from "./supervisor.ts";
-import type { ActorRef, ActorSpec, ActorStatus, Escalation, Supervised } from "./types.ts";
+import type { ActorRef, ActorSpec, ActorStatus, Escalation } from "./types.ts";
 
 export interface ActorSystemOptions {
   /** The component that the actors belong to, e.g. `agent`. */
@@ -29,11 +28,10 @@ const MAX_ACTORS = 100_000;
 
 /** Runs actors that share a clock, a log and a run queue. */
 export class ActorSystem {
-  readonly component: string;
-  /** Runs `turn` later, after pending I/O. */
-  readonly schedule: (turn: () => void) => void;
-  private readonly runtime: ActorRuntime & SupervisorRuntime;
-  private readonly supervisors = new Map<string, Supervisor>();
+  private readonly component: string;
+  private readonly schedule: (turn: () => void) => void;
+  private readonly runtime: ActorRuntime;
+  private readonly actors = new Map<string, Runnable>();
   private queue: Runnable[] = [];
   private scheduled = false;
 
@@ -52,39 +50,28 @@ export class ActorSystem {
       log,
       metrics: actorMetrics(options.registry),
       enqueue: (actor) => this.enqueue(actor),
-      supervise: (child) => this.supervise(child),
       onEscalate: escalate,
-      onClosed: (id) => this.supervisors.delete(id),
+      onStopped: (id) => this.actors.delete(id),
     };
     if (options.registry !== undefined) exposeActors(this.component, () => this.status());
   }
 
   status(): ActorStatus[] {
-    return [...this.supervisors.values()].map((one) => ({ component: this.component, ...one.describe() }));
+    return [...this.actors.values()].map((one) => ({ component: this.component, ...one.describe() }));
   }
 
   /** Number of running actors. */
   get size(): number {
-    return this.supervisors.size;
+    return this.actors.size;
   }
 
   /** Starts an actor. Its id must be unique in the system. */
   spawn<S, M, E>(spec: ActorSpec<S, M, E>): ActorRef<M> {
-    return new Actor(spec, this.runtime);
-  }
-
-  /** Supervises and lists a child that needs no mailbox, e.g. because it has a queue. Its id must be unique. */
-  supervise(child: Supervised): Supervisor {
-    assert(!this.supervisors.has(child.id), `actor id ${child.id} is already in use`);
-    assert(this.supervisors.size < MAX_ACTORS, `a system must not have more than ${MAX_ACTORS} actors`);
-    const supervisor = new Supervisor(child, this.runtime);
-    this.supervisors.set(child.id, supervisor);
-    return supervisor;
-  }
-
-  /** Stops all actors and waits for their effects in flight. */
-  async stop(): Promise<void> {
-    await Promise.all([...this.supervisors.values()].map(({ child }) => child.stop()));
+    assert(!this.actors.has(spec.id), `actor id ${spec.id} is already in use`);
+    assert(this.actors.size < MAX_ACTORS, `a system must not have more than ${MAX_ACTORS} actors`);
+    const actor = new Actor(spec, this.runtime);
+    this.actors.set(spec.id, actor);
+    return actor;
   }
 
   private enqueue(actor: Runnable): void {

@@ -1,12 +1,14 @@
 /**
  * The logic of an actor: maps its state and a message to the next state and the effects to execute. Must be pure and
- * synchronous, without clock, randomness or I/O.
+ * synchronous, without clock, randomness or I/O. The actor owns its state, so a large state may be updated in place.
  */
 export interface Behaviour<S, M, E> {
   /** Name of this actor type. Used as a log and metric label, so it must come from a small, fixed set. */
   readonly name: string;
   initial(): S;
   receive(state: S, message: M): Transition<S, E>;
+  /** Returns the number of messages whose work is still queued in `state`. They count towards the mailbox's depth. */
+  backlog?(state: S): number;
 }
 
 /** Result of handling one message. */
@@ -23,6 +25,8 @@ export interface SupervisionPolicy {
   readonly windowMs?: number;
   /** Initial restart delay. Doubles with each restart within the window. Default 100. */
   readonly backoffMs?: number;
+  /** Restart only after the effects in flight have finished, so that two incarnations never overlap. Default false. */
+  readonly awaitsEffects?: boolean;
 }
 
 /** Capacity of a mailbox and what happens when it is full. */
@@ -69,18 +73,6 @@ export interface ActorSpec<S, M, E> {
   readonly supervision?: SupervisionPolicy;
   /** Returns a message to handle before all others each time the actor starts or restarts. */
   readonly started?: () => M;
-}
-
-/** A child of a supervisor: an actor, or a task without a mailbox. */
-export interface Supervised {
-  readonly id: string;
-  /** Log and metric label, like {@link Behaviour.name}. */
-  readonly behaviour: string;
-  readonly supervision?: SupervisionPolicy | undefined;
-  /** Starts again after a failure. A thrown error counts as another failure. */
-  restart(): void;
-  /** Closes the supervisor, and resolves once the work in flight has finished. */
-  stop(): Promise<void>;
 }
 
 /** A failure that a restart cannot repair. The actor has been stopped. */

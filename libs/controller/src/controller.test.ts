@@ -183,7 +183,46 @@ describe("controller", () => {
     ]);
   });
 
-  it("reports its work queue as its mailbox", async () => {
+  it("does not reconcile a key after a restart or a new start while its earlier reconciliation runs", async () => {
+    const finishes: (() => void)[] = [];
+    const { controller, settle, clock, from } = setup({
+      reconcile: () => new Promise<void>((resolve) => finishes.push(resolve)),
+    });
+    const restart = async (): Promise<void> => {
+      vi.spyOn(from.made, "subscribe").mockImplementationOnce(() => {
+        throw new Error("injected");
+      });
+      clock.advance(600_000);
+      await settle();
+      clock.advance(100);
+    };
+    const startAgain = async (): Promise<void> => {
+      void controller.stop();
+      controller.start();
+    };
+    controller.start();
+    await settle();
+    for (const interrupt of [restart, startAgain]) {
+      await interrupt();
+      await settle();
+      expect(finishes).toHaveLength(1);
+      finishes.pop()!();
+      await settle();
+      expect(finishes).toHaveLength(1);
+    }
+  });
+
+  it("loses no key of a burst, and reconciles each once", async () => {
+    const { controller, from, settle, done, registry } = setup();
+    controller.start();
+    await settle();
+    for (let i = 0; i < 4000; i++) from.change(`ns/${i % 2000}`);
+    await new Promise(setImmediate);
+    expect([done.length, new Set(done).size]).toEqual([2001, 2001]);
+    expect(await registry.render()).toContain('workqueue_adds_total{name="deployment"} 2001');
+  });
+
+  it("counts its work queue towards the depth of its mailbox", async () => {
     const { controller, from, settle, registry, system } = setup({
       workers: 1,
       reconcile: () => new Promise(() => {}),

@@ -1,8 +1,8 @@
-import { ActorSystem, type Supervisor } from "@trireme/actor";
+import { type ActorRef, type ActorSystem, isBug } from "@trireme/actor";
 import { type Clock, assert, errorFrom, systemClock } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
+import { type Effect, type Message, controllerBehaviour } from "./controller-behaviour.ts";
 import { type ControllerMetrics, controllerMetrics } from "./metrics.ts";
-import { WorkQueue } from "./work-queue.ts";
 
 /** Source of keys to reconcile. */
 export interface KeySource {
@@ -28,8 +28,8 @@ export interface ControllerOptions {
   readonly reconcile: (key: string, signal: AbortSignal) => Promise<ReconcileResult | void>;
   /** Number of keys reconciled concurrently. Defaults to 4, since reconcilers mostly wait on the API. */
   readonly workers?: number;
-  /** Supervises the controller. Defaults to a system of its own. */
-  readonly system?: ActorSystem;
+  /** Runs the controller's actor, whose id is `name`. */
+  readonly system: ActorSystem;
   readonly clock?: Clock;
   readonly log?: Logger;
   readonly registry?: Registry;
@@ -51,159 +51,128 @@ export class TerminalError extends Error {
 /** Interval at which all keys are reconciled, to repair missed events. */
 const RESYNC_MS = 600_000;
 
+/** Changes are coalesced by key, and the store's quota allows far fewer objects than this. */
+const MAILBOX_CAPACITY = 10_000_000;
+
 /** Creates a controller. Call `start` to run it. */
 export function createController(options: ControllerOptions): Controller {
-  assert((options.workers ?? 1) > 0, "a controller must have at least one worker");
-  const { name, clock = systemClock, registry } = options;
+  const { name, workers = 4, clock = systemClock, registry } = options;
+  assert(workers > 0, "a controller must have at least one worker");
   const log = (options.log ?? silentLogger).child({ controller: name });
-  const system = options.system ?? new ActorSystem({ component: name, clock, log, ...(registry && { registry }) });
-  const parts = { ...options, workers: options.workers ?? 4, clock, log, system, metrics: controllerMetrics(registry) };
+  const parts = { ...options, workers, clock, log, metrics: controllerMetrics(registry) };
   /** Identifies the latest call of `start`, until `stop`. */
   let term: symbol | undefined;
-  let loop: ReconcileLoop | undefined;
+  let actor: ControllerActor | undefined;
   return {
     start() {
       if (term !== undefined) return;
       const own = (term = Symbol());
-      void Promise.all([loop?.stop(), ...options.sources.map((source) => source.synced)]).then(() => {
-        if (term !== own) return;
-        loop = new ReconcileLoop(parts);
-        loop.start();
+      void Promise.all([actor?.stop(), ...options.sources.map((source) => source.synced)]).then(() => {
+        if (term === own) actor = new ControllerActor(parts);
       });
     },
     async stop() {
       term = undefined;
-      await loop?.stop();
+      await actor?.stop();
     },
   };
 }
 
-interface LoopParts extends Required<Omit<ControllerOptions, "registry">> {
+interface Parts extends Required<Omit<ControllerOptions, "registry">> {
   readonly metrics: ControllerMetrics;
 }
 
-/** The work queue and the workers of a controller between one start and stop. */
-class ReconcileLoop {
-  private readonly parts: LoopParts;
-  private readonly queue = new WorkQueue();
+/** Runs a controller's actor for one term, and executes its effects. */
+class ControllerActor {
+  private readonly parts: Parts;
+  private readonly ref: ActorRef<Message>;
   private readonly abort = new AbortController();
-  private readonly supervisor: Supervisor;
-  private readonly inFlight = new Set<Promise<void>>();
+  /** Cancel the subscriptions and the next resync. */
   private readonly subscriptions: (() => void)[] = [];
-  private isScheduled = false;
-  private wakeAt = Infinity;
-  private cancelWake: (() => void) | undefined;
-  private cancelResync: (() => void) | undefined;
+  private cancelTimer: (() => void) | undefined;
 
-  constructor(parts: LoopParts) {
+  constructor(parts: Parts) {
     this.parts = parts;
-    this.supervisor = parts.system.supervise({
+    this.ref = parts.system.spawn({
       id: parts.name,
-      behaviour: "controller",
-      restart: () => this.resync(),
-      stop: () => this.stop(),
+      behaviour: controllerBehaviour(parts.workers),
+      execute: (effect, self) => this.execute(effect, self),
+      started: (): Message => ({ type: "resync" }),
+      mailbox: {
+        capacity: MAILBOX_CAPACITY,
+        overflow: "coalesceByKey",
+        keyOf: (message) => (message.type === "changed" ? message.key : undefined),
+      },
+      // A restart loses the set of keys that are being reconciled.
+      supervision: { awaitsEffects: true },
     });
-  }
-
-  start(): void {
-    this.resync();
-    this.schedule();
   }
 
   /** Idempotent. */
-  async stop(): Promise<void> {
+  stop(): Promise<void> {
     this.abort.abort();
     this.unsubscribe();
-    this.cancelWake?.();
-    this.supervisor.close();
-    await Promise.all(this.inFlight);
+    this.cancelTimer?.();
+    return this.ref.stop();
   }
 
-  /** Subscribes to the sources again, which adds all keys. */
-  private resync(): void {
-    const { clock, sources } = this.parts;
-    this.unsubscribe();
-    try {
-      for (const source of sources) this.subscriptions.push(source.subscribe((key) => this.add(key)));
-      this.cancelResync = clock.after(RESYNC_MS, () => this.resync());
-    } catch (thrown) {
-      this.supervisor.fail(thrown);
+  private execute(effect: Effect, self: ActorRef<Message>): void | Promise<void> {
+    const { clock, metrics, name } = this.parts;
+    switch (effect.type) {
+      case "subscribe":
+        return this.subscribe(self);
+      case "dispatch":
+        return void self.send({ type: "dispatch", now: clock.monotonic() });
+      case "reconcile":
+        metrics.waited.observe((clock.monotonic() - effect.queuedAt) / 1000, { name });
+        return this.reconcile(effect.key, self);
+      case "timer":
+        this.cancelTimer?.();
+        this.cancelTimer = clock.after(Math.max(0, effect.at - clock.monotonic()), () => self.send({ type: "timer" }));
+        return;
+      case "report":
+        metrics.depth.set(effect.depth, { name });
+        if (effect.adds > 0) metrics.adds.inc({ name }, effect.adds);
     }
+  }
+
+  /** Subscribes to the sources again, which sends `changed` for all keys. */
+  private subscribe(self: ActorRef<Message>): void {
+    const { clock, sources } = this.parts;
+    const changed = (key: string): void => {
+      if (this.abort.signal.aborted) return;
+      assert(this.ref.send({ type: "changed", key, now: clock.monotonic() }), "a controller must not miss a change");
+    };
+    this.unsubscribe();
+    for (const source of sources) this.subscriptions.push(source.subscribe(changed));
+    this.subscriptions.push(clock.after(RESYNC_MS, () => self.send({ type: "resync" })));
   }
 
   private unsubscribe(): void {
-    this.cancelResync?.();
     for (const unsubscribe of this.subscriptions.splice(0)) unsubscribe();
   }
 
-  private add(key: string): void {
-    const { clock, metrics, name } = this.parts;
-    if (this.abort.signal.aborted) return;
-    if (this.queue.add(key, clock.monotonic())) metrics.adds.inc({ name });
-    this.schedule();
-  }
-
-  /** Dispatches in a later turn, so that a reconciler never runs within an informer's handler or starves I/O. */
-  private schedule(): void {
-    if (this.isScheduled) return;
-    this.isScheduled = true;
-    this.parts.system.schedule(() => {
-      this.isScheduled = false;
-      if (!this.abort.signal.aborted) this.dispatch();
-    });
-  }
-
-  /** Gives keys to the idle workers, and sets a timer for the next delayed key. */
-  private dispatch(): void {
-    const { clock, metrics, name, workers } = this.parts;
-    const { queue } = this;
-    const now = clock.monotonic();
-    while (queue.processingCount < workers) {
-      const next = queue.take(now);
-      if (next === undefined) break;
-      metrics.waited.observe(next.waitedMs / 1000, { name });
-      const done: Promise<void> = this.process(next.key)
-        .catch((thrown: unknown) => this.supervisor.fail(thrown))
-        .finally(() => this.inFlight.delete(done));
-      this.inFlight.add(done);
-    }
-    metrics.depth.set(queue.depth, { name });
-    this.supervisor.setDepth(queue.depth);
-    // While all workers are busy, the next one to finish dispatches.
-    const dueAt = queue.processingCount < workers ? queue.nextDueAt() : undefined;
-    if (dueAt === undefined || dueAt >= this.wakeAt) return;
-    this.wakeAt = dueAt;
-    this.cancelWake?.();
-    this.cancelWake = clock.after(Math.max(0, dueAt - now), () => {
-      this.wakeAt = Infinity;
-      this.schedule();
-    });
-  }
-
-  private async process(key: string): Promise<void> {
+  private async reconcile(key: string, self: ActorRef<Message>): Promise<void> {
     const { clock, log, metrics, name, reconcile } = this.parts;
     const { signal } = this.abort;
     const startedAt = clock.monotonic();
+    let requeueAfterMs: number | undefined;
     let result: string;
     try {
-      const requeueAfterMs = (await reconcile(key, signal))?.requeueAfterMs;
-      this.queue.succeeded(key, clock.monotonic(), requeueAfterMs);
+      requeueAfterMs = (await reconcile(key, signal))?.requeueAfterMs;
       result = requeueAfterMs === undefined ? "ok" : "requeue";
     } catch (thrown) {
       // Rethrow failed assertions: they end the process. Only expected failures are retried.
-      if (thrown instanceof Error && thrown.name === "AssertionError") throw thrown;
+      if (isBug(thrown)) throw thrown;
       const { code } = errorFrom(thrown);
       result = code === "Fenced" || (thrown instanceof Error && thrown.name === "TerminalError") ? "terminal" : "error";
-      if (result === "terminal") this.queue.forget(key, clock.monotonic());
-      else {
-        this.queue.failed(key, clock.monotonic());
-        metrics.retries.inc({ name });
-      }
+      if (result === "error") metrics.retries.inc({ name });
       // Conflicts are normal: they come from a stale cache, and the event that updates it also requeues the key.
       log[code === "Conflict" || signal.aborted ? "debug" : "warn"]("reconcile failed", { key, err: thrown });
     }
+    const now = clock.monotonic();
     metrics.reconciles.inc({ controller: name, result });
-    metrics.seconds.observe((clock.monotonic() - startedAt) / 1000, { controller: name });
-    this.schedule();
+    metrics.seconds.observe((now - startedAt) / 1000, { controller: name });
+    self.send(result === "error" ? { type: "failed", key, now } : { type: "done", key, now, requeueAfterMs });
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Building blocks for controllers: informers, work queues, leader election and the reconcile loop.
+ * Building blocks for controllers: informers, leader election, and the actor that reconciles keys.
  *
  * Callers must:
  * - reconcile by key, level triggered, after all informers have synced;
@@ -10,7 +10,7 @@
  * const factory = createInformerFactory({ client, bus, log, registry });
  * const pods = factory.informer<Pod>(PODS);
  * const source: KeySource = { synced: pods.synced, subscribe: (add) => pods.onChange(({ key }) => add(key)) };
- * const controller = createController({ name: "pods", sources: [source], reconcile, log, registry });
+ * const controller = createController({ name: "pods", sources: [source], reconcile, system, log, registry });
  * const election = createElection({ name: "controllers", identity, leases: leasesOf(electionClient), log,
  *   onAcquired: () => controller.start(), onLost: () => void controller.stop() });
  * // The client that `reconcile` writes with: createApiClient({ ..., fence: () => election.fence() })

@@ -75,7 +75,7 @@ describe("WorkQueue", () => {
     expect([queue.take(49), queue.take(50)?.key]).toEqual([undefined, "a"]);
     queue.succeeded("a", 60, 40);
     expect([queue.take(99), queue.take(100)?.key, queue.nextDueAt()]).toEqual([undefined, "a", undefined]);
-    queue.forget("a", 110);
+    queue.succeeded("a", 110);
     expect(queue.take(100_000)).toBeUndefined();
   });
 });

@@ -95,7 +95,7 @@ export class WorkQueue {
     return { key, waitedMs };
   }
 
-  /** Marks a key as successfully processed. If `requeueAfterMs` is set, requeues it after that delay. */
+  /** Marks a key as processed, and resets its backoff. If `requeueAfterMs` is set, requeues it after that delay. */
   succeeded(key: string, now: number, requeueAfterMs?: number): void {
     this.failures.delete(key);
     this.finish(key, now);
@@ -111,12 +111,6 @@ export class WorkQueue {
     this.finish(key, now);
     this.delay(key, now + (changed ? Math.min(delay, CHANGED_DELAY_MS) : delay));
     return delay;
-  }
-
-  /** Marks a key as processed without a retry. */
-  forget(key: string, now: number): void {
-    this.failures.delete(key);
-    this.finish(key, now);
   }
 
   /** Returns the earliest time at which a delayed key may be due, or undefined if there are no delayed keys. */

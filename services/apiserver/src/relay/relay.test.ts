@@ -106,6 +106,8 @@ describe("the relay", () => {
     });
     await fixture.create(podNamed("lost"));
     await until(() => publish.mock.calls.length > 0);
+    // The actor handles the failure in its next turn.
+    await new Promise(setImmediate);
     clock.advance(100);
     await until(() => Number(pods.at(-1)!.epoch) > Number(pods[0]!.epoch));
     await fixture.create(podNamed("next"));

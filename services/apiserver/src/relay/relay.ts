@@ -1,4 +1,4 @@
-import { ActorSystem, type Supervisor } from "@trireme/actor";
+import { type ActorRef, ActorSystem, type Behaviour } from "@trireme/actor";
 import { type Clock, untilNextPeriod } from "@trireme/base";
 import { type KubeObject, NODES, PODS, type Resource, SECRETS, groupResource } from "@trireme/api";
 import {
@@ -28,6 +28,21 @@ const BOOKMARK_EVERY_MS = 1000;
 /** Maximum number of messages under one signature. */
 const MAX_BATCH = 256;
 
+type Message = { readonly type: "reset" } | { readonly type: "failed"; readonly error: unknown };
+
+/**
+ * Opens new streams whenever an event may have been skipped. Events bypass the mailbox: they are published with the
+ * state that the cache has at their revision.
+ */
+const RELAY_BEHAVIOUR: Behaviour<undefined, Message, "follow"> = {
+  name: "relay",
+  initial: () => undefined,
+  receive(state, message) {
+    if (message.type === "failed") throw message.error;
+    return { state, effects: ["follow"] };
+  },
+};
+
 export interface RelayOptions {
   readonly pipeline: RequestPipeline;
   readonly cache: WatchCache;
@@ -54,9 +69,8 @@ export class Relay {
   private readonly batch: Envelope[] = [];
   private publisher: StreamPublisher | undefined;
   private readonly system: ActorSystem;
-  private supervisor: Supervisor | undefined;
+  private actor: ActorRef<Message> | undefined;
   private nextEpoch = 0;
-  /** Cancels the next bookmark, or the opening of new streams. */
   private cancelTimer: (() => void) | undefined;
 
   constructor(options: RelayOptions) {
@@ -89,17 +103,16 @@ export class Relay {
     // The epoch increases across terms: `term` is a store revision, which grows faster than the restart count because
     // every Lease renewal bumps it.
     this.nextEpoch = term;
-    this.supervisor = this.system.supervise({
+    this.actor = this.system.spawn({
       id: "relay",
-      behaviour: "relay",
-      restart: () => this.follow(),
-      stop: async () => this.end(),
+      behaviour: RELAY_BEHAVIOUR,
+      execute: () => this.follow(),
+      started: (): Message => ({ type: "reset" }),
     });
-    this.follow();
   }
 
   private end(): void {
-    this.supervisor?.close();
+    void this.actor?.stop();
     this.publisher = undefined;
     this.stopFollowing();
   }
@@ -107,11 +120,8 @@ export class Relay {
   /** Starts a new epoch, and publishes the cache's events and periodic bookmarks until an event may have been skipped. */
   private follow(): void {
     const { cache, clock, resources } = this.options;
-    const onReset = (): void => {
-      this.stopFollowing();
-      // Not at once: the cache is still notifying its listeners, and would reset the new ones too.
-      this.cancelTimer = clock.after(0, () => this.follow());
-    };
+    const onReset = (): void => this.interrupt({ type: "reset" });
+    this.stopFollowing();
     for (const resource of resources) {
       const onEvent = (event: StoredEvent): void => this.supervised(() => this.publish(resource, event));
       this.unsubscribe.push(cache.subscribe(resource, { onEvent, onReset }));
@@ -131,9 +141,13 @@ export class Relay {
     try {
       work();
     } catch (thrown) {
-      this.stopFollowing();
-      this.supervisor?.fail(thrown);
+      this.interrupt({ type: "failed", error: thrown });
     }
+  }
+
+  private interrupt(message: Message): void {
+    this.stopFollowing();
+    this.actor?.send(message);
   }
 
   private stopFollowing(): void {
