@@ -30,7 +30,7 @@ interface Assessment extends Explanation {
   readonly state: string;
   /** The service that the reason names. */
   readonly service?: Service | undefined;
-  /** Whether the state raises no alert. A scheduled job has its own. */
+  /** Whether the state raises no alert. Set for a scheduled job, which has a separate alert. */
   readonly isQuiet?: boolean;
 }
 
@@ -75,11 +75,11 @@ export function assessApplication(context: ApplicationContext, application: Appl
 function alertDelayMs(cause: Service | undefined, services: readonly Service[]): number {
   // The other services are expected to fail while a user has stopped their database.
   if (services.some((one) => isStopped(one.workload.object) && isDatabase(one))) return MAINTENANCE_MS;
-  // Responses are confirmed before they change the state.
+  // With healthy pods the problem comes from a route, whose symptoms have already been confirmed.
   return cause?.state === "Healthy" ? 0 : ALERT_DELAY_MS;
 }
 
-/** A release and a restart of the cluster interrupt services. Neither excuses a problem that was there before. */
+/** Suppresses a problem during a release or a restart of the cluster, unless the application was already down. */
 function excused(context: ApplicationContext, name: string, assessed: Assessment): Assessment {
   const { previous, restartedAt, timers } = context;
   if (!isProblem(assessed.state) || previous?.state === "Down") return assessed;
@@ -180,7 +180,7 @@ function dependenciesOf(service: Service, byName: ReadonlyMap<string, Service>):
 
 const indexed = (services: readonly Service[]) => new Map(services.map((one) => [one.name, one]));
 
-/** Returns the services that visitors need: those that they reach, the dependencies of these, and databases. */
+/** Returns the services that visitors need: the exposed services, databases, and the dependencies of both. */
 function essentialOf(services: readonly Service[], fronts: readonly { readonly service: Service }[]): Set<Service> {
   // A site may depend on its database only through a migration that has completed.
   const byName = indexed(services);

@@ -60,7 +60,7 @@ export function repositoryFindings(context: Context, volumes: readonly Persisten
   const findings: Finding[] = [];
   const saved = volumes.filter(isSaved).toSorted((a, b) => claimKeyOf(a).localeCompare(claimKeyOf(b)));
   const failing = saved.filter(errorOf);
-  // The error of a destination begins with its name. Others can have the output of a tenant's hook.
+  // A repository's error begins with its destination. Other errors may contain the output of a tenant's hook.
   const isOfRepository = (error: string): boolean =>
     (error.startsWith(`${root}: `) || error.startsWith("node ")) && /repository/i.test(error);
   const witness =

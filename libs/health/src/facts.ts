@@ -67,7 +67,7 @@ export interface Route {
 /** The latest requests of the controller for one path of a route. */
 export interface Probed {
   readonly path: string;
-  /** One for each pod, up to the first below 500. It is 0 without a response. Empty until the first result. */
+  /** The HTTP status of each pod, up to the first below 500; 0 for no response. Empty until the first result. */
   readonly statuses: readonly number[];
   /** Whether the first pod has ever responded. Otherwise the port may have another protocol. */
   readonly hasResponded: boolean;

@@ -9,7 +9,7 @@ import { quoted } from "./text.ts";
 
 /** How long after its time a run may start. */
 const START_MS = 300_000;
-/** How long a run may hold up the next one. Forbidding overlaps declares that a run can be longer than the period. */
+/** How long a run may delay the next run. A CronJob that forbids overlaps expects runs longer than its period. */
 const OVERLAP_MS = 3_600_000;
 
 /** Returns the problem of a CronJob whose last run has failed, or whose next one is overdue. */

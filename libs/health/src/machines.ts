@@ -7,7 +7,7 @@ import { quoted } from "./text.ts";
 
 /** Counted from when a machine is not ready, which is 5 s after a node has died, and 13 s after a server. */
 const DELAY_MS = { node: 10_000, server: 15_000, disk: 10_000, joining: 180_000 };
-/** A disk fills below both limits of free space. They are above those at which a node evicts pods by default. */
+/** A disk raises an alert when its free space is below both limits. They exceed the default eviction thresholds. */
 const FREE = { share: 0.15, bytes: 8 * 2 ** 30 };
 /** The factor by which the free space must exceed the limits to end an alert. */
 const HYSTERESIS = 1.2;
@@ -41,7 +41,7 @@ function nodeFinding({ volumes }: ClusterFacts, nodes: readonly Node[], node: No
   const { name, creationTimestamp = "" } = node.metadata;
   const { status, message, lastTransitionTime: since } = findCondition(node.status, "Ready") ?? {};
   const own = volumes.filter((volume) => homeOf(volume) === name && volume.status?.phase === "Bound");
-  // To continue without the node helps only if its volumes can be restored on another one.
+  // Suggest `tri node recover` only if the node's volumes can be restored on another node.
   const isRestorable = own.length > 0 && own.every((one) => snapshotsOf(one).length > 0) && nodes.some(isNodeReady);
   const isJoining = status !== "Unknown" && !(Date.parse(since ?? "") > Date.parse(creationTimestamp) + 2_000);
   const ofAgent = isShuttingDown(node) ? "it was shut down" : `it reports ${quoted(message)}`;
@@ -51,7 +51,7 @@ function nodeFinding({ volumes }: ClusterFacts, nodes: readonly Node[], node: No
     type: "NodeLost",
     severity: "Critical",
     summary: `node ${name} is down`,
-    // A recovery loses the writes since the last backup, and a restart none.
+    // Suggest a restart first: a recovery loses the writes since the last backup.
     reason: isRestorable ? `${reason}; start it if you can, or else recover from backups` : reason,
     fix: isRestorable ? sh`tri node recover ${name}` : sh`tri why ${`node/${name}`}`,
     since,

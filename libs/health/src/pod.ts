@@ -22,7 +22,7 @@ const START_MS = 180_000;
 const SCHEDULING_MS = 30_000;
 /** How long a pod may wait for a drained node, or for a volume that is restored or moved. */
 export const MAINTENANCE_MS = 900_000;
-/** The longest run between crashes that counts as an outage, and the longest that counts at all. */
+/** A container that crashes after a shorter run than this makes its pod `failing` or `unstable`. */
 const RUN_MS = { failing: 60_000, unstable: 600_000 };
 const RECOVERY_MS = 10_000;
 
@@ -42,7 +42,7 @@ export function podState(context: Context, pod: Pod): PodState {
   return context.timers.hasPassed(since + patienceMs(context, pod)) ? "failing" : "starting";
 }
 
-/** Returns the name of the node that is down, and has the pod or else one of its volumes. */
+/** Returns the pod's node if it is down. For an unscheduled pod, checks the nodes of its volumes. */
 export function lostNodeOf(context: Context, pod: Pod): string | undefined {
   const { nodeName } = pod.spec;
   const names = nodeName ? [nodeName] : volumesOf(context, pod).flatMap((volume) => homeOf(volume) ?? []);

@@ -30,9 +30,9 @@ export interface Decision {
 
 /** Keep a report below 500 KB. The most urgent entries stay. */
 const MAX = { applications: 300, services: 1000, alerts: 100, diagnoses: 30, text: 400 };
-/** How long a problem must be gone before its alert ends, so that one that returns is the same alert. */
+/** How long a problem must be gone before its alert ends, so that a flapping problem keeps one alert. */
 const CLEAR_MS = 10_000;
-/** The time constant of the usual latency. A route that stays slow becomes usual within about a quarter of it. */
+/** Time constant of the latency's moving average. A lasting slowdown counts as usual after about 15 minutes. */
 const USUAL_MS = 3_600_000;
 /** How long a certificate may be due without a failed order. */
 const ORDER_MS = 600_000;
@@ -93,7 +93,7 @@ function decideAlerts(context: Context, findings: readonly Finding[]): Alert[] {
       ...alert,
       ...(reason && { reason: bounded(reason, MAX.text) }),
       ...(fix && { fix }),
-      // The effects of a cause end after it.
+      // An alert keeps its cause after the cause's own alert has ended.
       ...(cause && (known.has(cause) || raised.get(alert.id)?.cause === cause) && { cause }),
     }))
     .toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1))

@@ -31,7 +31,7 @@ export function symptomOf(context: RouteContext, route: Route): Symptom | undefi
     timers.hasLasted(`${type}/${route.service}`, CONFIRM_MS[type]) || isKnown(symptom.message) ? symptom : undefined;
   const { requests = 0, errors = 0, latencyMs = 0 } = route.traffic ?? {};
   const isBusy = requests >= MIN_REQUESTS;
-  // Visitors outweigh the probes, whose path or way through the API may be the only one that fails.
+  // Ignore the probes while real traffic succeeds: only their path, or the API's proxy, may be failing.
   const isServed = isBusy && errors / requests < ERROR_SHARE.keep;
   const broken = isServed ? [] : route.probes.flatMap((probe) => probeSymptom(context, probe) ?? []);
   if (broken.length > 0) {
@@ -55,7 +55,7 @@ function probeSymptom({ hasHealthcheck, isKnown }: RouteContext, { path, statuse
   if (status === undefined || isGoodStatus(status)) return undefined;
   const type = status === 0 ? ("silence" as const) : ("status" as const);
   const message = status === 0 ? `does not respond at ${path}` : `responds to ${path} with HTTP ${status}`;
-  // As in a release, a healthcheck declares that an error which has always been there is expected.
+  // As in a release, a service with a healthcheck may have a path that has always returned an error.
   const isExpected = status === 0 ? !hasResponded : hasHealthcheck && !hasWorked;
   return isExpected && !isKnown(message) ? undefined : { type, message, isTotal: !statuses.some(isGoodStatus) };
 }

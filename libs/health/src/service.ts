@@ -23,7 +23,7 @@ export interface Service extends ServiceHealth {
   readonly lostNode?: string | undefined;
 }
 
-/** How long a workload may lack pods: while it waits for an old one to end, and otherwise, as when a quota rejects them. */
+/** How long a workload may lack pods: `ending` while an old pod terminates, `other` e.g. if a quota rejects them. */
 const LACKING_MS = { ending: 300_000, other: 30_000 };
 
 export function assessService(context: Context, workload: Workload): Service {

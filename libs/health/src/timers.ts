@@ -1,4 +1,4 @@
-/** Nodes are lost 40 s after a server has started without them. What fails until then gets time to start. */
+/** Problems that begin soon after a server's start get a grace period. Absent nodes count as lost 40 s after it. */
 const RESTART = { failsWithinMs: 60_000, graceMs: 150_000 };
 
 /**
@@ -28,7 +28,7 @@ export class Timers {
     return this.hasPassed(this.since(key) + ms);
   }
 
-  /** An invalid time has passed. */
+  /** Whether the time `at` has passed. NaN counts as passed. */
   hasPassed(at: number): boolean {
     if (at > this.now) this.wakeAt = Math.min(this.wakeAt, at);
     return !(at > this.now);

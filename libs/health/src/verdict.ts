@@ -12,7 +12,7 @@ export interface Problem extends Pick<Alert, "id" | "severity" | "since" | "summ
 export interface Verdict {
   /** Down only if an application is. Any other alert makes it Degraded. */
   readonly state: HealthState;
-  /** A clause on the whole. */
+  /** One clause that summarizes all reports. */
   readonly summary: string;
   /** Applications first, the most urgent at the top. */
   readonly problems: readonly Problem[];

@@ -40,7 +40,7 @@ export type Message =
 export interface Memory {
   /** When each unreported group was first seen. */
   readonly pending: ReadonlyMap<string, number>;
-  /** Of each sent problem: the keys of its effects, and since when its own alert is gone. */
+  /** For each sent problem: the keys of its effects, and when its own alert ended. */
   readonly open: ReadonlyMap<string, { readonly effects: readonly string[]; readonly endedAt: number | undefined }>;
 }
 
@@ -92,7 +92,7 @@ export function decide(observed: Observed): Decision {
       const isWorse = earlier.severity === "Warning" && severityOf(group) === "Critical";
       return isWorse && hasCome(earlier.sentAt + ESCALATE_MS);
     }
-    // If the channel cannot see the cause, any of its effects stands for it.
+    // If the channel cannot see the cause, the group counts as sent once any of its effects was sent.
     const isSent = !alerts.has(key) && group.some((alert) => sentByKey.get(keyOf(alert))?.group === key);
     if (isSent || group.every((alert) => explained.has(keyOf(alert)))) return false;
     pending.set(key, observed.memory.pending.get(key) ?? now);

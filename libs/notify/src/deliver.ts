@@ -42,7 +42,7 @@ export const deliver: Deliver = async (to, letter, options) => {
       const local = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
       const { own, allowed } = restriction();
       const classes = addresses.map((one) => classify(one, { own: [...own, ...local], allowed }));
-      // The same reason for both, which does not reveal the internal names that exist.
+      // Unknown and forbidden hosts get the same reason, so that a tenant cannot discover internal names.
       if (addresses.length === 0 || classes.includes("forbidden")) return NOT_PUBLIC;
       isPrivate = classes.includes("allowed");
       lookup = lookupOf(addresses);
@@ -120,7 +120,7 @@ async function sendMail(to: MailDestination, letter: Letter, lookup: LookupFunct
     // RFC 3834: no automatic replies.
     headers: { "auto-submitted": "auto-generated" },
   });
-  // After the test, a retry would repeat the message for the other recipients.
+  // Only a test fails for a rejected recipient. Retrying an alert would send it to the others again.
   if (letter.type === "test" && rejectedErrors?.[0] !== undefined) throw rejectedErrors[0];
 }
 

@@ -98,7 +98,7 @@ export class Notifier {
       if (url === undefined) throw new Error(`there is no Secret ${channel.spec.secretName} with a URL`);
       const destination = parseDestination(Buffer.from(url, "base64").toString());
       const description = describeDestination(destination);
-      // The error belongs to the previous destination, or to the lack of one.
+      // Clear the error when the destination changes, since it was about the previous destination.
       if (description !== this.status.destination) this.status = { ...this.withError(), destination: description };
       return destination;
     } catch (thrown) {

@@ -39,7 +39,7 @@ export function backupsDisabled(): Error {
   });
 }
 
-/** Backs up claims, each unless the backup of the first has included it, since a pod mounts them together. */
+/** Backs up claims. Skips a claim that the first claim's backup has included because a pod mounts both. */
 export async function backUpClaims(
   client: Api,
   namespace: string,

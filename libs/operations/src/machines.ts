@@ -36,7 +36,7 @@ export function readMachineRecord(client: Api, name: string): Promise<ConfigMap 
   return ignoring("NotFound", client.resource<ConfigMap>(CONFIGMAPS, NAMESPACE).get(hostRecordName(name)));
 }
 
-/** Removes a machine that is not drained, with its pods. Returns those that stay because they may still write a volume. */
+/** Removes an undrained machine and its pods. Returns the pods that are kept since they may still write a volume. */
 export async function removeLostMachine(client: Api, name: string, role: Role, note: Print): Promise<Pod[]> {
   const cordon = { type: "merge", body: { spec: { unschedulable: true } } } as const;
   await ignoring("NotFound", client.resource<Node>(NODES).patch(name, cordon));
@@ -68,7 +68,7 @@ async function invalidateTokens(client: Api, name: string, role: Role): Promise<
   return used.length > 0;
 }
 
-/** A volume lists its snapshots, but not where they are. */
+/** Warns that backups may be lost with the node. A volume does not record which node holds its snapshots. */
 async function warnOfLostCopies(client: Api, node: string, note: Print): Promise<void> {
   const found = await ignoring(
     "NotFound",
@@ -82,7 +82,7 @@ async function warnOfLostCopies(client: Api, node: string, note: Print): Promise
   );
 }
 
-/** Deletes by force, since a removed node cannot confirm that its pods have stopped. It may still write, though. */
+/** Force-deletes the pods of a removed node. Keeps and returns the pods that may still write a volume. */
 async function deletePodsOn(client: Api, node: string, note: Print): Promise<Pod[]> {
   const writers: Pod[] = [];
   const { items: drivers } = await client.resource<CSIDriver>(CSIDRIVERS).list();

@@ -23,7 +23,7 @@ export interface Progress {
   note: Print;
 }
 
-/** The module of the one in @trireme/base reads `process` when it loads, which fails in a browser. */
+/** Duplicates `sleep` of @trireme/base, whose module reads `process` when it loads and so fails in a browser. */
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** The keys are ids in the command line's catalogue of errors. */

@@ -56,7 +56,7 @@ export function groupVolumes(volumes: readonly PersistentVolume[], facts: Recove
     const used = groups.filter((group) => uses(pod, group));
     if (used.length > 1) groups = [...groups.filter((group) => !used.includes(group)), used.flat()];
   }
-  // A repeated command follows its earlier request only if that lists the claims in the same order.
+  // Keep the order stable: a repeated command resumes its earlier request only if the lists of claims are equal.
   return groups.map((group) => volumes.filter((volume) => group.includes(volume)));
 }
 

@@ -32,7 +32,7 @@ const apiOf = ({ client, namespace }: Claim) =>
   client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
 const placeOf = ({ name }: Claim): string => `persistentvolumeclaim/${name}`;
 
-/** Restores claims from one instant: that of `snapshot`, or the newest one that the repository has of all of them. */
+/** Restores claims to the time of `snapshot`, or else to the newest time at which all of them have a snapshot. */
 export function restoreClaims(
   client: Api,
   namespace: string,
@@ -64,7 +64,7 @@ export function moveToClass(claim: Claim, ref: string, print: Print): Promise<vo
 async function replace(claim: Claim, request: ReplaceRequest, print: Print): Promise<void> {
   const { name, namespace } = claim;
   const live = await apiOf(claim).get(name);
-  // The repetition of an interrupted command follows its request.
+  // If an interrupted command has left the same request, wait for that request.
   const running = replaceRequestOf(live);
   if (running && JSON.stringify(running) === JSON.stringify({ ...request, id: running.id }))
     return awaitRequest(claim, running, print);

@@ -29,9 +29,9 @@ export function leavingMembers(
   return orphans.flatMap(({ object }) => (isPartial && ownerOf(object) === undefined ? [] : object));
 }
 
-/** Whether an object must be gone before another is applied. Others keep running until the release is good. */
+/** Whether `leaving` must be deleted before `arriving` is applied. Otherwise it stays until the release succeeds. */
 export function conflicts(leaving: KubeObject, arriving: KubeObject): boolean {
-  // The policy of a service that leaves protects it until it has stopped.
+  // A removed service keeps its NetworkPolicy until its pods have stopped.
   if (leaving.kind === "NetworkPolicy") return ownerOf(leaving) === undefined || ownerOf(leaving) === ownerOf(arriving);
   if (leaving.kind === "HorizontalPodAutoscaler") return true;
   if (isEntrance(leaving)) return isEntrance(arriving) || usesNode(podSpecOf(arriving));
@@ -39,7 +39,7 @@ export function conflicts(leaving: KubeObject, arriving: KubeObject): boolean {
   if (old === undefined) return false;
   if (usesNode(old) && (usesNode(next) || isEntrance(arriving))) return true;
   if (next === undefined) return false;
-  // A service that changes its kind overlaps with itself only if its updates do.
+  // If a service changes its kind, the old and new workloads may overlap only with the order `start-first`.
   if (leaving.metadata.name === arriving.metadata.name) return !startsFirst(arriving);
   // A renamed database must stop before its successor opens the same volume.
   const stores = new Set(writtenBy(next));

@@ -35,7 +35,7 @@ export function editRequest(deployed: Deployed, edit: Edit, secrets: readonly St
     workloads.filter(({ object }) => changed.includes(object.metadata.name)),
     workloads,
   );
-  // A skipped service would take the form of the last good revision.
+  // Skip services only if the base is good: the controller records skipped services from the last good revision.
   const skipped = base.outcome === "good" ? workloads.filter((one) => !needed.includes(one)) : [];
   const spec = {
     cause: "edit in the web interface",

@@ -164,7 +164,7 @@ function importObstacles({ claims }: Deployed, writes: readonly Write[]): string
     if (["pending", "switching"].includes(annotations[IMPORT_STATE] ?? "")) {
       return `The import into the volume ${name} is not complete. Repeat \`tri volume import\` or \`tri apply\`.`;
     }
-    // With this mark, a later apply would replace what the pods have written.
+    // A later apply overwrites a claim that is marked read-only, so the pods' writes would be lost.
     const isAtRisk = annotations[IMPORT_READ_ONLY] !== undefined && pods.flatMap(writtenBy).includes(name);
     return isAtRisk ? `The volume ${name} is a copy of a folder. Run \`tri apply\`.` : [];
   });
@@ -176,7 +176,7 @@ function refusals({ object, rejection, warnings = [] }: Write): string[] {
   return [rejection ?? [], ports.map((text) => `${text}; ${fix}`)].flat().map((text) => `${idOf(object)}: ${text}`);
 }
 
-/** Returns the obstacles of a fresh plan, which must equal the reviewed one. The namespace may be new since then. */
+/** Returns the obstacles of `fresh`, or one if it differs from `reviewed` in more than creating the namespace. */
 export function obstaclesSince(reviewed: Plan, fresh: Plan): readonly string[] {
   const stepsOf = ({ writes }: Plan): string[] =>
     writes.flatMap(({ verb, object }) => (object.kind === "Namespace" ? [] : `${verb} ${idOf(object)}`));

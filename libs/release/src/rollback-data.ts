@@ -42,7 +42,7 @@ export function rollbackProblems(current: readonly KubeObject[], target: Target)
   return [...recoveryProblems(holdingsBefore(current, []), target), ...dataProblems(target, missing)];
 }
 
-/** What the return from a failed release has to respect. */
+/** The mounts that a rollback must keep, and the privileges that it must not exceed. */
 export interface Holdings {
   readonly mounts: readonly ClaimMount[];
   readonly privileges: readonly string[];
@@ -50,7 +50,7 @@ export interface Holdings {
 
 /**
  * Returns the holdings of a project before the release of `desired`. Only data that is older than the release counts:
- * that of the previous mounts, and that which was imported for a mount without a claim.
+ * the data of previous mounts, and imported data for a mount that had no claim.
  */
 export function holdingsBefore(before: readonly KubeObject[], desired: readonly KubeObject[]): Holdings {
   const previous = claimMounts(before);

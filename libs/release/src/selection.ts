@@ -9,7 +9,7 @@ export { ownerOf };
 
 export const idOf = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata.name}`;
 
-/** Returns the names of the services that are not among `keys`, and share no pod with one that is. */
+/** Returns the services that are neither in `keys` nor in the same pod as a service in `keys`. */
 export function skippedServices({ objects }: Conversion, keys: readonly string[] | undefined): string[] {
   if (keys === undefined) return [];
   return objects.flatMap((object) => {

@@ -72,7 +72,7 @@ const ENDED_AT_ONCE = {
   ...FINAL,
   fix: "its previous version kept running: start its program in the foreground,\nor declare it as a task with `x-trireme: {kind: Job}`",
 } as const;
-/** A container that ends within this time has not replaced a server. The default of `minReadySeconds`. */
+/** A former server that exits within this time has failed, even with code 0. The default of `minReadySeconds`. */
 const AT_ONCE_MS = 6_000;
 const NO_NODES = {
   ...PERSISTENT,
@@ -187,7 +187,7 @@ export function currentPods(workload: KubeObject, { pods, replicaSets }: Depende
   if (!isObserved(workload)) return [];
   const active = pods.filter(({ status }) => status?.phase !== "Failed");
   if (workload.kind === "Deployment") {
-    // Not by revision: with the strategy Recreate, the old set has the highest one until its pods are gone.
+    // Match by template: with Recreate, the old ReplicaSet has the highest revision until its pods are gone.
     const { template } = (workload as Deployment).spec;
     return ownedBy(workload, replicaSets)
       .filter(({ spec }) => templatesEqual(spec.template, template))

@@ -82,7 +82,7 @@ export async function stopWorkloads<T extends Held>(client: WorkloadClient<T>, t
   }
 }
 
-/** Starts the stopped ones among workloads. Returns all of them, dependencies first. */
+/** Starts the stopped workloads among `targets`. Returns all targets, dependencies first. */
 export async function startStopped<T extends Held>(client: WorkloadClient<T>, targets: readonly T[]): Promise<T[]> {
   const started = [];
   for (const target of stopOrder(targets).flat().toReversed()) {
@@ -94,7 +94,7 @@ export async function startStopped<T extends Held>(client: WorkloadClient<T>, ta
   return started;
 }
 
-/** Starts what is stopped or has ended, of workloads and their dependencies. Returns the named and the stopped ones. */
+/** Starts `named` and their dependencies if stopped or ended. Returns `named` and the stopped dependencies. */
 export async function startWorkloads<T extends Held>(
   client: WorkloadClient<T>,
   named: readonly T[],

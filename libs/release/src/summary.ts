@@ -111,7 +111,7 @@ function volumeDetail(claim: KubeObject, result: ObjectChange["result"]): string
   return result === "created" && path !== undefined ? `, mounts ${path}` : "";
 }
 
-/** Returns the lines that a release records, within the bounds of `spec.changes`. A restart counts only without a reason. */
+/** Returns the lines for `spec.changes`, within its bounds. Omits a restart that follows a line of the same service. */
 export function recordedChanges(differences: readonly Difference[]): string[] {
   const lines = [...Map.groupBy(differences, ({ subject }) => subject).values()]
     .flatMap((own) => own.filter(({ topic }, i) => i === 0 || topic !== "restart"))
@@ -188,7 +188,7 @@ function compareService(old: State | undefined, next: State | undefined, changes
   const restarts = isReplaced || isWatched || !jsonEqual(podTemplateOf(old.workload), podTemplateOf(next.workload));
   if (lines.length === 0 && dropped.length > 0) lines.push({ text: "the file has the edits of the web interface" });
   if (lines.length === 0 && annotationsOf(old)[CONFIG_CHECKSUM] !== annotationsOf(next)[CONFIG_CHECKSUM]) {
-    // A checksum is all that the cluster has of the machine's files, and of a dependency with `restart: true`.
+    // Of mounted files and of dependencies with `restart: true`, the cluster stores only a checksum.
     lines.push({
       topic: "restart",
       text: `a mounted file${DEPENDS_ON in annotationsOf(next) ? " or a dependency" : ""} changed`,

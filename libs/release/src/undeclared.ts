@@ -27,7 +27,7 @@ export function undeclaredMembers<T extends Member>(members: readonly T[], files
   return members.filter((one) => used.includes(one.object) || (isVolume(one) && !isDeclaredVolume(one, files)));
 }
 
-/** Returns the services that a claim was made for. One without any is a copy of configuration, and holds no data. */
+/** Returns the services that a claim was created for, or undefined for a copy of configuration, which has no data. */
 export function volumeUsers({ metadata }: KubeObject): string[] | undefined {
   const { [VOLUME_ANNOTATIONS.source]: source = "", [VOLUME_ANNOTATIONS.mounts]: mounts } = metadata.annotations ?? {};
   return mounts?.split("\n").map((mount) => mount.split(":")[0]!) ?? /^anonymous:([^:]+)/.exec(source)?.slice(1);

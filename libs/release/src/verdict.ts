@@ -10,7 +10,7 @@ const UPDATE_START_MS = 60_000;
 const FIRST_START_MS = 120_000;
 /** A service with a volume counts as busy for this long after its last new log line. */
 const BUSY_MS = 15_000;
-/** No controller watches the pod of a Job for `minReadySeconds`, so it gets the default of compose services here. */
+/** How long the pod of a Job must stay ready. Jobs lack `minReadySeconds`; this is its default for services. */
 const JOB_SETTLE_MS = 6_000;
 
 export interface Watched {
@@ -76,7 +76,7 @@ export function evaluate<T extends Watched>(
 
 const WAITING = { phase: "waiting", isProbing: false } as const;
 
-/** Whether a starting service depends on a failing one with a volume. Its log then shows retries, and no migration. */
+/** Whether a starting service depends on a failing service with a volume. Its log lines are then no progress. */
 function waitsForDatabase({ state, workload }: Watched, all: readonly Watched[]): boolean {
   if (state.phase !== "starting") return false;
   const dependencies = parseDependencies(podTemplateOf(workload)?.metadata?.annotations?.[DEPENDS_ON] ?? "") ?? [];
@@ -109,7 +109,7 @@ export function failedServices<T extends Watched>(services: readonly T[], now: n
   return failed.filter(({ wasBroken }) => !wasBroken || isDecided);
 }
 
-/** A service that may be initializing or migrating its data has time for as long as it logs. */
+/** Returns when a start times out. New log lines extend a first start, and the start of a volume's only writer. */
 function startDeadline({ state, isUpdate, probingSince, loggedAt = 0 }: Watched, lastReadyAt: number): number {
   if (probingSince === undefined || state.startMs === undefined) return Infinity;
   const since = Math.max(probingSince, lastReadyAt);

@@ -10,7 +10,7 @@ export const CHANNEL_URL_KEY = "url";
 export const MAX_NAMESPACE_CHANNELS = 10;
 
 const POLL_MS = 250;
-/** Longer than a delivery in flight, the rate limit and the test's own delivery. */
+/** Covers a delivery in flight, the wait for the rate limit, and the delivery of the test message. */
 const TEST_TIMEOUT_MS = 60_000;
 
 /** The API of one namespace. Its errors have the code of their Status. */
@@ -74,7 +74,7 @@ export async function testChannel(store: ChannelStore, name: string): Promise<No
     await store.sleep(POLL_MS);
     const channel = await store.channels.get(name);
     const { spec, status } = channel;
-    // A test that has replaced this one is as recent.
+    // If another client has requested a test since, accept the result of that later test.
     if (status?.testID !== testID && status?.testID !== spec.testID) continue;
     if (!status?.error) return channel;
     throw new UndeliveredError("ServiceUnavailable", `the test message was not delivered: ${status.error}`);

@@ -150,7 +150,7 @@ function folderOf({ volume }: Target): string | undefined {
   return volume?.origin && "folder" in volume.origin ? volume.origin.folder : undefined;
 }
 
-/** A claim that keeps its data only loses the mark of a read-only copy. */
+/** Keeps a claim's data. Returns the change that removes its read-only annotation, if it has one. */
 function keep(target: Target, { progress }: FillOptions): Fill | undefined {
   const { claim, annotations } = target;
   const folder = folderOf(target);
@@ -186,7 +186,7 @@ export function describeFills(fills: readonly Fill[]): string[] {
   return fills.flatMap(({ claim, source }) => (source ? `volume ${claim.name}: copy from ${source.name}` : []));
 }
 
-/** Marks a new claim that awaits a copy. Its class may bind it at once, and it would look used after an interruption. */
+/** Marks a new claim as pending. Otherwise a claim that binds at once would look used after an interrupted apply. */
 export function withPendingMark(change: Change, fills: readonly Fill[]): Change {
   const { object } = change.manifest;
   const isFilled = fills.some(({ claim, source }) => source && claim.name === object.metadata.name);
@@ -201,7 +201,7 @@ export async function fillVolumes(
   changes: readonly Change[],
   progress: Progress,
 ): Promise<void> {
-  // Mark all claims first: the pod that fills one of them also binds those that have to be on its node.
+  // Mark all claims first: the pod that fills one claim also binds the claims that must share its node.
   for (const { claim, source, isRefresh, annotations = {} } of fills) {
     if (!isRefresh) await annotate(claim, source === undefined ? annotations : { [IMPORT_STATE]: "pending" });
   }

@@ -27,7 +27,7 @@ export async function markSavedFolders(client: ApiClient, { name, objects, volum
     const [mark, node] = [metadata.annotations?.[BACKUP_FOLDER], metadata.labels?.[HOSTNAME_LABEL]];
     // An administrator excludes a folder with "false".
     if (spec.hostPath === undefined || namespace !== name || !folders.includes(claim) || mark === "false") continue;
-    // The project that has created a shared volume may be deleted, and its backups then end.
+    // Back up a borrowed volume here too: the backups of its owner end if that project is deleted.
     const isBorrowed = volumes.some((one) => one.claim === claim && one.folder?.isBorrowed);
     const wanted = written.includes(claim) || isBorrowed ? "true" : undefined;
     // The nodes of a local cluster all see the folder, and the volume controller later selects that of its writer.

@@ -17,7 +17,7 @@ import { parseResponse } from "../local/api.ts";
 import type { Change } from "../manifests/apply.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 
-/** Returns undefined if the cluster has none, or the caller may not read them. */
+/** Returns the cluster's settings, or undefined if there are none or the caller may not read them. */
 export async function readSettings(client: ApiClient): Promise<ClusterSettings | undefined> {
   const { name, namespace } = SETTINGS_CONFIGMAP;
   const found = await ignoreForbidden(ignoreNotFound(client.resource<ConfigMap>(CONFIGMAPS, namespace).get(name)));
@@ -69,7 +69,7 @@ async function rejection(
     return undefined;
   } catch (thrown) {
     const { code, message } = errorFrom(thrown);
-    // Other rejections, such as that of a full quota, may end when the old pods do.
+    // Report only Pod Security. Other rejections, such as a full quota, may end once the old pods are gone.
     if (!["Forbidden", "Invalid", "AlreadyExists", "NotFound"].includes(code)) throw thrown;
     return /violates PodSecurity .*/s.exec(message)?.[0];
   }

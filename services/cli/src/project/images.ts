@@ -157,7 +157,7 @@ async function inspectImage(
     result = await api.inspect(request, progress);
   } catch (thrown) {
     if (!hasCode(thrown, "ServiceUnavailable")) throw thrown;
-    // A built-in image needs no node to be found again.
+    // No node is available. The previous result still holds for a built-in image, whose reference is its name.
     if (known?.reference === image && pull !== "always") return known;
     const message = `cannot inspect the image ${image} of ${key}: ${errorFrom(thrown).message}`;
     return {

@@ -10,13 +10,13 @@ import { cliError } from "../errors/problem.ts";
 const asService = (name: string): string => `service:${name}`;
 
 /**
- * Returns the origins of a project once its files have claimed what they name. Throws if the project only has the name
- * of its folder, and another folder of this machine has deployed one of these services or volumes.
+ * Returns the project's origins, with the services and volumes of `files` assigned to their folder. Throws if the
+ * project is named after its folder, and another folder of this machine has deployed one of them.
  */
 export function claimOrigin(project: Project | undefined, members: readonly KubeObject[], files: Conversion): Origin[] {
   const { declared, directory, isNamedByFolder, name } = files;
   const sources = members.map(({ metadata }) => metadata.annotations?.[VOLUME_ANNOTATIONS.source]);
-  // An anonymous volume or the copy of a folder is identified by its service, and outlasts it.
+  // A service counts while its anonymous volume or copied folder exists, since these are identified by the service.
   const services = [...serviceNames(members), ...members.flatMap((one) => volumeUsers(one) ?? [])];
   const existing = [...services.map(asService), ...sources];
   const recorded = withNames(project?.spec.origins ?? [], (one) => existing.includes(one));

@@ -12,7 +12,7 @@ export async function readPulled(client: ApiClient, project: string): Promise<Pi
   return pulledPins(found);
 }
 
-/** Stores the results of `tri pull`. A project without a namespace needs none: the nodes' tags have moved. */
+/** Stores the results of `tri pull`. Skips a project without a namespace: its first apply uses the pulled tags. */
 export async function writePulled(client: ApiClient, project: string, pins: readonly Pin[]): Promise<void> {
   const all = new Map([...(await readPulled(client, project)), ...pins].map((pin) => [pin.image, pin]));
   const data = Object.fromEntries([...all.values()].map((pin, i) => [`image-${i}`, JSON.stringify(pin)]));
@@ -30,7 +30,7 @@ export async function listPins(client: ApiClient, project: string): Promise<stri
   return (await new ImageApi(client, project).list()).images.map(({ name }) => name).filter(isPinnedImageName);
 }
 
-/** Removes those of `pins` that no revision uses. List them before a release, so that a concurrent one keeps its own. */
+/** Removes the `pins` that no revision uses. List them before the release, to spare a concurrent release's pins. */
 export async function removeUnusedPins(client: ApiClient, project: string, pins: readonly string[]): Promise<void> {
   if (pins.length === 0) return;
   const { revisions } = await readHistory(client, project);

@@ -86,7 +86,7 @@ async function summaryOf(client: ApiClient, planned: readonly Change[]): Promise
 }
 
 function additionsOf(changes: readonly Change[]): Difference[] {
-  // The additions of `tri watch` have a line of their own, and are removed.
+  // Skip objects that `tri watch` has changed: the apply removes its fields, and reports that separately.
   return changes.flatMap(({ manifest, before, after }) =>
     before && after && watchManagersOf(after).length === 0 ? addedFields(manifest.object, after) : [],
   );

@@ -1,4 +1,4 @@
-/** Finds the ports that an apply cannot have. Pure. */
+/** Finds the ports of an apply that are already in use. Pure. */
 import { type KubeObject, type Service, keyOf } from "@trireme/api";
 import {
   ANY_ADDRESS,
@@ -28,9 +28,9 @@ export interface Machine {
 export interface PortState {
   /** The Services and managed Ingresses to apply. */
   readonly wanted: readonly KubeObject[];
-  /** Those that remain in the cluster beside them. */
+  /** The Services and Ingresses of the cluster that the apply leaves in place. */
   readonly others: readonly KubeObject[];
-  /** The ports that are published now, and therefore take nothing more from a program. */
+  /** The ports that are already published. They are not checked against the programs of a machine. */
   readonly current: readonly BoundPort[];
   /** Empty if the caller cannot see them. */
   readonly machines: readonly Machine[];

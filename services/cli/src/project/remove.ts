@@ -67,7 +67,7 @@ export async function removeProject(
   const propagationPolicy = deletion.propagationPolicy === "Orphan" ? "Orphan" : "Foreground";
   for (const { object } of deletion.dryRun ? [] : targets.filter(isVolume))
     await removeCopyPods(client, name, object.metadata.name);
-  // A service may use its dependencies while it stops, so their pods and Services outlast it.
+  // Delete dependents first: a service may still use its dependencies while it stops.
   const workloads = targets.filter(({ object }) => podSpecOf(object) !== undefined);
   const dependents = stopOrder(workloads).slice(0, -1);
   for (const group of [...dependents, targets.filter((one) => !dependents.flat().includes(one))])
@@ -95,7 +95,7 @@ export async function removeProject(
   for (const { metadata } of secrets)
     await ignoreNotFound(client.resource<KubeObject>(SECRETS, name).delete(metadata.name));
   await deletePulled(client, name);
-  // The record of whose they are lasts as long as the volumes.
+  // Keep the Project while volumes or services remain: it records which folder deployed them.
   if (current !== undefined && kept.length + undeclared.length === 0)
     await ignoreNotFound(client.resource<KubeObject>(PROJECTS, name).delete(name));
   if (kept.length > 0 || name === "default" || name.startsWith("kube-")) return;

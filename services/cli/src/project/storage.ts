@@ -170,7 +170,7 @@ export async function createFolderVolumes(client: ApiClient, conversion: Convers
   await setFolderModes(client, conversion);
 }
 
-/** Creates the PersistentVolumes of NFS exports, or updates their options. Other callers keep the existing ones. */
+/** Creates or updates the PersistentVolumes of NFS exports. Does nothing if the caller may not create volumes. */
 export async function createNfsVolumes(client: ApiClient, { volumes }: Conversion): Promise<void> {
   const wanted = volumes.flatMap(({ nfs }) => nfs ?? []);
   if (wanted.length === 0 || !(await mayCreateVolumes(client))) return;
@@ -239,7 +239,7 @@ export async function deleteFolderVolumes(
   }
 }
 
-/** Keeps a claim at `down`, and returns a line that says so. As in Docker, an anonymous volume is not mounted again. */
+/** Keeps a claim at `down`, and returns the line to print. As in Docker, an anonymous volume is not mounted again. */
 export async function keepClaim(client: ApiClient, claim: KubeObject, isDryRun: boolean): Promise<string> {
   const { annotations = {}, name, namespace } = claim.metadata;
   const source = annotations[VOLUME_ANNOTATIONS.source] ?? "";

@@ -121,7 +121,7 @@ export class HealthController implements ReconcilerSpec {
     const previous = healthReports.get(namespace, namespace);
     const facts = this.factsOf(namespace);
     const { applications, memory, wakeAt, ...found } = decideReport(facts, previous, this.memories.get(namespace));
-    // A copy needs no person.
+    // Copies of projects raise no alerts.
     const alerts = copyMarkOf({ metadata }) === undefined ? found.alerts : [];
     this.memories.set(namespace, memory);
     if (!jsonEqual([applications, alerts], [previous?.applications ?? [], previous?.alerts ?? []])) {

@@ -5,7 +5,7 @@ import { type Probed, isGoodStatus } from "@trireme/health";
 import type { ControllerContext } from "../../shared/context.ts";
 import type { Probe } from "../../workloads/project/endpoints.ts";
 
-/** The time between two requests for an endpoint. Without a response ever, it doubles up to `silent`. */
+/** The time between two requests for an endpoint. It doubles up to `silent` while the endpoint has never responded. */
 const INTERVAL_MS = { working: 20_000, failing: 5_000, silent: 600_000 };
 /** With many endpoints, the interval grows so that the cluster sends 10 requests per second. */
 const SPACING_MS = 100;

@@ -25,7 +25,7 @@ import { isRestoredBetween } from "./restore-gap.ts";
 
 /** Limit for a phase, as for one run of restic. */
 const PHASE_TIMEOUT_MS = 12 * 3600_000;
-/** Limit for the pods to stop. Those that have stopped stay down meanwhile. */
+/** Timeout for all pods to stop. The pods that have already stopped stay down until then. */
 const STOP_TIMEOUT_MS = 15 * 60_000;
 /** Covers the rounding of a pod's creation time, and the difference between the clocks of the servers. */
 const CLOCK_MARGIN_MS = 2000;
@@ -72,7 +72,7 @@ export function advanceReplacement(
     .map((pod) => ({ type: "stopPod", pod }));
 }
 
-/** Removes the pods that have stayed behind on a lost node. The only writer of a volume is not replaced before that. */
+/** Force-deletes terminating pods on a lost node, since a single writer is not replaced while its pod exists. */
 function dropLostPods(observed: ClaimObserved, members: readonly PersistentVolume[]): ClaimAction[] | undefined {
   const lost = usersOf(observed, members).filter(
     ({ metadata, spec: { nodeName = "" } }) =>
@@ -80,7 +80,7 @@ function dropLostPods(observed: ClaimObserved, members: readonly PersistentVolum
       !isAvailable(observed, nodeName) &&
       members.every((one) => isPinnedElsewhere(one, nodeName)),
   );
-  // The node may still write the other volumes of a pod, and only the pod keeps a second writer from them.
+  // Keep a pod with another single-writer volume: the node may still write it, and the pod blocks a second writer.
   const harmless = lost.filter((pod) => !boundVolumesOf(pod, observed.volumes).some(isSingleWriter));
   return harmless.length === 0 ? undefined : harmless.map((pod) => ({ type: "stopPod", pod, isForced: true }));
 }
@@ -96,7 +96,7 @@ function nextPhase(
   const report = phaseReportOf(members[0]!);
   if (report?.hasFailed) return failed(current, String(report.message));
   const order = Object.keys(REPLACEMENT_PHASES) as ReplacementPhase[];
-  // A controller of the later release continues it.
+  // An unknown phase comes from a newer version of Trireme, whose controller continues the replacement.
   if (!order.includes(phase)) return undefined;
   const following = order.slice(order.indexOf(phase) + 1).find((one) => (phaseRule(one).only ?? source) === source)!;
   const { snapshots = current.snapshots, message = current.message } = report ?? {};
@@ -125,7 +125,7 @@ function nextPhase(
   return podsToStop(observed, members, current).some(isRunning) ? undefined : next;
 }
 
-/** A pod that was created after the block cannot mount the volumes. Deleting it would only create the next one. */
+/** Skips pods that were created after the volumes were blocked: they cannot mount them, and would be recreated. */
 function podsToStop(observed: ClaimObserved, members: readonly PersistentVolume[], { since }: Replacement): Pod[] {
   return usersOf(observed, members).filter(
     ({ metadata, status }) =>

@@ -48,7 +48,7 @@ export function targetClaimOf(claim: PersistentVolumeClaim): string | undefined 
   return `${PREFIX}${request.id.replaceAll(".", "-").slice(0, 36)}-${claim.metadata.uid?.slice(0, 8)}`;
 }
 
-/** Whether the claim is the temporary one of a move that has ended, or has taken its volume. */
+/** Whether the claim is the temporary claim of a move that has ended, or has already taken over its volume. */
 export function isSpentTarget({ claim, sibling, volumes }: ClaimObserved): boolean {
   const owner = controllerOf(claim);
   if (owner?.kind !== "PersistentVolumeClaim" || !claim.metadata.name.startsWith(PREFIX)) return false;
@@ -104,7 +104,7 @@ export function rebind(
   if (target?.status?.phase !== "Bound" || target.metadata.deletionTimestamp) return "the new volume was deleted";
   if (replacementOf(target)?.id !== current.id || target.spec.storageClassName !== storageClassName)
     return "the new volume was changed";
-  // A claim keeps its volume while a pod has it, since unmounting and detaching look the volume up by the claim.
+  // Stop the pods before rebinding: unmounting and detaching find a pod's volume through its claim.
   const users = [...pods, ...(sibling?.(claimOf(target))?.pods ?? [])].filter((pod) => !isPodTerminal(pod));
   if (users.length > 0) return users.flatMap((pod) => (pod.metadata.deletionTimestamp ? [] : { type: "stopPod", pod }));
   if (!mayRebind(claim.status, volumeName, storageClassName)) return [];

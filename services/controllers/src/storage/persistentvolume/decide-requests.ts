@@ -92,7 +92,7 @@ function replace(observed: ClaimObserved, volume: PersistentVolume): Step | unde
   if (source === "upload" && !pods.some(({ metadata }) => metadata.uid === id))
     return { ...backUp(observed, volume), isWaiting: true };
   const started = (source === "class" ? startClassMove : startReplacement)(observed, volume, request);
-  // A request shows no progress while its claim is refused, so that its client withdraws it.
+  // Report no progress until the temporary claim exists, so that the client withdraws a request that is stuck.
   if (Array.isArray(started))
     return { actions: started, isWaiting: true, progress: started.length > 0 ? undefined : { id, phase: "Checking" } };
   if (typeof started === "string") return { progress: { id, phase: "Failed", message: started } };

@@ -93,7 +93,7 @@ export function decideVolume(observed: VolumeObserved): VolumeDecision {
   return mayRebind(claim.status, volume.metadata.name, volume.spec.storageClassName) ? {} : releaseMoved(observed);
 }
 
-/** Treats the volume that a move to another class has left behind as that of a deleted claim. */
+/** Releases the old volume of a move to another class, as if its claim had been deleted. */
 function releaseMoved({ volume, namespace }: VolumeObserved): VolumeDecision {
   const { [VOLUME_REPLACEMENT]: _, [BACKUP_NODE]: __, ...annotations } = volume.metadata.annotations ?? {};
   const marked = { ...annotations, ...(namespace && { [VOLUME_NAMESPACE]: namespaceIdentity(namespace) }) };
@@ -133,7 +133,7 @@ function markBound(volume: PersistentVolume, claim: PersistentVolumeClaim, names
 
 /** Delays the deletion of a released volume. Returns undefined if it is due. */
 function keepForUndo({ volume, hasNode, retention }: VolumeObserved): VolumeDecision | undefined {
-  // The node loses its access to the backups under the claim's name, which another project may take.
+  // Revoke the node's access to the backups: they are stored under the claim's name, which may be reused.
   const { [BACKUP_NODE]: _, ...annotations } = volume.metadata.annotations ?? {};
   if (!retention?.keepMs || !hasNode || isDiscarded(volume) || annotations[VOLUME_NAMESPACE] === undefined)
     return undefined;

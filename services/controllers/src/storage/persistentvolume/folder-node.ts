@@ -27,7 +27,7 @@ export function followWriter(
   const writers = pods
     .filter(({ metadata, status }) => metadata.deletionTimestamp === undefined && status?.phase === "Running")
     .filter((pod) => writableVolumesOf(pod).some((one) => claimNameOf(pod, one) === name));
-  // The folder shares its instant with the other volumes of that pod.
+  // Prefer the writer with the most claims, so that the folder is saved at the same instant as those volumes.
   const most = Math.max(...writers.map((pod) => claimNamesOf(pod).length));
   const nodes = writers.filter((pod) => claimNamesOf(pod).length === most).flatMap(({ spec }) => spec.nodeName ?? []);
   const node = nodes.toSorted()[0] ?? (isDriver && BACKUP_REQUEST in annotations ? idleNode?.() : undefined);

@@ -1,4 +1,4 @@
-/** Keeps a driver volume mounted for the agent. A pod does that, so attachment, credentials and cleanup need no more. */
+/** An idle pod keeps a driver volume mounted for the agent, with the usual attachment, credentials and cleanup. */
 import { type PersistentVolumeClaim, type Pod, isPodTerminal } from "@trireme/api";
 import {
   BACKUP_REQUEST,
@@ -32,7 +32,7 @@ function wantedNode(observed: ClaimObserved): string | undefined {
   const volume = observed.volumes.find((one) => one.metadata.name === spec.volumeName);
   if (volume === undefined || volume.spec.claimRef?.uid !== metadata.uid || !isDriverVolume(volume)) return undefined;
   const replacement = activeReplacementOf(volume);
-  // The switch to another class waits until neither volume has a pod. Only the first volume has that phase.
+  // A class move switches once neither volume has a pod. Only the first volume records the phase `Switching`.
   const first = observed.volumes.find((one) => one.metadata.name === replacement?.volumes[0]);
   if (replacement?.source === "class" && first && activeReplacementOf(first)?.phase === "Switching") return undefined;
   if (replacement && phaseRule(replacement.phase).blocks) return replacement.node;

@@ -100,7 +100,7 @@ function canMount(volume: PersistentVolume, node: Node): boolean {
   return hasDriver && nodeCanAccessVolume(volume, node);
 }
 
-/** Returns a ready node that can mount all of the driver volumes. Prefers one that has them mounted, or has had. */
+/** Returns a ready node that can mount all driver volumes. Prefers the node of their pods, then of their backups. */
 export function mountNodeOf(observed: ClaimObserved, members: readonly PersistentVolume[]): string | undefined {
   const used = usersOf(observed, members).flatMap(({ spec }) => spec.nodeName ?? []);
   const others = (observed.nodes?.() ?? []).flatMap(({ metadata, spec }) => (spec?.unschedulable ? [] : metadata.name));

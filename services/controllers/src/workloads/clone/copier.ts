@@ -87,7 +87,7 @@ export class Copier {
     const { caches, clock } = this.context;
     const { clone, mark } = this;
     const now = clock.now();
-    // The command before this one may have made a backup.
+    // The cache must include a backup that the user has made just before the request.
     await this.context.catchUp([{ resource: PERSISTENTVOLUMES, informer: caches.volumes }]);
     const revision = lastGoodRevision(await this.revisions());
     const version = await this.read(revision);
@@ -137,7 +137,7 @@ export class Copier {
     const { clone, mark } = this;
     const quotas = caches.quotas.list(mark.source);
     for (const one of quotas) await this.create(RESOURCEQUOTAS, moved(mark, one));
-    // Until then, a quota would reject the release.
+    // A quota rejects all objects until it has a status.
     if (!quotas.every(({ metadata }) => caches.quotas.get(mark.name, metadata.name)?.status?.hard))
       throw new TriremeError("Forbidden", "the quota of the copy has no status yet");
     const version = await this.read((await this.revisions()).find((one) => one.revision === clone.status?.revision));

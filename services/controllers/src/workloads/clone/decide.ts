@@ -85,7 +85,7 @@ export function decideClone(observed: Observed): Decision {
   return { requeueAfterMs: Math.max(0, expiryOf(clone) - now), ...step, actions: [...actions, ...step.actions] };
 }
 
-/** A copy that has got its data stays until its time is up, also after a failure. A verification ends with its outcome. */
+/** Whether a clone still needs its copy. A restored copy stays until it expires; a verification's until it ends. */
 function needsCopy({ metadata, spec, status }: ProjectClone): boolean {
   if (metadata.deletionTimestamp !== undefined) return false;
   return status?.completionTime === undefined || (!spec.verify && isConditionTrue(status, "Restored"));
@@ -124,7 +124,7 @@ function nextStep(observed: Observed, clone: ProjectClone): Decision {
   return restore(observed, clone);
 }
 
-/** Counts the copies that have begun or come first, so that concurrent requests cannot exceed the limit. */
+/** Enforces the limit of copies. Counts started and older requests, so that concurrent requests cannot exceed it. */
 function admit({ copies, maxCopies, now, siblings, source }: Observed, clone: ProjectClone): Decision {
   const order = ({ metadata }: ProjectClone): string => `${metadata.creationTimestamp} ${metadata.uid}`;
   const others = siblings.filter(

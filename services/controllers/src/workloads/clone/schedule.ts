@@ -20,8 +20,8 @@ export const INTERVAL_MS = 30 * 60_000;
 const MAX_SHARE = 0.75;
 
 /**
- * Returns a project that is due, has backups and fits. It is first due when it is a day old. A tenant can stay due, and
- * can keep its verification from ending. So the projects take turns, and wait for that of another for at most a day.
+ * Returns a project that is due, has backups and fits. A new project is due after a day. Projects take turns, and wait
+ * at most a day for another verification, since a tenant can stay due or keep its verification from ending.
  */
 export function nextVerification(scheduling: Scheduling): string | undefined {
   const { clones, days, now, projects } = scheduling;

@@ -55,7 +55,7 @@ export function inlineVersion({ metadata: { name }, spec }: Project): ProjectVer
   return { name, objects, inactive: [], images: {}, pins: {} };
 }
 
-/** Whether a revision whose release reached no verdict is what runs now. `planned` is a dry run of its objects. */
+/** Whether a revision without an outcome is applied and running. `planned` is a dry run of its objects. */
 export function isProven(planned: readonly Attempt[], live: Live): boolean {
   return planned.every(({ object, before, after, result }) => {
     if (before === undefined || !isRolledOut(before)) return result === "unchanged";
@@ -125,7 +125,7 @@ export function decideAccept(request: Request): Decision {
       ({ metadata: { name, labels } }) => broken.includes(name) || differing.includes(labels?.[NAME_LABEL] ?? name),
     )
     .map(({ metadata }) => metadata.name);
-  // A rollback restores the checksum of a mounted file but not the file, so its repair looks like no change.
+  // A rollback restores a mounted file's checksum but not the file, so the repaired file may look unchanged.
   const stale = workloads
     .filter((one) => one.kind !== "Job" && podTemplateOf(one)?.metadata?.annotations?.[CONFIG_CHECKSUM] !== undefined)
     .map(({ metadata }) => metadata.name)
@@ -176,7 +176,7 @@ function readded({ project, good, version, skipped }: Request): string[] {
   return serviceNames(version.objects).filter((name) => !kept.includes(name));
 }
 
-/** The damage of an unfinished or failed release must not lower the bar for the next one. */
+/** Returns the state before the release. After an unfinished or failed release, inherits that release's baseline. */
 function baseline(request: Request): Baseline {
   const { project, version, live, working } = request;
   const { step = "Prune", baseline: earlier, returnsTo } = releaseIn(project) ?? {};

@@ -78,7 +78,7 @@ function decide(observation: Observation): Decision & Partial<Pick<Memory, "trac
   try {
     return (DECIDE[observation.type] as (input: Observation) => Decision)(observation);
   } catch (thrown) {
-    // These steps read objects that the API has not validated. A restart would meet the same ones.
+    // These steps read objects that the API has not validated. A restart would fail on the same objects.
     if (observation.type !== "Accept" && observation.type !== "Plan") throw thrown;
     return decideUnreadable({ ...observation, reason: `an object is malformed (${errorFrom(thrown).message})` });
   }

@@ -1,4 +1,4 @@
-/** What follows from a failure. Pure. */
+/** Decides whether a failed release ends or is rolled back. Pure. */
 import type { KubeObject, ProjectProblem, ProjectRevision, ProjectStatus } from "@trireme/api";
 import { type Revision, lastGoodRevision, recoveryProblems, serviceNames } from "@trireme/release";
 import {
@@ -55,7 +55,7 @@ export function leaveInPlace(failing: Failing, state: string, change: ProjectSta
   return finish(failing, "Failed", state + advice, change);
 }
 
-/** Ends a release whose version cannot be read. If it supersedes one that was under way, that one is rolled back. */
+/** Ends a release whose version cannot be read, and rolls back an unfinished release that it supersedes. */
 export function decideUnreadable(moment: Moment & { readonly reason: string }): Decision {
   const problems = [
     { id: "invalid-request", message: `the version cannot be used: ${moment.reason}`, fix: "apply it again" },

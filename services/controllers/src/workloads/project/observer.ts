@@ -105,7 +105,7 @@ export class Observer {
     return { type: "Accept", ...moment, history, good, version, source, skipped, secrets, live, working };
   }
 
-  /** Whether a revision that was adopted, interrupted or slow has proved itself since. */
+  /** Whether the latest revision has no outcome, but runs well now. Its release was adopted, interrupted or slow. */
   private async hasRun(
     project: Project,
     latest: Revision,

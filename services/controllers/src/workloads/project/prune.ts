@@ -1,4 +1,4 @@
-/** The step that removes what has left the version, once that version is good. Pure. */
+/** The step that deletes the objects that a version no longer has, once that version is good. Pure. */
 import {
   type Deployment,
   type KubeObject,

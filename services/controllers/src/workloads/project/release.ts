@@ -44,9 +44,9 @@ export interface Release {
   readonly changed: readonly string[];
   /** The workloads that are replaced even if they are unchanged. */
   readonly stale?: readonly string[];
-  /** Whether it has superseded an unfinished release, whose objects a rejection must not leave in place. */
+  /** Whether it superseded an unfinished release, which must be rolled back if this release is rejected. */
   readonly hasSuperseded?: boolean;
-  /** The option of its spec, which the next spec overwrites. */
+  /** A copy of `spec.removeOrphans`, since the next request overwrites the spec. */
   readonly removesOrphans?: boolean;
   /** The uids of the members that must be gone before the version is applied. */
   readonly obsolete?: readonly string[];
@@ -84,7 +84,7 @@ export interface InRelease extends Moment {
 export const RECHECK_MS = 1000;
 /** How long a deletion is repeated. A webhook or a policy may refuse it for ever. */
 export const REFUSED_MS = 60_000;
-/** A short timeout for a release does not apply to the return from it. */
+/** Minimum timeout of a rollback, even if the release had a shorter timeout. */
 const MIN_ROLLBACK_MS = 120_000;
 /** An outage of the control plane uses up a timeout, so a leader watches at least this long before it applies one. */
 const MIN_WATCH_MS = 30_000;
@@ -92,7 +92,7 @@ const MAX_PROBLEMS = 20;
 
 export const releaseIn = (project: Project): Release | undefined => project.status?.release as Release | undefined;
 
-/** Whether the objects of the last release may be applied, without a verdict or with a rollback to come. */
+/** Whether the last release may have applied objects, and its verdict or its rollback is still to come. */
 export const isUnderWay = (project: Project): boolean =>
   !["Prune", "Done"].includes(releaseIn(project)?.step ?? "Done");
 
@@ -161,7 +161,7 @@ export function withRevision(
   ]);
 }
 
-/** Sets the outcome of the latest revision. One that has been good is not the cause of a later failure. */
+/** Sets the outcome of the latest revision. A good revision stays good, since a later failure has another cause. */
 export function withOutcome(history: readonly ProjectRevision[] = [], outcome: "good" | "failed"): ProjectRevision[] {
   return history.map((one) => (one === history.at(-1) && one.outcome !== "good" ? { ...one, outcome } : one));
 }

@@ -84,7 +84,7 @@ function unchecked({ live, release }: Verifying): KubeObject[] {
 const checkedEndpoints = (verifying: Verifying): readonly Endpoint[] =>
   unchecked(verifying).length > 0 ? verifying.release.baseline.endpoints : [];
 
-/** Returns the workloads that are as the release has applied them, and the skipped ones that may show their errors. */
+/** Returns the workloads that still have their stamp, and the skipped workloads that may show their errors. */
 export function trackedServices(verifying: Verifying): Tracked[] {
   const { live, release, version } = verifying;
   const { baseline, changed, returnsTo, skipped } = release;
