@@ -36,6 +36,13 @@ export function checkAnchors({ path, text }: RepoFile, documents: ReadonlyMap<st
   });
 }
 
+/** Reports the TypeScript files that a document names in backticks, and that none of `paths` ends with. */
+export function checkFileNames({ path, text }: RepoFile, paths: readonly string[]): Violation[] {
+  return [...text.matchAll(/`(\w[\w./-]*\.tsx?)`/g)]
+    .filter(([, name]) => !paths.some((one) => one === name || one.endsWith(`/${name}`)))
+    .map(([, name]) => ({ path, rule: "files", message: `${name} does not exist` }));
+}
+
 /**
  * Checks that a comment follows each shell block: `<!-- not run -->`, or `<!-- run: SUITE -->` if tests in test/SUITE
  * read their commands from it. `isRead` reports whether a file of a suite names the page.

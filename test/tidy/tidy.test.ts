@@ -6,6 +6,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { checkFileNames } from "./documents.ts";
 import { checkFolderLayers, checkSizes, findCycles, findMutualFolders } from "./folders.ts";
 import { checkLinks, checkName, checkReasons, checkTopLevel, checkVersions, dependenciesOf } from "./house.ts";
 import { LABELS_PATH, checkLabels, definedLabels } from "./labels.ts";
@@ -111,6 +112,13 @@ describe("the repository", () => {
     const exists = (path: string): boolean => existsSync(join(ROOT, path));
     expect(describeAll(documents.flatMap((file) => checkLinks(file, exists)))).toEqual([]);
     expect(checkLinks({ path: "README.md", text: "[x](nowhere.md)" }, exists)).toHaveLength(1);
+  });
+
+  it("names only existing files in designs", () => {
+    const paths = sources.map((file) => file.path);
+    const designs = files.filter((file) => file.path.endsWith("DESIGN.md"));
+    expect(describeAll(designs.flatMap((file) => checkFileNames(file, paths)))).toEqual([]);
+    expect(checkFileNames({ path: "DESIGN.md", text: "`tidy/repo.ts`, `idy/repo.ts`" }, paths)).toHaveLength(1);
   });
 
   it("has only the top-level entries of the design", () => {
