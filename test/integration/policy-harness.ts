@@ -78,7 +78,6 @@ const proxy = new ServiceProxy({
     address: addressOf(self),
     podCidr: cidrOf(self),
     podCidrs: NODES.map(cidrOf),
-    proxyTargets: NODES.map(cidrOf),
     allowsMetadata: objects.allowsMetadata ?? false,
     servers: [],
     nodes: NODES.map(addressOf),

@@ -255,7 +255,6 @@ export class Network {
       [...new Set(values.filter((value) => value !== undefined))].toSorted();
     return {
       podCidrs: valid([...nodes.map((node) => parseIpv4Cidr(node.spec?.podCIDR)), podCidr]),
-      proxyTargets: valid(nodes.map((node) => parseIpv4Cidr(node.spec?.podCIDR))),
       allowsMetadata: settings.current["network.cloud-metadata"] === "allow",
       loadBalancer: settings.current["services.load-balancer"],
       isExcluded: own !== undefined && isExcludedFromLoadBalancers(own),

@@ -21,8 +21,6 @@ export interface NodeNetwork {
   readonly podCidr?: Ipv4Cidr;
   /** Pod CIDRs of all nodes. Traffic between them is not masqueraded. */
   readonly podCidrs: readonly Ipv4Cidr[];
-  /** Pod CIDRs to which the ingress proxy connects from its own source address. */
-  readonly proxyTargets?: readonly Ipv4Cidr[];
   /** Whether pods may connect to the cloud's metadata service. */
   readonly allowsMetadata?: boolean;
   /** The setting `services.load-balancer`. */

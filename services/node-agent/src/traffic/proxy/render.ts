@@ -62,7 +62,6 @@ export function baseTable(network: NodeNetwork): NftTable {
   const sets = [
     // nft rejects overlapping ranges without auto-merge.
     set("pod-cidrs", "ipv4_addr; flags interval; auto-merge", network.podCidrs),
-    set("proxy-targets", "ipv4_addr; flags interval; auto-merge", network.proxyTargets ?? []),
     set("closed-metadata", "ipv4_addr", network.allowsMetadata === true ? [] : METADATA),
     ...serviceTable([]).sets,
     ...closedPorts(network),
@@ -254,9 +253,7 @@ function translations({ podCidr }: NodeNetwork): [string, NftChain][] {
     baseChain(
       "nat-postrouting",
       "nat hook postrouting priority srcnat",
-      ...(podCidr === undefined
-        ? []
-        : [`meta skgid ${PROXY_GID} ip daddr @proxy-targets snat to ${proxySource(podCidr)}`]),
+      ...(podCidr === undefined ? [] : [`meta skgid ${PROXY_GID} ip daddr @pod-cidrs snat to ${proxySource(podCidr)}`]),
       `meta mark & ${MARK} == ${MARK} masquerade fully-random`,
       "ct status dnat ip saddr . ip daddr @hairpins masquerade fully-random",
       ...(podCidr === undefined ? [] : [toOutside]),
