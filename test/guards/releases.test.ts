@@ -1,7 +1,6 @@
 /** Goal: a revision is good only if it has run, the last request prevails, and no folder takes the data of another. */
 import { randomBytes } from "node:crypto";
 import { mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { gzipSync } from "node:zlib";
 import {
   CONFIGMAPS,
   DEPLOYMENTS,
@@ -124,28 +123,6 @@ describe("after a good release", () => {
     await submit(bad);
     expect(await settled()).toBe("Failed; good failed; bad");
     expect(JSON.stringify(await projects().get(name))).toContain("does not match its digest");
-  });
-
-  it.each([
-    ["with outcomes", { "trireme.dev/outcome": "good" }, "good good"],
-    ["without outcomes", {}, "none good"],
-  ])("adopts numbered revisions %s, restarts nothing, and rolls back to them", async (_, labels, outcomes) => {
-    const [own] = await listVersionSecrets(store());
-    for (const [i, image] of ["v0", "v1"].entries()) {
-      const stored = { revision: i + 7, time: new Date(), cause: "apply", application: await versionWith(image) };
-      const data = { revision: gzipSync(JSON.stringify(stored)).toString("base64") };
-      await secrets().create({ metadata: { name: `tri.revision.${i + 7}`, labels }, type: own!.type!, data });
-    }
-    await secrets().delete(own!.metadata.name);
-    const [pod] = (await client.resource<KubeObject>(PODS, name).list()).items;
-    await projects().delete(name);
-    await up({ web: "v1" });
-    expect(await settled()).toBe(`Succeeded; ${outcomes}; v1`);
-    // The first request may also be the bad one.
-    await projects().delete(name);
-    await expect(up({ web: "bad" })).rejects.toThrow("rolled back to revision 8");
-    expect(await settled()).toBe(`RolledBack; ${outcomes} failed good; v1`);
-    expect((await client.resource<KubeObject>(PODS, name).list()).items).toEqual([pod]);
   });
 
   it("down ends a release that is under way", async () => {

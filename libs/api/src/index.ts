@@ -81,7 +81,6 @@ export {
   tooManyElements,
 } from "./schema/decode.ts";
 export { asGoMap, stringifyObject, withGoEscapes } from "./schema/go-json.ts";
-export { repairTimes } from "./schema/repair-times.ts";
 export {
   type Field,
   type Fields,

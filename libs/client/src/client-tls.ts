@@ -24,10 +24,7 @@ export function secureContextOf(tls: ClientTls): SecureContext {
   return context;
 }
 
-/**
- * Runs Node's server identity check and also rejects `system:` common names. Older releases signed node serving
- * certificates with the cluster CA, and a node must not be able to impersonate an apiserver.
- */
+/** Runs Node's server identity check and also rejects `system:` common names, so that no node poses as an apiserver. */
 export function checkServer(host: string, certificate: PeerCertificate): Error | undefined {
   const name = String(certificate.subject?.CN ?? "");
   if (name.startsWith("system:")) return new Error(`the certificate belongs to "${name}", not to an apiserver`);

@@ -50,7 +50,7 @@ export const EMPTY_RESOURCES_PATH = "/trireme/v1/empty-resources";
 
 /**
  * Returns the custom resources, as `<plural>.<group>`, that have no objects in the apiserver's cache. Returns none if
- * the apiserver does not serve this list, as in older releases.
+ * the request is refused.
  */
 export async function discoverEmptyResources(client: Pick<ApiClient, "raw">): Promise<ReadonlySet<string>> {
   const { status, body } = await client.raw("GET", EMPTY_RESOURCES_PATH);

@@ -1,7 +1,7 @@
 /** The cost of the permanent loss of nodes, for each namespace. Storage systems and backups are assumed to survive. */
 import * as api from "@trireme/api";
 import type { Node, PersistentVolume, Pod } from "@trireme/api";
-import { createPrng, ignoring } from "@trireme/base";
+import { createPrng } from "@trireme/base";
 import * as extensions from "@trireme/extensions";
 import * as scheduling from "@trireme/scheduling";
 import { type List, type Lists, listEach } from "./facts.ts";
@@ -43,11 +43,8 @@ export async function gatherLossFacts(
   servers: LossFacts["servers"],
   now: number,
 ): Promise<LossFacts | undefined> {
-  // A server of an older release does not serve every resource.
-  const lists = await ignoring("NotFound", listEach(list, RESOURCES, undefined));
-  return lists && Object.keys(RESOURCES).every((key) => key in lists)
-    ? ({ ...lists, servers, now } as LossFacts)
-    : undefined;
+  const lists = await listEach(list, RESOURCES, undefined);
+  return Object.keys(RESOURCES).every((key) => key in lists) ? ({ ...lists, servers, now } as LossFacts) : undefined;
 }
 
 /** Returns the worst cost for each namespace if the nodes `lost` fail together, or by default if any one node fails. */

@@ -13,7 +13,7 @@ export const REVOCATIONS_PATH = "/trireme/v1/revocations";
 export const ROOT_GROUP = "system:trireme:root";
 
 /**
- * The claim of a token with the credentials that have requested it. Earlier releases and other verifiers ignore it. The
+ * The claim of a token with the credentials that have requested it. Other verifiers ignore it. The
  * ServiceAccount of a user has a copy in an annotation of this name, as JSON, which only `tri user list` relies on.
  */
 export const REQUESTERS = "trireme.dev/requesters";

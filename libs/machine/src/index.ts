@@ -74,7 +74,7 @@ export {
 } from "./mounts/kubelet-dir.ts";
 export { mountPoints, mountsBelow, unmountBelow } from "./mounts/unmount.ts";
 export { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
-export { commandOf, restartOutdated, runsCurrentSpecs, stopProcesses } from "./processes/outdated.ts";
+export { restartOutdated, runsCurrentSpecs, stopProcesses } from "./processes/outdated.ts";
 export { isAlive, processIdOf, readLivePid, writePidFile } from "./processes/process-id.ts";
 export {
   type Programs,

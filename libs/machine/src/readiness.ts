@@ -30,8 +30,7 @@ export async function waitReady(host: Machine): Promise<void> {
 }
 
 function endpointsOf(host: Machine): RequestOptions[] {
-  // Skip TLS verification: only the status code matters, and after an upgrade the agent's certificate may be signed by
-  // a different CA.
+  // Skip TLS verification: only the status code matters, and a node does not have the CA of its agent's certificate.
   const agent = isNode(host) ? [{ port: PORTS.agentHttps, rejectUnauthorized: false }] : [];
   if (host.role === "node") return agent;
   const read = (file: string): Buffer => readFileSync(`${host.dir}/pki/${file}`);

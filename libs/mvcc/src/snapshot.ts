@@ -9,12 +9,10 @@ import { type Version, isTombstone, versionAt } from "./version.ts";
 
 /**
  * Snapshot format version, stored in the first byte. Increment it when the format changes, and keep older formats
- * readable. Format 1 held only keys. From format 2 on, every frame after the first starts with its kind.
+ * readable. Every frame after the first starts with its kind.
  */
 const FORMAT = 2;
-const KEYS_ONLY_FORMAT = 1;
 
-/** Frame kinds of format 2. */
 const FRAME = { keys: 1, leases: 2, alarms: 3, members: 4, removedMembers: 5, checkpoints: 6 } as const;
 
 const ALARM_TYPES: readonly AlarmType[] = ["noSpace", "corrupt"];
@@ -135,7 +133,6 @@ function framesOf<T>(kind: number, items: readonly T[], write: (writer: FrameWri
 
 /** Restores a store from the frames of a snapshot, in order. */
 export class SnapshotReader {
-  private format = FORMAT;
   private state: { revision: number; compactRevision: number; appliedIndex: number } | undefined;
   private readonly heads: Version[] = [];
   private readonly leases: Lease[] = [];
@@ -147,14 +144,12 @@ export class SnapshotReader {
   push(frame: Uint8Array): void {
     const reader = new FrameReader(frame);
     if (this.state === undefined) {
-      this.format = reader.byte();
-      if (this.format !== FORMAT && this.format !== KEYS_ONLY_FORMAT) {
-        throw new TriremeError("Invalid", `unknown snapshot format ${this.format}`);
-      }
+      const format = reader.byte();
+      if (format !== FORMAT) throw new TriremeError("Invalid", `unknown snapshot format ${format}`);
       this.state = { revision: reader.integer(), compactRevision: reader.integer(), appliedIndex: reader.integer() };
       return;
     }
-    const kind = this.format === KEYS_ONLY_FORMAT ? FRAME.keys : reader.byte();
+    const kind = reader.byte();
     while (!reader.atEnd) this.item(kind, reader);
   }
 

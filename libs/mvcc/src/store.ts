@@ -262,11 +262,6 @@ export class MvccStore {
     return store;
   }
 
-  /** Backfills the member list after loading an old-format snapshot that lacks it. Otherwise a no-op. */
-  setMissingMembers(members: readonly MemberInfo[]): void {
-    if (this.memberState.size === 0 && this.memberState.removed().length === 0) this.memberState = new Members(members);
-  }
-
   /** Creates a store from a snapshot. `heads` are the newest versions in key order, linked to the older ones. */
   static fromChains(
     state: { readonly revision: number; readonly compactRevision: number; readonly appliedIndex: number },

@@ -199,23 +199,9 @@ describe("snapshots", () => {
     expect(keys(copy)).toEqual(["b"]);
   });
 
-  it("of format 1 are still readable", () => {
-    const { store, run } = setUp();
-    for (const key of ["a", "b"]) run(put(key));
-    const reader = new SnapshotReader();
-    for (const [at, frame] of bytesOf(store).entries()) {
-      if (at === 0) reader.push(Uint8Array.of(1, ...frame.subarray(1)));
-      else if (frame[0] === 1) reader.push(frame.subarray(1));
-    }
-    const old = reader.finish();
-    expect(keys(old)).toEqual(["a", "b"]);
-    // Format 1 has no members. They are set from the configuration, but never replace existing ones.
-    old.setMissingMembers([{ id: 4n, name: "four", peerUrls: [], clientUrls: [] }]);
-    old.setMissingMembers([]);
-    expect(old.members.list().map(({ name }) => name)).toEqual(["four"]);
-    old.apply(old.appliedIndex + 1, { type: "memberRemove", id: 4n });
-    old.setMissingMembers([{ id: 4n, name: "four", peerUrls: [], clientUrls: [] }]);
-    expect(old.members.size).toBe(0);
+  it("of format 1 are rejected", () => {
+    const [head] = bytesOf(setUp().store);
+    expect(() => new SnapshotReader().push(Uint8Array.of(1, ...head!.subarray(1)))).toThrow("snapshot format 1");
   });
 
   it("are consistent despite writes, grants, compactions and trims between frames", () => {

@@ -52,6 +52,8 @@ export const BACKDATE_MS = 10 * 60_000;
 const DAY_MS = 24 * 60 * 60_000;
 /** A CA cannot be renewed like a leaf certificate, so it must stay valid if the clock is set back. */
 const CA_BACKDATE_MS = 2 * 365 * DAY_MS;
+/** The CAs of releases before 0.3.0 were backdated by only ten minutes. */
+const OLD_CA_LIFETIME_MS = 3650 * DAY_MS + 10 * 60_000;
 const EC_P256 = { name: "ECDSA", namedCurve: "P-256" } as const;
 const SIGNING = { name: "ECDSA", hash: "SHA-256" } as const;
 
@@ -135,12 +137,10 @@ function leafOf(library: typeof x509, cert: string): Leaf {
   return { subject: subjectName, publicKey, extensions: kept };
 }
 
-/** The DER encoding of the OID 2.5.29.35. Searching for it avoids loading the library. */
-const AUTHORITY_KEY_ID = Buffer.from("0603551d23", "hex");
-
-/** Whether a certificate (PEM) identifies its issuer's key. Those of older releases do not, and strict clients reject them. */
-export function hasAuthorityKeyId(cert: string): boolean {
-  return new X509Certificate(cert).raw.includes(AUTHORITY_KEY_ID);
+/** Whether a release before 0.3.0 created a CA (PEM), and thus its cluster. An upgrade keeps the CA. */
+export function isOfOldRelease(ca: string): boolean {
+  const { fromMs, toMs } = validityOf(ca);
+  return toMs - fromMs === OLD_CA_LIFETIME_MS;
 }
 
 /** Signs a certificate for a public key (SPKI, DER). */

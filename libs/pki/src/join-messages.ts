@@ -42,8 +42,8 @@ export interface JoinRequest extends IdentityRequests {
   readonly host: string;
   /** Name of the machine to replace. The join is rejected unless the token names the same machine. */
   readonly replace?: string;
-  /** Set by a joining server if it trusts the node CA. */
-  readonly nodeAuthority?: boolean;
+  /** Release 0.3.0 rejects a server without it. */
+  readonly nodeAuthority?: true;
   /** The {@link STORAGE_FORMAT} of its release. */
   readonly storageFormat?: number;
 }
@@ -67,8 +67,6 @@ export interface ClusterFacts {
 export interface SignedIdentities {
   readonly certificates: Readonly<Record<string, string>>;
   readonly bus: Readonly<Record<string, string>>;
-  /** Whether the node CA signed the certificates. The node CA is used only once all servers trust it. */
-  readonly nodeAuthority?: boolean;
   /** The certificates (PEM) of the cluster CA that a node must trust: one, or two during a rotation. */
   readonly ca?: string;
 }
@@ -123,10 +121,7 @@ export interface HostData {
   /** Host id; see {@link hostIdOf}. */
   readonly hostId: string;
   readonly joined: string;
-  /**
-   * On a server: it trusts the node CA. On a node: its certificate was issued by the node CA, so certificates from the
-   * cluster CA no longer authenticate it.
-   */
+  /** Without it, release 0.3.0 signs and accepts node certificates of the cluster CA. */
   readonly nodeAuthority?: "true";
   /** On a server: the newest format of stored objects that it reads. */
   readonly storageFormat?: string;

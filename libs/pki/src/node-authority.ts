@@ -66,17 +66,9 @@ export async function ensureNodeAuthority(pkiDir: string): Promise<Ca> {
   return nodeCa;
 }
 
-/**
- * Returns whether this server trusts the node CA, which is the case once a `tri` release that supports it has
- * configured the machine, including nats-server.
- */
-export function acceptsNodeAuthority(pkiDir: string): boolean {
-  return existsSync(join(pkiDir, `${CLIENT_AUTHORITIES_FILE}.crt`));
-}
-
-/** Returns the base name of the CA bundle used to verify client certificates. */
+/** Returns the base name of the CA bundle that verifies client certificates. Tests have no node CA. */
 export function clientAuthoritiesOf(pkiDir: string): string {
-  return acceptsNodeAuthority(pkiDir) ? CLIENT_AUTHORITIES_FILE : "ca";
+  return existsSync(join(pkiDir, `${CLIENT_AUTHORITIES_FILE}.crt`)) ? CLIENT_AUTHORITIES_FILE : "ca";
 }
 
 /** Whether a certificate was issued by the node CA. The certificate must already have been verified. */

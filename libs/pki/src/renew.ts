@@ -1,6 +1,6 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
-import { type Ca, hasAuthorityKeyId, rekey, validityOf } from "./ca.ts";
+import { type Ca, rekey, validityOf } from "./ca.ts";
 import { decideRenewal } from "./decide-renewal.ts";
 import { writePrivateFile } from "./files.ts";
 
@@ -10,7 +10,7 @@ import { writePrivateFile } from "./files.ts";
  */
 export function needsRenewal(cert: string, ca: Ca, nowMs: number): boolean {
   if (nowMs < validityOf(ca.cert).fromMs) return false;
-  return decideRenewal([validityOf(cert)], [], nowMs).certificates || !hasAuthorityKeyId(cert);
+  return decideRenewal([validityOf(cert)], [], nowMs).certificates;
 }
 
 /** Matches a client certificate and its key in a kubeconfig, as JSON or as the YAML that kubectl rewrites it to. */

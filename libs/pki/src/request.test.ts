@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { X509Certificate, createPrivateKey } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { describe, expect, it, onTestFinished } from "vitest";
 import {
@@ -8,7 +8,6 @@ import {
   createRequest,
   createSigningKey,
   fingerprintOf,
-  hasAuthorityKeyId,
   issue,
   parseRequest,
   publicKeyOf,
@@ -158,14 +157,7 @@ it("issues and renews certificates that pass strict verification", async () => {
   writeKeyPair(dir, "ca", ca);
   const verify = (cert: string): string => openssl(`verify -x509_strict -CAfile ${dir}/ca.crt`, cert);
   const { cert } = await issue({ ca, cn: "a", sans: ["a"], server: true });
-  writeFileSync(`${dir}/extensions`, "subjectKeyIdentifier=none\nauthorityKeyIdentifier=none\nsubjectAltName=DNS:a\n");
-  const old = openssl(
-    `x509 -req -CA ${dir}/ca.crt -CAkey ${dir}/ca.key -extfile ${dir}/extensions`,
-    opensslRequest(P256),
-  );
-  expect(() => verify(old)).toThrow("Missing Authority Key Identifier");
-  expect([cert, old].map(hasAuthorityKeyId)).toEqual([true, false]);
-  for (const one of [cert, await resign(cert, ca), await resign(old, ca)]) expect(verify(one)).toBe("stdin: OK\n");
+  for (const one of [cert, await resign(cert, ca)]) expect(verify(one)).toBe("stdin: OK\n");
 });
 
 it("rejects a request for an unsupported type of name", async () => {

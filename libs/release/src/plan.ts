@@ -12,9 +12,8 @@ import { TriremeError } from "@trireme/base";
 import { type Conversion, type Pin, type ProjectVersion, type ServiceImage, isVolume } from "@trireme/compose";
 import { IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT, ingressHostsOf } from "@trireme/extensions";
 import { asMember, leavingMembers, writtenBy } from "./deletions.ts";
-import { withCurrentVolumes } from "./old-revisions.ts";
 import { isSameVersion } from "./revisions.ts";
-import { rollbackProblems } from "./rollback-data.ts";
+import { rollbackProblems, withCurrentClasses } from "./rollback-data.ts";
 import { idOf, serviceNames, versionOf, withoutSkipped } from "./selection.ts";
 import type { ProjectRecord } from "./store.ts";
 import { type Difference, type ObjectChange, summarize } from "./summary.ts";
@@ -82,7 +81,7 @@ export function fileRequest(
     Object.fromEntries(Object.entries(values).filter(([service]) => conversion.inactive.includes(service)));
   const version = {
     ...versionOf(whole, skipped, latest),
-    images: ofInactive(latest?.images),
+    images: {},
     pins: { ...ofInactive(latest?.pins), ...Object.fromEntries([...pins].map(([{ service }, pin]) => [service, pin])) },
     ...recorded,
   };
@@ -96,7 +95,7 @@ export function rollbackRequest(deployed: Deployed, revision: number): ReleaseRe
   const { members, revisions, warnings } = deployed;
   const found = revisions.find((one) => one.revision === revision);
   if (!found) throw new TriremeError("NotFound", [`revision ${revision} is not available`, ...warnings].join("\n"));
-  const version = withCurrentVolumes(found.version, revisions.at(-1)!.version);
+  const version = withCurrentClasses(found.version, revisions.at(-1)!.version);
   const spec = { cause: `rollback to ${revision}`, removeOrphans: true };
   return { deployed, version, spec, problems: rollbackProblems(members, { revision, version }) };
 }

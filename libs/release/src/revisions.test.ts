@@ -17,7 +17,6 @@ function history(...entries: string[]): Revision[] {
 it.each([
   ["a failed revision, and one that equals the latest", ["a good", "b good", "c failed", "b good"], 1],
   ["nothing after a failure", ["a good", "b good", "c failed"], 2],
-  ["a version that has failed under another number", ["a", "b", "b failed", "c good"], 1],
   ["a revision without an outcome", ["a good", "b", "c good"], 1],
   ["one that was superseded, even without a good one", ["a none ann", "b good"], undefined],
 ])("a rollback skips %s", (_, entries, revision) => {

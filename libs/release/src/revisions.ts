@@ -20,7 +20,7 @@ export function storedForm(version: ProjectVersion): ProjectVersion {
 /** Compares all that a release acts on. The order of the objects does not count. */
 export function isSameVersion(a: ProjectVersion, b: ProjectVersion): boolean {
   const comparable = (version: ProjectVersion): object => {
-    // Adopted versions have no list of declared services.
+    // Inline versions have no list of declared services.
     const { objects, ...rest } = storedForm({
       ...version,
       checksumKey: undefined,
@@ -50,14 +50,9 @@ export function lastGoodRevision<T extends ProjectRevision>(history: readonly T[
   return history.findLast(({ outcome }) => outcome === "good");
 }
 
-/**
- * Returns the newest good revision that differs from the latest. Without one, an adopted revision that has not failed
- * counts, since older releases recorded no outcomes. Those have no author.
- */
+/** Returns the newest good revision that differs from the latest. */
 export function previousRevision(history: readonly Revision[]): Revision | undefined {
-  const failed = history.filter(({ outcome }) => outcome === "failed").map(({ digest }) => digest);
-  const others = history.filter(({ version }) => !isSameVersion(version, history.at(-1)!.version));
-  return lastGoodRevision(others) ?? others.findLast(({ author, digest }) => !author && !failed.includes(digest));
+  return lastGoodRevision(history.filter(({ version }) => !isSameVersion(version, history.at(-1)!.version)));
 }
 
 /** Drops the revisions beyond the limit, except for the last good one. */

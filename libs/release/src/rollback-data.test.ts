@@ -1,8 +1,7 @@
 import type { KubeObject } from "@trireme/api";
 import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
-import { holdingsBefore, recoveryProblems, rollbackProblems } from "./rollback-data.ts";
-import { withCurrentVolumes } from "./old-revisions.ts";
+import { holdingsBefore, recoveryProblems, rollbackProblems, withCurrentClasses } from "./rollback-data.ts";
 
 function db(claimName?: string, readOnly = false): KubeObject {
   const containers = [{ volumeMounts: [{ name: "v", mountPath: "/data", readOnly }] }];
@@ -19,7 +18,7 @@ const claim = (name: string, annotations = {}): KubeObject => ({
   metadata: { name, annotations },
 });
 
-/** A revision of release 0.2.0, which did not inspect images. */
+/** A revision without inspected images, as of a Project with inline objects. */
 const uninspected = (...objects: KubeObject[]) => ({
   revision: 1,
   version: { name: "app", objects, inactive: [], images: {} },
@@ -60,7 +59,7 @@ describe("the return from a failed release", () => {
     expect(recoveryProblems(release(db(), leftOver), uninspected(db()))).toEqual([]);
   });
 
-  it("does not undo an earlier switch, or drop the data that was imported from a pod of 0.2.0", () => {
+  it("does not undo an earlier switch, or drop the data that was imported from a pod", () => {
     expect(recoveryProblems(release(db("new")), inspected(db("old")))).toEqual(problem("would get the volume old"));
     expect(recoveryProblems(release(db(), claim("new")), uninspected(db()))).toEqual(problem("would get no volume"));
   });
@@ -81,9 +80,8 @@ it.each([
   );
 });
 
-it("a service of 0.2.0 keeps its data in a later revision that has skipped it", () => {
-  const version = { ...uninspected(db()).version, pins: {} };
-  const current = inspected(db("a"), claim("a", { [VOLUME_ANNOTATIONS.source]: "anonymous:db:/data" })).version;
-  expect(rollbackProblems(current.objects, { revision: 1, version })).toEqual(problem("would get no volume"));
-  expect(rollbackProblems(current.objects, { revision: 1, version: withCurrentVolumes(version, current) })).toEqual([]);
+it("a rollback keeps the class of a volume that has moved since the revision", () => {
+  const data = claim("data", { [VOLUME_ANNOTATIONS.source]: "volume:data" });
+  const on = (storageClassName: string) => uninspected({ ...data, spec: { storageClassName } } as KubeObject).version;
+  expect(withCurrentClasses(on("local-path"), on("disk"))).toEqual(on("disk"));
 });

@@ -1,13 +1,14 @@
 /** The checks that stop a rollback before a service would start without its data, or with more access. */
 import {
   type KubeObject,
+  type PersistentVolumeClaim,
   type ProjectProblem,
   type Service,
   podSecurityViolations,
   podSpecOf,
   podTemplateOf,
 } from "@trireme/api";
-import { type MountPoint, liveMounts } from "@trireme/compose";
+import { type MountPoint, type ProjectVersion, liveMounts } from "@trireme/compose";
 import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import type { Revision } from "./revisions.ts";
 import { ownerOf } from "./selection.ts";
@@ -30,6 +31,22 @@ function claimMounts(objects: readonly KubeObject[]): ClaimMount[] {
 
 function claimNames(objects: readonly KubeObject[]): string[] {
   return objects.flatMap(({ kind, metadata }) => (kind === "PersistentVolumeClaim" ? metadata.name : []));
+}
+
+/**
+ * Returns the target of a rollback with the classes and modes that its claims have in the `current` version. These are
+ * immutable, and a volume may have moved since the target.
+ */
+export function withCurrentClasses(target: ProjectVersion, current: ProjectVersion): ProjectVersion {
+  const claims = current.objects.filter(({ kind }) => kind === "PersistentVolumeClaim");
+  const objects = target.objects.map((object) => {
+    const now = claims.find(({ kind, metadata }) => kind === object.kind && metadata.name === object.metadata.name);
+    if (now?.metadata.annotations?.[VOLUME_ANNOTATIONS.source] === undefined) return object;
+    const [old, { spec }] = [object as PersistentVolumeClaim, now as PersistentVolumeClaim];
+    if (old.spec?.volumeName ?? spec?.volumeName) return object;
+    return { ...old, spec: { ...spec, resources: old.spec?.resources } } as KubeObject;
+  });
+  return { ...target, objects };
 }
 
 /** Returns the reasons against a rollback that a user requests. `current` are the members of the project. */

@@ -17,10 +17,6 @@ const VERSION = { name: "app", objects: [SECRET], inactive: [], images: {} };
 const ENTRY = { time: "2026-01-01T00:00:00Z", cause: "apply" };
 
 const parse = (change: object) => checkedVersion("app", { ...VERSION, ...change });
-const numbered = (revision: number, content: unknown, labels = {}): Secret => ({
-  metadata: { name: `tri.revision.${revision}`, labels },
-  data: { revision: gzipSync(JSON.stringify(content)).toString("base64") },
-});
 
 test.each([
   ["is not part of app", { kind: "Secret", metadata: { name: "x", namespace: "kube-system" } }],
@@ -68,21 +64,24 @@ test("bounds the values and services of a version, but not the JSON in its files
   expect(await read({ inactive: Array.from({ length: 2001 }, String) })).toBe("it names too many services");
 });
 
-test("adopts numbered Secrets in order, without their author, and skips malformed ones", async () => {
-  const secrets = [
-    numbered(10, { ...ENTRY, revision: "3", author: "forged", outcome: "good" }),
-    numbered(9, ENTRY, { "trireme.dev/outcome": "good" }),
-    ...[null, { ...ENTRY, cause: {} }, { ...ENTRY, time: "" }].map((content, i) => numbered(i + 1, content)),
-  ];
+test("adopts the annotated revisions that are stored, without their author", () => {
+  const entry = { ...ENTRY, revision: 9, secretName: "a", digest: "", outcome: "good" };
   const skipped: string[] = [];
-  const entries = await historyEntries(store, undefined, secrets, (name) => skipped.push(name));
-  expect(entries.map(({ revision, outcome, author }) => [revision, outcome, author].join())).toEqual([
-    "9,good,",
-    "10,,",
-  ]);
-  expect(skipped).toEqual(["tri.revision.1", "tri.revision.2", "tri.revision.3"]);
+  const adopt = (...entries: unknown[]) => {
+    const project = {
+      metadata: { name: "app", annotations: { [ADOPTED_REVISIONS]: JSON.stringify(entries) } },
+      spec: {},
+    };
+    return historyEntries(project, [{ metadata: { name: "a" } }], (name) => skipped.push(name));
+  };
+  expect(adopt({ ...entry, author: "forged" }, { ...entry, secretName: "gone" })).toEqual([entry]);
+  for (const malformed of [null, { ...entry, cause: {} }, { ...entry, time: "" }]) expect(adopt(malformed)).toEqual([]);
+  expect(skipped).toHaveLength(3);
+});
 
-  const annotations = { [ADOPTED_REVISIONS]: JSON.stringify([entries[0], { ...entries[1], secretName: "gone" }]) };
-  const restored = { metadata: { name: "app", annotations }, spec: {} };
-  expect(await historyEntries(store, restored, secrets, () => {})).toEqual([entries[0]]);
+test("names the revisions of a release before 0.3.0, and adopts none", () => {
+  const skipped: string[] = [];
+  const secrets = ["tri.revision.7", "tri.revision.1234567890123456"].map((name) => ({ metadata: { name } }));
+  expect(historyEntries(undefined, secrets, (...words) => skipped.push(words.join()))).toEqual([]);
+  expect(skipped).toEqual([expect.stringContaining("tri.revision.7,a release before 0.3.0")]);
 });

@@ -52,15 +52,15 @@ const MAX_JSON_BYTES = 16 * 1024 * 1024;
 const MAX_OBJECTS = 1000;
 /** Once parsed, a value such as `{}` takes twenty times the memory of its text. */
 const MAX_VALUES = 200_000;
-/** Before the kind Project existed, the name of a Secret had the number of its revision, and a label the outcome. */
-const NUMBERED = /^tri\.revision\.([1-9]\d{0,14})$/;
-const OUTCOME_LABEL = "trireme.dev/outcome";
 
 const partName = (secretName: string, index: number): string => (index === 0 ? secretName : `${secretName}.${index}`);
 
 export function isPartOf({ metadata: { name } }: KubeObject, { secretName }: VersionSource): boolean {
   return name === secretName || name.startsWith(`${secretName}.`);
 }
+
+/** Whether a release before 0.3.0 wrote a Secret. Its name has the number of the revision instead of 16 digits of a hash. */
+export const isOldRevision = ({ metadata }: KubeObject): boolean => /^tri\.revision\.\d{1,15}$/.test(metadata.name);
 
 export async function listVersionSecrets(store: ProjectStore): Promise<readonly Secret[]> {
   return (await store.secrets.list({ fieldSelector: `type=${TYPE}` })).items;
@@ -173,35 +173,23 @@ function objectProblem(project: string, object: KubeObject): string | undefined 
 /** Receives the Secret of a revision that cannot be read, and the reason. */
 export type OnSkipped = (secretName: string, reason: string) => void;
 
-/** Returns the entries of the history, oldest first. Those from before the Project have no author, and may be forged. */
-export async function historyEntries(
-  store: ProjectStore,
+/** Returns the entries of the history, oldest first. Those from the annotation have no author, and may be forged. */
+export function historyEntries(
   project: Project | undefined,
   secrets: readonly Secret[],
   onSkipped: OnSkipped,
-): Promise<readonly ProjectRevision[]> {
+): readonly ProjectRevision[] {
   if (project?.status?.revisions?.length) return project.status.revisions;
-  const annotated = project?.metadata.annotations?.[ADOPTED_REVISIONS];
-  const entries: ProjectRevision[] = [];
-  const adopt = async (name: string, read: () => Promise<ProjectRevision[]>): Promise<void> => {
-    try {
-      entries.push(...(await read()).slice(-2 * MAX_REVISIONS).map(adoptedEntry));
-    } catch (thrown) {
-      onSkipped(name, `it is malformed (${errorFrom(thrown).message})`);
-    }
-  };
-  if (annotated !== undefined) await adopt(ADOPTED_REVISIONS, async () => JSON.parse(annotated));
-  const numbered = (annotated === undefined ? secrets : [])
-    .map(({ metadata }) => ({ ...metadata, revision: Number(NUMBERED.exec(metadata.name)?.[1]) }))
-    .filter(({ revision }) => revision > 0)
-    .toSorted((a, b) => a.revision - b.revision);
-  for (const { name, labels, revision } of numbered.slice(-MAX_REVISIONS - 1)) {
-    await adopt(name, async () => {
-      const { json, digest } = await inflate(store, secrets, name);
-      return [{ ...JSON.parse(json), revision, secretName: name, digest, outcome: labels?.[OUTCOME_LABEL] }];
-    });
+  for (const { metadata } of secrets.filter(isOldRevision))
+    onSkipped(metadata.name, "a release before 0.3.0 wrote it, and only release 0.3.0 adopts it");
+  try {
+    const annotated = JSON.parse(project?.metadata.annotations?.[ADOPTED_REVISIONS] ?? "[]") as ProjectRevision[];
+    const entries = annotated.slice(-2 * MAX_REVISIONS).map(adoptedEntry);
+    return entries.filter((entry) => secrets.some((one) => isPartOf(one, entry)));
+  } catch (thrown) {
+    onSkipped(ADOPTED_REVISIONS, `it is malformed (${errorFrom(thrown).message})`);
+    return [];
   }
-  return entries.filter((entry) => secrets.some((one) => isPartOf(one, entry)));
 }
 
 /** Returns the fields of an entry in a form that the status accepts. Throws if one is malformed. */
@@ -227,7 +215,7 @@ export async function readRecord(store: ProjectStore, onSkipped: OnSkipped): Pro
   const project = await ignoring("NotFound", store.projects.get(store.name));
   const secrets = await listVersionSecrets(store);
   const revisions: Revision[] = [];
-  for (const entry of await historyEntries(store, project, secrets, onSkipped)) {
+  for (const entry of historyEntries(project, secrets, onSkipped)) {
     if (!secrets.some((one) => isPartOf(one, entry))) continue;
     const version = await decodeVersion(store, secrets, entry);
     if (typeof version === "string") onSkipped(entry.secretName, version);

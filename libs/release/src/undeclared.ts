@@ -35,7 +35,7 @@ export function volumeUsers({ metadata }: KubeObject): string[] | undefined {
 
 function isDeclaredVolume(claim: Member, { declared, objects }: Files): boolean {
   const source = claim.object.metadata.annotations?.[VOLUME_ANNOTATIONS.source];
-  // Release 0.2.0 recorded no source.
+  // A claim from a manifest or an import has no source.
   if (source === undefined) return isAmong(claim, objects);
   if (/^(?:volume|docker):/.test(source)) return declared.volumes.includes(source);
   const users = volumeUsers(claim.object);

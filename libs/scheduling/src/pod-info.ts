@@ -72,7 +72,7 @@ export function controllerUid(pod: Pod): string | undefined {
 
 /**
  * Returns the effective selector of a term. The apiserver merges label keys when it creates a pod, and later label
- * changes have no effect. Only templates and the pods of earlier releases are merged here.
+ * changes have no effect. Only templates are merged here.
  */
 export function selectorOf(term: KeyedSelector, labels: Labels): LabelSelectorShape | undefined {
   const isMerged = (keys: readonly string[] | undefined, operator: string): boolean => {

@@ -63,7 +63,7 @@ function combine(stored: Pod, requestsOf: (container: Container) => ResourceAmou
 }
 
 function containerRequests(container: Container): ResourceAmounts {
-  // Requests default to limits. The apiserver applies this default, but older objects may lack it.
+  // Requests default to limits. The apiserver applies this default, but not to templates.
   return amountsOf({ ...container.resources?.limits, ...container.resources?.requests });
 }
 

@@ -35,7 +35,6 @@ import { ConsistentReads } from "./storage/consistent-reads.ts";
 import { Conversions } from "./storage/conversions.ts";
 import { CREDENTIALS } from "./storage/keys.ts";
 import { WatchCache } from "./storage/watch-cache.ts";
-import { allServersRead, cachedHosts } from "./auth/node/host-records.ts";
 
 export interface CoreOptions {
   readonly config: Pick<ApiserverConfig, "pkiDir" | "serviceCidr" | "podCidr" | "nodePortRange">;
@@ -71,7 +70,7 @@ export interface Core {
 export function createCore({ config, store, tokenKeys, rootCa, clock, log }: CoreOptions): Core {
   const cache = new WatchCache({ store, resources: [...RESOURCES, CREDENTIALS], clock, log });
   const reads = new ConsistentReads(store, cache);
-  const objects = new ObjectStore(store, cache, (format) => allServersRead(cachedHosts(cache), format));
+  const objects = new ObjectStore(store, cache);
   const agents = new Agents(objects, config.pkiDir, log);
   const [dialer, endpoints] = [new Dialer(agents), new Endpoints(cache)];
   const webhooks = new WebhookTransport({ objects, endpoints, dialer });

@@ -216,7 +216,7 @@ export class Agent {
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
     void this.run(new ConntrackShares({ pods: () => policies.localPods(), warn, clock, log }));
-    // Running pods may be of an older release, or their rules may have been removed while no agent ran.
+    // The rules of running pods may have been removed while no agent ran.
     ports.repair().catch((err: unknown) => log.error("failed to bind ports of running pods", { err }));
     this.networkChecker.start();
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));

@@ -50,7 +50,7 @@ export function createInformers(factory: Pick<InformerFactory, "informer">): Sch
     volumes: factory.informer(PERSISTENTVOLUMES),
     classes: factory.informer(STORAGECLASSES),
     csiNodes: factory.informer(CSINODES),
-    // The bus of a 0.2.0 server denies these streams to the scheduler.
+    // The scheduler has no permission for these streams of the bus.
     drivers: factory.informer(CSIDRIVERS, { subject: null }),
     capacities: factory.informer(CSISTORAGECAPACITIES, { subject: null }),
     namespaces: factory.informer(NAMESPACES),

@@ -62,8 +62,6 @@ export async function bootstrap(options: BootstrapOptions): Promise<Bootstrapped
   const loaded = await loadNewest(snapshotDir, contents.snapshots, log);
   const recovered: Recovered = loaded ?? stateWithoutSnapshot(config, identity, contents);
   const { store } = recovered;
-  // The original snapshot format omits membership. Clusters that wrote it still had their initial members.
-  if (loaded !== undefined && store.members.size === 0) store.setMissingMembers(deriveInitialCluster(config).members);
   const initial = initialState(recovered, contents, config.trailingEntries);
   const isNew = loaded === undefined && recovered.founding !== undefined && contents.hardState === undefined;
   if (isNew) await writeInitialSnapshot(wal, snapshotDir, initial.snapshot, store);

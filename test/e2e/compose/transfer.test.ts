@@ -209,7 +209,7 @@ describe("the advised command", () => {
     await triOk("exec", "-T", "wiki", "sh", "-c", "mkdir /pages; echo kept > /pages/f");
     const mount = { name: "wiki", volumeMounts: [{ name: "pages", mountPath: "/pages" }] };
     const spec = { containers: [mount], volumes: [{ name: "pages", emptyDir: {} }] };
-    // An earlier release gave an anonymous volume this form. The pause keeps the pod.
+    // A manifest may give an anonymous volume this form. The pause keeps the pod.
     const patch = JSON.stringify({ spec: { paused: true, template: { spec } } });
     await kubectl("patch", "deployment/wiki", "-n", NS, "-p", patch);
     define("wiki", "/pages");

@@ -2,6 +2,7 @@
  * Goal: a user made by `tri user add` deploys one project and reaches nothing else. Method: the commands of docs/ci.md,
  * with the npm client, without root, and with a stand-in for docker that exports a prepared image.
  */
+import { hash } from "node:crypto";
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -228,16 +229,23 @@ it("applies a forged history with no more than the project's permissions", async
   });
   await applyText(JSON.stringify(ingress(SHOP)));
   const application = { name: OTHER, objects: [ingress(OTHER)], inactive: [], images: {} };
-  const forged = gzipSync(JSON.stringify({ revision: 1, time: "2026-01-01", cause: "\u001B]0;x\u0007", application }));
-  for (const [i, content] of [forged, Buffer.from("malformed")].entries()) {
-    const metadata = { name: `tri.revision.${i + 1}`, labels: { "trireme.dev/revision": String(i + 1) } };
+  const json = JSON.stringify({ application });
+  const post = async (path: string, body: object) =>
+    expect(await request(kubeconfigs.get("rival")!, "POST", path, body)).toBe(201);
+  const revisions = [];
+  for (const [i, content] of [gzipSync(json), Buffer.from("malformed")].entries()) {
+    const metadata = { name: `tri.revision.forged${i + 1}` };
     const secret = { metadata, type: "trireme.dev/revision.v1", data: { revision: content.toString("base64") } };
-    expect(await request(kubeconfigs.get("rival")!, "POST", `/api/v1/namespaces/${OTHER}/secrets`, secret)).toBe(201);
+    await post(`/api/v1/namespaces/${OTHER}/secrets`, secret);
+    const source = { secretName: metadata.name, digest: `sha256:${hash("sha256", json)}` };
+    revisions.push({ revision: i + 1, time: "2026-01-01", cause: "\u001B]0;x\u0007", ...source });
   }
+  const metadata = { name: OTHER, annotations: { "trireme.dev/revisions": JSON.stringify(revisions) } };
+  await post(`/apis/trireme.dev/v1/namespaces/${OTHER}/projects`, { metadata, spec: { suspend: true } });
   const history = await tri(["rollback", OTHER, "--history"]);
   expect(history).toMatchObject({
     code: 0,
-    stderr: expect.stringContaining("tri.revision.2 of users-other is skipped"),
+    stderr: expect.stringContaining("tri.revision.forged2 of users-other is skipped"),
   });
   expect(history.stdout).toMatch(/^1 +2026\S+ +- +\uFFFD\]0;x\uFFFD /m);
   const { code, stderr } = await tri(["rollback", OTHER, "--to-revision", "1"]);

@@ -54,7 +54,7 @@ it("gives the agent the permissions of a node, including renewal", async () => {
   const url = `https://${address}:6443`;
   expect((await apiRequest(url, node, { method: "GET", path: "/api/v1/secrets" })).status).toBe(403);
   const renewal = { method: "POST", path: RENEW_PATH, body: { certificates: {}, bus: {} } };
-  expect(await apiRequest(url, node, renewal)).toMatchObject({ status: 200, body: { nodeAuthority: true } });
+  expect(await apiRequest(url, node, renewal)).toMatchObject({ status: 200 });
   await expect(machines.tri("node", "remove", "server1")).rejects.toThrow('"server1" is a server');
 });
 

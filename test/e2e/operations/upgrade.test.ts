@@ -4,29 +4,18 @@
  * history and started by its own `tri`; 50 writes and 200 requests a second run through the upgrade.
  * `TRIREME_UPGRADE_FROM` names another commit to start from.
  */
-import { randomBytes } from "node:crypto";
 import { mkdtempSync, readFileSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import {
-  CONFIGMAPS,
-  CUSTOMRESOURCEDEFINITIONS,
-  type ConfigMap,
-  NODES,
-  type Node,
-  PODS,
-  type Pod,
-  SECRETS,
-  type Secret,
-} from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, NODES, type Node, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
 import { isAgentRestarting } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { extractRelease, lastRelease } from "../../last-release.ts";
-import { CLUSTER, type ClusterStatus, HELLO, ROOT } from "../cluster.ts";
+import { CLUSTER, HELLO, ROOT } from "../cluster.ts";
 import { type FollowingClient, followingClient } from "../following-client.ts";
 import { fetchText } from "../http.ts";
 import { type Load, startLoad, startSteadyWriter, sumOf } from "../load.ts";
-import { type OldProject, adoptOldProject, applyOldProject, replayOldProject } from "./old-project.ts";
+import { type OldProject, adoptOldProject, applyOldProject } from "./old-project.ts";
 import { eventually, must } from "../process.ts";
 import { expectLeastPrivilege } from "../security/privileges.ts";
 
@@ -45,12 +34,7 @@ let kubeconfig = "";
 let following: FollowingClient | undefined;
 let load: Load | undefined;
 
-interface Stored {
-  readonly kvs: readonly { readonly value: string }[];
-}
-
 interface Status {
-  readonly etcd: ClusterStatus["etcd"];
   readonly servers: readonly {
     readonly pids: Readonly<Record<string, number | null>>;
     readonly endpoints: { readonly https: string };
@@ -81,7 +65,7 @@ beforeAll(async () => {
   checkout = mkdtempSync(join(tmpdir(), "trireme-release-"));
   extractRelease(release, checkout);
   await tri(checkout, 600_000, "up", "--servers", "3", "--nodes", "2", "-f", HELLO);
-  project = { cluster: NAME, folder: join(checkout, "applied"), version: release.version };
+  project = { cluster: NAME, folder: join(checkout, "applied") };
   await applyOldProject(project, checkout);
   kubeconfig = join(checkout, "server1.kubeconfig");
   const admin = readFileSync(`/var/lib/trireme/${NAME}/admin.kubeconfig`, "utf8");
@@ -144,48 +128,7 @@ it("upgrades a cluster of the last release without a lost write, a failed reques
   ]);
 }, 600_000);
 
-it("writes a new format only while all servers report that they read it", async () => {
-  const { client } = following!;
-  const { endpoints, cacert, cert, key } = (await status()).etcd;
-  const etcdctl = ["--endpoints", endpoints.join(","), "--cacert", cacert, "--cert", cert, "--key", key];
-  const [group, definitions] = ["upgrade.example.com", client.resource(CUSTOMRESOURCEDEFINITIONS)];
-  const stored = async (path: string): Promise<Buffer> => {
-    const { kvs } = JSON.parse(await must("etcdctl", [...etcdctl, "get", path, "-w", "json"])) as Stored;
-    return Buffer.from(kvs[0]!.value, "base64");
-  };
-  const formatOfNew = async (plural: string): Promise<number | undefined> => {
-    const versions = [{ name: "v1", served: true, storage: true, schema: { openAPIV3Schema: { type: "object" } } }];
-    const spec = { group, names: { plural, kind: plural.toUpperCase() + "X" }, scope: "Cluster", versions };
-    const definition = { metadata: { name: `${plural}.${group}` }, spec };
-    await definitions.create(definition);
-    return (await stored(`/registry/apiextensions.k8s.io/customresourcedefinitions/${plural}.${group}`))[0];
-  };
-  const records = client.resource<ConfigMap>(CONFIGMAPS, "kube-system");
-  const report = async (storageFormat: string | null): Promise<void> => {
-    await records.patch("trireme-host-server3", { type: "merge", body: { data: { storageFormat } } });
-    // A consistent read updates the cache of the client's server.
-    await records.list();
-  };
-  const data = { key: randomBytes(30_000).toString("base64") };
-  const isStoredAsBytes = async (name: string): Promise<boolean> => {
-    const secrets = client.resource<Secret>(SECRETS, "default");
-    await secrets.create({ metadata: { name }, data });
-    expect((await secrets.get(name)).data).toEqual(data);
-    return (await stored(`/registry/core/secrets/default/${name}`)).length < data.key.length;
-  };
-  expect([await formatOfNew("news"), await isStoredAsBytes("new")]).toEqual([2, true]);
-  await report(null);
-  expect([await formatOfNew("olds"), await isStoredAsBytes("old")]).toEqual([1, false]);
-  await report("4");
-});
-
 it("keeps the data of a project through the upgrade, an apply and a rollback", () => adoptOldProject(project), 600_000);
-
-it("keeps the data of a project of release 0.2.0 through an apply and a rollback", async () => {
-  const replayed = { cluster: NAME, folder: join(checkout, "old-project"), version: "0.2.0" };
-  await replayOldProject(replayed);
-  await adoptOldProject(replayed);
-}, 600_000);
 
 it("restarts nothing if all programs are up to date", async () => {
   const before = pidsOf(await status());

@@ -33,7 +33,6 @@ import {
   sharedFolderOf,
   sign,
   tokenSecretName,
-  writePrivateFile,
 } from "@trireme/pki";
 import { NodeServiceClient } from "@trireme/proto/trireme/node/v1/node";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
@@ -48,7 +47,6 @@ import {
   tryKubectl,
 } from "../cluster.ts";
 import { handshake } from "./handshake.ts";
-import { expectThat, eventually } from "../process.ts";
 
 /** Names of test machines; their records are deleted at the end. */
 const GUEST = "guest67";
@@ -160,7 +158,7 @@ async function join({
     certificates[file] = await createRequest({ cn, o, sans }, key);
   }
   const host = await createRequest({ cn: name }, key);
-  const fields = { token, role, name, address, host, certificates, bus: {}, nodeAuthority: true };
+  const fields = { token, role, name, address, host, certificates, bus: {} };
   const body = replace === undefined ? fields : { ...fields, replace };
   const joined = await apiRequest(at ?? admin.server, { ca: admin.ca }, { method: "POST", path: JOIN_PATH, body });
   return { ...joined, body: { ...joined.body, key } };
@@ -297,13 +295,11 @@ describe("a removed machine", () => {
   });
 });
 
-describe("a node certificate of an older release, signed by the API's CA", () => {
+describe("a node certificate that is signed by the API's CA", () => {
   const node = () => now.nodes.at(-1)!;
   const read = (file: string): string => readFileSync(`${pkiOf(node().name)}/${file}`, "utf8");
-  const issuer = (): string => new X509Certificate(read("node.crt")).issuer;
-  const record = () => `${SYSTEM}/configmaps/${hostRecordName(node().name)}`;
 
-  it("is accepted until the node has renewed it, which happens automatically", async () => {
+  it("is rejected", async () => {
     const { address, name } = node();
     const ca = readCa(sharedFolderOf(pkiOf(server().name)), "ca");
     const ou = /^OU=(.*)$/m.exec(new X509Certificate(read("node.crt")).subject)![1]!;
@@ -312,21 +308,7 @@ describe("a node certificate of an older release, signed by the API's CA", () =>
     const get = { method: "GET", path: `/api/v1/nodes/${name}` };
     const use = () => apiRequest(server().endpoints.https, { ca: admin.ca, cert: old, key: read("node.key") }, get);
     const rejected = await use();
-    expect([rejected.status, rejected.body.message]).toEqual([403, expect.stringContaining("has a newer certificate")]);
-    // Reset the host record to its pre-upgrade state, in which no certificate from the node CA is recorded.
-    const headers = { "content-type": "application/merge-patch+json" };
-    const body = { data: { nodeAuthority: null } };
-    const patched = await apiRequest(admin.server, admin, { method: "PATCH", path: record(), headers, body });
-    expect(patched.status).toBe(200);
-    writePrivateFile(`${pkiOf(name)}/node.crt`, old);
-    await eventually("the node has renewed", async () => {
-      expectThat(issuer() === "CN=trireme-node-ca", issuer());
-      const { body: found } = await apiRequest(admin.server, admin, { method: "GET", path: record() });
-      expectThat(found.data.nodeAuthority === "true", JSON.stringify(found.data));
-    });
-    await eventually("the old certificate is rejected again", async () => {
-      expect((await use()).status).toBe(403);
-    });
+    expect([rejected.status, rejected.body.message]).toEqual([403, expect.stringContaining("is not from the node CA")]);
   });
 });
 

@@ -11,7 +11,7 @@ it("drops false and 0, except where they differ from an unset field", () => {
   expect(withoutOmittedFields(PODS, zeros, plain)).toEqual(plain);
 });
 
-it("keeps them in objects of release 0.2.0, and in the copies that controllers make of those", () => {
+it("keeps them in stored objects, and in the copies that controllers make of those", () => {
   expect(withoutOmittedFields(PODS, zeros, zeros)).toBe(zeros);
   const owner = { apiVersion: "apps/v1", kind: "ReplicaSet", name: "r", uid: "1", controller: true };
   const owned = { ...zeros, metadata: { name: "a", ownerReferences: [owner] } };

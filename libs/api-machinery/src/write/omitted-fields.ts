@@ -22,7 +22,7 @@ const EMPTY_STRINGS: Rule = (field, value, isKey) =>
  * Returns a written object without the `false`, `0` and `""` that Go's JSON encoding omits, such as
  * `hostNetwork: false`, and without the fields of disabled feature gates.
  *
- * Earlier releases stored these values, and they are part of the hash of a pod template. So that no pods are replaced,
+ * Stored objects may have these values, and they are part of the hash of a pod template. So that no pods are replaced,
  * they are kept in an update of an object that has some, and in a new object that a controller has copied from its
  * owner. Each rule is decided separately, since a stored object may have had only its zeros dropped.
  */

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { canonicalTime, formatMicroTime, formatTime, parseTime, repairTime } from "./time.ts";
+import { canonicalTime, formatMicroTime, formatTime, parseTime } from "./time.ts";
 
 it("formats and parses dates like the Date class", () => {
   fc.assert(
@@ -36,13 +36,4 @@ it.each([
   ["9999-12-31T23:59:59-01:00", undefined, undefined],
 ])("reads %s as the Time %s and the MicroTime %s", (text, time, microTime) => {
   expect([canonicalTime("time", text), canonicalTime("microTime", text)]).toEqual([time, microTime]);
-});
-
-it.each([
-  ["2026-01-01t00:00:60z", "2026-01-01T00:00:59", "000000"],
-  ["2026-01-01T02:00:00.123456789+02:00", "2026-01-01T00:00:00", "123456"],
-  ["0000-01-01T00:00:00.5+01:00", "0000-01-01T00:00:00", "500000"],
-  ["+033715-01-01T00:00Z", "9999-12-31T23:59:59", "000000"],
-])("repairs %s", (text, seconds, micros) => {
-  expect([repairTime("time", text), repairTime("microTime", text)]).toEqual([`${seconds}Z`, `${seconds}.${micros}Z`]);
 });

@@ -34,13 +34,6 @@ export function canonicalTime(type: TimeType, text: string): string | undefined 
   return type === "microTime" && fractionOf(text).length !== 6 ? undefined : reformat(type, ms, text);
 }
 
-/** Returns the canonical form of a stored time. Earlier releases stored lower case, leap seconds and any fraction. */
-export function repairTime(type: TimeType, text: string): string {
-  if (CANONICAL[type].test(text)) return text;
-  // The only other invalid text is a deletionTimestamp after the year 9999.
-  return reformat(type, parseTime(text.toUpperCase().replace(":60", ":59")) ?? MAX_MS, text);
-}
-
 /** Takes the fraction from `text`, because milliseconds in a double cannot hold every microsecond. */
 function reformat(type: TimeType, ms: number, text: string): string {
   return type === "time" ? formatTime(ms) : `${formatSeconds(ms)}.${fractionOf(text).slice(0, 6).padEnd(6, "0")}Z`;

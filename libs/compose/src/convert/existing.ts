@@ -19,7 +19,7 @@ export interface MountPoint {
 
 export interface ExistingClaim {
   readonly name: string;
-  /** Empty if the claim was created by 0.2.0 or by hand. */
+  /** Empty if the claim was created by hand or by an import. */
   readonly sources: readonly string[];
   /** The mounts whose data it holds. */
   readonly mounts: readonly MountPoint[];

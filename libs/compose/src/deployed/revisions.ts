@@ -11,13 +11,13 @@ export interface ProjectVersion {
   readonly inactive: readonly string[];
   /** All services that the files name, including those without objects of their own. */
   readonly declared?: readonly string[] | undefined;
-  /** The images that were built for a cluster of release 0.2.0, by service. */
+  /** Always empty. Release 0.3.0 rejects a version without it. */
   readonly images: Readonly<Record<string, string>>;
   /** A random key that each version inherits. It conceals the checksums in the objects, and salts the digest. */
   readonly checksumKey?: string | undefined;
   /** The digest of the report of its keys. */
   readonly report?: string | undefined;
-  /** The inspected images, by service. Undefined if the cluster could not inspect images. */
+  /** The inspected images, by service. */
   readonly pins?: Readonly<Record<string, Pin>>;
 }
 

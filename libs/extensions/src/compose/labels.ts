@@ -86,10 +86,7 @@ export const NETWORKS = "trireme.dev/networks";
  */
 export const DEVICES = "devices.trireme.dev/";
 
-/**
- * Node annotation with the level of its agent, which rises when agents start to act on further annotations. Absent in
- * release 0.2.0.
- */
+/** Node annotation with the level of its agent. Release 0.3.0 reads it, also in the view of the other nodes. */
 export const AGENT_LEVEL = "trireme.dev/agent-level";
 
 /** Node annotation with the programs that the agent found at its start, such as `containerd=2.1.9,runc=1.3.6+ds1-1`. */

@@ -1,4 +1,4 @@
-/** Pod annotations for the releases of compose projects. Other clusters and older nodes ignore them. */
+/** Pod annotations for the releases of compose projects. Other clusters ignore them. */
 import type { ContainerStatus, Pod } from "@trireme/api";
 
 /** Changes with the pod's Secrets and ConfigMaps, which starts a rollout. */

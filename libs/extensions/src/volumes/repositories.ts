@@ -12,7 +12,7 @@ export const REPOSITORY_PASSWORD_PATH = "/trireme/v1/repository-password";
 /** Annotation of the settings: why the last deletion of expired backups failed. */
 export const PRUNE_PROBLEM = "backup.trireme.dev/prune-problem";
 
-/** Tags of restic snapshots. Those that end with "=" have a value. Snapshots of older releases have none. */
+/** Tags of restic snapshots. Those that end with "=" have a value. */
 export const SNAPSHOT_TAGS = {
   project: "project=",
   bytes: "bytes=",

@@ -7,10 +7,6 @@ import { isDriverVolume } from "./driver-volumes.ts";
 
 /** PVC annotation. Setting it to a new value triggers a backup. */
 export const BACKUP_REQUEST = "backup.trireme.dev/request";
-/** The claim annotations for a restore and a move in release 0.2.0. The controller converts them to a replacement. */
-export const RESTORE_REQUEST = "backup.trireme.dev/restore";
-export const MOVE_REQUEST = "trireme.dev/move-to";
-export const MOVED_FROM = "trireme.dev/moved-from";
 
 /** PV annotation that the volume controller sets to assign a task to the agent on the volume's node. */
 export const VOLUME_TASK = "trireme.dev/volume-task";
@@ -47,11 +43,10 @@ export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [
 ];
 
 /** An operation that the node agent performs on a volume. */
-export type VolumeTask =
-  | { readonly type: "backup"; readonly request: string }
-  /** The other tasks were assigned by release 0.2.0. */
-  | { readonly type: "archive"; readonly request: string }
-  | { readonly type: "restore" | "extract"; readonly snapshot: string };
+export interface VolumeTask {
+  readonly type: "backup";
+  readonly request: string;
+}
 
 /** Parses a hook command, either a JSON array or a shell command line, into argv. */
 export function hookCommand(text: string): readonly string[] {
@@ -77,9 +72,7 @@ export function isSavedDriverVolume(volume: PersistentVolume): boolean {
 /** Returns the task in the volume's annotation, even if it has already been completed. */
 export function volumeTaskOf({ metadata }: PersistentVolume): VolumeTask | undefined {
   const [type, ...rest] = (metadata.annotations?.[VOLUME_TASK] ?? "").split(" ");
-  const argument = rest.join(" ");
-  if (type === "restore" || type === "extract") return { type, snapshot: argument };
-  return type === "backup" || type === "archive" ? { type, request: argument } : undefined;
+  return type === "backup" ? { type, request: rest.join(" ") } : undefined;
 }
 
 export function isVolumeTaskDone({ metadata: { annotations = {} } }: PersistentVolume): boolean {
@@ -91,10 +84,7 @@ export function volumeBlockedReason(volume: PersistentVolume): string | undefine
   const replacement = replacementOf(volume);
   if (replacement && phaseRule(replacement.phase).blocks) return "the volume's data is being replaced or moved";
   if (replacement?.isTorn) return "a switch of the volume's data did not finish: run `tri volume restore`";
-  const task = volumeTaskOf(volume);
-  if (task?.type === "archive") return "the volume is moving to another node";
-  if (task?.type !== "restore" || isVolumeTaskDone(volume)) return undefined;
-  return `the volume is being restored from snapshot "${task.snapshot}"`;
+  return undefined;
 }
 
 /** Whether a backup may start. It must neither overlap a switch nor save a volume that waits for its data. */

@@ -19,7 +19,7 @@ export function writtenVolumes({ volumes = [] }: PodSpec, containers: readonly C
 
 /**
  * Returns the volumes that only one pod of a workload may write at a time. Without the annotation, these are the claims
- * of a common database, and of a compose service that an older release has converted to stop before it starts.
+ * of a common database, and of a compose service that stops before it starts.
  */
 export function exclusiveVolumes(workload: KubeObject): string[] {
   const { template, volumeClaimTemplates = [] } = (workload as Partial<StatefulSet>).spec ?? {};

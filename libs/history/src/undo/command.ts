@@ -72,7 +72,7 @@ async function planCommand(send: Send, all: readonly Change[]): Promise<Decision
     // The other writes of a restore or an import only prepare its request.
     const requests = own.filter(({ fields }) => fields.includes(`metadata.annotations[${REPLACE_REQUEST}]`));
     const changes = requests.length > 0 ? byObject(requests).map((same) => same.at(-1)!) : own;
-    // A project of an earlier release has no Project, but `down` has deleted its revisions.
+    // `down` also deletes the revisions of a project whose Project is gone already.
     const withProject = own.some((one) => isOfRevision(one) && one.command?.name === "tri down");
     return merge(await planObjects(send, await netChanges(send, changes), withProject));
   }

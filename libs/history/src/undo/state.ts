@@ -10,16 +10,7 @@ import {
   type Secret,
   type Service,
 } from "@trireme/api";
-import {
-  MOVED_FROM,
-  MOVE_REQUEST,
-  REPLACE_REQUEST,
-  RESTORED_FROM,
-  RESTORE_REQUEST,
-  USED_BYTES,
-  namespaceIdentity,
-  ADOPTED_REVISIONS,
-} from "@trireme/extensions";
+import { REPLACE_REQUEST, RESTORED_FROM, USED_BYTES, namespaceIdentity, ADOPTED_REVISIONS } from "@trireme/extensions";
 import type { ChangeObjects, ObjectRef } from "../changes.ts";
 import { type Path, differences, fieldAt, withField, without } from "./fields.ts";
 import type { UndoStep } from "./types.ts";
@@ -124,7 +115,7 @@ export function replacementOf({ change, before, managedFields = [] }: ChangeObje
     case "Namespace":
       return withField(object, annotation(RESTORED_FROM), namespaceIdentity(deleted));
     case "PersistentVolumeClaim": {
-      const claim = without(object, [MOVE_REQUEST, MOVED_FROM, REPLACE_REQUEST, RESTORE_REQUEST].map(annotation));
+      const claim = without(object, [annotation(REPLACE_REQUEST)]);
       if (!hasProvisionedVolume(deleted)) return withoutEmpty(claim);
       // With `volumeName` the claim would stay pending for ever if the volume is gone.
       return withField(without(claim, [["spec", "volumeName"]]), annotation(RESTORED_FROM), deleted.metadata.uid);

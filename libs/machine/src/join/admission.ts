@@ -12,6 +12,7 @@ import {
   createHostProof,
   createRequest,
   createSigningKey,
+  isOfOldRelease,
   nodeIdentities,
   parseJoinToken,
   writePrivateFile,
@@ -46,6 +47,10 @@ export async function joinCluster(
   const { caHash, id, secret } = parseJoinToken(token);
   const server = serverUrl(join);
   const ca = await pinCa(server, caHash, host.address);
+  if (isOfOldRelease(ca)) {
+    const fix = "join it with release 0.3.0, or join a new cluster";
+    throw new TriremeError("Conflict", `a release before 0.3.0 created the cluster of ${server.host}: ${fix}`);
+  }
   const { name, role, address } = host;
   const hostKey = await ensureHostKey(host.dir);
   const requests = role === "node" ? await requestsOf(host) : { certificates: {}, bus: {} };
@@ -70,8 +75,7 @@ export async function joinCluster(
   if (existing !== undefined && isFounder(existing)) return existing;
   const answer = JSON.parse(body) as JoinAnswer;
   await check?.(answer);
-  // Older servers omit `replace` from the response.
-  const file = admittedFile(host, answer, answer.replace ?? replace);
+  const file = admittedFile(host, answer, answer.replace);
   if (role === "node") writeNodeIdentities(host.dir, ca, answer);
   else {
     writeSharedFolder(`${host.dir}/pki`, answer.shared ?? {});

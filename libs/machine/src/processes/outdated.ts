@@ -35,7 +35,7 @@ export function runsCurrentSpecs(pid: number): boolean {
 }
 
 /** Returns a process's command line, or undefined if it has exited. */
-export function commandOf(pid: number | undefined): string[] | undefined {
+function commandOf(pid: number | undefined): string[] | undefined {
   if (pid === undefined) return undefined;
   try {
     return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0").slice(0, -1);

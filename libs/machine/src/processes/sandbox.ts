@@ -11,7 +11,7 @@ export const USERS = {
   store: 65_522,
   nats: 65_523,
   dns: 65_524,
-  // Packet filters have this group from earlier releases. It is among the dynamic users of systemd.
+  // Packet filters match this group. It is among the dynamic users of systemd.
   ingress: 65_084,
   "udp-relay": 65_525,
   relay: 65_526,

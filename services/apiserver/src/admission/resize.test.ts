@@ -43,7 +43,7 @@ describe("pods/resize", () => {
     await expect(resize(container, list)).rejects.toThrow(message);
   });
 
-  it("rejects a pod on a node of an older release", async () => {
+  it("rejects a pod whose node reports no resources", async () => {
     await report({});
     await expect(resize({ resources: cpu("2") })).rejects.toThrow("without support for resize");
     await report({ resources: {} });

@@ -51,13 +51,13 @@ it("keeps a large share against many small ones of another class", async () => {
   expect(audit.files.problems(0).at(-1)).toContain("of others");
 });
 
-it("reads the files of earlier releases, deletes expired ones first, and leaves foreign ones", async () => {
-  for (const name of ["audit.log", "audit.log.1", "notes"]) writeFileSync(join(dir, name), name.padEnd(MIB / 5));
-  for (const name of ["audit.log.1", "notes"]) utimesSync(join(dir, name), 1, 1);
+it("deletes expired files first, and leaves foreign ones", async () => {
+  for (const name of ["a.b.c.0.log", "a.b.c.1.log", "audit.log"]) writeFileSync(join(dir, name), name.padEnd(MIB / 5));
+  for (const name of ["a.b.c.1.log", "audit.log"]) utimesSync(join(dir, name), 1, 1);
   const audit = open();
   await audit.write("user.admin.served", "admin", 0.625 * MIB);
-  expect([await audit.read(), audit.files.problems(0)]).toEqual([["admin", "audit.log"], []]);
-  expect(readdirSync(dir)).toContain("notes");
+  expect([await audit.read(), audit.files.problems(0)]).toEqual([["admin", "a.b.c.0.log"], []]);
+  expect(readdirSync(dir)).toContain("audit.log");
 });
 
 it("queues a bounded number of lines while the disk is full, with room for each share", async () => {

@@ -24,9 +24,8 @@ const MAX_OPEN_FILES = 16;
 const LOSSES_FILE = "losses";
 const MAX_LOSSES = 20;
 
-/** Matches `SHARE.ID.log`, and the files of earlier releases, which form one share. */
-const FILE_NAME = /^(?:((?:[^.]+\.){2}[^.]+)\.\w+\.log|(?:audit|unauthenticated)\.log(?:\.\d)?)$/;
-const FORMER_SHARE = "former.all.all";
+/** Matches `SHARE.ID.log`. */
+const FILE_NAME = /^((?:[^.]+\.){2}[^.]+)\.\w+\.log$/;
 
 export interface LogFilesOptions {
   readonly dir: string;
@@ -132,7 +131,7 @@ export class LogFiles {
       const match = FILE_NAME.exec(name);
       if (match === null) continue;
       const { size, mtimeMs } = await stat(this.pathOf(name));
-      found.push({ name, share: match[1] ?? FORMER_SHARE, bytes: size + OVERHEAD_BYTES, time: Math.ceil(mtimeMs) });
+      found.push({ name, share: match[1]!, bytes: size + OVERHEAD_BYTES, time: Math.ceil(mtimeMs) });
     }
     for (const line of await this.linesOf(LOSSES_FILE)) {
       const [share = "", time] = line.split(" ");

@@ -12,9 +12,6 @@ import type { TokenAuthority } from "./tokens/token-authority.ts";
 /** Interval at which long-running requests are authenticated and authorized again. */
 const RECHECK_MS = 1000;
 
-/** The rollbacks of earlier releases have left RoleBindings for users with this prefix. */
-const FORMER_PROJECT_USER = "trireme:project:";
-
 /** Authenticates requests by the connection's client certificate or, without one, by a bearer token. */
 export class Authenticator {
   private readonly tokens: TokenAuthority;
@@ -45,7 +42,7 @@ export class Authenticator {
   async userOf(socket: TLSSocket, authorization: string | undefined, allowsStale = false): Promise<User> {
     try {
       const user = await this.authenticate(socket, authorization, allowsStale);
-      if (projectOfUser(user.name) !== undefined || user.name.startsWith(FORMER_PROJECT_USER)) {
+      if (projectOfUser(user.name) !== undefined) {
         throw new TriremeError("Unauthorized", `Unauthorized: "${user.name}" is reserved for the project controller`);
       }
       if (user === ANONYMOUS) this.connections.touch(socket);

@@ -29,10 +29,10 @@ import { ensureApiServices } from "./api-services.ts";
 import { builtInClasses } from "./classes.ts";
 import { defaultPolicy } from "./default-roles.ts";
 import { ensureDefaultPolicy } from "./ensure-default-policy.ts";
-import { ensureIpAddresses, ensureServiceCidr } from "./service-addresses.ts";
+import { ensureServiceCidr } from "./service-addresses.ts";
 import { EXTENSION_CONFIGMAP, NODE_CA_CONFIGMAP } from "../trust/authority-rotation.ts";
 import { type HostRecord, JOIN_NAMESPACE, freshHosts } from "../auth/node/host-records.ts";
-import { type OwnHost, markNodeAuthority, recordFirstServer, updateHost } from "../trust/join/record-host.ts";
+import { type OwnHost, recordFirstServer, updateHost } from "../trust/join/record-host.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { Caller } from "../request/request.ts";
 import { deepEqual } from "../registry/equality.ts";
@@ -94,11 +94,7 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
     await ensureEndpoints(options);
     if (self !== undefined) await recordFirstServer(pipeline, self.record, Date.now());
   }
-  // After an upgrade, record that this server trusts the node CA. That CA is used only once all servers trust it.
   const own = hosts.find((host) => host.name === self?.record.name && host.hostId === self.record.hostId);
-  if (own !== undefined && self?.nodeCa !== undefined && own.nodeAuthority !== true) {
-    await markNodeAuthority(pipeline, own.name);
-  }
   const isOnlyServer = own !== undefined && hosts.every((host) => host.role !== "server" || host === own);
   if (isOnlyServer && self !== undefined && own.address !== self.record.address) {
     await ensureEndpoints(options);
@@ -108,7 +104,7 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
   if (recorded !== undefined && recorded.storageFormat !== STORAGE_FORMAT) {
     await updateHost(pipeline, recorded.name, { storageFormat: String(STORAGE_FORMAT) });
   }
-  if (self?.nodeCa !== undefined) {
+  if (self !== undefined) {
     const object = { metadata: { name: NODE_CA_CONFIGMAP }, data: { "ca.crt": self.nodeCa } };
     await createOnce(options, CONFIGMAPS as Resource, "kube-public", object);
   }
@@ -121,7 +117,6 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
   await ensureDefaultPolicy(pipeline, CALLER);
   await createOnce(options, SERVICES as Resource, "default", kubernetesService(serviceCidr));
   await ensureServiceCidr(pipeline, cache, CALLER, serviceCidr, Date.now());
-  await ensureIpAddresses(pipeline, cache, CALLER);
   await ensureApiServices(pipeline, cache, CALLER);
   await ensureSettings(options);
 }

@@ -337,8 +337,7 @@ const BINDINGS: readonly ClusterRoleBinding[] = [
   bindingOf("system:kube-dns", accountOf("kube-dns")),
   bindingOf("system:node-proxier", user("system:kube-proxy")),
   bindingOf("system:trireme-dns", group("system:dns")),
-  // Older clusters identify the balancer as `system:dns:balancer`.
-  bindingOf("system:trireme-balancer", user("system:trireme-balancer"), user("system:dns:balancer")),
+  bindingOf("system:trireme-balancer", user("system:trireme-balancer")),
 ];
 
 /** Leader election Leases and the user allowed to hold each. `lease` omits the `trireme-` prefix. */

@@ -2,7 +2,6 @@
 import { decodeProtobuf, encodeProtobuf } from "@trireme/api-machinery";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Answer, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
-import { hostObject } from "../auth/node/host-records.ts";
 
 const MAX = 2n ** 63n - 1n;
 const JOBS = "/apis/batch/v1/namespaces/default/jobs";
@@ -102,17 +101,4 @@ it.each([
 ])("validates %s exactly", async (field, valid, invalid) => {
   const create = (value: unknown) => send("POST", `${TOPICS}?dryRun=All`, topic("b", { [field]: value }));
   expect([(await create(valid)).status, (await create(invalid)).status]).toEqual([201, 422]);
-});
-
-it("stores none in a built-in kind while a server of an older release would round them", async () => {
-  await send("POST", JOBS, job("before", MAX));
-  const records = "/api/v1/namespaces/kube-system/configmaps";
-  const host = hostObject({ name: "old", role: "server", address: "10.0.0.2", hostId: "a" }, 0);
-  await send("POST", records, { ...host, data: { ...host.data, storageFormat: "2" } });
-  expect((await send("POST", JOBS, job("during", MAX))).text).toContain("until all servers are upgraded");
-  expect((await send("POST", TOPICS, topic("during", { odd: MAX }))).status).toBe(201);
-  const merge = (path: string, body: object) => send("PATCH", path, body, "application/merge-patch+json");
-  expect((await merge(`${JOBS}/before`, { spec: { suspend: true } })).status).toBe(200);
-  await merge(`${records}/${host.metadata.name}`, { data: { storageFormat: "3" } });
-  expect((await send("POST", JOBS, job("during", MAX))).status).toBe(201);
 });

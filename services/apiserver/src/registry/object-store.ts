@@ -15,17 +15,7 @@ import { fenceCompare, fencedError } from "./fence.ts";
 import { StoreBudget, type WriteKind } from "./store-budget.ts";
 import type { Fence } from "../request/request.ts";
 import type { Author, AuthoredTxn } from "../storage/authors.ts";
-import {
-  FORMAT_BYTES,
-  FORMAT_GZIP,
-  FORMAT_INT64,
-  FORMAT_MSGPACK,
-  decodeObject,
-  encodeObject,
-  hasBigInt,
-  needsInt64,
-  sizeOf,
-} from "../storage/codec.ts";
+import { FORMAT_BYTES, FORMAT_GZIP, decodeObject, encodeObject, sizeOf } from "../storage/codec.ts";
 import { fenceKey, keyOfObject, pathOf } from "../storage/keys.ts";
 import { StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
@@ -103,11 +93,8 @@ export class ObjectStore {
   private readonly store: StoreClient;
   private readonly cache: WatchCache;
   private readonly budget: StoreBudget;
-  private readonly allServersRead: (format: number) => boolean;
 
-  /** `allServersRead` returns whether a format may be written, which is not the case during an upgrade. */
-  constructor(store: StoreClient, cache: WatchCache, allServersRead: (format: number) => boolean = () => false) {
-    this.allServersRead = allServersRead;
+  constructor(store: StoreClient, cache: WatchCache) {
     this.store = store;
     this.cache = cache;
     this.budget = new StoreBudget(cache);
@@ -197,8 +184,7 @@ export class ObjectStore {
   ): Promise<Pick<Outcome, "after"> | Found> {
     const key = keyOfObject(at.resource, at.namespace, at.name);
     const preconditions = change.preconditions ?? [];
-    const value = change.next && encodeObject(change.next, this.formatOf(change.next));
-    if (value !== undefined) this.checkInt64(at, current, change.next!, value);
+    const value = change.next && encodeObject(change.next, formatOf(change.next));
     const own: TxnOp = value === undefined ? { deleteRange: { key } } : { put: { key, value } };
     const observedKeys = [
       key,
@@ -227,24 +213,10 @@ export class ObjectStore {
     if (!result.succeeded) return readFailure(result, key, preconditions, fence);
     return { after: value && this.cache.written(key, value, result.revision, change.next!) };
   }
+}
 
-  /** Returns the smallest format that all servers read. */
-  private formatOf({ apiVersion = "", kind = "" }: KubeObject): number {
-    const format = SMALLER_FORMATS.get(resourceForKind(apiVersion, kind));
-    return format !== undefined && this.allServersRead(format) ? format : FORMAT_MSGPACK;
-  }
-
-  /**
-   * Throws Forbidden while an older server would round an integer of a built-in kind, possibly to a value that fails
-   * every list of a Go client. Such a server has always rounded those in custom resources and their definitions.
-   */
-  private checkInt64(at: Location, current: StoredObject | undefined, next: KubeObject, value: Uint8Array): void {
-    if (at.resource.custom !== undefined || at.resource.group === CUSTOMRESOURCEDEFINITIONS.group) return;
-    if (!needsInt64(next, value) || hasBigInt(current?.object)) return;
-    // Every recorded server reads format 0. An API in memory has no such records.
-    if (this.allServersRead(FORMAT_INT64) || !this.allServersRead(0)) return;
-    throw forbidden(at.resource, at.name, "an integer beyond 2^53 cannot be stored until all servers are upgraded");
-  }
+function formatOf({ apiVersion = "", kind = "" }: KubeObject): number | undefined {
+  return SMALLER_FORMATS.get(resourceForKind(apiVersion, kind));
 }
 
 export function mustNotExist(at: Location, current: StoredObject | undefined): void {

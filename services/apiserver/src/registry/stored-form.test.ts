@@ -11,7 +11,6 @@ import {
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { ADMIN, type Fixture, podNamed, startPipeline } from "../../testing/fixture.ts";
-import { hostObject } from "../auth/node/host-records.ts";
 import type { PatchOptions } from "../request/request.ts";
 import { decodeObject, encodeObject } from "../storage/codec.ts";
 import { keyOfObject } from "../storage/keys.ts";
@@ -41,28 +40,19 @@ async function patch(resource: Resource, name: string, type: PatchOptions["type"
   ).object;
 }
 
-/** Stores an object as it is, like an earlier release. */
+/** Stores an object as it is. */
 async function plant(resource: Resource, object: KubeObject): Promise<KubeObject> {
   const { name } = object.metadata;
   await api.store.put({ key: keyOfObject(resource, "default", name), value: encodeObject(object) });
   return (await api.pipeline.get(ADMIN, at(resource, name))).object;
 }
 
-it("stores a Secret as bytes once all servers read them", async () => {
-  const host = hostObject({ name: "old", role: "server", address: "10.0.0.2", hostId: "a" }, 0);
-  const record = { resource: CONFIGMAPS as Resource, namespace: "kube-system", name: host.metadata.name };
-  await api.create({ ...host, apiVersion: "v1", kind: "ConfigMap" });
+it("stores a Secret as bytes", async () => {
   const data = { key: "A".repeat(40_000) };
-  for (const storageFormat of ["3", "4"]) {
-    await api.pipeline.patch(ADMIN, record, { type: "merge", body: { data: { storageFormat } } });
-    await api.pipeline.get(ADMIN, record);
-    const name = `format-${storageFormat}`;
-    await patch(SECRETS, name, "apply", objectOf("v1", "Secret", name, { data }));
-    const { value } = (await api.store.range({ key: keyOfObject(SECRETS, "default", name) })).kvs[0]!;
-    expect(value.length < data.key.length).toBe(storageFormat === "4");
-    expect(decodeObject(value, 1)).toMatchObject({ data });
-  }
-  await api.pipeline.delete(ADMIN, record, {});
+  await patch(SECRETS, "large", "apply", objectOf("v1", "Secret", "large", { data }));
+  const { value } = (await api.store.range({ key: keyOfObject(SECRETS, "default", "large") })).kvs[0]!;
+  expect(value.length).toBeLessThan(data.key.length);
+  expect(decodeObject(value, 1)).toMatchObject({ data });
 });
 
 describe("empty strings", () => {

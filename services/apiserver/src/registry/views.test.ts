@@ -90,7 +90,7 @@ it("a node receives other nodes reduced and without their status reports, if it 
   const { items } = await fixture.pipeline.list(node, nodes, others);
   expect(items).toMatchObject([{ object: { metadata: { annotations }, spec: { podCIDR: "10.244.0.0/24" }, status } }]);
   expect(items[0]!.json.toString()).not.toContain("unread");
-  // Agents of release 0.2.0 select nothing, and read their own Node from the same list.
+  // Without the selector, the list has whole Nodes.
   expect((await fixture.pipeline.list(node, nodes, {})).items[1]!.json.toString()).toContain("unread");
 
   const session = await fixture.pipeline.watch(node, nodes, others);

@@ -43,23 +43,10 @@ it("limits the size before compression", () => {
   expect(() => encodeObject(objectOf(DEFINITION.kind, 1_500_000), FORMAT_GZIP)).toThrow("too large");
 });
 
-it("repairs times in maps and in the metadata of custom resources, and no other text", () => {
-  const objects = (time: string) => {
-    const metadata = { name: "a", resourceVersion: "7", managedFields: [{ time }] };
-    return [
-      { apiVersion: "policy/v1", kind: "PodDisruptionBudget", metadata, status: { disruptedPods: { a: time } } },
-      { apiVersion: "example.com/v1", kind: "Event", metadata, eventTime: "2026-01-01t00:00:00z" },
-    ];
-  };
-  const read = objects("2026-01-01t00:00:00z").map((object) => decodeObject(encodeObject(object), 7));
-  expect(read).toEqual(objects("2026-01-01T00:00:00Z"));
-});
-
-it("reads integers of 64 bits, and those that earlier releases stored as floats, as clients send them", () => {
+it("reads integers of 64 bits", () => {
   const read = (spec: unknown[], format?: number) =>
     decodeObject(encodeObject({ ...DEFINITION, spec } as KubeObject, format), 7);
   const exact = [2n ** 53n, -(2n ** 53n), 2n ** 63n - 1n, -(2n ** 63n), 2 ** 53 - 1, 0.5, 1e19];
   expect(read(exact)).toMatchObject({ spec: exact });
-  expect(read([1e18])).toMatchObject({ spec: [10n ** 18n] });
-  expect(read([0.5, -1e18], FORMAT_GZIP)).toMatchObject({ spec: [0.5, -(10n ** 18n)] });
+  expect(read(exact, FORMAT_GZIP)).toMatchObject({ spec: exact });
 });

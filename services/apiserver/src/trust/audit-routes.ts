@@ -11,7 +11,7 @@ const LOCAL_PATH = `${AUDIT_PATH}/local`;
 const DEFAULT_LIMIT = 100;
 const MAX_LIMIT = 10_000;
 
-/** A server may read all its files. Earlier releases return twice the maximum, and a character has up to 3 bytes. */
+/** A server may read all its files. A character has up to 3 bytes, or 6 as an escape of JSON. */
 const PEER_LIMITS = { timeoutMs: 30_000, maxBytes: 7 * MAX_SEARCH_CHARACTERS };
 
 /** Routes that search the audit log: of all servers for administrators, and of this one for other servers. */

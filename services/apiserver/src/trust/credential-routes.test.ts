@@ -175,7 +175,3 @@ it("is closed to others, and rejects a revocation that would have no effect", as
   const refused = [send(paths.CREDENTIALS_PATH, as), revoke("user=admin", as), revoke("id=1"), revoke("user=system:x")];
   expect((await Promise.all(refused)).map(({ status }) => status)).toEqual([403, 403, 404, 400]);
 });
-
-it("rejects the user to which the rollbacks of earlier releases gave a role", async () => {
-  expect(await statusOf(await certify("former", "trireme:project:shop", []))).toEqual([401]);
-});

@@ -1,7 +1,7 @@
 /**
  * Goal: a backup is decrypted unchanged with its own key, also by age and tar, or rejected with the reason; typing
- * errors in a recovery key are detected; backups and keys of release 0.2.0 stay usable. Method: property tests with
- * random contents and chunk sizes, every kind of damage to a real file, and a file that the old code wrote.
+ * errors in a recovery key are detected; those of releases before 0.3.0 are refused. Method: property tests with
+ * random contents and chunk sizes, and every kind of damage to a real file.
  */
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -12,6 +12,7 @@ import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { bech32 } from "@scure/base";
 import { TriremeError, sleep } from "@trireme/base";
+import { createCa } from "@trireme/pki";
 import fc from "fast-check";
 import { pack } from "tar-stream";
 import { afterAll, describe, expect, it } from "vitest";
@@ -29,10 +30,7 @@ const pub = parsePublic(atob(serverFilesOf(made)["recovery.pub"]!), "recovery.pu
 const HEAD = 226;
 const SEALED = CHUNK_BYTES + 16;
 
-/** A backup in the format of release 0.2.0, and its key. */
-const OLD_FILE = readFileSync(join(import.meta.dirname, "../../testdata/release-0.2.0.backup"));
-const OLD_KEY = "TRIREC-P3K5-KK11-K70P-5D4H-EWYJ-M6G1-B30N-EEZF-7F4G-BWDG-DH9G-E7NY-SSYG-W5J8";
-const OLD_PUBLIC = "trireme-recovery-x25519 b45f13ee025332c5 Mw5H+ENEyRm8tw5g6ihWbG45yWgLXUecILWytfBIjmA=\n";
+const OLD_CA = readFileSync(join(import.meta.dirname, "../../testdata/release-0.2.0-ca.crt"), "utf8");
 
 const about = { cluster: "c", createdAt: "2026-12-01T00:00:00Z", facts: { a: 1 } };
 const manifest: Manifest = { format: 1, ...about, revision: 7 };
@@ -49,9 +47,9 @@ const sealed = (plain: Uint8Array, cuts?: number[]): Promise<Buffer> => buffer(e
 const opened = (file: Uint8Array, cuts?: number[]): Promise<Buffer> =>
   buffer(decrypt(pieces(file, cuts), file.length, secret));
 
-function unpacked(file: Uint8Array, by = secret, allowUnverified = true): Promise<Unpacked> {
+function unpacked(file: Uint8Array, by = secret): Promise<Unpacked> {
   writeFileSync(join(dir, "input"), file);
-  return unpackBackup({ file: join(dir, "input"), secret: by, allowUnverified }, join(dir, "staging"));
+  return unpackBackup({ file: join(dir, "input"), secret: by }, join(dir, "staging"));
 }
 
 const archived = (files: readonly ArchiveFile[]): Promise<Buffer> =>
@@ -60,8 +58,11 @@ const archived = (files: readonly ArchiveFile[]): Promise<Buffer> =>
 const entry = (name: string, content = "x"): ArchiveFile => ({ name, content: Buffer.from(content) });
 const first = entry("manifest.json", JSON.stringify(manifest));
 
+const proof = entry("shared/recovery.proof", secret.proof);
+const { cert: ca } = await createCa("ca");
+
 const plain = randomBytes(3 * CHUNK_BYTES + 100);
-const file = await archived([first, { name: "store/000000", content: plain }]);
+const file = await archived([first, proof, { name: "store/000000", content: plain }]);
 
 describe("encryption", () => {
   const sizes = fc.oneof(
@@ -157,8 +158,6 @@ describe("recovery key", () => {
     expect(pub).toEqual(made.public);
     const digits = made.identity.slice(16).toLowerCase().replaceAll("0", "o").replaceAll("l", "1");
     expect(parseSecret(`# created: today\n age secret key 1 ${digits}\n`).public).toEqual(pub);
-    const loose = ` ${OLD_KEY.toLowerCase().replaceAll("-", " ").replaceAll("0", "o").replaceAll("1", "l")}\n`;
-    expect(parseSecret(loose).public).toEqual(parsePublic(OLD_PUBLIC, "recovery.pub"));
   });
 
   it("has one text for each secret", () => {
@@ -172,22 +171,19 @@ describe("recovery key", () => {
     );
   });
 
-  it.each([
-    [made.identity, 16, "023456789ACDEFGHJKLMNPQRSTUVWXYZ", "57 characters", "B"],
-    [OLD_KEY, 7, "0123456789ABCDEFGHJKMNPQRSTVWXYZ", "55 characters", "U"],
-  ])("detects typing errors (%#)", (typed, start, digits, short, invalid) => {
-    for (let at = start; at < typed.length; at++) {
-      if (typed[at] === "-") continue;
-      for (const digit of digits.replace(typed[at]!, "")) {
+  it("detects typing errors", () => {
+    const typed = made.identity;
+    for (let at = 16; at < typed.length; at++) {
+      for (const digit of "023456789ACDEFGHJKLMNPQRSTUVWXYZ".replace(typed[at]!, "")) {
         expect(() => parseSecret(typed.slice(0, at) + digit + typed.slice(at + 1))).toThrow("checksum is wrong");
       }
     }
-    expect(() => parseSecret(typed.slice(0, -1))).toThrow(short);
-    expect(() => parseSecret(typed.slice(0, -1) + invalid)).toThrow(`invalid character "${invalid}"`);
+    expect(() => parseSecret(typed.slice(0, -1))).toThrow("57 characters");
+    expect(() => parseSecret(typed.slice(0, -1) + "B")).toThrow('invalid character "B"');
   });
 
   it("rejects other texts", () => {
-    expect(() => parseSecret("hello")).toThrow("does not begin with AGE-SECRET-KEY-1 or TRIREC");
+    expect(() => parseSecret("hello")).toThrow("does not begin with AGE-SECRET-KEY-1");
     expect(() => parsePublic("ssh-ed25519 AAAA", "/x/recovery.pub")).toThrow("/x/recovery.pub");
   });
 });
@@ -222,8 +218,8 @@ describe("archive", () => {
   });
 
   it("rejects missing, reordered and oversized files, and another format", async () => {
-    const whole = [first, entry("shared/a"), entry("store/000000"), entry("store/000001")];
-    for (const order of [[], [0], [0, 1], [1, 2, 3], [0, 3], [0, 3, 2], [0, 0, 2], [0, 2, 2], [2, 0]]) {
+    const whole = [first, proof, entry("store/000000"), entry("store/000001")];
+    for (const order of [[], [0], [0, 1], [1, 2, 3], [0, 3], [0, 3, 2], [0, 0, 2], [0, 1, 2, 2], [2, 0]]) {
       const rejected = unpacked(await archived(order.map((i) => whole[i]!)));
       await expect(rejected, order.join()).rejects.toThrow(/another release|not a backup/);
     }
@@ -254,27 +250,28 @@ describe("archive", () => {
 describe("a backup file", () => {
   const pkiDir = join(dir, "pki");
   mkdirSync(join(pkiDir, "shared"), { recursive: true });
-  writeFileSync(join(pkiDir, "shared/ca.crt"), "a certificate\n");
+  writeFileSync(join(pkiDir, "shared/ca.crt"), ca);
+  writeFileSync(join(pkiDir, proof.name), proof.content);
   const source = (input: AsyncIterable<Uint8Array>): BackupSource => ({
     pkiDir,
     withSnapshot: (use) => use({ revision: 7, pieces: input }),
   });
 
-  it("is opened by age and tar, with a key of release 0.2.0, and is restored", async () => {
+  it("is opened by age and tar, and is restored", async () => {
     const snapshot = randomBytes(2 * PART_BYTES + 100);
     const path = join(dir, "standard");
-    const report = await createBackup(path, [source(pieces(snapshot, [5]))], parsePublic(OLD_PUBLIC, "old"), about);
-    expect(report).toEqual({ revision: 7, bytes: statSync(path).size, hasProof: false });
-    writeFileSync(join(dir, "key"), `${parseSecret(OLD_KEY).identity}\n`);
+    const report = await createBackup(path, [source(pieces(snapshot, [5]))], pub, about);
+    expect(report).toEqual({ revision: 7, bytes: statSync(path).size });
+    writeFileSync(join(dir, "key"), `${secret.identity}\n`);
     const script = "age -d -i key standard | tar x; cat store/* >snapshot";
     execFileSync("bash", ["-eo", "pipefail", "-c", script], { cwd: dir });
     expect(JSON.parse(readFileSync(join(dir, "manifest.json"), "utf8"))).toEqual(manifest);
-    expect(readFileSync(join(dir, "shared/ca.crt"), "utf8")).toBe("a certificate\n");
+    expect(readFileSync(join(dir, "shared/ca.crt"), "utf8")).toBe(ca);
     expect(statSync(join(dir, "shared/ca.crt")).mode & 0o777).toBe(0o600);
     expect(readFileSync(join(dir, "snapshot")).equals(snapshot)).toBe(true);
 
-    const restored = await unpacked(readFileSync(path), parseSecret(OLD_KEY));
-    expect(restored).toMatchObject({ manifest, shared: { "ca.crt": btoa("a certificate\n") } });
+    const restored = await unpacked(readFileSync(path));
+    expect(restored).toMatchObject({ manifest, shared: { "ca.crt": btoa(ca) } });
     expect(readFileSync(restored.storeFile).equals(snapshot)).toBe(true);
   });
 
@@ -290,9 +287,9 @@ describe("a backup file", () => {
       const key = await syncRecoveryKey({ resource: () => secrets } as never, [one]);
       const write = (path: string, to = key!) =>
         createBackup(path, [{ ...source(pieces(plain)), pkiDir: one }], to, about);
-      expect(await write(`${one}.backup`)).toMatchObject({ hasProof: true });
-      expect(await unpacked(readFileSync(`${one}.backup`), parseSecret(typed), false)).toMatchObject({ manifest });
-      expect(await write(`${one}.other`, pub)).toMatchObject({ hasProof: false });
+      await write(`${one}.backup`);
+      expect(await unpacked(readFileSync(`${one}.backup`), parseSecret(typed))).toMatchObject({ manifest });
+      await expect(write(`${one}.other`, pub)).rejects.toThrow("has no proof");
     }
     expect(Object.keys(stored.data)).toEqual(["recovery.proof", "recovery.pub"]);
   });
@@ -301,9 +298,9 @@ describe("a backup file", () => {
     ["no proof", []],
     ["the proof of another key", [entry("shared/recovery.proof", createRecoveryKey().proof)]],
     ["a guessed proof", [entry("shared/recovery.proof", `${pub.id} ${"0".repeat(64)}\n`)]],
-  ])("is rejected if it is made with the public key and %s", async (_, proof) => {
-    const forged = await archived([first, ...proof, entry("store/000000")]);
-    await expect(unpacked(forged, secret, false)).rejects.toThrow("may be forged");
+  ])("is rejected if it is made with the public key and %s", async (_, files) => {
+    const forged = await archived([first, ...files, entry("store/000000")]);
+    await expect(unpacked(forged)).rejects.toThrow("may be forged");
   });
 
   it("is made from the next server if a snapshot breaks off", async () => {
@@ -320,30 +317,17 @@ describe("a backup file", () => {
   });
 });
 
-describe("a backup of release 0.2.0", () => {
-  const old = parseSecret(OLD_KEY);
-
-  it.each([OLD_KEY, old.identity])("is restored with either text of its key (%#)", async (typed) => {
-    const restored = await unpacked(OLD_FILE, parseSecret(typed));
-    expect(restored.manifest).toEqual(manifest);
-    expect(restored.shared).toEqual({ "ca.crt": btoa("a certificate\n"), "recovery.pub": btoa(OLD_PUBLIC) });
-    expect(readFileSync(restored.storeFile, "utf8")).toBe(`head ${"store ".repeat(11_000)}`);
+describe("a release before 0.3.0", async () => {
+  it.each([
+    ["its format", Buffer.from("TRIBACKP\0\x01".padEnd(100))],
+    ["its cluster", await archived([first, entry("shared/ca.crt", OLD_CA), proof, entry("store/000000")])],
+  ])("is named for a backup of %s, which is neither unpacked nor changed", async (_, old) => {
+    await expect(unpacked(old)).rejects.toThrow("a release before 0.3.0");
+    expect(readFileSync(join(dir, "input"))).toEqual(old);
+    expect(statSync(join(dir, "staging/store.snapshot")).size).toBe(0);
   });
 
-  it("needs --allow-unverified", async () => {
-    const problems = [{ fix: expect.stringContaining("--allow-unverified") }];
-    await expect(unpacked(OLD_FILE, old, false)).rejects.toMatchObject({ problems });
-  });
-
-  it("is rejected if it is truncated or changed, or the key is wrong", async () => {
-    for (const length of [10, 50, 51, 66, 50 + SEALED, OLD_FILE.length - 1]) {
-      await expect(unpacked(OLD_FILE.subarray(0, length), old), `length ${length}`).rejects.toThrow("truncated");
-    }
-    for (const at of [20, 60, OLD_FILE.length - 1]) {
-      const bent = Buffer.from(OLD_FILE);
-      bent[at]! ^= 1;
-      await expect(unpacked(bent, old)).rejects.toThrow("damaged");
-    }
-    await expect(unpacked(OLD_FILE)).rejects.toThrow(`encrypted for recovery key ${old.public.id}`);
+  it("is named for its recovery key", () => {
+    expect(() => parseSecret("TRIREC-P3K5-KK11")).toThrow("a release before 0.3.0");
   });
 });

@@ -23,7 +23,6 @@ export interface BackupSource {
 export interface BackupReport {
   readonly revision: number;
   readonly bytes: number;
-  readonly hasProof: boolean;
 }
 
 /**
@@ -63,11 +62,16 @@ async function fromSource(
     const handle = await open(temporary, "wx", 0o600);
     try {
       const shared = readSharedFolder(source.pkiDir);
+      const keys = { ...shared, ...source.pending };
+      // A restore would reject the backup.
+      if (!hasProofFor(to, keys)) {
+        const message = `recovery key ${to.id} has no proof, like the keys of releases before 0.3.0`;
+        throw cliError("wrong-recovery-key", message, { fix: "run `tri backup recovery-key --new`" });
+      }
       const written = await source.withSnapshot(async ({ revision, pieces }) => {
-        const keys = { ...shared, ...source.pending };
         const files = backupFiles({ format: 1, ...about, revision }, keys, pieces);
         await writeFile(handle, encrypt(packFiles(files), to));
-        return { revision, bytes: (await handle.stat()).size, hasProof: hasProofFor(to, keys) };
+        return { revision, bytes: (await handle.stat()).size };
       });
       // A concurrent key rotation could encrypt Secrets in the snapshot with a key that is not in the backup.
       if (JSON.stringify(readSharedFolder(source.pkiDir)) !== JSON.stringify(shared)) continue;

@@ -1,8 +1,7 @@
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
-import { CONFIGMAPS, type ConfigMap, SECRETS, type Secret } from "@trireme/api";
+import { SECRETS, type Secret } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { readSharedFolder, sharedFolderOf, writePrivateFile, writeSharedFolder } from "@trireme/pki";
 import { ignoreNotFound } from "../access/access.ts";
 import {
@@ -33,9 +32,10 @@ export function readRecoveryPublic(pkiDirs: readonly string[]): RecoveryPublic |
   return file === undefined ? undefined : parsePublic(readFileSync(file, "utf8"), file);
 }
 
-/** Reads a private key from a file, or from stdin for `-`. `option` names the file's option in errors. */
-export function readSecret(file: string, option: string): RecoveryPrivate {
-  if (file !== "-" && !existsSync(file)) throw new TriremeError("NotFound", `no such file: ${file} (${option})`);
+/** Reads a private key from a file, or from stdin for `-`. */
+export function readSecret(file: string): RecoveryPrivate {
+  if (file !== "-" && !existsSync(file))
+    throw new TriremeError("NotFound", `no such file: ${file} (--recovery-key-file)`);
   return parseSecret(readFileSync(file === "-" ? 0 : file, "utf8"));
 }
 
@@ -82,18 +82,6 @@ export async function syncRecoveryKey(
   for (const dir of pkiDirs.filter((one) => existsSync(sharedFolderOf(one))))
     writeSharedFolder(dir, recoveryFilesIn(stored));
   return key;
-}
-
-/** Warns of a recovery key without a proof. Reads its Secret, which is audited, only if servers save the state. */
-export async function recoveryKeyWarnings(client: ApiClient): Promise<string[]> {
-  const maps = client.resource<ConfigMap>(CONFIGMAPS, SETTINGS_CONFIGMAP.namespace);
-  if (!(await ignoreNotFound(maps.get(SETTINGS_CONFIGMAP.name)))?.data?.["backup.repository"]) return [];
-  const { namespace, name } = RECOVERY_SECRET;
-  const secret = await ignoreNotFound(client.resource<Secret>(SECRETS, namespace).get(name));
-  if (secret === undefined || secret.data?.[PROOF_FILE] !== undefined) return [];
-  return [
-    "warning: a restore cannot verify backups for the key of an older release; run `tri backup recovery-key --new`",
-  ];
 }
 
 function recoveryFilesIn(files: SharedFiles): SharedFiles {

@@ -1,16 +1,15 @@
 import { type KeyObject, createHash, createHmac, createPrivateKey, createPublicKey, randomBytes } from "node:crypto";
-import { base32crockford, bech32 } from "@scure/base";
+import { bech32 } from "@scure/base";
 import { TriremeError } from "@trireme/base";
 
 /*
  * A recovery key is an X25519 key pair. Servers store the public key, so that they can make backups. The private key is
  * shown once, as an age identity (Bech32, which has a checksum), and kept by the operator, possibly on paper.
- *
- * Release 0.2.0 showed the same 32 bytes as TRIREC-xxxx-xxxx-...: Crockford's base 32 with a checksum of four digits.
  */
 const AGE_PREFIX = "AGE-SECRET-KEY-";
 const KEY_BYTES = 32;
-const KEY_DIGITS = 52;
+/** The key and its checksum, in Bech32. */
+const KEY_DIGITS = 58;
 
 /** Name of the public key file. */
 export const RECOVERY_FILE = "recovery.pub";
@@ -45,46 +44,16 @@ export interface RecoveryPrivate {
   readonly public: RecoveryPublic;
 }
 
-/** The texts of a private key, by their prefix without dashes. `decode` returns undefined for a wrong checksum. */
-const ENCODINGS = [
-  {
-    prefix: "AGESECRETKEY1",
-    digits: KEY_DIGITS + 6,
-    invalid: /[^02-9AC-HJ-NP-Z]/u,
-    one: "L",
-    decode: (digits: string): Uint8Array | undefined => {
-      const words = bech32.decodeUnsafe(`${AGE_PREFIX}1${digits}`)?.words;
-      return (words && bech32.fromWordsUnsafe(words)) ?? undefined;
-    },
-  },
-  {
-    prefix: "TRIREC",
-    digits: KEY_DIGITS + 4,
-    invalid: /[^0-9A-HJKMNP-TV-Z]/u,
-    one: "1",
-    decode: (digits: string): Uint8Array | undefined => {
-      // The last digit holds one bit of the key and four zeros.
-      if (!"0G".includes(digits[KEY_DIGITS - 1]!)) return undefined;
-      const raw = base32crockford.decode(digits.slice(0, KEY_DIGITS));
-      const check = base32crockford.encode(
-        createHash("sha256").update("trireme recovery check\0").update(raw).digest(),
-      );
-      return check.startsWith(digits.slice(KEY_DIGITS)) ? raw : undefined;
-    },
-  },
-];
-
 export function createRecoveryKey(): RecoveryPrivate {
   return privateKeyFrom(randomBytes(KEY_BYTES));
 }
 
-/** Returns the files that servers store of a key. Release 0.2.0 also reads that of the public key. */
+/** Returns the files that servers store of a key. */
 export function serverFilesOf({ public: { id, raw }, proof }: RecoveryPrivate): SharedFiles {
   const publicText = `trireme-recovery-x25519 ${id} ${raw.toString("base64")}\n`;
   return { [PROOF_FILE]: btoa(proof), [RECOVERY_FILE]: btoa(publicText) };
 }
 
-/** An older release creates a key without a proof, and leaves that of the previous key. */
 export function hasProofFor({ id }: RecoveryPublic, files: SharedFiles): boolean {
   return atob(files[PROOF_FILE] ?? "").startsWith(id);
 }
@@ -92,16 +61,20 @@ export function hasProofFor({ id }: RecoveryPublic, files: SharedFiles): boolean
 /** Parses a typed private key: ignores case, spaces, dashes and comment lines, and accepts similar letters. */
 export function parseSecret(typed: string): RecoveryPrivate {
   const text = typed.toUpperCase().replaceAll(/^#.*|[\s-]/gm, "");
-  const encoding = ENCODINGS.find(({ prefix }) => text.startsWith(prefix));
-  if (encoding === undefined) throw notAKey(`it does not begin with ${AGE_PREFIX}1 or TRIREC`);
-  const digits = text.slice(encoding.prefix.length).replaceAll("O", "0").replaceAll(/[1IL]/g, encoding.one);
-  const invalid = encoding.invalid.exec(digits)?.[0];
-  if (invalid !== undefined) throw notAKey(`invalid character "${invalid}"`);
-  if (digits.length !== encoding.digits) {
-    throw notAKey(`it has ${digits.length} characters after its prefix, not ${encoding.digits}`);
+  if (text.startsWith("TRIREC")) {
+    const fix = "restore its backups with release 0.3.0";
+    throw new TriremeError("BadRequest", `a key that begins with TRIREC is of a release before 0.3.0: ${fix}`);
   }
-  const raw = encoding.decode(digits);
-  if (raw === undefined) throw notAKey("its checksum is wrong: a character is mistyped, or two are swapped");
+  const prefix = `${AGE_PREFIX.replaceAll("-", "")}1`;
+  if (!text.startsWith(prefix)) throw notAKey(`it does not begin with ${AGE_PREFIX}1`);
+  const digits = text.slice(prefix.length).replaceAll("O", "0").replaceAll(/[1I]/g, "L");
+  const invalid = /[^02-9AC-HJ-NP-Z]/u.exec(digits)?.[0];
+  if (invalid !== undefined) throw notAKey(`invalid character "${invalid}"`);
+  if (digits.length !== KEY_DIGITS)
+    throw notAKey(`it has ${digits.length} characters after its prefix, not ${KEY_DIGITS}`);
+  const words = bech32.decodeUnsafe(`${AGE_PREFIX}1${digits}`)?.words;
+  const raw = words && bech32.fromWordsUnsafe(words);
+  if (!raw) throw notAKey("its checksum is wrong: a character is mistyped, or two are swapped");
   return privateKeyFrom(raw);
 }
 

@@ -17,7 +17,7 @@ const RECENT_STATES = 24;
 /** The beginning of the user name of a restic key that is derived from a recovery key. */
 const DERIVED = "trireme-recovery-";
 
-/** A backup has the id of its key within these first bytes: as text, or in release 0.2.0 as bytes. */
+/** A backup has the id of its key within these first bytes. */
 const HEADER_BYTES = 512;
 
 /** Writes a backup to `file`. `place` describes the final destination for use in messages. */
@@ -76,6 +76,11 @@ export function saveStateFile(
     const keys = JSON.parse(await repository.run(["key", "list", "--json"])) as { id: string; userName: string }[];
     const user = DERIVED + key.id;
     if (!keys.some(({ userName }) => userName === user)) {
+      const isOld = !keys.some(({ userName }) => userName.startsWith(DERIVED)) && (await repository.list()).length > 0;
+      if (isOld) {
+        const fix = "run `tri backup enable` with a new repository";
+        throw cliError("backup-failed", "a release before 0.3.0 wrote the repository", { place: place.root, fix });
+      }
       const source = join(folder, "password");
       await writeFile(source, passwordOf(key));
       await repository.run(["key", "add", `--user=${user}`, `--new-password-file=${source}`], { mount: { source } });
@@ -91,30 +96,27 @@ export function saveStateFile(
 
 /** Runs `work` with the newest cluster backup of a repository. */
 export function withStateFile<T>(root: string, key: RecoveryPublic, work: (file: string) => Promise<T>): Promise<T> {
-  const password = Buffer.from(process.env[PASSWORD] || passwordOf(key));
+  const password = Buffer.from(passwordOf(key));
   const credentials = new Map([...s3Credentials(root, process.env), [PASSWORD, password]]);
   return readRepository({ root, credentials }, async (repository, folder) => {
     await repository.restore("latest", folder).catch((cause: Error) => {
       if (!cause.message.includes("wrong password")) throw cause;
       throw cliError("wrong-recovery-key", `recovery key ${key.id} does not open the repository`, {
         place: root,
-        fix: `use the cluster's newest key; set ${PASSWORD} only for a repository of release 0.2.0`,
+        fix: "use the cluster's newest key; the repository of a release before 0.3.0 needs release 0.3.0",
       });
     });
     return work(join(folder, FILE));
   });
 }
 
-/**
- * Throws if the newest cluster backup is for another key. In release 0.2.0 each server had a key of its own, and the
- * user may have kept only that of the server that made the backups.
- */
+/** Throws if the newest cluster backup is for another key, which may be the only one that the user has kept. */
 export function checkKeyInUse(place: RepositoryPlace, { id }: RecoveryPublic): Promise<void> {
   return readRepository(place, async (repository, folder) => {
     if ((await repository.list()).length === 0) return;
     await repository.restore("latest", folder);
     const header = await buffer(createReadStream(join(folder, FILE), { end: HEADER_BYTES }));
-    if (header.includes(id) || header.includes(id, "hex")) return;
+    if (header.includes(id)) return;
     throw cliError("wrong-recovery-key", `the backups are not for this server's recovery key ${id}`, {
       place: place.root,
       fix: "run `tri backup` on the server that has made them, or `tri backup recovery-key --new`",

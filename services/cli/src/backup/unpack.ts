@@ -2,7 +2,7 @@ import { hash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { type FileHandle, open, rm } from "node:fs/promises";
 import { TriremeError } from "@trireme/base";
-import { mkdirPrivate } from "@trireme/pki";
+import { isOfOldRelease, mkdirPrivate } from "@trireme/pki";
 import { cliError } from "../errors/problem.ts";
 import {
   type ArchiveFile,
@@ -14,8 +14,10 @@ import {
   unsupported,
 } from "./archive.ts";
 import { AGE_MAGIC, decrypt } from "./cipher.ts";
-import { LEGACY_MAGIC, readLegacyBackup } from "./legacy-format.ts";
 import { PROOF_FILE, type RecoveryPrivate } from "./recovery-key.ts";
+
+/** The first bytes of the backups that releases before 0.3.0 wrote. */
+const OLD_MAGIC = "TRIBACKP";
 
 /** Size limit for shared files. These are keys and certificates, normally a few kilobytes each. */
 const MAX_SHARED_BYTES = 1024 * 1024;
@@ -35,15 +37,13 @@ export interface Unpacked {
 export interface BackupFile {
   readonly file: string;
   readonly secret: RecoveryPrivate;
-  /** Accepts a backup without the proof that a server wrote it. */
-  readonly allowUnverified: boolean;
 }
 
 /**
  * Decrypts a backup to the directory `staging`, which the caller has to delete. A wrong key, or a damaged or forged
  * file, is detected before the restore changes anything.
  */
-export async function unpackBackup({ file, secret, allowUnverified }: BackupFile, staging: string): Promise<Unpacked> {
+export async function unpackBackup({ file, secret }: BackupFile, staging: string): Promise<Unpacked> {
   if (!existsSync(file)) throw new TriremeError("NotFound", `no such file: ${file}`);
   await rm(staging, { recursive: true, force: true });
   mkdirPrivate(staging);
@@ -61,7 +61,7 @@ export async function unpackBackup({ file, secret, allowUnverified }: BackupFile
       manifest = JSON.parse(content.toString()) as Manifest;
       if (manifest.format !== 1) throw unsupported(`format ${String(manifest.format)} is not supported, expected 1`);
     } else if (name === partName(parts)) {
-      if (parts === 0 && !allowUnverified) checkProof(atob(shared[PROOF_FILE] ?? ""), secret);
+      if (parts === 0) checkOrigin(shared, secret);
       await store.appendFile(content);
       parts += 1;
     } else if (sharedName !== undefined) {
@@ -78,17 +78,24 @@ export async function unpackBackup({ file, secret, allowUnverified }: BackupFile
   return { manifest, storeFile, shared };
 }
 
-/** Compares hashes, so that the duration reveals nothing about the proof. */
-function checkProof(found: string, { proof }: RecoveryPrivate): void {
-  if (hash("sha256", found) === hash("sha256", proof)) return;
+function checkOrigin({ "ca.crt": ca, [PROOF_FILE]: proof = "" }: Unpacked["shared"], secret: RecoveryPrivate): void {
+  if (ca !== undefined && isOfOldRelease(atob(ca))) throw oldBackup();
+  // Compare hashes, so that the duration reveals nothing about the proof.
+  if (hash("sha256", atob(proof)) === hash("sha256", secret.proof)) return;
   throw cliError("invalid-backup", "the backup has no proof that a server of the cluster wrote it, and may be forged", {
-    fix: "use another copy; if an older release created the recovery key and you trust this copy, add --allow-unverified",
+    fix: "use another copy",
+  });
+}
+
+function oldBackup(): Error {
+  return cliError("invalid-backup", "the backup is of a cluster that a release before 0.3.0 created", {
+    fix: "restore it with release 0.3.0, and move its projects to a new cluster (docs/upgrading.md)",
   });
 }
 
 async function readFiles(input: FileHandle, secret: RecoveryPrivate): Promise<AsyncIterable<ArchiveFile>> {
   const start = (await input.read({ buffer: Buffer.alloc(AGE_MAGIC.length), position: 0 })).buffer.toString("latin1");
-  if (start.startsWith(LEGACY_MAGIC)) return readLegacyBackup(input, secret);
+  if (start.startsWith(OLD_MAGIC)) throw oldBackup();
   if (start !== AGE_MAGIC) throw notABackup();
   const { size } = await input.stat();
   return unpackFiles(decrypt(input.createReadStream({ autoClose: false }), size, secret));

@@ -12,6 +12,7 @@ import { readRoutes } from "../addresses/ranges.ts";
 import { requiredPorts } from "../doctor/facts.ts";
 import { requirePorts, requirePrograms, requireSpace } from "../doctor/preflight.ts";
 import { builtinImages, loadImages } from "../machine/images.ts";
+import { rejectOldCluster } from "../machine/old-cluster.ts";
 import { findPrograms } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
 import { ensureBuilt } from "../setup/checkout.ts";
@@ -34,6 +35,7 @@ import { applyUplink, readUplink, requireUplink, waitForUplink } from "./network
 
 /** Creates and starts the missing parts of a local cluster, and waits until it is ready. */
 export async function up(options: UpOptions, progress: Progress): Promise<ClusterPlan> {
+  rejectOldCluster(`${STATE_ROOT}/${options.cluster}`);
   const found = findCluster(options.cluster)?.shape;
   requireSpace(`${STATE_ROOT}/${options.cluster}`);
   if ((found ?? options).driver === "loopback") return upOnLoopback(options, progress);

@@ -2,7 +2,6 @@ import { type SupervisorSpec, restartOutdated, waitReady } from "@trireme/machin
 import { readFileSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 import { findPrograms } from "../machine/programs.ts";
-import { requireUpgradable } from "../machine/upgrade-check.ts";
 import { upgradeHost } from "../machine/upgrade-host.ts";
 import type { Progress } from "../progress.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
@@ -19,7 +18,6 @@ export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<vo
   if (keeperPid(plan) === undefined) {
     throw new TriremeError("Conflict", `cluster "${plan.name}" is not running; ./tri up starts it with this release`);
   }
-  await requireUpgradable(plan.managed);
   const programs = findPrograms();
   await createIdentities(plan);
   // First, since the specs of this release may need its supervisor.

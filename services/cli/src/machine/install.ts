@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { TriremeError, sleep } from "@trireme/base";
 import { type Machine, readLivePid, stopProcesses, waitReady } from "@trireme/machine";
@@ -124,10 +124,6 @@ export async function updateUnits(host: Machine): Promise<void> {
 }
 
 async function writeUnits(host: Machine): Promise<void> {
-  // In release 0.2.0, a timer saved the cluster's state.
-  const old = `${UNITS_DIR}/trireme-backup`;
-  if (existsSync(`${old}.timer`)) await runOk(["systemctl", "disable", "--now", "trireme-backup.timer"]);
-  for (const path of [`${old}.timer`, `${old}.service`]) rmSync(path, { force: true });
   for (const [path, text] of unitsOf(host, repoRoot())) {
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, text);

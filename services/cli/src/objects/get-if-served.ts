@@ -3,10 +3,7 @@ import { type ApiClient, errorFromResponse } from "@trireme/client";
 
 type Parameter = string | number | boolean | readonly string[] | undefined;
 
-/**
- * Reads one of Trireme's own paths. Returns undefined if the caller may not, or if the server's release lacks the path,
- * which it reports to most users as Forbidden too.
- */
+/** Reads one of Trireme's own paths. Returns undefined if the caller may not, or if the server lacks the path. */
 export async function getIfServed<T>(
   client: Pick<ApiClient, "raw">,
   path: string,

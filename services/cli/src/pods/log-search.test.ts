@@ -21,7 +21,7 @@ it("reads all pages of a search, and returns each line once", async () => {
   expect([found?.lines.map(({ text }) => text), found?.problems]).toEqual([["0", "1", "2", "4"], ["a node is down"]]);
 });
 
-it.each([403, 404])("returns nothing for the status %d of an older server", async (code) => {
+it.each([403, 404])("returns nothing for the status %d", async (code) => {
   const status = { kind: "Status", code, reason: code === 403 ? "Forbidden" : "NotFound" };
   expect(
     await searchLogs(

@@ -15,7 +15,7 @@ export function literalOf(patterns: readonly RegExp[] = []): string | undefined 
     : undefined;
 }
 
-/** Reads all pages of a search, and keeps the accepted lines. Returns undefined if the server does not serve it. */
+/** Reads all pages of a search, and keeps the accepted lines. Returns undefined if the caller may not search. */
 export async function searchLogs(
   client: Pick<ApiClient, "raw">,
   query: LogQuery,

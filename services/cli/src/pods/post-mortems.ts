@@ -27,7 +27,7 @@ export interface Failure {
   readonly suspects: readonly Change[];
 }
 
-/** Returns the latest failure of the selected pods. Servers of older releases have neither failures nor changes. */
+/** Returns the latest failure of the selected pods. */
 export async function latestFailure(
   client: Pick<ApiClient, "raw">,
   queries: readonly PodQuery[],

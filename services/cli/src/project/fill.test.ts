@@ -13,7 +13,7 @@ it.each([
   ["a claim that no pod has used", claim({}, ""), false, true, "fill"],
   ["a claim that a pod waits for", claim({}, ""), true, true, "keep"],
   ["an interrupted first copy", claim({ [IMPORT_STATE]: "pending" }), false, true, "fill"],
-  ["a claim of an older release", claim({}), false, false, "keep"],
+  ["a claim without a state", claim({}), false, false, "keep"],
   ["a read-only copy", claim({ [IMPORT_READ_ONLY]: "true" }), true, false, "refresh"],
   ["a read-only copy that gets a writer", claim({ [IMPORT_READ_ONLY]: "true" }), true, true, "keep"],
   ["a written volume that becomes read-only", claim({ [IMPORT_STATE]: "complete" }), false, false, "keep"],

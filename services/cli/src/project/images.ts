@@ -57,13 +57,11 @@ export async function resolveImages(
   const known = await knownPins(client, name, versions);
   const isBuilt = (image: string): boolean => builds.some((one) => one.image === image);
   const pins = await inspectImages(api, draft.images, { ...options, known, isBuilt });
+  const kept = Object.entries(latest?.pins ?? {}).filter(([service]) => inactive.includes(service));
   const own = [...pins].map(([{ service }, pin]): [string, Pin] => [service, pin]);
   return {
     images: new Map([...pins].map(([{ key }, pin]) => [key, imageInfoOf(pin)])),
-    stored: {
-      images: pick(inactive, latest?.images),
-      pins: { ...pick(inactive, latest?.pins), ...Object.fromEntries(own) },
-    },
+    stored: { images: {}, pins: Object.fromEntries([...kept, ...own]) },
   };
 }
 
@@ -181,8 +179,4 @@ function platformProblem(service: ServiceImage, nodes: readonly string[], found?
 
 function selected(builds: readonly Build[], { only }: ImageOptions): Build[] {
   return builds.filter(({ service }) => only?.includes(service) ?? true);
-}
-
-function pick<T>(services: readonly string[], values: Readonly<Record<string, T>> = {}): Record<string, T> {
-  return Object.fromEntries(Object.entries(values).filter(([service]) => services.includes(service)));
 }

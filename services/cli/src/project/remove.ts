@@ -17,7 +17,6 @@ import { type Target, nameOf } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { createProgress } from "../progress.ts";
 import { removeCopyPods } from "../volumes/copy-pod.ts";
-import { PROJECT_BINDING } from "../users/project-identity.ts";
 import { randomUUID } from "node:crypto";
 import { claimOrigin } from "./origin.ts";
 import { deletePulled } from "./pins.ts";
@@ -127,7 +126,6 @@ const AUTOMATIC = new Set([
   "PodMetrics",
   "serviceaccount/default",
   "configmap/kube-root-ca.crt",
-  `rolebinding.rbac.authorization.k8s.io/${PROJECT_BINDING}`,
 ]);
 
 /** Returns why a namespace may hold objects of a user, or undefined if it holds none. */
@@ -136,7 +134,7 @@ async function findOtherContent(client: ApiClient, namespace: string): Promise<s
   for (const resource of [...RESOURCES, ...custom].filter(
     ({ namespaced, kind }) => namespaced && !AUTOMATIC.has(kind),
   )) {
-    // A server of an older release does not serve every resource.
+    // A custom resource may have been deleted since the discovery.
     const listed = ignoreNotFound(client.resource<KubeObject>(resource, namespace).list());
     const items = await ignoreForbidden(listed.then((list) => list?.items ?? []));
     if (items === undefined) return "only an administrator can delete it";

@@ -36,16 +36,6 @@ function summary(actions: readonly RevisionAction[]): string[] {
 const name = (image: string): string => revisionName(daemonSet(image), []);
 
 describe("the template history", () => {
-  it("keeps the revision of a template whose stored time has become canonical", () => {
-    const owner = daemonSet("a");
-    const { template } = owner.spec;
-    template.metadata!.creationTimestamp = "2026-01-01T00:00:00.000Z";
-    const old = { ...existing("a", 1), data: revisionData(template) };
-    old.metadata.name = revisionName(owner, []);
-    template.metadata!.creationTimestamp = "2026-01-01T00:00:00Z";
-    expect(revisionName(owner, [old])).toBe(old.metadata.name);
-  });
-
   it("adds each new template as the newest revision", () => {
     expect(summary(decideRevisions(daemonSet("a"), [], new Set()))).toEqual([`create ${name("a")} as 1`]);
     expect(decideRevisions(daemonSet("a"), [existing("a", 1)], new Set())).toEqual([]);
@@ -120,7 +110,7 @@ describe("the data of a revision", () => {
     expect(revisionName(undone, [revision, existing("b", 2)])).toBe(revision.metadata.name);
   });
 
-  it("may be that of an older release, without a new revision", () => {
+  it("may have the template in another encoding, without a new revision", () => {
     const old = { ...revision, data: { spec: { template: { ...owner.spec.template, $patch: "replace" } } } };
     expect(decideRevisions(owner, [old], new Set())).toEqual([]);
   });

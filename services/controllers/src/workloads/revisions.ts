@@ -7,7 +7,6 @@ import {
   PodTemplateSpec,
   type Resource,
   asGoMap,
-  repairTimes,
   templatesEqual,
 } from "@trireme/api";
 import { assert, cloneJson, hasCode } from "@trireme/base";
@@ -72,8 +71,6 @@ export function templateOf(revision: ControllerRevision): PodTemplateSpec {
   const template = patchOf(revision);
   assert(template !== undefined, "a revision must contain a template");
   const { $patch: _, ...rest } = cloneJson(template) as PodTemplateSpec & { $patch?: string };
-  // The apiserver does the same with the owner's template, but does not interpret the data of a revision.
-  repairTimes(PodTemplateSpec, rest);
   return rest;
 }
 
@@ -89,7 +86,7 @@ export function decideRevisions(
   const name = revisionName(owner, existing);
   const own = historyOf(owner, existing);
   const newest = own.at(-1)?.revision ?? 0;
-  // Cap the revision: older servers reject larger integers, and an unwritable history would block every rollout.
+  // Cap the revision: a larger number would be rounded.
   const revision = Math.min(Number(newest) + 1, Number.MAX_SAFE_INTEGER);
   const same = own.find(({ metadata }) => metadata.name === name);
   const actions: RevisionAction[] = [];

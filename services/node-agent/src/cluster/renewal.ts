@@ -1,4 +1,3 @@
-import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Clock, errorFrom } from "@trireme/base";
@@ -8,7 +7,6 @@ import {
   HOST_RENEW_PATH,
   type IdentityRequests,
   type LiveIdentity,
-  NODE_AUTHORITY,
   RENEW_PATH,
   type SignedIdentities,
   type Renewal,
@@ -22,14 +20,8 @@ import {
 } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 
-/**
- * Retry interval for replacing certificates that an older release signed with the cluster CA. This can take minutes
- * during a rolling upgrade.
- */
-const MIGRATE_MS = 30_000;
-
-/** An empty signing request. The response reports which CA is in use. */
-const NOTHING: IdentityRequests = { certificates: {}, bus: {} };
+/** Delay of the next check if a file is unreadable. */
+const RETRY_MS = 30_000;
 
 export interface CertificateRenewalOptions {
   /** Name of this node. */
@@ -94,7 +86,7 @@ export class CertificateRenewal {
       return this.decide().lookInMs;
     } catch {
       // A file is unreadable. The next check hits the same error and logs it.
-      return MIGRATE_MS;
+      return RETRY_MS;
     }
   }
 
@@ -111,27 +103,18 @@ export class CertificateRenewal {
 
   private decide(): Renewal {
     const { identities, credentials } = this.readOwn();
-    const renewal = decideRenewal(
+    return decideRenewal(
       identities.map(({ file }) => validityOf(this.readCertificate(file))),
       credentials.flatMap(({ value }) => claimsValidity(value.jwt) ?? []),
       this.options.clock.now(),
       this.failures,
     );
-    return this.isMigrated() ? renewal : { ...renewal, lookInMs: Math.min(renewal.lookInMs, MIGRATE_MS) };
-  }
-
-  /** Whether all certificates are signed by the node CA. Older releases signed them with the cluster CA. */
-  private isMigrated(): boolean {
-    return this.readOwn().identities.every(
-      ({ file }) => new X509Certificate(this.readCertificate(file)).issuer === `CN=${NODE_AUTHORITY}`,
-    );
   }
 
   private async renewDue(): Promise<void> {
-    const { identity, log, pkiDir } = this.options;
+    const { log, pkiDir } = this.options;
     const due = this.decide();
-    const migrates = !this.isMigrated() && (await this.request(NOTHING)).nodeAuthority === true;
-    const renewsCertificates = migrates || (due.certificates && !(await this.isClockBehind()));
+    const renewsCertificates = due.certificates && !(await this.isClockBehind());
     if (!renewsCertificates && !due.bus) return;
     const { credentials } = this.readOwn();
     const certificates = renewsCertificates ? await this.createRequests() : {};
@@ -144,10 +127,6 @@ export class CertificateRenewal {
     }
     this.writeCertificates(signed);
     log.info("certificates renewed", { certificates: renewsCertificates, bus: due.bus });
-    if (!migrates) return;
-    // The first request with the new certificate revokes the old one.
-    identity.reload();
-    await this.request(NOTHING);
   }
 
   /** Replaces the trusted CAs with those of the servers, and renews the certificates. */
@@ -181,7 +160,7 @@ export class CertificateRenewal {
   private async isClockBehind(): Promise<boolean> {
     const { client, clock } = this.options;
     if (clock.now() >= validityOf(this.readCertificate("node")).fromMs) return false;
-    return (await client.raw("POST", RENEW_PATH, { body: NOTHING })).status === 200;
+    return (await client.raw("POST", RENEW_PATH, { body: { certificates: {}, bus: {} } })).status === 200;
   }
 
   private async requestByHostKey(requests: IdentityRequests): Promise<RawResponse> {
@@ -210,7 +189,7 @@ function readCredentials(pkiDir: string, file: string): { file: string; value: N
   return { file, value: JSON.parse(readFileSync(path, "utf8")) as NatsCredentials };
 }
 
-/** Returns the JWT's validity period, or undefined if it never expires (servers and older releases). */
+/** Returns the JWT's validity period, or undefined if it never expires (as on servers). */
 function claimsValidity(jwt: string): Validity | undefined {
   const { exp, iat } = readClaims(jwt);
   return exp === undefined || iat === undefined ? undefined : { fromMs: iat * 1000, toMs: exp * 1000 };

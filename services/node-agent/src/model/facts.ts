@@ -14,7 +14,7 @@ export interface ContainerFact {
   readonly exitCode: number;
   readonly reason: string;
   readonly message: string;
-  /** The spec's image when this instance was created. Empty for containers created by older releases. */
+  /** The spec's image when this instance was created. */
   readonly image: string;
   readonly imageRef: string;
   /** CrashLoopBackOff step that this instance was started with. Stored in a container annotation. */

@@ -77,7 +77,7 @@ export function dockerResolverRules(pod: Pod, server: string): string | undefine
   }\n`;
 }
 
-/** Whether a string is non-empty printable ASCII without spaces. Pods from older releases may have invalid names. */
+/** Whether a string is non-empty printable ASCII without spaces. */
 const isWord = (text: string): boolean => /^[!-~]+$/.test(text);
 
 /** Content of a resolv.conf. */

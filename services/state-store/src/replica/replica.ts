@@ -252,7 +252,6 @@ export class Replica implements PeerHandler, RaftNode {
   snapshotFile(message: SnapMessage): string | undefined {
     const { newest } = this.snapshotter;
     if (newest === undefined || newest.index !== message.snapshot.index) {
-      // Take a snapshot now: clusters created by older releases have no initial snapshot file.
       this.snapshotter.request();
       return undefined;
     }

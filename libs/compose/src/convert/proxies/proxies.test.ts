@@ -309,7 +309,7 @@ describe("Traefik's middlewares", () => {
     const { ingresses, objects, routes, secrets } = converted({ proxy, web });
     expect([routes, secrets]).toEqual([["http://a.test/ web:80", "http://a.test/admin* web:80/ auth"], [USER]]);
     expect(JSON.stringify(objects)).not.toContain("apr1");
-    // Other controllers serve neither, and 0.2.0 rejects the requests of both because of their `auth-` annotations.
+    // Other controllers serve neither.
     expect(
       ingresses.map(({ metadata, spec }) => [
         spec?.ingressClassName,

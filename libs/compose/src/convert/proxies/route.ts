@@ -66,7 +66,7 @@ export function refuse({ at, name }: Origin, reason: string, fix: string): never
   return at.fail(`${name} would be open to everyone: ${reason}`, fix);
 }
 
-/** An image that is not built yet, or that a cluster of release 0.2.0 has built, has no known architecture. */
+/** An image that is not built yet has no known architecture. */
 export const isInspected = ({ image }: Service): boolean => image !== undefined && image.architectures.length > 0;
 
 /** Returns the TCP ports that Docker would list for the container, lowest first. */

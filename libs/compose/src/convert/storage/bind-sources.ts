@@ -5,7 +5,7 @@ import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import { isConfiguration, mayHoldConfiguration } from "./bind-content.ts";
 import type { Context, Service } from "../context.ts";
-import { type ExistingClaim, type MountPoint, isHere, isSameMount } from "../existing.ts";
+import { type ExistingClaim, type MountPoint, isHere } from "../existing.ts";
 import { type StoredFile, readFiles } from "../stored-files.ts";
 
 const SYSTEM_PATH =
@@ -136,7 +136,7 @@ export class Bind {
     return this.spellings.map((one) => `${kind}:${one}`);
   }
 
-  /** The name that 0.2.0 gave to its objects. */
+  /** The stem of the names of its copies and versions. */
   get objectName(): string {
     const { directory } = this.context.project;
     const text = isWithin(this.path, directory)
@@ -145,23 +145,9 @@ export class Bind {
     return dnsLabel(`${baseName(text).replace(/^\.*$/, "project")}-${checksum(text)}`);
   }
 
-  private isHeldBy({ folder, mounts, name, sources }: ExistingClaim): boolean {
+  private isHeldBy({ folder, sources }: ExistingClaim): boolean {
     if (folder && isHere(this.context, folder)) return folder.path === this.path;
-    if (sources.length > 0)
-      return [...this.sources("file"), ...this.sources("folder")].some((one) => sources.includes(one));
-    if (name === this.objectName) return true;
-    // 0.2.0 named the claim of a volume with `driver_opts` after its key, and that of `${HOME}/x` after the user.
-    if (
-      this.uses.some(
-        ({ mount }) => mount.get("type")?.text === "volume" && name === dnsLabel(mount.require("source").text),
-      )
-    )
-      return true;
-    return (
-      this.label.startsWith("~") &&
-      name.slice(0, -8) === this.objectName.slice(0, -8) &&
-      mounts.some((old) => this.uses.some((use) => isSameMount(old, use)))
-    );
+    return [...this.sources("file"), ...this.sources("folder")].some((one) => sources.includes(one));
   }
 
   /** Whether `--switch-volumes` moves it from the claim to the other mode. */

@@ -1,6 +1,6 @@
 /** The checks that stop an apply before a service would start without its data. */
 import type { Deployment } from "@trireme/api";
-import { ORPHANED_VOLUME, WARM_UP_SECONDS } from "@trireme/extensions";
+import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS, WARM_UP_SECONDS, isReleased } from "@trireme/extensions";
 import { serviceName } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import type { Claim, Context, Service } from "../context.ts";
@@ -11,6 +11,13 @@ import { isExternal } from "../stored-files.ts";
 export function checkData(context: Context): void {
   const { claims, project, storage } = context;
   if (storage === undefined) return;
+  // Such a claim has no record of its content, so its mount would get a new, empty volume.
+  const old = storage.claims.find((one) => isReleased(one) && !one.metadata.annotations?.[VOLUME_ANNOTATIONS.source]);
+  if (old !== undefined) {
+    const { name } = old.metadata;
+    const fix = `apply the project once with the \`tri\` of release 0.3.0; if it no longer uses ${name}, delete that volume`;
+    project.root.fail(`a release before 0.3.0 created the volume ${name}`, fix, "data");
+  }
   for (const name of storage.reuse ?? []) {
     if (claims.get(name)?.existing !== undefined) continue;
     const fix = `name a volume that the service has used at the same path; see \`tri get pvc -n ${project.name}\``;
@@ -106,19 +113,19 @@ function checkUnclaimedData(context: Context, service: Service): void {
   const live = liveMounts([workload]);
   const { metadata, spec } = (workload as Deployment).spec.template;
   const images = spec?.containers.map(({ image }) => image) ?? [];
-  // Release 0.2.0 set no warm-up time, and created no claim for a VOLUME. Otherwise the VOLUME of another image is new.
-  const isOld = metadata?.annotations?.[WARM_UP_SECONDS] === undefined;
+  // Only a converted workload has a claim for each VOLUME, so that the VOLUME of another image is new.
+  const isForeign = metadata?.annotations?.[WARM_UP_SECONDS] === undefined;
   const hasSameImage = [service.container.image, service.source.get("image")?.text].some((one) => images.includes(one));
   for (const claim of context.claims.values()) {
     const mount = claim.mounts.find((one) => one.service === service.name && !one.isReadOnly);
     if (mount === undefined || claim.existing !== undefined || !claim.holdsData) continue;
     const { volume } = live.find((one) => isSameMount(one, mount)) ?? {};
-    const isInPod = volume ? volume.emptyDir && !volume.emptyDir.medium : isOld || hasSameImage;
+    const isInPod = volume ? volume.emptyDir && !volume.emptyDir.medium : isForeign || hasSameImage;
     const isDeclared = service.source.list("volumes").some((one) => one.get("target")?.text === mount.target);
     const onNode = volume?.hostPath && volume.hostPath.path !== claim.folder?.path;
     const isAnonymous = claim.sources[0]!.startsWith("anonymous:") && (volume || !isDeclared);
     const isCovered =
-      isOld &&
+      isForeign &&
       !volume &&
       service.image?.volumes.includes(mount.target) &&
       (!claim.folder || isEmptyFolder(context, claim));

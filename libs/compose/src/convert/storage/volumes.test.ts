@@ -1,5 +1,5 @@
 import type { KubeObject, PersistentVolumeClaim, StatefulSet } from "@trireme/api";
-import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { COMPOSE_MANAGER, ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import {
@@ -287,7 +287,7 @@ describe("an apply that would hide data", () => {
   });
 });
 
-describe("a project of release 0.2.0", () => {
+describe("a project whose workloads were not converted", () => {
   function deployed(mounts: Record<string, string>): Pick<Storage, "claims" | "workloads"> {
     const names = Object.values(mounts);
     const volumeMounts = Object.entries(mounts).map(([mountPath, name]) => ({ name, mountPath }));
@@ -299,12 +299,13 @@ describe("a project of release 0.2.0", () => {
     };
   }
 
-  it("keeps its claims, also on a shared machine and for another user", () => {
-    const mounts = { "/a": "a", "/d": `data-${checksum("./data")}`, "/h": `pg-${checksum("/home/bob/pg")}` };
-    const services = { db: 'volumes: [a:/a, ./data:/d, "${HOME}/pg:/h"]' };
-    const conversion = applied(services, { ...deployed(mounts), files: ROWS, machine: HERE });
-    expect(namesIn(conversion)).toEqual(Object.values(mounts));
-    expect(conversion.volumes.filter(({ folder }) => folder)).toEqual([]);
+  it("is refused if a release before 0.3.0 created one of its claims, also after down", () => {
+    const name = `data-${checksum("./data")}`;
+    const claims = [{ metadata: { name, managedFields: [{ manager: COMPOSE_MANAGER }] }, spec: {} }];
+    for (const workloads of [deployed({ "/d": name }).workloads, []]) {
+      const apply = () => applied({ db: "volumes: [./data:/d]" }, { claims, workloads, switched: ["db"] });
+      expect(refusal(apply)).toContain(`a release before 0.3.0 created the volume ${name}`);
+    }
   });
 
   it("does not discard the data in a VOLUME when the image changes, or when a mount is added", () => {

@@ -174,12 +174,7 @@ function anonymousVolume(context: Context, service: Service, item: Listed): Clai
   const claimOf = (ordinal: number, name: string, isPerReplica = false): Claim => {
     const sources = [ordinal === 0 ? identity : `${identity} ${ordinal}`];
     const existing = context.existing.find(
-      (one) =>
-        (!isPerReplica || one.name === name) &&
-        (one.sources[0] === sources[0] ||
-          // 0.2.0 created a claim only for a volume that `volumes_from` shares.
-          (one.sources.length === 0 &&
-            one.name === dnsLabel(`${owner.name}${point.target}-${checksum(point.target)}`))),
+      (one) => (!isPerReplica || one.name === name) && one.sources[0] === sources[0],
     );
     const wanted = isPerReplica ? [] : [point];
     return claimFor(context, { sources, definition: mount, existing, holdsData: true, wanted, names: [name] });
@@ -257,7 +252,7 @@ function namedClaim(context: Context, service: Service, reference: Value): Claim
   const nfs = nfsExportOf(definition);
   const { kept = [], switched = [] } = context.storage ?? {};
   const isSwitched = wanted.some((one) => switched.includes(one.service) && !kept.includes(one.service));
-  // Earlier releases gave an export an ordinary claim, which stays in use until `--switch-volumes`.
+  // A volume that becomes an export keeps its ordinary claim until `--switch-volumes`.
   const candidates = context.existing.filter(
     (one) => one.nfs === nfs?.address || (one.nfs ? isExternal(definition) : !isSwitched),
   );

@@ -47,7 +47,7 @@ async function create(resource: Resource, { annotations, image = "app", metadata
 
 it.each<[string, Resource, Shape]>([
   ["a service that owns its volume", STATEFULSETS, { metadata: ONE }],
-  ["such a service of an older release", STATEFULSETS, { annotations: { [WARM_UP_SECONDS]: "6" } }],
+  ["such a service without the annotation", STATEFULSETS, { annotations: { [WARM_UP_SECONDS]: "6" } }],
   ["the manifest of a database", DEPLOYMENTS, { image: "docker.io/library/postgres:15" }],
   ["a ReplicaSet", REPLICASETS, { metadata: ONE }],
 ])("%s gets a second pod only with the annotation", async (_, resource, shape) => {

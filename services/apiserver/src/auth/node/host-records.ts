@@ -14,9 +14,7 @@ export interface HostRecord {
   readonly role: HostRole;
   readonly address: string;
   readonly hostId: string;
-  /** For a server, whether it trusts the node CA. For a node, whether the node CA issued its certificates. */
-  readonly nodeAuthority?: boolean;
-  /** For a server, the newest format of stored objects that it reads. Absent in older releases. */
+  /** For a server, the newest format of stored objects that it reads. */
   readonly storageFormat?: number;
 }
 
@@ -45,38 +43,28 @@ export function recordOf(object: KubeObject): HostRecord | undefined {
   const name = object.metadata.name?.slice(hostRecordName("").length) ?? "";
   const data = (object as ConfigMap).data as Partial<HostData> | undefined;
   if (object.metadata.labels?.[HOST_LABEL] === undefined || name === "") return undefined;
-  const { role, address, hostId, nodeAuthority, storageFormat } = data ?? {};
+  const { role, address, hostId, storageFormat } = data ?? {};
   if ((role !== "server" && role !== "node") || address === undefined || hostId === undefined) return undefined;
   return {
     name,
     role,
     address,
     hostId,
-    ...(nodeAuthority === "true" ? { nodeAuthority: true } : {}),
     ...(storageFormat === undefined ? {} : { storageFormat: Number(storageFormat) }),
   };
 }
 
-/** Whether every server has reported that it reads a format of stored objects. */
-export function allServersRead(hosts: readonly HostRecord[], format: number): boolean {
-  const servers = hosts.filter(({ role }) => role === "server");
-  return servers.length > 0 && servers.every(({ storageFormat = 0 }) => storageFormat >= format);
-}
-
 export function hostObject(record: HostRecord, nowMs: number): ConfigMap {
-  const { role, address, hostId, nodeAuthority } = record;
+  const { role, address, hostId } = record;
   const metadata = { name: hostRecordName(record.name), namespace: JOIN_NAMESPACE, labels: { [HOST_LABEL]: role } };
   const joined = new Date(nowMs).toISOString();
-  const data: HostData = {
-    ...{ role, address, hostId, joined },
-    ...(nodeAuthority === true ? { nodeAuthority: "true" } : {}),
-  };
+  const data: HostData = { role, address, hostId, joined, nodeAuthority: "true" };
   return { metadata, data: { ...data } };
 }
 
 /**
  * Returns why a node's certificate is revoked, if it is: the machine was removed, its name was reused, or the
- * certificate was superseded by one from the node CA.
+ * node CA did not issue the certificate.
  */
 export function revocationReason(cache: WatchCache, user: User): string | undefined {
   const name = /^system:(?:node|dns):(.+)$/.exec(user.name)?.[1];
@@ -86,6 +74,6 @@ export function revocationReason(cache: WatchCache, user: User): string | undefi
   const record = found === undefined ? undefined : recordOf(found.object);
   if (record === undefined) return `node "${name}" was removed from the cluster`;
   if (record.hostId !== hostId) return `node "${name}" was replaced by another machine`;
-  const isOld = record.nodeAuthority === true && user.extra?.[AUTHORITY]?.[0] !== NODE_AUTHORITY;
-  return isOld ? `node "${name}" has a newer certificate from the node CA` : undefined;
+  if (user.extra?.[AUTHORITY]?.[0] === NODE_AUTHORITY) return undefined;
+  return `the certificate of node "${name}" is not from the node CA`;
 }

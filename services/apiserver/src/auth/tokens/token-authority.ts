@@ -218,10 +218,8 @@ type Payload = Readonly<Record<string, unknown>> | undefined;
 /** Reads the verified claims of a session token. Only `issueSession` signs claims with this issuer. */
 function sessionOf(payload: Payload): Credential | undefined {
   if (payload?.["iss"] !== SESSION_ISSUER) return undefined;
-  const claims = payload as { exp: number; user: User; "kubernetes.io"?: TokenSubject; origin?: Partial<Credential> };
-  // Sessions of earlier releases have no origin. A revocation of their user ends them.
-  const origin = { issuedAt: 0, ...claims.origin };
-  return { ...origin, user: claims.user, expiresAt: claims.exp * 1000, subject: claims["kubernetes.io"] };
+  const claims = payload as { exp: number; user: User; "kubernetes.io"?: TokenSubject; origin: Credential };
+  return { ...claims.origin, user: claims.user, expiresAt: claims.exp * 1000, subject: claims["kubernetes.io"] };
 }
 
 function ownCredentialOf(payload: Payload, user: User): Credential | undefined {

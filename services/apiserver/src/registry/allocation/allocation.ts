@@ -407,12 +407,9 @@ export function allocateNode(
   if (held !== "") {
     return { next: withBlock(next, held), preconditions: [], also: [] };
   }
-  const isFree = (value: string): boolean => claims.isFree({ kind: "podcidrs", value });
   for (let first = ranges.pods.first; first + NODE_BLOCK <= ranges.pods.first + ranges.pods.size; first += NODE_BLOCK) {
     const value = formatBlock({ first, size: NODE_BLOCK });
-    // Builds between releases 0.2.0 and 0.3.0 have allocated halves to nodes beyond the 256th.
-    const halves = [first, first + NODE_BLOCK / 2].map((at) => formatBlock({ first: at, size: NODE_BLOCK / 2 }));
-    if (![value, ...halves].every(isFree)) continue;
+    if (!claims.isFree({ kind: "podcidrs", value })) continue;
     claims.take({ kind: "podcidrs", value });
     return { next: withBlock(next, value), preconditions: claims.preconditions, also: claims.also };
   }

@@ -15,7 +15,3 @@ it("the default range has room for 1,024 nodes", () => {
   expect(allocate("10.244.0.0/14", blocks.slice(0, -1))).toBe("10.247.255.0/24");
   expect(() => allocate("10.244.0.0/14", blocks)).toThrow("the pod range 10.244.0.0/14 is full");
 });
-
-it("skips a /24 of which an earlier build has allocated a half", () => {
-  expect(allocate("10.244.0.0/14", ["10.244.0.0/25", "10.244.1.128/25"])).toBe("10.244.2.0/24");
-});

@@ -3,7 +3,6 @@ import { IPADDRESSES, type KubeObject, type Resource, SERVICECIDRS, SERVICES, ty
 import { createMemoryStore } from "@trireme/store-client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../../testing/fixture.ts";
-import { keyOfObject } from "../../storage/keys.ts";
 
 const RESOURCE = IPADDRESSES as Resource;
 const store = createMemoryStore();
@@ -24,7 +23,7 @@ async function addresses(from = fixture): Promise<Record<string, unknown>> {
 }
 
 describe("IPAddresses", () => {
-  it("exist while a Service has the address, also of older releases", async () => {
+  it("exist while a Service has the address", async () => {
     const spec = { ports: [{ port: 80 }] };
     const service = (await fixture.create({
       apiVersion: "v1",
@@ -34,15 +33,6 @@ describe("IPAddresses", () => {
     } as unknown as KubeObject)) as Service;
     const address = service.spec.clusterIP!;
     expect(await addresses()).toEqual({ "10.96.0.1": "kubernetes", [address]: "web" });
-    // Simulate a server of an older release, which does not write IPAddress objects.
-    await store.txn({
-      compare: [],
-      success: [{ deleteRange: { key: keyOfObject(RESOURCE, undefined, address) } }],
-      failure: [],
-    });
-    const updated = await startPipeline(store);
-    expect(await addresses(updated)).toHaveProperty([address], "web");
-    updated.cache.stop();
     const target = { resource: SERVICES as Resource, namespace: "default", name: "web" };
     await fixture.pipeline.delete(ADMIN, target, {});
     expect(await addresses()).toEqual({ "10.96.0.1": "kubernetes" });

@@ -18,7 +18,7 @@ export const services: Strategy<Service> = {
 const RESOURCE = IPADDRESSES as Resource;
 
 /** Returns the IPAddress object of a Service, or undefined if it has no cluster IP. */
-export function addressOf({ metadata, spec }: Service): IPAddress | undefined {
+function addressOf({ metadata, spec }: Service): IPAddress | undefined {
   const address = spec.clusterIP ?? "";
   if (address === "" || address === "None" || spec.type === "ExternalName") return undefined;
   const labels = {

@@ -12,7 +12,6 @@ import { cachedHosts } from "../../auth/node/host-records.ts";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { APISERVER } from "../../request/user.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
-import { usesNodeAuthority } from "../join/decide.ts";
 import { type Signing, decideSigning, isObsolete, needsSigning } from "./decide.ts";
 
 const RESOURCE = CERTIFICATESIGNINGREQUESTS as Resource;
@@ -105,9 +104,7 @@ export class RequestSigner {
     { authority, subject }: Exclude<Signing, { refusal: string }>,
     publicKey: Uint8Array,
   ): Promise<CertificateSigningRequestStatus> {
-    const isNode = authority === "node-ca";
-    const file = isNode && !usesNodeAuthority(cachedHosts(this.options.cache)) ? "ca" : authority;
-    const ca = readCa(sharedFolderOf(this.options.pkiDir), file);
+    const ca = readCa(sharedFolderOf(this.options.pkiDir), authority);
     const certificate = await sign({ ...subject, ca, backdateMs: REQUEST_BACKDATE_MS }, publicKey);
     return { certificate: Buffer.from(certificate).toString("base64") };
   }

@@ -21,7 +21,7 @@ let next = 0;
 beforeAll(async () => {
   const store = createMemoryStore();
   servers = [await startPipeline(store), await startPipeline(store), await startPipeline(store)];
-  const record = { name: "server1", role: "server", address: "10.0.0.1", hostId: "s", nodeAuthority: true } as const;
+  const record = { name: "server1", role: "server", address: "10.0.0.1", hostId: "s" } as const;
   await recordFirstServer(servers[0]!.pipeline, record, 0);
   const reserved = { names: new Set<string>(), addresses: new Set<string>(), blocks: [] };
   admissions = servers.map(({ cache }) => {
@@ -52,7 +52,7 @@ async function token(role = "node"): Promise<string> {
 async function race(joiners: readonly (Omit<Joiner, "source" | "hostId"> & { token: string })[]): Promise<string[]> {
   const joined = joiners.map(async ({ token: own, ...rest }, i) => {
     const joiner: Joiner = { ...rest, source: rest.address, hostId: `${rest.name}-${i}` };
-    const sign = async () => ({ certificates: {}, bus: {}, nodeAuthority: true });
+    const sign = async () => ({ certificates: {}, bus: {} });
     await admissions[i % admissions.length]!.admit(own, joiner, sign);
     return joiner.hostId;
   });
@@ -115,22 +115,19 @@ it("queues one join per token, and drops those of disconnected machines", async 
   };
   let finish = (): void => {};
   const signing = new Promise<void>((resolve) => (finish = resolve));
-  const signed = { certificates: {}, bus: {}, nodeAuthority: true };
+  const signed = { certificates: {}, bus: {} };
   const admission = admissions[0]!;
   const first = admission.admit(slow, joinerOf(1), () => signing.then(() => signed));
   await expect.poll(() => admission.admit(slow, joinerOf(1), async () => signed).catch(codeOf)).toBe("TooManyRequests");
   const second = admission.admit(other, joinerOf(2), async () => signed);
   const third = admission.admit(gone, joinerOf(3), async () => signed, AbortSignal.abort()).catch(codeOf);
   finish();
-  expect((await Promise.all([first, second])).map(({ signed: { nodeAuthority } }) => nodeAuthority)).toEqual([
-    true,
-    true,
-  ]);
+  expect(await Promise.all([first, second])).toMatchObject([{ signed }, { signed }]);
   expect(await third).toBe("Cancelled");
 });
 
 it("moves a node only to a free address from which it connects, and one of several that race for it", async () => {
-  const sign = async () => ({ certificates: {}, bus: {}, nodeAuthority: true });
+  const sign = async () => ({ certificates: {}, bus: {} });
   const nodes = [1, 2, 3].map((i) => ({ role: "node" as const, name: `mover${i}`, address: `10.0.9.${i}` }));
   for (const node of nodes)
     await admissions[0]!.admit(await token(), { ...node, source: node.address, hostId: node.name }, sign);

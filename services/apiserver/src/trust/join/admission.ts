@@ -41,7 +41,7 @@ export interface JoinAdmissionParts {
 }
 
 /** Signs the certificates of a joining machine. */
-export type Sign = (hosts: readonly HostRecord[]) => Promise<SignedIdentities & { readonly nodeAuthority: boolean }>;
+export type Sign = () => Promise<SignedIdentities>;
 
 export interface Admitted {
   readonly grants: Grants;
@@ -103,7 +103,7 @@ export class JoinAdmission {
     const joins = (await store.range({ key: JOINS_KEY })).kvs[0]?.modRevision ?? 0;
     const hosts = await freshHosts(cache, reads);
     checkMove(mover, hosts, reserved);
-    const signed = await sign(hosts);
+    const signed = await sign();
     await objects.write(recordAt(mover.name), this.guard(), (current, observed) => {
       if (observed.size > 0 || current === undefined) {
         throw new TriremeError("Conflict", "other machines are joining or being removed; please try again");
@@ -125,9 +125,9 @@ export class JoinAdmission {
       const hosts = await freshHosts(cache, reads);
       const grants = this.check(read, joiner);
       checkHost(joiner, grants, hosts, reserved);
-      const signed = await sign(hosts);
+      const signed = await sign();
       const { name, role, address, hostId } = joiner;
-      const record: HostRecord = { name, role, address, hostId, nodeAuthority: signed.nodeAuthority };
+      const record: HostRecord = { name, role, address, hostId };
       const written = await this.write(hostObject(record, clock.now()), joiner, read.stored!, joins);
       if (written) return { grants, signed };
     }

@@ -1,7 +1,7 @@
 import { joinSecretHash } from "@trireme/pki";
 import { describe, expect, it } from "vitest";
 import { parseAddress } from "../../registry/allocation/ipv4.ts";
-import { type Grants, type Joiner, checkHost, checkToken, usesNewerFormat, usesNodeAuthority } from "./decide.ts";
+import { type Grants, type Joiner, checkHost, checkToken } from "./decide.ts";
 import type { HostRecord } from "../../auth/node/host-records.ts";
 import type { Reserved } from "./reserved.ts";
 
@@ -128,22 +128,4 @@ describe("a machine", () => {
     // A replacement node must use the name of the node that it replaces.
     expect(() => check({ ...thief, name: "node2" }, { replace: "node1" })).toThrow('not for "node2"');
   });
-});
-
-it("uses the node authority once all servers accept it", () => {
-  const server = (name: string, nodeAuthority: boolean): HostRecord => {
-    return { name, role: "server", address: "10.0.0.9", hostId: name, nodeAuthority };
-  };
-  const node: HostRecord = { name: "n", role: "node", address: "10.0.0.1", hostId: "n" };
-  expect(usesNodeAuthority([node])).toBe(false);
-  expect(usesNodeAuthority([server("a", true), server("b", false), node])).toBe(false);
-  expect(usesNodeAuthority([server("a", true), server("b", true), node])).toBe(true);
-});
-
-it("uses a newer format once all servers have reported it, also while another server is joining", () => {
-  const joining: HostRecord = { name: "a", role: "server", address: "10.0.0.9", hostId: "a" };
-  const reporting = (storageFormat: number): HostRecord => ({ ...joining, storageFormat });
-  expect(usesNewerFormat([reporting(4), reporting(3)], 3)).toBe(false);
-  expect(usesNewerFormat([reporting(4), joining], 4)).toBe(false);
-  expect(usesNewerFormat([reporting(4), joining], 3)).toBe(true);
 });

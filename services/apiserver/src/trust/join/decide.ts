@@ -1,6 +1,6 @@
 import { TriremeError } from "@trireme/base";
 import { type HostRole, type TokenData, joinSecretHash } from "@trireme/pki";
-import { type HostRecord, allServersRead } from "../../auth/node/host-records.ts";
+import type { HostRecord } from "../../auth/node/host-records.ts";
 import { type Reserved, checkIdentity } from "./reserved.ts";
 
 /** A machine that requests to join, identified by its host key. */
@@ -124,17 +124,4 @@ export function checkMove(mover: Joiner, hosts: readonly HostRecord[], reserved:
     `node "${name}" must connect from its new address ${address}, but its connection comes from ${source}; behind ` +
       `a load balancer or NAT, join with a token created by ./tri token create --role node --address ${address}`,
   );
-}
-
-/** Whether node certificates are signed by the node CA, which requires that all servers trust it. */
-export function usesNodeAuthority(hosts: readonly HostRecord[]): boolean {
-  const servers = hosts.filter((host) => host.role === "server");
-  return servers.length > 0 && servers.every((server) => server.nodeAuthority === true);
-}
-
-/** Whether the cluster may have objects in a newer format than a joining server reads. */
-export function usesNewerFormat(hosts: readonly HostRecord[], format: number): boolean {
-  // A server that was admitted and has not started has no report. The objects from before its join remain.
-  const reported = hosts.filter(({ storageFormat }) => storageFormat !== undefined);
-  return allServersRead(reported, format + 1);
 }

@@ -25,20 +25,18 @@ export interface NodeHost {
 
 /**
  * Issues a node's certificates and NATS credentials. Throws Forbidden if a CSR contains a name, group or address that
- * does not belong to the node (attack A24). Unless `nodeAuthority` is set, signs with the cluster CA, because some
- * servers do not trust the node CA yet.
+ * does not belong to the node (attack A24).
  */
 export async function issueNode(
   pkiDir: string,
   host: NodeHost,
   requests: IdentityRequests,
-  nodeAuthority: boolean,
   nowMs: number,
 ): Promise<SignedIdentities> {
   const shared = sharedFolderOf(pkiDir);
   const wanted = nodeIdentities(host.name, host.address);
   checkFiles(host, Object.keys(requests.certificates), wanted);
-  const ca = readCa(shared, nodeAuthority ? NODE_AUTHORITY_FILE : "ca");
+  const ca = readCa(shared, NODE_AUTHORITY_FILE);
   const certificates: Record<string, string> = {};
   for (const identity of wanted) {
     const text = requests.certificates[identity.file];
@@ -56,7 +54,7 @@ export async function issueNode(
     const claims = { name: `${file}:${host.name}`, expires, ...busPermissions(file, host.name) };
     bus[file] = signUser(claims, publicKey, account, nowMs);
   }
-  return { certificates, bus, nodeAuthority, ca: readTrusted(pkiDir, "ca") };
+  return { certificates, bus, ca: readTrusted(pkiDir, "ca") };
 }
 
 function busPermissions(file: string, node: string): ReturnType<typeof nodePermissions> {

@@ -10,10 +10,10 @@ import {
   type JoinAnswer,
   type JoinRequest,
   MOVE_PATH,
-  NODE_AUTHORITY,
   NODE_AUTHORITY_FILE,
   NODE_CA_PATH,
   RENEW_PATH,
+  STORAGE_FORMAT,
   type SignedIdentities,
   hostIdOf,
   isSignedByHost,
@@ -21,16 +21,15 @@ import {
   readSharedFolder,
 } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
-import { AUTHORITY, HOST_ID, type User, nodeOf } from "../../request/user.ts";
+import { HOST_ID, type User, nodeOf } from "../../request/user.ts";
 import type { ApiserverConfig } from "../../config.ts";
 import { parseBody } from "../../http/body.ts";
 import { type Route, get, post } from "../../http/routes.ts";
 import { type Request, sendBytes, sendJson } from "../../http/exchange.ts";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { JoinAdmission, type JoinAdmissionParts, type Sign } from "./admission.ts";
-import { type Joiner, usesNewerFormat, usesNodeAuthority } from "./decide.ts";
+import type { Joiner } from "./decide.ts";
 import { type HostRecord, freshHosts, revocationReason } from "../../auth/node/host-records.ts";
-import { markNodeAuthority } from "./record-host.ts";
 import { issueNode } from "./issue.ts";
 import { parseHostRenewal, parseJoinRequest, parseMove, parseRenewal } from "./parse.ts";
 import { checkIdentity } from "./reserved.ts";
@@ -85,14 +84,10 @@ export class JoinHandler {
     if (host.cn !== name)
       throw new TriremeError("BadRequest", `the certificate request is for "${host.cn}", not "${name}"`);
     const joiner: Joiner = { role, name, address, source, replace, hostId: hostIdOf(host.publicKey) };
-    const sign: Sign = async (hosts) => {
-      const nodeAuthority = usesNodeAuthority(hosts);
-      if (role === "node") {
-        return { ...(await issueNode(config.pkiDir, joiner, request, nodeAuthority, clock.now())), nodeAuthority };
-      }
-      const lacksFormat = usesNewerFormat(hosts, request.storageFormat ?? 0);
-      if (lacksFormat || (nodeAuthority && request.nodeAuthority !== true)) throw olderRelease(name);
-      return { certificates: {}, bus: {}, nodeAuthority: request.nodeAuthority === true };
+    const sign: Sign = async () => {
+      if (role === "node") return issueNode(config.pkiDir, joiner, request, clock.now());
+      if ((request.storageFormat ?? 0) < STORAGE_FORMAT) throw olderRelease(name);
+      return { certificates: {}, bus: {} };
     };
     const { grants, signed } = await this.admission.admit(request.token, joiner, sign, signal);
     log.info("machine joined", { host: name, role, address, hostId: joiner.hostId });
@@ -106,7 +101,7 @@ export class JoinHandler {
 
   /** Renews a node's certificates. The node authenticates with its current certificate; the join checks apply. */
   private async renew(user: User, parsed: unknown): Promise<SignedIdentities & ClusterFacts> {
-    const { cache, clock, config, pipeline, reads, reserved } = this.parts;
+    const { cache, clock, config, reads, reserved } = this.parts;
     const name = nodeOf(user);
     const hostId = user.extra?.[HOST_ID]?.[0];
     if (name === undefined || hostId === undefined) {
@@ -122,11 +117,7 @@ export class JoinHandler {
       );
     }
     checkIdentity(record, hosts, reserved);
-    // The node has installed its new certificate, so reject the old one from now on.
-    if (user.extra?.[AUTHORITY]?.[0] === NODE_AUTHORITY && record.nodeAuthority !== true) {
-      await markNodeAuthority(pipeline, name);
-    }
-    const signed = await issueNode(config.pkiDir, record, parseRenewal(parsed), usesNodeAuthority(hosts), clock.now());
+    const signed = await issueNode(config.pkiDir, record, parseRenewal(parsed), clock.now());
     return { ...(await this.facts()), ...signed };
   }
 
@@ -137,7 +128,7 @@ export class JoinHandler {
     const record = authenticateHost(hosts, name, proof);
     checkIdentity(record, hosts, reserved);
     const requests = parseRenewal(parseBody(Buffer.from(proof.message), "application/json"));
-    const signed = await issueNode(config.pkiDir, record, requests, usesNodeAuthority(hosts), clock.now());
+    const signed = await issueNode(config.pkiDir, record, requests, clock.now());
     log.info("node authenticated by its host key", { host: name });
     return signed;
   }
@@ -148,10 +139,7 @@ export class JoinHandler {
     const record = authenticateHost(await freshHosts(cache, reads), name, proof);
     const { address, ...requests } = parseMove(parseBody(Buffer.from(proof.message), "application/json"));
     const mover: Joiner = { ...record, address, source };
-    const signed = await this.admission.move(mover, async (hosts) => {
-      const nodeAuthority = usesNodeAuthority(hosts);
-      return { ...(await issueNode(config.pkiDir, mover, requests, nodeAuthority, clock.now())), nodeAuthority };
-    });
+    const signed = await this.admission.move(mover, () => issueNode(config.pkiDir, mover, requests, clock.now()));
     log.info("node address recorded", { host: name, address, previous: record.address });
     return { ...(await this.facts()), ...signed };
   }
@@ -194,6 +182,6 @@ function sourceOf(request: Request): string {
 function olderRelease(name: string): TriremeError {
   return new TriremeError(
     "Conflict",
-    `server "${name}" runs an older release than the cluster and could not read its objects or verify its nodes: update it first`,
+    `server "${name}" runs an older release than the cluster and could not read its objects: update it first`,
   );
 }

@@ -14,7 +14,6 @@ export function parseJoinRequest(body: unknown): JoinRequest {
     address: textOf(from, "address"),
     host: textOf(from, "host"),
     ...replace,
-    nodeAuthority: from["nodeAuthority"] === true,
     storageFormat: Number(from["storageFormat"]) || 0,
     ...parseRenewal(from),
   };

@@ -2,14 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CONFIGMAPS, type Resource } from "@trireme/api";
 import { hasCode } from "@trireme/base";
-import {
-  type HostData,
-  NODE_AUTHORITY_FILE,
-  acceptsNodeAuthority,
-  hostIdOf,
-  hostRecordName,
-  publicKeyOf,
-} from "@trireme/pki";
+import { type HostData, NODE_AUTHORITY_FILE, hostIdOf, hostRecordName, publicKeyOf } from "@trireme/pki";
 import { type HostRecord, JOIN_NAMESPACE, hostObject } from "../../auth/node/host-records.ts";
 import type { ApiserverConfig } from "../../config.ts";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
@@ -24,7 +17,7 @@ const RESOURCE = CONFIGMAPS as Resource;
 /** This server's host record, and the PEM-encoded node CA certificate that it trusts. */
 export interface OwnHost {
   readonly record: HostRecord;
-  readonly nodeCa: string | undefined;
+  readonly nodeCa: string;
 }
 
 /** Reads this server's host identity. Returns undefined if there is no host key, as in tests. */
@@ -32,9 +25,8 @@ export function readOwnHost({ name, address, pkiDir }: ApiserverConfig): OwnHost
   const path = join(pkiDir, "host.key");
   if (!existsSync(path)) return undefined;
   const hostId = hostIdOf(publicKeyOf(readFileSync(path, "utf8")));
-  const nodeAuthority = acceptsNodeAuthority(pkiDir);
-  const nodeCa = nodeAuthority ? readFileSync(join(pkiDir, `${NODE_AUTHORITY_FILE}.crt`), "utf8") : undefined;
-  return { record: { name, role: "server", address, hostId, nodeAuthority }, nodeCa };
+  const nodeCa = readFileSync(join(pkiDir, `${NODE_AUTHORITY_FILE}.crt`), "utf8");
+  return { record: { name, role: "server", address, hostId }, nodeCa };
 }
 
 /** Writes the host record for the cluster's first server. All other records are written on join. */
@@ -48,11 +40,6 @@ export async function recordFirstServer(pipeline: RequestPipeline, record: HostR
     const name = hostRecordName(record.name);
     await pipeline.patch(JOIN_CALLER, { ...target, name }, { type: "merge", body: object });
   }
-}
-
-/** Records that a server trusts the node CA, or that a node uses a certificate issued by it. Idempotent. */
-export function markNodeAuthority(pipeline: RequestPipeline, host: string): Promise<void> {
-  return updateHost(pipeline, host, { nodeAuthority: "true" });
 }
 
 export async function updateHost(pipeline: RequestPipeline, host: string, data: Partial<HostData>): Promise<void> {

@@ -12,7 +12,7 @@ export const SEALED_PREFIX = "/registry/core/secrets/";
 /** Store key that holds the active encryption key's ID. Every encrypted write is conditional on its mod revision. */
 export const WRITE_KEY_PATH = "/registry/sealing/writer";
 
-/** Placeholder key id for plaintext values, written by releases that predate encryption. */
+/** Placeholder key id for plaintext values. */
 export const OPEN_VALUES = "";
 
 /** Values per page. 64 values of the maximum size still fit within the message limit. */

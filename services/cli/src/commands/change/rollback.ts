@@ -11,7 +11,7 @@ import {
   changedNames,
   previousRevision,
   rollbackProblems,
-  withCurrentVolumes,
+  withCurrentClasses,
 } from "@trireme/release";
 import { printPlan } from "../../project/plan-output.ts";
 import { readHistory } from "../../project/history.ts";
@@ -87,7 +87,7 @@ async function rollBackProject(
       fix: `see \`tri rollback ${name} --history\``,
     });
   }
-  const target = { ...found, version: withCurrentVolumes(found.version, history.at(-1)!.version) };
+  const target = { ...found, version: withCurrentClasses(found.version, history.at(-1)!.version) };
   const spec = { origins: project?.spec.origins ?? [], removeOrphans: true };
   const desired = { manifests: [], version: target.version, spec };
   const progress = createProgress();

@@ -11,7 +11,6 @@ import { type Schedule, backUpVolumes, configurePeers, configureRepository } fro
 import {
   publishRecoveryKey,
   readRecoveryPublic,
-  readSecret,
   replaceRecoveryKey,
   syncRecoveryKey,
 } from "../../backup/recovery-files.ts";
@@ -102,19 +101,10 @@ export function backupCommand(): Command {
     withServers(
       new Command("recovery-key")
         .description("show the id of the current recovery key, or create a new key")
-        .option("--new", "create a new key; existing backups still need their old key", false)
-        .addOption(
-          new Option("--to-age <file>", "print the TRIREC key in this file as an age identity; - for stdin").conflicts(
-            "new",
-          ),
-        ),
+        .option("--new", "create a new key; existing backups still need their old key", false),
     ).action(async (_: object, sub: Command) => {
       // The parent command defines the same options and consumes them, so read them from there too.
-      const options = sub.optsWithGlobals<ServersOptions & { new: boolean; toAge?: string }>();
-      if (options.toAge !== undefined) {
-        process.stdout.write(`${readSecret(options.toAge, "--to-age").identity}\n`);
-        return;
-      }
+      const options = sub.optsWithGlobals<ServersOptions & { new: boolean }>();
       const servers = serversOf(options);
       const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
       if (options.new) {
@@ -239,7 +229,7 @@ async function writeBackup(
     const pkiDir = `${dir}/pki`;
     return { pkiDir, pending, withSnapshot: (use) => withSnapshot(`${address}:${PORTS.storeClient}`, pkiDir, use) };
   });
-  const { revision, bytes, hasProof } = await withPlace(file, () =>
+  const { revision, bytes } = await withPlace(file, () =>
     createBackup(file, fromMembers, key, about).catch(async (thrown: unknown) => {
       if (!hasCode(thrown, "ServiceUnavailable")) throw thrown;
       const host = await newestServer(hosts, findPrograms());
@@ -247,12 +237,6 @@ async function writeBackup(
       return createBackup(file, [{ pkiDir: `${host.dir}/pki`, pending, withSnapshot: fromFiles(host) }], key, about);
     }),
   );
-  if (!hasProof) {
-    createProgress().note(
-      `warning: a restore cannot verify this backup, because recovery key ${key.id} is from an older release. ` +
-        "Run `tri backup recovery-key --new`",
-    );
-  }
   return `backup of cluster ${cluster} at revision ${revision}: ${place} (${bytes} bytes, recovery key ${key.id})\n`;
 }
 

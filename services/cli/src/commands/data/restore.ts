@@ -20,6 +20,7 @@ import { requireControl, withClusterLock } from "../../local/guards.ts";
 import { STATE_ROOT, findCluster } from "../../local/state.ts";
 import { up } from "../../local/up.ts";
 import { checkNewNode, defaultAddress, defaultName } from "../../machine/defaults.ts";
+import { rejectOldCluster } from "../../machine/old-cluster.ts";
 import { findPrograms } from "../../machine/programs.ts";
 import { createProgress } from "../../progress.ts";
 import { type RestoredCluster, restoreData } from "../../recovery/cluster.ts";
@@ -55,7 +56,6 @@ interface RestoreOptions {
   readonly name?: string;
   readonly address?: string;
   readonly force: boolean;
-  readonly allowUnverified: boolean;
 }
 
 interface Source extends BackupFile {
@@ -72,20 +72,18 @@ export function restoreCommand(): Command {
       .option("--name <name>", "the server's name (default for a repository: its host name)")
       .option("--address <ip>", "the server's address (default for a repository: that of its default route)")
       .option("--force", "replace the data of existing servers", false)
-      .option("--allow-unverified", "accept a backup without proof of its origin, such as an older one", false)
       .addOption(cgroupOption().hideHelp())
       .addHelpText("after", RESTORE_HELP),
   ).action(async (given: string, options: RestoreOptions) => {
-    const secret = readSecret(options.recoveryKeyFile, "--recovery-key-file");
-    const { allowUnverified } = options;
+    const secret = readSecret(options.recoveryKeyFile);
     const isNamed = options.name !== undefined || options.address !== undefined;
     const isS3 = given.startsWith("s3:");
     if (!isS3 && !statSync(given, { throwIfNoEntry: false })?.isDirectory())
-      return (isNamed ? restoreFile : restoreCluster)({ file: given, secret, allowUnverified }, options);
+      return (isNamed ? restoreFile : restoreCluster)({ file: given, secret }, options);
     const root = isS3 ? given.replace(/\/+$/, "") : resolve(given);
     await installPrograms(["restic", "rclone", "rsync"], createProgress());
     await withStateFile(root, secret.public, async (file) => {
-      const source = { file, secret, allowUnverified, root };
+      const source = { file, secret, root };
       const wasLocal = await withUnpacked(source, `${file}.d`, async ({ manifest }) => "shape" in manifest.facts);
       const isLocal = !isNamed && (options.cluster !== undefined || wasLocal);
       await (isLocal ? restoreCluster : restoreMachine)(source, options);
@@ -98,6 +96,7 @@ async function restoreCluster(
   { cluster = "local", force }: RestoreOptions,
 ): Promise<void> {
   requireControl(cluster);
+  rejectOldCluster(`${STATE_ROOT}/${cluster}`);
   const progress = createProgress();
   await withClusterLock(cluster, async () => {
     const found = findCluster(cluster);
@@ -147,6 +146,7 @@ async function restoreFile(source: Source, { name, address, dataDir: dir, force 
 
 async function restoreState({ root, ...source }: Source, server: Machine, force: boolean): Promise<void> {
   const { dir, name } = server;
+  rejectOldCluster(dir);
   const existing = readHostFile(dir);
   checkReplaceable(dir, existing, force);
   await withUnpacked(source, `${dir}.restoring`, async (backup) => {

@@ -66,7 +66,7 @@ export function logsCommand(): Command {
 
 /**
  * Prints the lines of present and past pods, if the options select a period. Returns false if they do not, or if the
- * logs of the present pods must be read instead, as from a server of an older release.
+ * logs of the present pods must be read instead, as by a caller who may not search.
  */
 async function searchPast(scope: Scope, words: readonly string[], options: LogsOptions): Promise<boolean> {
   const period = options.since ?? options.sinceTime;

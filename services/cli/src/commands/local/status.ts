@@ -7,7 +7,6 @@ import { describeApiStatus, readApiStatus } from "../../access/api-status.ts";
 import { formatVerdict, isFailure, readVerdict } from "../../access/verdict.ts";
 import { painter, plainLine } from "../../colour.ts";
 import { channelWarnings } from "../../access/failing-channels.ts";
-import { recoveryKeyWarnings } from "../../backup/recovery-files.ts";
 import { checkNodeEscapes } from "../../doctor/escapes.ts";
 import { isMember } from "../../doctor/quorum.ts";
 import { formatLosses, readLosses } from "../../forecast/losses.ts";
@@ -84,8 +83,7 @@ async function notesOf(
 ): Promise<string> {
   const nodes = (await client.resource<Node>(NODES).list()).items;
   const escapes = checkNodeEscapes(nodes).map(({ message }) => plainLine(`warning: ${message}; see \`tri doctor\``));
-  const ofKey = (await ignoreForbidden(recoveryKeyWarnings(client))) ?? [];
-  const warnings = [...escapes, ...ofKey, ...(hasBackupAlert(verdict) ? [] : await backupWarnings(client))];
+  const warnings = [...escapes, ...(hasBackupAlert(verdict) ? [] : await backupWarnings(client))];
   warnings.push(...(await channelWarnings(client)), ...(await verificationLines(client)));
   return warnings.map((line) => `\n${line}`).join("") + formatLosses(await readLosses(client, servers));
 }

@@ -22,6 +22,7 @@ import { checkNewNode, defaultAddress, defaultName } from "../../machine/default
 import { type ExternalNameOptions, externalNamesOf } from "../../machine/external-names.ts";
 import { installService, runningUnit } from "../../machine/install.ts";
 import { DEFAULT_CLUSTER, prepareMachine } from "../../machine/prepare.ts";
+import { rejectOldCluster } from "../../machine/old-cluster.ts";
 import { findPrograms } from "../../machine/programs.ts";
 import { checkNotRunning, describeStarted, execSupervisor, finishStart } from "../../machine/run.ts";
 import { type AcmeOptions, acmeSettings, applySettings } from "../../machine/settings.ts";
@@ -134,6 +135,7 @@ export function machineCommand(name: "server" | "agent", description: string): C
 }
 
 export async function startMachine(options: MachineOptions, role: HostRole): Promise<void> {
+  rejectOldCluster(options.dataDir);
   const progress = createProgress();
   if (!options.postStart) await setUp(options, role, progress);
   const host = await machineOf(options, role);

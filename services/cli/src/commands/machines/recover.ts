@@ -19,8 +19,9 @@ import { cliError } from "../../errors/problem.ts";
 import { requireControl, withClusterLock } from "../../local/guards.ts";
 import { killHost, startHost } from "../../local/hosts.ts";
 import { hostPid, prepareHosts } from "../../local/keeper.ts";
-import { clusterNames, findCluster, readCluster } from "../../local/state.ts";
+import { STATE_ROOT, clusterNames, findCluster, readCluster } from "../../local/state.ts";
 import { installedUnit, runningUnit } from "../../machine/install.ts";
+import { rejectOldCluster } from "../../machine/old-cluster.ts";
 import { findPrograms } from "../../machine/programs.ts";
 import { type Progress, createProgress } from "../../progress.ts";
 import { runOk } from "../../shell.ts";
@@ -51,6 +52,7 @@ export function recoverCommand(): Command {
     .addHelpText("after", HELP)
     .action((_: unknown, self: Command) => {
       const options = self.optsWithGlobals<RecoverOptions>();
+      rejectOldCluster(options.cluster === undefined ? options.dataDir : `${STATE_ROOT}/${options.cluster}`);
       const progress = createProgress();
       if (options.cluster === undefined) return recoverMachine(options, progress);
       return recoverLocal(options.cluster, options.yes, progress);

@@ -13,14 +13,14 @@ import { Command } from "commander";
 import { requireRootFor } from "../../doctor/root.ts";
 import { requireControl, withClusterLock } from "../../local/guards.ts";
 import { keeperPid } from "../../local/keeper.ts";
-import { findCluster, readCluster } from "../../local/state.ts";
+import { STATE_ROOT, findCluster, readCluster } from "../../local/state.ts";
 import { upgrade } from "../../local/upgrade.ts";
 import { restartSupervisor, updateUnits } from "../../machine/install.ts";
 import { installRelease } from "../../machine/install-release.ts";
 import { findPrograms } from "../../machine/programs.ts";
 import { installedRelease } from "../../machine/release.ts";
 import { installedEnvironment } from "../../service-settings.ts";
-import { requireUpgradable } from "../../machine/upgrade-check.ts";
+import { rejectOldCluster } from "../../machine/old-cluster.ts";
 import { upgradeHost } from "../../machine/upgrade-host.ts";
 import { createProgress } from "../../progress.ts";
 import { type ClusterOption, withCluster, dataDirOption } from "../options/cluster-option.ts";
@@ -54,6 +54,7 @@ export function upgradeCommand(): Command {
     const cgroup = (isOfService ? installedEnvironment()["TRIREME_CGROUP"] : undefined) ?? options.cgroup;
     const progress = createProgress();
     const isMachine = command.getOptionValueSource("cluster") !== "cli" && existsSync(`${dataDir}/host.json`);
+    rejectOldCluster(isMachine ? dataDir : `${STATE_ROOT}/${cluster}`);
     if (isMachine || file !== undefined || findCluster(cluster) === undefined) requireRootFor("an upgrade");
     else requireControl(cluster);
     if (isMachine ? isNode(readHostFile(dataDir)!) : findCluster(cluster)?.nodes.length) ensureBuilt("images");
@@ -89,7 +90,6 @@ async function upgradeMachine(dir: string, cgroup: string): Promise<readonly str
   }
   const { address, name, role, withNode } = file;
   const host = { name, role, withNode, address, dir, cgroup };
-  await requireUpgradable([host]);
   await updateUnits(host);
   if (!runsCurrentSpecs(supervisor.pid)) {
     await restartSupervisor(host);

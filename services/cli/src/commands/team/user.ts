@@ -22,7 +22,6 @@ import { printCredentials, revokeCredentials, revokedAccounts } from "../../user
 import { readEndpoint, userKubeconfig } from "../../users/kubeconfig.ts";
 import { limitProject } from "../../users/limits.ts";
 import { enforceBaseline } from "../../users/pod-security.ts";
-import { isProjectBinding } from "../../users/project-identity.ts";
 import { type AccessOptions, asAdministrator, isServer, withAccess } from "../options/access-options.ts";
 
 interface UserOptions extends AccessOptions {
@@ -173,7 +172,7 @@ async function removeUsers({ client }: Access, name: string, { project }: UserOp
   for (const { project: namespace } of removed) {
     // An admin can create a RoleBinding, and any member can use one that names a ServiceAccount of the project.
     const others = (await listBindings(client, namespace)).filter(
-      (one) => !isProjectBinding(one) && !users.some((user) => isBindingOf(user, one)),
+      (one) => !users.some((user) => isBindingOf(user, one)),
     );
     for (const { metadata, subjects = [] } of others) {
       const names = subjects.map((one) => `${one.kind} ${one.name}`).join(", ");

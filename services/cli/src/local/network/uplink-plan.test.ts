@@ -28,7 +28,7 @@ describe("planUplink", () => {
   });
 });
 
-it("a cluster of an older release keeps its pod range", () => {
+it("an existing cluster keeps its pod range", () => {
   const old = planCluster(plan.shape, "/x", () => ({ podCidr: "10.244.0.0/16" }));
   expect(connectScript(old, planUplink(old, {}))).toContain("unreachable 10.244.0.0/16");
   expect(connectScript(plan, planUplink(plan, {}))).toContain("unreachable 10.244.0.0/14");

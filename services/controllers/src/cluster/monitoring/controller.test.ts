@@ -1,4 +1,4 @@
-import { ENDPOINTSLICES, type EndpointSlice, NODES, type Resource, SERVICES, type Service } from "@trireme/api";
+import { NODES } from "@trireme/api";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { MonitoringController } from "./controller.ts";
@@ -24,24 +24,4 @@ it("enqueues each component once for a burst of new nodes, and not after it has 
   stop();
   cluster.clock.advance(2000);
   expect(queued).toEqual([]);
-});
-
-it("never creates the Service kube-state-metrics, and serves that of an older release until it has a selector", async () => {
-  const cluster = new FakeCluster();
-  const controller = new MonitoringController(cluster.context);
-  const endpointsWith = async (spec?: Service["spec"]) => {
-    const metadata = { name: "kube-state-metrics", namespace: "kube-system" };
-    if (spec) cluster.put(SERVICES as Resource, { metadata, spec } as Service);
-    cluster.deliver();
-    await controller.reconcile(metadata.name);
-    const slices = cluster.list("endpointslices") as EndpointSlice[];
-    return slices.find((one) => one.metadata.namespace === "kube-system")?.endpoints?.length;
-  };
-  const servers = { metadata: { name: "kubernetes", namespace: "default" }, endpoints: [{ addresses: ["10.0.0.1"] }] };
-  cluster.put(ENDPOINTSLICES as Resource, servers);
-  const selector = { app: "add-on" };
-  expect([await endpointsWith(), cluster.list("services")]).toEqual([undefined, []]);
-  expect(await endpointsWith({ selector })).toBeUndefined();
-  expect(await endpointsWith({})).toBe(1);
-  expect(await endpointsWith({ selector })).toBe(0);
 });

@@ -46,7 +46,6 @@ export class MonitoringController implements ReconcilerSpec {
   async reconcile(key: string): Promise<Outcome | void> {
     const component = COMPONENTS.find(({ name }) => name === key);
     if (component === undefined) return;
-    if (component.isLegacy && this.context.caches.services.get(MONITORING_NAMESPACE, key) === undefined) return;
     return await this.endpoints.reconcile(key, serviceOf(component), sliceName(component), (service, present) => {
       const { endpointSlices, nodes } = this.context.caches;
       const servers = endpointSlices.get(SERVERS.namespace, SERVERS.name);

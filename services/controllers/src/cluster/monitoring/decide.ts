@@ -13,8 +13,6 @@ export interface Component {
   readonly port: number;
   /** Whether it runs on every server or on every node. */
   readonly on: "servers" | "nodes";
-  /** Whether only release 0.2.0 created the Service. An add-on may delete it, or take it over by adding a selector. */
-  readonly isLegacy?: boolean;
 }
 
 /** The monitored components and their metrics ports. See libs/telemetry/DESIGN.md. */
@@ -29,14 +27,6 @@ export const COMPONENTS: readonly Component[] = [
   },
   { name: "etcd", app: "etcd", portName: "https-metrics", port: 2382, on: "servers" },
   { name: "trireme-state-metrics", app: "trireme-state-metrics", portName: "https-main", port: 8443, on: "servers" },
-  {
-    name: "kube-state-metrics",
-    app: "kube-state-metrics",
-    portName: "https-main",
-    port: 8443,
-    on: "servers",
-    isLegacy: true,
-  },
   { name: "nats", app: "nats", portName: "https-metrics", port: 7777, on: "servers" },
   { name: "kube-dns-metrics", app: "kube-dns", portName: "metrics", port: 9153, on: "nodes" },
 ];
@@ -72,8 +62,6 @@ export function sliceOf(
   nodes: readonly Node[],
   present: EndpointSlice | undefined,
 ): EndpointSlice | undefined {
-  const isTakenOver = component.isLegacy && service.spec?.selector !== undefined;
-  if (isTakenOver && present === undefined) return undefined;
   const found = component.on === "nodes" ? nodes.flatMap(endpointOfNode) : (api?.endpoints ?? []).map(endpointOfServer);
   const endpoints = found
     .toSorted((a, b) => ((a.addresses[0] ?? "") < (b.addresses[0] ?? "") ? -1 : 1))
@@ -83,7 +71,7 @@ export function sliceOf(
     manager: "monitoring-controller.trireme",
     labels: { "app.kubernetes.io/name": component.app },
     ports: [{ name: component.portName, port: component.port, protocol: "TCP" }],
-    endpoints: isTakenOver ? [] : endpoints,
+    endpoints,
   };
   return sliceUpdate(service, content, present);
 }

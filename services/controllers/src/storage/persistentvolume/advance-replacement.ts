@@ -2,7 +2,6 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, VOLUME_REPLACEMENT, parseTime } from "@trireme/api";
 import {
   LOCAL_PATH_ROOT,
-  MOVED_FROM,
   REPLACEMENT_PHASES,
   REPLACEMENT_REPORT,
   type ReplaceRequest,
@@ -144,8 +143,6 @@ export function record(observed: ClaimObserved, volume: PersistentVolume, next: 
   const written = withAnnotations(volume, {
     [VOLUME_REPLACEMENT]: JSON.stringify({ ...next, kept, isTorn, movedAt }),
     [REPLACEMENT_REPORT]: undefined,
-    // An agent of an older release would delete the folder on the node that this annotation names.
-    [MOVED_FROM]: undefined,
     ...(hasSwitched && volume.spec.local && { [VOLUME_HAS_DATA]: "true" }),
   });
   const hasLostSaver = nodeOf(volume) !== "" && !isAvailable(observed, nodeOf(volume));

@@ -13,15 +13,12 @@ import {
   LOCAL_PATH_FINALIZER,
   LOCAL_PATH_PROVISIONER,
   LOCAL_PATH_ROOT,
-  MOVE_REQUEST,
   PART_OF_LABEL,
   RESTORED_FROM,
-  RESTORE_REQUEST,
   VOLUME_HAS_DATA,
   VOLUME_NAMESPACE,
   VOLUME_RELEASED_AT,
   VOLUME_REQUESTED,
-  VOLUME_TASK,
   isDiscarded,
   namespaceIdentity,
   replaceRequestOf,
@@ -153,8 +150,7 @@ function restoredVolume({ claim, classes, node }: ClaimObserved): PersistentVolu
 /** Returns the node on which a claim without a volume is to be restored. */
 function restoreTargetOf(claim: PersistentVolumeClaim): string | undefined {
   const request = replaceRequestOf(claim);
-  const { [MOVE_REQUEST]: target, [RESTORE_REQUEST]: snapshot } = claim.metadata.annotations ?? {};
-  return request?.source === "snapshot" ? request.node : snapshot && target;
+  return request?.source === "snapshot" ? request.node : undefined;
 }
 
 /** Whether the claim's volume is named after a deleted claim. The status proves the binding, since tenants cannot write it. */
@@ -263,7 +259,6 @@ function localPathVolume(
   volumeName = `pvc-${claim.metadata.uid}`,
 ): PersistentVolume {
   const { uid = "", name, namespace = "" } = claim.metadata;
-  const snapshot = claim.metadata.annotations?.[RESTORE_REQUEST];
   return {
     apiVersion: "v1",
     kind: "PersistentVolume",
@@ -273,7 +268,6 @@ function localPathVolume(
       annotations: {
         [PROVISIONED_BY]: LOCAL_PATH_PROVISIONER,
         // No pod may use the volume before it is restored.
-        ...(snapshot === undefined ? {} : { [VOLUME_TASK]: `restore ${snapshot}` }),
         ...(replaceRequestOf(claim)?.source === "snapshot" && { [VOLUME_HAS_DATA]: "true" }),
       },
       finalizers: [LOCAL_PATH_FINALIZER],

@@ -181,11 +181,6 @@ describe("a replacement", () => {
     expect(new World().request({}).run("Checking").report(report).run().outcome()).toBe("Failed malformed report");
   });
 
-  it("removes the mark for which an old agent deletes its folder", () => {
-    const world = new World().annotate({}, { [x.MOVED_FROM]: "n2" });
-    expect(world.request(MOVE).run("Checking").volumes["a"]!.metadata.annotations?.[x.MOVED_FROM]).toBeUndefined();
-  });
-
   it("takes a folder of a machine to another node only after a loss, and not to its old path", () => {
     const world = new World().asFolder("b");
     expect(world.request({ node: "n2" }).run().outcome()).toContain("stays there");
@@ -255,31 +250,5 @@ describe("a replacement", () => {
         expect(world.outcome() + world.outcome("other", "b")).toContain("Done");
       }),
     );
-  });
-});
-
-describe("a request of release 0.2.0", () => {
-  it("for an unfinished move sends the data again", () => {
-    const old = { [x.MOVE_REQUEST]: "n2", [x.RESTORE_REQUEST]: "0123abcd", [x.MOVED_FROM]: "n1" };
-    const { claims, volumes } = new World().annotate(old, { [x.VOLUME_TASK]: "archive n2" }).run();
-    expect(x.replacementOf(volumes["a"]!)).toMatchObject({ ...MOVE, phase: "Done" });
-    expect(claims["a"]!.metadata).toEqual(new World().claims["a"]!.metadata);
-  });
-
-  it("for an unfinished restore stays with an old agent, and is taken over for a new one", () => {
-    const world = new World().annotate({ [x.RESTORE_REQUEST]: "latest" }, { [x.VOLUME_TASK]: "restore latest" });
-    world.nodes.set("n1", nodeNamed("n1", "2"));
-    expect(world.run().paths[0]).toBe("blocked");
-    world.nodes.set("n1", nodeNamed("n1"));
-    expect([world.run().phases[0], world.paths]).toEqual(["Done", AT_HOME]);
-  });
-
-  it("to extract the snapshot of a folder does not overwrite it", () => {
-    expect(
-      new World()
-        .asFolder("a")
-        .annotate({ [x.RESTORE_REQUEST]: "latest" })
-        .run().phases[0],
-    ).toBeUndefined();
   });
 });

@@ -5,16 +5,12 @@ import {
   IMPORT_FINGERPRINT,
   IMPORT_READ_ONLY,
   IMPORT_STATE,
-  MOVED_FROM,
-  MOVE_REQUEST,
   REPLACED_CONDITION,
   REPLACE_REQUEST,
-  RESTORE_REQUEST,
   type ReplaceRequest,
   type Replacement,
   SNAPSHOTS,
   USED_BYTES,
-  VOLUME_HAS_DATA,
   VOLUME_TASK,
   VOLUME_TASK_DONE,
   backupNodeOf,
@@ -25,11 +21,10 @@ import {
   progressOf,
   replaceRequestOf,
   replacementOf,
-  volumeTaskOf,
 } from "@trireme/extensions";
 import { advanceReplacement, record } from "./advance-replacement.ts";
 import { type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
-import { hasOldAgent, isAvailable, nodeOf, startReplacement } from "./start-replacement.ts";
+import { isAvailable, startReplacement } from "./start-replacement.ts";
 import { startClassMove } from "./class-move.ts";
 
 type Changes = Readonly<Record<string, string | undefined>>;
@@ -39,7 +34,6 @@ interface Step extends Partial<ClaimDecision> {
   readonly progress?: (Pick<Replacement, "id" | "phase"> & Partial<Replacement>) | undefined;
 }
 
-const NO_OLD_REQUEST = { [RESTORE_REQUEST]: undefined, [MOVE_REQUEST]: undefined, [MOVED_FROM]: undefined };
 const NO_TASK = { [VOLUME_TASK]: undefined, [VOLUME_TASK_DONE]: undefined };
 
 /**
@@ -48,11 +42,7 @@ const NO_TASK = { [VOLUME_TASK]: undefined, [VOLUME_TASK_DONE]: undefined };
  */
 export function decideRequests(observed: ClaimObserved, volume: PersistentVolume, bound: ClaimDecision): ClaimDecision {
   const { claim } = observed;
-  const { progress, ...step } =
-    convertOldRequest(observed, volume) ??
-    replace(observed, volume) ??
-    copyUsage(claim, volume) ??
-    backUp(observed, volume);
+  const { progress, ...step } = replace(observed, volume) ?? copyUsage(claim, volume) ?? backUp(observed, volume);
   const snapshots = volume.metadata.annotations?.[SNAPSHOTS];
   const { conditions: present = [], ...status } = bound.status ?? {};
   const conditions = [
@@ -109,7 +99,6 @@ function end(
   const isImported = request?.source === "upload";
   const isFilled = isImported || (request?.source === "snapshot" && claim.metadata.annotations?.[IMPORT_STATE]);
   const { actions = [] } = annotateClaim(claim, {
-    ...NO_OLD_REQUEST,
     [REPLACE_REQUEST]: undefined,
     ...(isDone && isFilled && { [IMPORT_STATE]: "complete" }),
     ...(isDone && isImported && { [IMPORT_FINGERPRINT]: undefined, [IMPORT_READ_ONLY]: undefined }),
@@ -119,29 +108,6 @@ function end(
     actions: [...receivers.map((pod) => ({ type: "stopPod", pod }) as const), ...actions],
     ...(isDone ? { event: { type: "Normal", reason: "VolumeRestored", message } } : warning(message)),
   };
-}
-
-/** Takes over the restores and moves of release 0.2.0. Its client waits until their annotations are removed. */
-function convertOldRequest(observed: ClaimObserved, volume: PersistentVolume): Step | undefined {
-  const { claim } = observed;
-  const { annotations = {}, resourceVersion } = claim.metadata;
-  const { [RESTORE_REQUEST]: snapshot, [MOVE_REQUEST]: node } = annotations;
-  const [task, here] = [volumeTaskOf(volume), nodeOf(volume)];
-  if (task !== undefined && task.type !== "backup") {
-    if (task.type !== "restore") return annotateVolume(volume, NO_TASK);
-    const isDone = isVolumeTaskDone(volume);
-    if (isDone && snapshot !== undefined) return annotateClaim(claim, NO_OLD_REQUEST);
-    if (!isDone && isAvailable(observed, here) && hasOldAgent(observed, here)) return { isWaiting: true };
-    return annotateVolume(volume, { ...NO_TASK, [MOVED_FROM]: undefined, [VOLUME_HAS_DATA]: "true" });
-  }
-  if ((snapshot ?? node) === undefined || annotations[REPLACE_REQUEST] !== undefined) return undefined;
-  // For a folder of a machine, that request did not mean to overwrite it.
-  if (volume.spec.hostPath !== undefined) return end(observed, undefined, false, "this request needs a newer `tri`");
-  // The pods may have run since the snapshot of an unfinished move.
-  const isMove = snapshot === undefined || annotations[MOVED_FROM] === here;
-  const ref = isMove || snapshot === "latest" ? undefined : snapshot;
-  const request: ReplaceRequest = { id: `v${resourceVersion}`, source: isMove ? "move" : "snapshot", ref, node };
-  return annotateClaim(claim, { [REPLACE_REQUEST]: JSON.stringify(request) });
 }
 
 function copyUsage(claim: PersistentVolumeClaim, { metadata }: PersistentVolume): Step | undefined {

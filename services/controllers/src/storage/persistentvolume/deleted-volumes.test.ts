@@ -8,9 +8,8 @@ import {
   formatTime,
 } from "@trireme/api";
 import {
-  MOVE_REQUEST,
   RESTORED_FROM,
-  RESTORE_REQUEST,
+  REPLACE_REQUEST,
   VOLUME_DISCARDED,
   VOLUME_NAMESPACE,
   VOLUME_RELEASED_AT,
@@ -138,7 +137,8 @@ describe("a new claim", () => {
   });
 
   it("can move a volume that it got back, but cannot forge that", () => {
-    const requests = { "pv.kubernetes.io/bind-completed": "yes", [MOVE_REQUEST]: "n1", [RESTORE_REQUEST]: "latest" };
+    const request = JSON.stringify({ id: "a", source: "snapshot", node: "n1" });
+    const requests = { "pv.kubernetes.io/bind-completed": "yes", [REPLACE_REQUEST]: request };
     const moving = claim({ ...restored, ...requests }, {}, { volumeName: NAME });
     expect(types(moving, SHOP, [])).toEqual([]);
     const status = { phase: "Bound", capacity: { storage: "1Gi" } };

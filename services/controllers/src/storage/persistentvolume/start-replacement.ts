@@ -41,7 +41,7 @@ export function isAvailable({ node }: ClaimObserved, name: string): boolean {
   return found !== undefined && isNodeReady(found);
 }
 
-export function hasOldAgent({ node }: ClaimObserved, name: string): boolean {
+function hasOldAgent({ node }: ClaimObserved, name: string): boolean {
   return Number(node(name)?.metadata.annotations?.[AGENT_LEVEL] ?? 0) < REQUIRED_LEVEL;
 }
 

@@ -204,10 +204,10 @@ describe("a Job", () => {
     expect(status.succeeded).toBeUndefined();
   });
 
-  it("adds the finalizer to running pods of an older release", () => {
-    const legacy = pod("a", "Running");
-    delete legacy.metadata.finalizers;
-    expect(decide(job(), [legacy]).actions).toEqual([{ type: "track", pod: legacy }]);
+  it("adds the finalizer to running pods that lack it", () => {
+    const adopted = pod("a", "Running");
+    delete adopted.metadata.finalizers;
+    expect(decide(job(), [adopted]).actions).toEqual([{ type: "track", pod: adopted }]);
   });
 
   it("managed by another controller is ignored", () => {

@@ -121,7 +121,7 @@ function tally(counter: number, listed: ReadonlySet<string>, pods: readonly Pod[
   const tracked = new Set(pods.filter(isTracked).map(uidOf));
   const stillListed = [...listed].filter((uid) => tracked.has(uid));
   const unlisted = [...tracked].filter((uid) => !listed.has(uid));
-  // The lower bound covers pods that finished without ever having the finalizer, such as those of an older release.
+  // The lower bound covers pods that finished without ever having the finalizer, such as adopted ones.
   const counted = Math.max(counter + listed.size - stillListed.length, pods.length - tracked.size);
   return { counted, uncounted: [...stillListed, ...unlisted].slice(0, MAX_UNCOUNTED), total: counted + tracked.size };
 }

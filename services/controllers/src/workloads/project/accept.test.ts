@@ -37,7 +37,7 @@ function accept(change: Partial<Request>) {
 it("deletes only the Secrets of expired revisions and abandoned requests", () => {
   const now = 3_600_000;
   const secret = (name: string, at = 0) => member("Secret", name, { creationTimestamp: formatTime(at) });
-  const old = ["v1", "v1.1", "v3", "v20", "v21", "abandoned"].map((name) => secret(name));
+  const old = ["v1", "v1.1", "v3", "v20", "v21", "abandoned", "tri.revision.7"].map((name) => secret(name));
   const secrets = [...old, ...["v2", "v2.1", "pending"].map((name) => secret(name, now))];
   const history = Array.from({ length: 11 }, (_, i) => entry(i + 1, i === 0 ? "good" : "failed"));
   const { project } = releasing([], {}, { source: source(21) });

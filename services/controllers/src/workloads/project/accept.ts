@@ -15,6 +15,7 @@ import {
   type VersionSource,
   changedNames,
   holdingsBefore,
+  isOldRevision,
   isPartOf,
   isRolledOut,
   isRunning,
@@ -144,7 +145,7 @@ export function decideAccept(request: Request): Decision {
   const used = [...revisions, project.spec.source ?? source];
   const isOld = (secret: Secret): boolean =>
     history.some((one) => isPartOf(secret, one)) ||
-    now - Date.parse(secret.metadata.creationTimestamp ?? "") > UNUSED_SECRET_MS;
+    (!isOldRevision(secret) && now - Date.parse(secret.metadata.creationTimestamp ?? "") > UNUSED_SECRET_MS);
   const unused = request.secrets.filter((secret) => isOld(secret) && !used.some((one) => isPartOf(secret, one)));
   return {
     deletions: request.stepMs > REFUSED_MS ? [] : unused,

@@ -23,7 +23,7 @@ import {
   isSameVersion,
   lastGoodRevision,
   listVersionSecrets,
-  withCurrentVolumes,
+  withCurrentClasses,
   writeVersion,
 } from "@trireme/release";
 import type { Logger } from "@trireme/telemetry";
@@ -77,7 +77,7 @@ export class Observer {
     const { project } = moment;
     const { store } = this;
     const secrets = await listVersionSecrets(store);
-    const entries = await historyEntries(store, project, secrets, (secret, reason) =>
+    const entries = historyEntries(project, secrets, (secret, reason) =>
       this.context.log.warn("revision not adopted", { project: store.name, secret, reason }),
     );
     const stored = entries.filter((entry) => secrets.some((one) => isPartOf(one, entry)));
@@ -180,7 +180,7 @@ export class Observer {
   private async target(entry: ProjectRevision, failed: ProjectVersion | string): Promise<Revision | string> {
     const stored = await this.version(entry);
     if (typeof stored === "string") return stored;
-    const version = typeof failed === "string" ? stored : withCurrentVolumes(stored, failed);
+    const version = typeof failed === "string" ? stored : withCurrentClasses(stored, failed);
     const source = isSameVersion(version, stored) ? entry : await this.write(version);
     return typeof source === "string" ? source : { ...entry, ...source, version };
   }

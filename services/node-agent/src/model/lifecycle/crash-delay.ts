@@ -17,7 +17,7 @@ type Spec = Pick<PodFacts, "pod" | "resize">;
 
 /** Whether the container's image has changed since the instance was created, or a resize requires a restart. */
 export function isOutdated(facts: Spec, { image = "" }: Container, instance: ContainerFact): boolean {
-  return (instance.image !== "" && instance.image !== image) || restartsForResize(facts, instance);
+  return instance.image !== image || restartsForResize(facts, instance);
 }
 
 /** Whether a regular container is outdated. */

@@ -170,7 +170,6 @@ describe("nextStep", () => {
       facts({ containers: [exited({ image: "img:0", crashStep: 3 })] }),
       "start c#1 crash 0",
     ],
-    ["a container of an older release", facts({ containers: [container({ image: "" })] }), "wait"],
     ["an unprepared pod", facts({ prepared: false }), "prepare"],
     ["no sandbox", facts({ sandboxes: [] }), "sandbox#0"],
     ["a dead sandbox", facts({ sandboxes: [sandbox({ ready: false })] }), "sandbox#1"],

@@ -58,7 +58,7 @@ interface Series<F extends string> {
 /** By uid. */
 type SeriesMap<T> = Map<string, Series<keyof T & string>>;
 
-/** Saved in the format of `node:v8`, which later versions of Node can read. Earlier releases lack the last two maps. */
+/** Saved in the format of `node:v8`, which later versions of Node can read. */
 interface State {
   readonly format: 1;
   readonly node: readonly Ring<keyof typeof USAGE>[];

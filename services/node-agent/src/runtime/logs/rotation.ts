@@ -42,7 +42,7 @@ export class LogRotation {
     const { files, index, log } = this.options;
     for (const { pod, container } of index.running()) {
       const path = files.pathOf(pod, container);
-      // The container may have been started by an older release.
+      // The link may have been removed, or its creation may have failed.
       await files.link(pod, container);
       try {
         if ((await stat(path)).size > MAX_BYTES) await this.rotate(container.id, path);

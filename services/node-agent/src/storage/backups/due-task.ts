@@ -21,7 +21,7 @@ export function isSavedBy(volume: PersistentVolume, node: string): boolean {
 }
 
 export function isRequested(volume: PersistentVolume): boolean {
-  return volumeTaskOf(volume)?.type === "backup" && !isVolumeTaskDone(volume);
+  return volumeTaskOf(volume) !== undefined && !isVolumeTaskDone(volume);
 }
 
 /** Returns the task that the agent of `node` should run now for a volume: a requested one, or a scheduled backup. */

@@ -45,7 +45,7 @@ interface Member extends Switch {
 
 /** The entry of a workspace that the target of a move fills while the pods run. */
 const DRAFT = "draft";
-/** How often free space is checked while a folder is filled. Snapshots of older releases have no size. */
+/** How often free space is checked while a folder is filled. A snapshot may have no size. */
 const ROOM_CHECK_MS = 1000;
 
 /** One attempt at the current phase. */

@@ -75,11 +75,9 @@ export class Haproxy {
   /** Returns the ports on which haproxy listens or can listen, and logs the others. With one of those, it would not start. */
   async availablePorts<T extends TcpPort>(wanted: readonly T[], log: Logger): Promise<T[]> {
     const own = wanted.length === 0 ? undefined : await this.listeners();
-    // The haproxy of an earlier release reports no listeners. It has bound them as root, so the probe can share them.
-    const reusePort = own?.size === 0;
     const errors = new Map<string, Error>();
     for (const port of wanted) {
-      const error = own?.has(bindAddress(port)) ? undefined : await listenError(port, reusePort);
+      const error = own?.has(bindAddress(port)) ? undefined : await listenError(port);
       if (error !== undefined) errors.set(bindAddress(port), error);
     }
     // Haproxy may have started meanwhile.
@@ -206,9 +204,9 @@ async function exchange(path: string, command: string, timeoutMs: number, maxOut
   }
 }
 
-function listenError({ address: host, port }: TcpPort, reusePort: boolean): Promise<Error | undefined> {
+function listenError({ address: host, port }: TcpPort): Promise<Error | undefined> {
   return new Promise((resolve) => {
     const probe = createServer((socket) => socket.destroy()).once("error", resolve);
-    probe.listen({ host, port, ipv6Only: host === "::", reusePort }, () => probe.close(() => resolve(undefined)));
+    probe.listen({ host, port, ipv6Only: host === "::" }, () => probe.close(() => resolve(undefined)));
   });
 }

@@ -8,10 +8,7 @@ export const textOf = (lines: readonly string[]): string => lines.map((line) => 
 /** The ID of the user `nobody` and of its group. */
 export const WORKER_ID = 65_534;
 
-/**
- * Renders the start of the global section. If the supervisor starts haproxy as root, as earlier releases do, the workers
- * change to the group `gid`, and the socket is where the agents of these releases expect it.
- */
+/** Renders the start of the global section. If haproxy starts as root, without a sandbox, its workers get `gid`. */
 export function processSettings(dir: string, structure: string, gid: number): string[] {
   const socket = (path: string): string => `  stats socket "${dir}/${path}" mode 600 level admin expose-fd listeners`;
   return [

@@ -34,7 +34,7 @@ export function validatePodResize(pod: Pod, old: Pod, problems: Problems): void 
   if (qosClassOf(pod) !== qosClassOf(old)) {
     problems.invalid("spec", qosClassOf(old), "Pod QOS Class may not change as a result of resizing");
   }
-  // Agents of older releases report no resources, and would apply new ones without admission at the next restart.
+  // As in Kubernetes, a node that supports resizing reports the resources of running containers.
   const running = old.status?.containerStatuses?.find(({ state }) => state?.running !== undefined);
   if (running !== undefined && running.resources === undefined) {
     problems.forbidden("spec", "Pod running on node without support for resize");

@@ -1,0 +1,53 @@
+import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, relative } from "node:path";
+import { createCa } from "@trireme/pki";
+import { afterAll, expect, it } from "vitest";
+import { createRecoveryKey } from "../backup/recovery-key.ts";
+import { STATE_ROOT } from "../local/state.ts";
+import { up } from "../local/up.ts";
+import { rejectOldCluster } from "../machine/old-cluster.ts";
+import { createProgress } from "../progress.ts";
+import { createProgram } from "./program.ts";
+
+const root = mkdtempSync(join(tmpdir(), "trireme-old-"));
+afterAll(() => rmSync(root, { recursive: true }));
+
+/** The host file is malformed, so that a command which lacks the check starts nothing. */
+function dataDir(name: string, ca: string): string {
+  const dir = join(root, name);
+  mkdirSync(`${dir}/pki`, { recursive: true });
+  writeFileSync(`${dir}/pki/ca.crt`, ca);
+  for (const file of ["host.json", "cluster.json"]) writeFileSync(`${dir}/${file}`, "malformed");
+  return dir;
+}
+
+const old = dataDir("old", readFileSync(join(import.meta.dirname, "../../testdata/release-0.2.0-ca.crt"), "utf8"));
+writeFileSync(`${root}/key`, createRecoveryKey().identity);
+
+const tri = (line: string) => async () => {
+  const args = [...line.split(" "), "--data-dir", old];
+  await (await createProgram(args[0])).parseAsync(args, { from: "user" });
+};
+const files = (): string[] =>
+  readdirSync(root, { recursive: true, encoding: "utf8" }).map(
+    (name) => `${name} ${statSync(join(root, name)).ctimeMs}`,
+  );
+
+it.each([
+  ["server", tri("server")],
+  ["agent", tri("agent")],
+  ["upgrade", tri("upgrade")],
+  ["server recover", tri("server recover --yes")],
+  ["restore", tri(`restore FILE --recovery-key-file ${root}/key --name a --address 192.0.2.1 --force`)],
+  ["up", () => up({ cluster: relative(STATE_ROOT, old) }, createProgress())],
+])("tri %s refuses a cluster that release 0.2.0 created, and changes no file", async (_, run) => {
+  const before = files();
+  await expect(run()).rejects.toThrow("a release before 0.3.0 created");
+  expect(files()).toEqual(before);
+});
+
+it("accepts a cluster of this release, and an empty directory", async () => {
+  for (const dir of [dataDir("new", (await createCa("ca")).cert), root])
+    expect(() => rejectOldCluster(dir)).not.toThrow();
+});
