@@ -11,7 +11,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   "libs/api": [
     ["table.ts", "behaviors.ts"],
     ["pod-security", "catalog.ts", "pod-template.ts", "rollouts.ts", "workloads.ts"],
-    ["groups", "kinds.ts", "resources.ts"],
+    ["groups", "annotations.ts", "kinds.ts", "resources.ts"],
     ["behavior", "objects", "schedule"],
     ["schema"],
     ["values"],

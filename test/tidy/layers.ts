@@ -46,6 +46,9 @@ const COMPOSITION: Readonly<Record<string, readonly string[]>> = {
   simulator: ["apiserver", "controllers", "scheduler"],
 };
 
+/** The modules that packages export beside their index. */
+const ENTRY_POINTS = /^@trireme\/(?:proto\/|api\/annotations$)/;
+
 /** Functions that pure packages must not call: I/O, clocks and randomness. */
 const IMPURE =
   /\b(?:Date\.now|new Date\(\)|Math\.random|setTimeout|setInterval|setImmediate|performance\.now|process\.|crypto\.randomUUID)/;
@@ -105,7 +108,7 @@ export function checkLayers(file: RepoFile, declared?: ReadonlySet<string>): Vio
     const target = packageOf(specifier);
     if (target.startsWith("@trireme/")) {
       const other = target.slice("@trireme/".length);
-      if (specifier !== target && other !== "proto") {
+      if (specifier !== target && !ENTRY_POINTS.test(specifier)) {
         add("inside", `${specifier} imports an internal file of @trireme/${other}; import the package itself`);
       }
       const isService = !RUNTIMES.has(other) && !PURE.has(other) && other !== "base" && other !== "testkit";

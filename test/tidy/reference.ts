@@ -1,9 +1,11 @@
 /** Renders the pages of docs/reference from the code. `UPDATE=1 ./tri test tidy` writes them. */
+import { OWN_KEYS, type OwnKey } from "@trireme/api";
 import { describeClusterSettings } from "@trireme/extensions";
 import { commandPath } from "../../services/cli/src/commands/conventions.ts";
 import { createProgram } from "../../services/cli/src/commands/program.ts";
 import { CATALOGUE } from "../../services/cli/src/errors/catalogue.ts";
 import { EXIT, EXIT_MEANINGS } from "../../services/cli/src/errors/exit-codes.ts";
+import { TABLE_PATH } from "./annotations.ts";
 import { MAX_COLUMNS } from "./documents.ts";
 import type { RepoFile } from "./repo.ts";
 
@@ -17,6 +19,7 @@ export async function renderReference(files: readonly RepoFile[]): Promise<Recor
   return {
     "commands.md": commandsPage(await createProgram()),
     "settings.md": settingsPage(),
+    "annotations.md": annotationsPage(files.find(({ path }) => path === TABLE_PATH)!.text),
     "errors.md": errorsPage(),
     "metrics.md": metricsPage(files),
     "grpc.md": grpcPage(files.find(({ path }) => path === API_PROTO)!.text),
@@ -79,6 +82,49 @@ function settingsPage(): string {
         const [, key, text] = /^(\S+): (.*)/.exec(line)!;
         return [`## ${key}`, prose(text!)];
       }),
+  ]);
+}
+
+/** Matches a heading of the table, or the comment and key of an entry. */
+const TABLE_ITEM = /^\/\/ (.*)|\/\*\*((?:(?!\*\/)[^])*)\*\/[^/("]*\b(?:annotation|label)\(\s*"(.*?)"/gm;
+
+function annotationsPage(source: string): string {
+  const items = [...source.matchAll(TABLE_ITEM)];
+  const undescribed = OWN_KEYS.find(({ key }) => !items.some((item) => item[3] === key));
+  if (undescribed) throw new Error(`${undescribed.key} needs a doc comment in ${TABLE_PATH}`);
+  const describe = ({ field, key, kinds, writers, format, history, undo, clone }: OwnKey, comment: string): string => {
+    const rules = Object.entries({ history, undo, copy: clone }).flatMap(([by, rule]) => (rule ? `${by} ${rule}` : []));
+    const facts = [`${field === "labels" ? "label of " : ""}${kinds.join(", ")}`, `by ${writers.join(", ")}`, format];
+    const name = key.endsWith("/") ? `${key}NAME` : key;
+    return prose(`\`${name}\` (${[...facts, ...rules].join("; ")}): ${comment.replaceAll(/^ \*/gm, "")}`, "- ");
+  };
+  const lines = items.map(([, heading, comment, name]) =>
+    heading
+      ? `\n## ${heading}\n`
+      : describe(
+          OWN_KEYS.find(({ key }) => key === name)!,
+          comment!,
+        ),
+  );
+  return page("Annotations and labels", [
+    prose(
+      "Each entry has the kinds that carry the key, its writers and the format of its value. A key is an annotation " +
+        "unless the entry says label. Keys of a Pod are also in the templates of workloads.",
+    ),
+    [
+      "Writers: `user` is a person or a manifest. `client` is `tri` or the web interface, also through a release. " +
+        "`node` is an agent, and `acting node` the agent that runs the current phase of a restore, import or move. " +
+        "Other writers are not rejected unless the entry says so, but a node can write only its keys of a volume.",
+      'Formats: a boolean is `"true"` or `"false"`, and a time is in RFC 3339. A list has commas between its items.',
+      "The [history](../history.md) records a change of a key unless it `omits` the key. An undo restores a key " +
+        "unless it `ignores` the key, or `drops` it when it creates a deleted object again.",
+      "The Namespace, claims and volumes of a [copy](../clones.md) take over only the keys that a copy `keeps`, and " +
+        "its other objects all keys that it does not `drop`. Some keys depend on whether the Service stays " +
+        "`published`, the claim is a `shared` read-only folder, or certificates are `allowed`.",
+    ]
+      .map((text) => prose(text, "- "))
+      .join("\n"),
+    lines.join("\n").trim(),
   ]);
 }
 

@@ -6,6 +6,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { checkAnnotations } from "./annotations.ts";
 import { checkFileNames } from "./documents.ts";
 import { checkFolderLayers, checkSizes, findCycles, findMutualFolders } from "./folders.ts";
 import { checkLinks, checkName, checkReasons, checkTopLevel, checkVersions, dependenciesOf } from "./house.ts";
@@ -131,6 +132,24 @@ describe("the repository", () => {
   it("has a DESIGN.md in every package", () => {
     const packages = [...declared.keys()].filter((dir) => /^(libs|services)\//.test(dir));
     expect(packages.filter((dir) => !existsSync(join(ROOT, dir, "DESIGN.md")))).toEqual([]);
+  });
+});
+
+describe("annotations and labels", () => {
+  it("are spelled out only in their table", () => {
+    expect(describeAll(sources.flatMap(checkAnnotations))).toEqual([]);
+  });
+
+  it.each([
+    ['const A = "trireme.dev/stopped";', 1],
+    ['const A = "trireme.io/not-in-the-table";', 1],
+    ['const A = "trireme.dev/server-name";', 1],
+    ['const a = "network.trireme.dev/" + name;', 1],
+    ["const a = `trireme.dev/${name}`;", 1],
+    [String.raw`const A = /trireme\.dev\/stopped$/;`, 1],
+    ['/** Like trireme.dev/stopped. */\nconst A = "trireme.dev/v1";', 0],
+  ])("are detected in %s", (text, violations) => {
+    expect(checkAnnotations({ path: "services/ui/src/x.tsx", text })).toHaveLength(violations);
   });
 });
 

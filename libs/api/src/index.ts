@@ -4,6 +4,7 @@
  * `groups/` declares each kind once, as a schema (value) and a type of the same name.
  */
 export { parseDuration } from "@trireme/cel";
+export * from "./annotations.ts";
 export { channelState } from "./groups/trireme/channel-state.ts";
 export * from "./kinds.ts";
 export * from "./resources.ts";
@@ -24,7 +25,6 @@ export {
   ResourceCatalog,
   type ServedGroups,
 } from "./catalog.ts";
-export { AUTO_ROLLBACK } from "./groups/apps/auto-rollback.ts";
 export { SCALE_DOWN_DEFAULTS, SCALE_UP_DEFAULTS } from "./groups/autoscaling/defaults.ts";
 export * from "./groups/core/nodes/address.ts";
 export { summarizePod } from "./groups/core/pods/columns.ts";

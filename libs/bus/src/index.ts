@@ -72,5 +72,5 @@ export { type ListenOptions, listen } from "./listen.ts";
 export { type Envelope, type MemoryHub, type Network, createMemoryHub } from "./memory-bus.ts";
 export { type BusTls, type NatsBusOptions, createNatsBus } from "./nats-bus.ts";
 export { type StreamPosition, type StreamVerdict, compareStreamMessage } from "./stream-position.ts";
-export { STREAM_KEY_ANNOTATION, StreamKey, StreamSigner, hasFreshProof } from "./stream-proof.ts";
+export { StreamKey, StreamSigner, hasFreshProof } from "./stream-proof.ts";
 export { type StreamChange, StreamPublisher, type StreamPublisherOptions } from "./stream-publisher.ts";

@@ -11,9 +11,6 @@ import { assert } from "@trireme/base";
 import type { Envelope } from "./memory-bus.ts";
 import { pack } from "./msgpack.ts";
 
-/** The annotation of the relay's Lease that holds its public key. */
-export const STREAM_KEY_ANNOTATION = "trireme.dev/stream-key";
-
 /** Maximum difference between a proof's time and the consumer's clock. Bounds how long a replay can stall a cache. */
 const MAX_AGE_MS = 30_000;
 

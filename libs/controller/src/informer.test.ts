@@ -1,12 +1,6 @@
+import { STREAM_KEY_ANNOTATION } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
-import {
-  type Bus,
-  type Envelope,
-  STREAM_KEY_ANNOTATION,
-  StreamPublisher,
-  StreamSigner,
-  createMemoryHub,
-} from "@trireme/bus";
+import { type Bus, type Envelope, StreamPublisher, StreamSigner, createMemoryHub } from "@trireme/bus";
 import type { ApiObject, WatchEvent } from "@trireme/client";
 import { describe, expect, it } from "vitest";
 import type { LeaseObject } from "./election-lease.ts";

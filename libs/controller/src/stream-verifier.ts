@@ -1,5 +1,6 @@
+import { STREAM_KEY_ANNOTATION } from "@trireme/api";
 import { type Clock, systemClock } from "@trireme/base";
-import { STREAM_KEY_ANNOTATION, StreamKey, hasFreshProof } from "@trireme/bus";
+import { StreamKey, hasFreshProof } from "@trireme/bus";
 import { type Logger, silentLogger } from "@trireme/telemetry";
 import { type LeaseObject, electionLeaseName } from "./election-lease.ts";
 

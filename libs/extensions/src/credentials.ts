@@ -12,12 +12,6 @@ export const REVOCATIONS_PATH = "/trireme/v1/revocations";
  */
 export const ROOT_GROUP = "system:trireme:root";
 
-/**
- * The claim of a token with the credentials that have requested it. Other verifiers ignore it. The
- * ServiceAccount of a user has a copy in an annotation of this name, as JSON, which only `tri user list` relies on.
- */
-export const REQUESTERS = "trireme.dev/requesters";
-
 export interface ListedCredential {
   readonly kind: "certificate" | "session" | "oidc";
   /** ID tokens have none: they are revoked by user. */

@@ -1,9 +1,4 @@
-import type { EndpointSlice, Service } from "@trireme/api";
-
-/** Service annotation. If set to `least-busy`, pods with lower CPU usage receive more connections. */
-export const LOAD_BALANCING = "trireme.dev/load-balancing";
-/** Annotation on an EndpointSlice with the weights of its endpoints, such as `10.244.1.2=100,10.244.2.2=40`. */
-export const ENDPOINT_WEIGHTS = "trireme.dev/endpoint-weights";
+import { ENDPOINT_WEIGHTS, type EndpointSlice, LOAD_BALANCING, type Service } from "@trireme/api";
 
 /** Default and maximum weight of an endpoint. */
 export const MAX_WEIGHT = 100;

@@ -1,4 +1,5 @@
 /** The annotations, settings and endpoints that Trireme adds to the Kubernetes API. Pure: no I/O and no clock. */
+export * from "@trireme/api/annotations";
 export {
   AUDIT_LEVELS,
   AUDIT_PATH,
@@ -33,7 +34,7 @@ export * from "./compose/projects.ts";
 export * from "./compose/published-ports.ts";
 export * from "./compose/published-urls.ts";
 export * from "./compose/releases.ts";
-export { STOPPED, isStopped } from "./compose/stopped.ts";
+export { isStopped } from "./compose/stopped.ts";
 export { CONTROLLER_ACCOUNTS, type ControllerAccount, controllerUser } from "./controller-accounts.ts";
 export * from "./endpoint-weights.ts";
 export { isImageName, referenceOf, registryHost, registryOf, repositoryOf } from "./images/image-name.ts";
@@ -62,7 +63,6 @@ export * from "./ingress/htpasswd.ts";
 export {
   type IngressOptions,
   NGINX_PREFIX,
-  PROXY_PREFIX,
   type Rewrite,
   parseIngressOptions,
   parseSourceRange,
@@ -84,7 +84,7 @@ export * from "./ingress/web-interface.ts";
 export * from "./nodes/fencing.ts";
 export { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck, type PathResult } from "./nodes/network-check.ts";
 export { otherNodesSelector, peerView } from "./nodes/node-peers.ts";
-export { AGENT_RESTARTING, NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown } from "./nodes/node-shutdown.ts";
+export { NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown } from "./nodes/node-shutdown.ts";
 export { PODS_WITH_ADDRESS, addressView } from "./nodes/pod-addresses.ts";
 export { BACKUP_SECRET } from "./settings/backup.ts";
 export { type EvictionSignal, type EvictionThreshold, evictionThresholds } from "./settings/eviction.ts";

@@ -14,9 +14,6 @@ import {
 } from "./recovery-plan.ts";
 import { restoreClaims } from "./replace.ts";
 
-/** PV annotation: the lost node. A repeated command finds its services by it. */
-const LOST_WITH = "trireme.dev/lost-with";
-
 export const WORKLOADS = [api.DEPLOYMENTS, api.STATEFULSETS, api.DAEMONSETS];
 
 export interface RecoveryPlan extends ReturnType<typeof describePlan> {
@@ -34,7 +31,7 @@ export interface RecoveryPlan extends ReturnType<typeof describePlan> {
 export async function planRecovery(client: Api, name: string, progress: Progress, to?: string): Promise<RecoveryPlan> {
   const facts = await readFacts(client);
   const lost = volumesLostWith(name, facts);
-  const earlier = facts.volumes.filter(({ metadata }) => metadata.annotations?.[LOST_WITH] === name);
+  const earlier = facts.volumes.filter(({ metadata }) => metadata.annotations?.[api.LOST_WITH] === name);
   const pods = facts.pods.filter(({ spec }) => spec.nodeName === name);
   const record = await readMachineRecord(client, name);
   const role = record?.data?.["role"] === "server" ? "server" : "node";
@@ -120,7 +117,7 @@ export async function readFacts(client: Api): Promise<RecoveryFacts> {
 /** Keeps a new machine with the name of the lost one from starting services on empty folders. */
 export async function markLost(client: Api, volumes: readonly api.PersistentVolume[]): Promise<void> {
   for (const volume of volumes) {
-    const body = { metadata: { annotations: { [VOLUME_HAS_DATA]: "true", [LOST_WITH]: homeOf(volume) } } };
+    const body = { metadata: { annotations: { [VOLUME_HAS_DATA]: "true", [api.LOST_WITH]: homeOf(volume) } } };
     await client.resource(api.PERSISTENTVOLUMES).patch(volume.metadata.name, { type: "merge", body });
   }
 }

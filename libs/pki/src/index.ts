@@ -49,8 +49,6 @@ export {
 } from "./sealing-ring.ts";
 export {
   AUTHORITY_FILES,
-  REFRESH_COMPLETED,
-  REFRESH_REQUESTED,
   ROTATION_PATH,
   ROTATION_PHASES,
   type Rotation,
@@ -90,7 +88,6 @@ export { readSharedFolder, sharedFolderOf, writeSharedFolder } from "./shared-fo
 export {
   CA_PATH,
   type ClusterFacts,
-  HOST_LABEL,
   type HostData,
   type HostRole,
   type IdentityRequests,

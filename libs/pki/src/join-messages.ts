@@ -92,9 +92,6 @@ export function tokenSecretName(id: string): string {
 /** Secret type for join tokens. */
 export const TOKEN_SECRET_TYPE = "bootstrap.kubernetes.io/token";
 
-/** Label on each machine's ConfigMap. Its value is the machine's role. */
-export const HOST_LABEL = "trireme.io/host";
-
 /** The data in a join token Secret. All values are strings. */
 export interface TokenData {
   readonly "token-id": string;

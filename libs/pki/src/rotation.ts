@@ -7,11 +7,6 @@ import { sharedFolderOf } from "./shared-folder.ts";
 /** Endpoint that returns or advances a server's {@link Rotation}. Requires a server's client certificate. */
 export const ROTATION_PATH = "/trireme/v1/authorities/rotation";
 
-/** Annotation of a Node. A new value makes its agent fetch the trusted CAs and renew its certificates. */
-export const REFRESH_REQUESTED = "trireme.dev/certificates-requested";
-/** Annotation of a Node: the last value of {@link REFRESH_REQUESTED} that its agent has completed. */
-export const REFRESH_COMPLETED = "trireme.dev/certificates-refreshed";
-
 /** Base names of the files of a cluster's CAs. */
 export const AUTHORITY_FILES = ["ca", "node-ca", "store-ca", "peer-ca"] as const;
 export type AuthorityFile = (typeof AUTHORITY_FILES)[number];

@@ -1,4 +1,6 @@
 /** The terms of a compose file for objects and their fields. The first page of the web interface loads this module. */
+import { DEPENDS_ON, SECRET_VERSIONS } from "@trireme/api";
+
 const NOUNS: Readonly<Record<string, string>> = { PersistentVolumeClaim: "volume" };
 
 /** Returns the name of an object that is not a service, such as `volume data`. */
@@ -27,8 +29,8 @@ export const KEYS: Readonly<Record<string, string>> = {
   restartPolicy: "restart",
   imagePullPolicy: "pull_policy",
   annotations: "labels",
-  "trireme.dev/depends-on": "depends_on",
-  "trireme.dev/secret-versions": "secrets of `tri secret set`",
+  [DEPENDS_ON]: "depends_on",
+  [SECRET_VERSIONS]: "secrets of `tri secret set`",
 };
 
 /** Returns the key of a compose file that sets a field, given its path such as `spec.template.spec.dnsConfig`. */

@@ -1,6 +1,6 @@
 /** The values of `tri secret`. Each is a key of the Secret that is named after it, in the project's namespace. */
-import { type Pod, type Secret, referenceKey, referencesOf } from "@trireme/api";
-import { SECRET_LABEL, dnsLabel } from "@trireme/compose";
+import { type Pod, SECRET_LABEL, type Secret, referenceKey, referencesOf } from "@trireme/api";
+import { dnsLabel } from "@trireme/compose";
 
 export const isSecretName = (name: string): boolean => /^\w[\w.-]{0,200}$/.test(name);
 

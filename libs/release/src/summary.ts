@@ -56,8 +56,9 @@ const RESULTS = { created: "new", configured: "changed", replaced: "replaced", d
 const folderOf = ({ metadata }: KubeObject): string | undefined => metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
 
 /** Fields that have a line of their own, or follow from such fields. */
-const DESCRIBED =
-  /^(?:name|image|env|volumeMounts|volumes|containers|initContainers)$|trireme\.dev\/(?!depends-on|secret-versions)|^kubectl\./;
+const DESCRIBED = /^(?:name|image|env|volumeMounts|volumes|containers|initContainers)$|^kubectl\./;
+const isDescribed = (key: string): boolean =>
+  DESCRIBED.test(key) || (key.includes("trireme.dev/") && !Object.hasOwn(KEYS, key));
 
 /** Returns the ConfigMaps and Secrets that changed workloads mount now, but that the changes do not include. */
 export function replacedSources(changes: readonly ObjectChange[]) {
@@ -243,7 +244,7 @@ const annotationsOf = ({ workload }: State) => podTemplateOf(workload)?.metadata
 
 function changedSettings(old: State, next: State): string[] {
   const differing = (a?: object, b?: object): string[] =>
-    changedKeys(fieldsOf(a), fieldsOf(b)).flatMap(([key]) => (DESCRIBED.test(key) ? [] : key));
+    changedKeys(fieldsOf(a), fieldsOf(b)).flatMap(([key]) => (isDescribed(key) ? [] : key));
   const fields = [
     ...next.pod.containers.flatMap((container, i) => differing(old.pod.containers[i], container)),
     ...differing(old.pod, next.pod),

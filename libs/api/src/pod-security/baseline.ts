@@ -1,7 +1,8 @@
 /** Baseline level of the Pod Security Standards: blocks known privilege escalations. */
 import { ownValue } from "@trireme/base";
+import { ULIMITS } from "../annotations.ts";
 import { containersOf } from "../groups/core/pods/containers.ts";
-import { ULIMITS, formatUlimits, parseUlimits, raisesHardLimit } from "../groups/core/pods/ulimits.ts";
+import { formatUlimits, parseUlimits, raisesHardLimit } from "../groups/core/pods/ulimits.ts";
 import type { LifecycleHandler, Probe, SELinuxOptions } from "../kinds.ts";
 import {
   type Check,

@@ -1,5 +1,5 @@
 /** Networks that a project shares with others, and fixed addresses. */
-import { NETWORKS } from "@trireme/extensions";
+import { NETWORKS, NETWORK_LABEL } from "@trireme/extensions";
 import { dnsLabel } from "../names.ts";
 import { type Value, definitionOf } from "../value.ts";
 import type { Context, Service } from "./context.ts";
@@ -40,7 +40,7 @@ export function networkAnnotation(context: Context, service: Service): Record<st
 }
 
 /** Returns the label of the pods that have joined a network. */
-export const networkLabel = (network: string): string => `network.trireme.dev/${dnsLabel(network)}`;
+export const networkLabel = (network: string): string => NETWORK_LABEL + dnsLabel(network);
 
 /** The keys in which a service can refer to the address of another. */
 const REFERRING_KEYS = ["dns", "extra_hosts", "environment", "command", "entrypoint", "healthcheck"];

@@ -5,6 +5,7 @@ import {
   type KubeObject,
   type PodSpec,
   type PodTemplateSpec,
+  SECRET_VERSIONS,
   type Secret,
   podTemplateOf,
 } from "@trireme/api";
@@ -13,8 +14,6 @@ import type { Project } from "../load/load.ts";
 import { MARKER, type StoredSecret, markedNames, markerOf } from "../load/stored-secrets.ts";
 import { checksum, dnsLabel } from "../names.ts";
 
-/** Pod annotation that changes with the stored secrets that the pod uses. It is not derived from their values. */
-const VERSIONS = "trireme.dev/secret-versions";
 /** Prefix of the variables through which others include a stored secret. */
 export const SECRET_VARIABLE = "TRI_SECRET_";
 
@@ -61,8 +60,8 @@ export function stampSecrets(template: PodTemplateSpec, secrets: readonly Stored
   const versions = referencesOf(template.spec!).flatMap(
     ({ name }) => secrets.find((one) => one.name === name)?.managed?.version ?? [],
   );
-  if (versions.length === 0) return void delete template.metadata?.annotations?.[VERSIONS];
-  const annotations = { ...template.metadata?.annotations, [VERSIONS]: checksum(versions) };
+  if (versions.length === 0) return void delete template.metadata?.annotations?.[SECRET_VERSIONS];
+  const annotations = { ...template.metadata?.annotations, [SECRET_VERSIONS]: checksum(versions) };
   template.metadata = { ...template.metadata, annotations };
 }
 

@@ -24,8 +24,8 @@ import {
 } from "@trireme/api";
 import { applyDefaults } from "@trireme/api-machinery";
 import { isRecord, parseJson } from "@trireme/base";
-import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
-import { SECRET_LABEL, isConverted } from "./members.ts";
+import { CONVERTED, LOOPBACK_PORTS, NAME_LABEL, PART_OF_LABEL, SECRET_LABEL, STOPPED } from "@trireme/extensions";
+import { isConverted } from "./members.ts";
 
 interface Drift {
   readonly subject: string;
@@ -50,7 +50,7 @@ const AUTOMATIC = [
   /^(?:status|metadata)\b/,
   /^spec\.(?:replicas|clusterIPs?|ipFamil\w+|ingressClassName|selector\.matchLabels|ports\[.*\]\.nodePort)\b/,
   /^spec\.template\.metadata\.labels\.(?:batch\.kubernetes\.io\/)?(?:controller-uid|job-name)$/,
-  /\.(?:kubectl\.kubernetes\.io\/restartedAt|trireme\.dev\/stopped)$/,
+  new RegExp(String.raw`\.(?:kubectl\.kubernetes\.io/restartedAt|${STOPPED})$`),
 ];
 
 /** Describes the fields that an object has `after` the dry run of an apply, although the `desired` one lacks them. */
@@ -64,9 +64,8 @@ export function addedFields(desired: KubeObject, after: KubeObject): Drift[] {
   // The annotations of these kinds direct traffic.
   if (["Ingress", "Service", "NetworkPolicy"].includes(kind)) {
     const annotations = differences(desired.metadata.annotations, after.metadata.annotations, "annotations");
-    paths.push(
-      ...annotations.filter((path) => !/\/(?:last-applied-configuration|converted|loopback-ports)$/.test(path)),
-    );
+    const automatic = ["/last-applied-configuration", CONVERTED, LOOPBACK_PORTS];
+    paths.push(...annotations.filter((path) => !automatic.some((key) => path.endsWith(key))));
   }
   const fix = `remove it with \`kubectl edit ${singular} ${name} -n ${namespace}\``;
   return paths.map((path) => ({

@@ -12,7 +12,7 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import { TriremeError, parseJson } from "@trireme/base";
-import { CONFIG_CHECKSUM, RESTARTS_WITH } from "@trireme/extensions";
+import { CONFIG_CHECKSUM, EDITED, RESTARTS_WITH } from "@trireme/extensions";
 import { environmentSecret, variableOf } from "../convert/environment.ts";
 import { TLS_ACME, tlsOf } from "../convert/ingress.ts";
 import { portName, tcp } from "../convert/ports.ts";
@@ -21,9 +21,6 @@ import { SECRET_VARIABLE, referencesOf, replaceMarkers, stampSecrets } from "../
 import { MARKER, type StoredSecret, markerOf } from "../load/stored-secrets.ts";
 import { checksum, dnsLabel, sortedByKey } from "../names.ts";
 import { ownerOf } from "./members.ts";
-
-/** Annotation of a workload: its edited keys, such as `environment MODE,hosts`. An apply of the file removes it. */
-const EDITED = "trireme.dev/edited";
 
 export const editsOf = ({ metadata }: KubeObject): string[] => metadata.annotations?.[EDITED]?.split(",") ?? [];
 

@@ -5,6 +5,7 @@ import {
   MANIFEST_MANAGER,
   NAME_LABEL,
   PART_OF_LABEL,
+  SECRET_LABEL,
   USERS_NAMESPACE,
   VERSION_OF,
   VOLUME_ANNOTATIONS,
@@ -15,9 +16,6 @@ export interface Member {
   readonly resource: { readonly kind: string };
   readonly object: KubeObject;
 }
-
-/** The label of the Secrets that `tri secret set` writes. */
-export const SECRET_LABEL = "trireme.dev/secret";
 
 /** Selects the objects with the label of a project, except for Secrets that `tri secret set` has taken over. */
 export const memberSelector = (project: string): string => `${PART_OF_LABEL}=${project},!${SECRET_LABEL}`;

@@ -1,16 +1,10 @@
 /** Lets the output of `tri compose convert` be applied over a project that `tri apply` has made. */
-import type { KubeObject } from "@trireme/api";
+import { CONVERTED, type KubeObject } from "@trireme/api";
 
 /** The field manager of `tri apply` for compose projects. It distinguishes their objects from others with the same labels. */
 export const COMPOSE_MANAGER = "tri-compose";
 /** The field manager of the manifests that `tri` applies. */
 export const MANIFEST_MANAGER = "tri";
-
-/** Annotation of the objects that `tri compose convert` prints. Objects of `tri apply` do not store it. */
-export const CONVERTED = "trireme.dev/converted";
-
-/** Annotation of a Job: a checksum of its service's image name, command and environment, equal for all clusters. */
-export const JOB_DEFINITION = "trireme.dev/definition";
 
 /** Whether an update applies converted output over an object of `tri apply`. */
 export function isConvertedOver(object: KubeObject, old: KubeObject | undefined): boolean {

@@ -1,12 +1,6 @@
 /** A copy is the namespace that the controller creates for a ProjectClone. */
-import { type KubeObject, type ProjectClone, parseTime } from "@trireme/api";
+import { COPY_CONFIRMED, COPY_MARK, type KubeObject, type ProjectClone, parseTime } from "@trireme/api";
 
-/** Annotation of a copy's Namespace and PersistentVolumes: a {@link CopyMark}. Admission keeps it from changing. */
-export const COPY_MARK = "trireme.dev/copy";
-/** Namespace annotation that the controller removes once a copy has its data. Until then, admission rejects its pods. */
-export const COPY_RESTORING = "trireme.dev/copy-restoring";
-/** ProjectClone annotation that only admission sets: an administrator has requested or renewed the copy. */
-export const COPY_CONFIRMED = "trireme.dev/copy-confirmed";
 /** The NetworkPolicy that limits the outgoing connections of a copy. */
 export const ISOLATION_POLICY = "tri.isolation";
 /** The ClusterRoles whose bindings in a project also apply to its copies. */

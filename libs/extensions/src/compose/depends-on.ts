@@ -3,18 +3,6 @@ export const PART_OF_LABEL = "app.kubernetes.io/part-of";
 /** Label with the name of one service of an application. */
 export const NAME_LABEL = "app.kubernetes.io/name";
 
-/**
- * Pod annotation that delays the start until other services are up, such as `db=healthy,migrate=completed`. A service
- * is the set of workloads in the pod's namespace with that {@link NAME_LABEL}.
- *
- * Admission adds a scheduling gate of the same name, and a controller removes it. Manifests contain only the
- * annotation, because no other cluster would remove the gate.
- */
-export const DEPENDS_ON = "trireme.dev/depends-on";
-
-/** Workload annotation: the services whose `tri restart` includes this one, separated by commas. */
-export const RESTARTS_WITH = "trireme.dev/restarts-with";
-
 /** Name prefix of init containers that wait for the dependencies on other clusters. The gate replaces them. */
 export const DEPENDS_ON_CONTAINER = "depends-on-";
 

@@ -1,12 +1,6 @@
 /** What the namespace of a tenant may use only with an administrator's grant. Pure. */
-import { type KubeObject, type Service, podSpecOf } from "@trireme/api";
+import { GRANTS, type KubeObject, type Service, podSpecOf } from "@trireme/api";
 import { ANY_ADDRESS, boundPortsOf, formatBoundPort, loopbackPortsOf } from "./published-ports.ts";
-
-/**
- * Namespace annotation, such as `127.0.0.1:5432/TCP,system-node-critical`. If it is present, the namespace may use only
- * the listed ports of loopback and external addresses, and only the listed system PriorityClasses.
- */
-export const GRANTS = "trireme.dev/grants";
 
 /** Returns undefined for a namespace that needs no grants. */
 export function grantsOf(namespace: KubeObject | undefined): string[] | undefined {

@@ -16,6 +16,3 @@ export const SERVES_GATE = "trireme.dev/serves";
  * that a client neither downloads the page nor takes the pod's error for that of the server.
  */
 export const PROBE_HEADER = "trireme-probe";
-
-/** On a Project that is created again: its earlier `status.revisions` as JSON, which it adopts. */
-export const ADOPTED_REVISIONS = "trireme.dev/revisions";

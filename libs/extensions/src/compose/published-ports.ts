@@ -1,17 +1,14 @@
 /** The ports that Services and Ingresses occupy on the nodes, and their conflicts. Pure. */
-import { type Node, type Service, includesPort, isClusterPort, parseIpv4 } from "@trireme/api";
-
-/**
- * Service annotation that publishes the ports as Docker does: on `0.0.0.0`, on a loopback address, or on one of
- * `externalIPs`. A node prefers its own pods, which then see the client's address.
- */
-export const HOST_IP = "trireme.dev/host-ip";
-
-/** Service annotation that admission sets for tenants: only the listed ports, if any, are also served on loopback. */
-export const LOOPBACK_PORTS = "trireme.dev/loopback-ports";
-
-/** Node annotation with the {@link HostSockets} of the machine, as JSON. */
-export const HOST_SOCKETS = "trireme.dev/host-sockets";
+import {
+  HOST_IP,
+  HOST_SOCKETS,
+  LOOPBACK_PORTS,
+  type Node,
+  type Service,
+  includesPort,
+  isClusterPort,
+  parseIpv4,
+} from "@trireme/api";
 
 export const ANY_ADDRESS = "0.0.0.0";
 export const LOOPBACK = "127.0.0.1";

@@ -1,10 +1,4 @@
-import type { Deployment, KubeObject } from "@trireme/api";
-
-/**
- * Annotation of a stopped workload, with its previous number of replicas. Also the key of a node selector that no node
- * matches, which stops a DaemonSet.
- */
-export const STOPPED = "trireme.dev/stopped";
+import { type Deployment, type KubeObject, STOPPED } from "@trireme/api";
 
 /** Whether `tri stop` has stopped a workload. Scaling it up starts it as well. */
 export function isStopped(workload: KubeObject): boolean {

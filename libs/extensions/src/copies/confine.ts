@@ -4,20 +4,18 @@ import {
   type Ingress,
   type KubeObject,
   type NetworkPolicy,
+  OWN_KEYS,
+  type OwnKey,
   type PersistentVolumeClaim,
-  type Pod,
   type PodLike,
   type Service,
   describeViolations,
   podSecurityViolations,
 } from "@trireme/api";
 import { type CopyMark, ISOLATION_POLICY } from "../compose/copy-mark.ts";
-import { NETWORKS, VOLUME_ANNOTATIONS } from "../compose/labels.ts";
-import { HOST_IP } from "../compose/published-ports.ts";
-import { TLS_ACME } from "../ingress/plan.ts";
+import { TLS_ACME } from "../ingress/class.ts";
 import { FALLBACK_LOCAL_PATH_CLASS, LOCAL_PATH_CLASS } from "../volumes/local-path.ts";
 
-const NETWORK_LABEL = "network.trireme.dev/";
 const OWN_VOLUMES = [
   "name",
   "configMap",
@@ -46,6 +44,7 @@ export function confined(mark: CopyMark, kind: string | undefined, object: KubeO
   const next = structuredClone(object);
   const { spec } = next as { spec?: object };
   if (spec === undefined) return object;
+  dropKeys(next, kind, "drops");
   if (kind === "Service") confineService(mark, next as Service, old as Service | undefined);
   else if (kind === "Ingress") confineIngress(mark, next as Ingress);
   else if (kind === "PersistentVolumeClaim")
@@ -54,15 +53,16 @@ export function confined(mark: CopyMark, kind: string | undefined, object: KubeO
   // Policies add up, so any other rule could open the copy.
   else if (kind === "NetworkPolicy" && !mark.allow.includes("egress") && next.metadata.name !== ISOLATION_POLICY)
     delete (next as NetworkPolicy).spec.egress;
-  else if (kind === "Pod") {
-    const { labels = {} } = (next as Pod).metadata;
-    for (const key of Object.keys(labels)) if (key.startsWith(NETWORK_LABEL)) delete labels[key];
-  }
   return next;
 }
 
-function dropAnnotations({ metadata }: KubeObject, keys: readonly string[]): void {
-  for (const key of keys) delete metadata.annotations?.[key];
+/** Removes the annotations and labels for which the table has this kind and rule. */
+function dropKeys({ metadata }: KubeObject, kind: string | undefined, rule: OwnKey["clone"]): void {
+  for (const { clone, field, key, kinds } of OWN_KEYS) {
+    if (clone !== rule || !kinds.some((one) => one === kind)) continue;
+    for (const name of Object.keys(metadata[field] ?? {}))
+      if (key.endsWith("/") ? name.startsWith(key) : name === key) delete metadata[field]![name];
+  }
 }
 
 /** A port on all addresses becomes an allocated node port. One with fewer clients is not published. */
@@ -70,7 +70,7 @@ function confineService({ verify }: CopyMark, service: Service, old: Service | u
   const { spec } = service;
   const isPublic = ["LoadBalancer", "NodePort"].includes(spec.type ?? "") && !spec.loadBalancerSourceRanges?.length;
   const isPublished = isPublic && !spec.loadBalancerClass && !verify;
-  dropAnnotations(service, isPublished ? [NETWORKS] : [NETWORKS, HOST_IP]);
+  if (!isPublished) dropKeys(service, "Service", "keeps if published");
   if (spec.type === "ExternalName") return;
   spec.type = isPublished ? "NodePort" : "ClusterIP";
   for (const key of Object.keys(spec) as (keyof typeof spec)[])
@@ -92,7 +92,7 @@ function confineIngress({ allow, name }: CopyMark, ingress: Ingress): void {
   for (const one of tls) one.hosts &&= one.hosts.map(prefixed);
   delete ingress.spec!.defaultBackend;
   // An issuer counts these orders against the limits of the project's own domain.
-  if (!allow.includes("certificates")) dropAnnotations(ingress, TLS_ACME);
+  if (!allow.includes("certificates")) for (const key of TLS_ACME) delete ingress.metadata.annotations?.[key];
 }
 
 /** A claim gets a new folder of a node, unless it is that of a shared read-only folder. */
@@ -106,6 +106,5 @@ function confineClaim(mark: CopyMark, claim: PersistentVolumeClaim, old: Persist
   spec.storageClassName = isShared ? "" : isFallback ? FALLBACK_LOCAL_PATH_CLASS : LOCAL_PATH_CLASS;
   spec.accessModes = ["ReadWriteOnce"];
   for (const key of ["dataSource", "dataSourceRef", "selector", "volumeAttributesClassName"] as const) delete spec[key];
-  const { folder, nfs, node } = VOLUME_ANNOTATIONS;
-  if (!isShared) dropAnnotations(claim, [folder, nfs, node]);
+  if (!isShared) dropKeys(claim, "PersistentVolumeClaim", "keeps if shared");
 }

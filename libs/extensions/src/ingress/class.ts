@@ -3,6 +3,7 @@ import {
   IS_DEFAULT_INGRESS_CLASS,
   type Ingress,
   type IngressClass,
+  OWN_TLS_ACME,
   newestOf,
 } from "@trireme/api";
 
@@ -12,17 +13,19 @@ export const INGRESS_CONTROLLER = "trireme.dev/ingress";
 /** The Service that exposes the ingress proxies. */
 export const INGRESS_SERVICE = { namespace: "kube-system", name: "ingress" } as const;
 
-/**
- * Annotation on {@link INGRESS_SERVICE} that holds the thumbprint of the cluster's ACME account. Proxies answer any
- * HTTP-01 challenge with the key authorization `<token>.<thumbprint>` (RFC 8555, 8.1).
- */
-export const ACME_THUMBPRINT = "trireme.dev/acme-thumbprint";
-
 /** The body of the ingress proxy's own response with the status 404. */
 export const NO_INGRESS_TEXT = "no Ingress has this host and path";
 
 /** The metric of a Service that autoscalers can use without an adapter. */
 export const REQUESTS_PER_SECOND = "requests-per-second";
+
+/** Annotations that enable automatic ACME certificates for an Ingress. */
+export const TLS_ACME = ["kubernetes.io/tls-acme", OWN_TLS_ACME];
+
+/** Whether an Ingress requests its certificates from the cluster's ACME issuer. */
+export function usesAcme({ metadata }: Ingress): boolean {
+  return TLS_ACME.some((key) => metadata.annotations?.[key] === "true");
+}
 
 /** Returns the names of the Services that an Ingress routes to. */
 export function backendServices({ spec }: Ingress): string[] {

@@ -1,13 +1,7 @@
 /** A host belongs to the first namespace with an Ingress for it. Pure. */
-import type { Ingress, KubeObject } from "@trireme/api";
+import { type Ingress, type KubeObject, UNCHECKED_HOSTS } from "@trireme/api";
 import { ANY_HOST, wildcardOf } from "./text.ts";
 import { WEB_INGRESS, isWebIngress } from "./web-interface.ts";
-
-/**
- * Annotation that only admission sets and removes: the Ingress was written for another class or a missing one, so its
- * hosts were not checked against their owners.
- */
-export const UNCHECKED_HOSTS = "trireme.dev/unchecked-hosts";
 
 export const hasUncheckedHosts = ({ metadata }: KubeObject): boolean =>
   metadata.annotations?.[UNCHECKED_HOSTS] !== undefined;

@@ -1,7 +1,7 @@
-import type { Ingress, Service } from "@trireme/api";
+import { type Ingress, PROXY_PREFIX, type Service } from "@trireme/api";
 import { expect, it } from "vitest";
 import { parseHtpasswd } from "./htpasswd.ts";
-import { NGINX_PREFIX, PROXY_PREFIX, parseIngressOptions } from "./options.ts";
+import { NGINX_PREFIX, parseIngressOptions } from "./options.ts";
 import { closedIngress, planIngresses } from "./plan.ts";
 
 const bcrypt = (cost: number): string => `$2y$${cost}$${"a".repeat(53)}`;

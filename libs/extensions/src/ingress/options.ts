@@ -1,4 +1,4 @@
-import { type Ipv4Cidr, type Ipv6Cidr, ipv4RangeOf, ipv6RangeOf } from "@trireme/api";
+import { type Ipv4Cidr, type Ipv6Cidr, PROXY_PREFIX, ipv4RangeOf, ipv6RangeOf } from "@trireme/api";
 import {
   type CookieName,
   type Header,
@@ -17,8 +17,6 @@ import {
 } from "./text.ts";
 
 export const NGINX_PREFIX = "nginx.ingress.kubernetes.io/";
-/** Prefix of the options for which ingress-nginx has no annotation. */
-export const PROXY_PREFIX = "ingress.trireme.dev/";
 
 /** A parsed `rewrite-target` annotation. */
 export interface Rewrite {

@@ -1,9 +1,19 @@
-import type { HTTPIngressPath, Ingress, IngressBackend, Service, ServicePort } from "@trireme/api";
-import { HostOwners, UNCHECKED_HOSTS, hasUncheckedHosts } from "./hosts.ts";
+import {
+  AUTH_NAMESPACES,
+  type HTTPIngressPath,
+  type Ingress,
+  type IngressBackend,
+  OWN_HOSTS_ONLY,
+  PROXY_PREFIX,
+  type Service,
+  type ServicePort,
+  UNCHECKED_HOSTS,
+} from "@trireme/api";
+import { usesAcme } from "./class.ts";
+import { HostOwners, hasUncheckedHosts } from "./hosts.ts";
 import {
   type IngressOptions,
   NGINX_PREFIX,
-  PROXY_PREFIX,
   type ParsedOptions,
   isCanary,
   isRestricted,
@@ -80,17 +90,6 @@ export interface IngressProblem {
   readonly message: string;
 }
 
-/** Annotations that enable automatic ACME certificates for an Ingress. */
-export const TLS_ACME = ["kubernetes.io/tls-acme", "trireme.dev/tls-acme"];
-
-/** Whether an Ingress requests its certificates from the cluster's ACME issuer. */
-export function usesAcme({ metadata }: Ingress): boolean {
-  return TLS_ACME.some((key) => metadata.annotations?.[key] === "true");
-}
-
-/** If this annotation is "true", an Ingress's default backend only applies to the hosts listed in its rules. */
-export const OWN_HOSTS_ONLY = "trireme.dev/own-hosts-only";
-
 /** Maximum number of Secrets per namespace. Each needs a watch on every node, and watches per node are limited. */
 const MAX_SECRETS = 250;
 
@@ -106,9 +105,6 @@ const TARGET_SIZE = 512;
 const MAX_REGEX_STEPS = 2_000_000;
 /** Each expression counts as at least this many steps, which limits a namespace to 200. */
 const MIN_REGEX_STEPS = 10_000;
-
-/** Annotation of a Service: the other namespaces whose Ingresses may name it in `auth-url`, or `*`. */
-const AUTH_NAMESPACES = `${PROXY_PREFIX}auth-namespaces`;
 
 /** Desired routing and TLS configuration of the ingress proxies. */
 export interface IngressPlan {

@@ -1,5 +1,5 @@
 /** The Ingress that serves the web interface under a host name. Pure. */
-import type { Ingress, KubeObject, Service } from "@trireme/api";
+import { type Ingress, type KubeObject, PROXY_PREFIX, type Service } from "@trireme/api";
 
 /** The Ingress, and the Secret with its certificate. */
 export const WEB_INGRESS = { namespace: "kube-system", name: "web-interface" } as const;
@@ -22,7 +22,7 @@ export function webIngress(host: string | undefined, present: Ingress | undefine
   const annotations = {
     "kubernetes.io/tls-acme": "true",
     "nginx.ingress.kubernetes.io/limit-connections": "128",
-    "ingress.trireme.dev/response-headers": "Strict-Transport-Security: max-age=2592000",
+    [`${PROXY_PREFIX}response-headers`]: "Strict-Transport-Security: max-age=2592000",
   };
   return {
     metadata: {

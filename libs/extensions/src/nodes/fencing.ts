@@ -1,7 +1,4 @@
-import { type Node, findCondition, isNodeReady } from "@trireme/api";
-
-/** Pod annotation: with "true", a node that loses the control plane kills the pod. "false" disables all fencing. */
-export const FENCING = "trireme.dev/fencing";
+import { FENCED_PODS, type Node, findCondition, isNodeReady } from "@trireme/api";
 
 /** An administrator sets this taint to confirm that a node is shut down. */
 export const OUT_OF_SERVICE = "node.kubernetes.io/out-of-service";
@@ -10,12 +7,6 @@ export const OUT_OF_SERVICE = "node.kubernetes.io/out-of-service";
 export function isOutOfService(node: Node): boolean {
   return !isNodeReady(node) && node.spec?.taints?.some(({ key }) => key === OUT_OF_SERVICE) === true;
 }
-
-/**
- * Node annotation with the agent's version, its fencing period in seconds, and the UIDs of the pods that it fences. The
- * version invalidates the list after a downgrade to an agent that does not maintain it.
- */
-export const FENCED_PODS = "trireme.dev/fenced-pods";
 
 /** Returns the UIDs of the pods that the node's agent has announced to fence. */
 export function fencedPodsOf(node: Node): string[] {

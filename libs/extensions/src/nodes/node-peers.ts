@@ -1,5 +1,4 @@
-import { type Node, WIREGUARD_KEY } from "@trireme/api";
-import { AGENT_LEVEL } from "../compose/labels.ts";
+import { AGENT_LEVEL, type Node, WIREGUARD_KEY } from "@trireme/api";
 
 /** Returns the field selector for all other nodes. With it, a node receives only the {@link peerView} of each. */
 export function otherNodesSelector(node: string): string {

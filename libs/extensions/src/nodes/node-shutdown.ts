@@ -1,4 +1,4 @@
-import { type Node, findCondition } from "@trireme/api";
+import { AGENT_RESTARTING, type Node, findCondition } from "@trireme/api";
 
 /** Message that the kubelet sets on the Ready condition during graceful node shutdown. */
 export const NODE_SHUTTING_DOWN = "node is shutting down";
@@ -7,9 +7,6 @@ export function isShuttingDown({ status }: Node): boolean {
   const ready = findCondition(status, "Ready");
   return ready?.status === "False" && ready.message === NODE_SHUTTING_DOWN;
 }
-
-/** Node annotation set just before the agent restarts. The new agent removes it when it registers. */
-export const AGENT_RESTARTING = "trireme.dev/agent-restarting";
 
 export function isAgentRestarting({ metadata }: Node): boolean {
   return metadata.annotations?.[AGENT_RESTARTING] !== undefined;

@@ -1,8 +1,5 @@
-import { type CSIDriver, type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
+import { type CSIDriver, DETACH_FENCES, type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
 import { PART_OF_LABEL } from "../compose/depends-on.ts";
-
-/** CSIDriver annotation: whether a completed detach revokes the node's access, even while the node runs. */
-export const DETACH_FENCES = "trireme.dev/detach-fences";
 
 /** Drivers whose detach removes the disk from the virtual machine. `attachRequired` alone proves nothing. */
 const CLOUD_DISKS = new Set([

@@ -1,10 +1,18 @@
-import { type ConfigMap, type PersistentVolume, humanDuration, nextStart, parseCronSchedule } from "@trireme/api";
+import {
+  BACKUP_PROBLEM,
+  CLUSTER_SAVED,
+  type ConfigMap,
+  type PersistentVolume,
+  humanDuration,
+  nextStart,
+  parseCronSchedule,
+} from "@trireme/api";
 import { copyMarkOf } from "../compose/copy-mark.ts";
 import { type ClusterSettings, clusterSettings } from "../settings/settings.ts";
 import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
 import { hasBackups } from "./repositories.ts";
 import { pastSnapshots, snapshotsOf } from "./snapshots.ts";
-import { BACKUP_PROBLEM, CLUSTER_SAVED, isSavedDriverVolume, savedFolderOf } from "./volume-task.ts";
+import { isSavedDriverVolume, savedFolderOf } from "./volume-task.ts";
 import { backupNodeOf } from "./driver-volumes.ts";
 
 /** A scheduled backup may take one period of its schedule, within these limits, before it is late. */

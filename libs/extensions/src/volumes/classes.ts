@@ -1,7 +1,4 @@
-import type { StorageClass } from "@trireme/api";
-
-/** Annotation of a StorageClass: the access modes of its file systems, separated by commas. No field has them. */
-const ACCESS_MODES = "trireme.dev/access-modes";
+import { ACCESS_MODES, type StorageClass } from "@trireme/api";
 
 /** Provisioners of shared file systems. Rook prefixes the name with its namespace. */
 const SHARED_PROVISIONERS = [

@@ -1,19 +1,11 @@
 /** Keeps the volume of a deleted claim for a while, so that an undo can bind it again. */
-import type { KubeObject, PersistentVolume } from "@trireme/api";
-
-/**
- * Set by the undo of a deletion. On a claim it is the uid of the deleted claim, and requests that claim's volume. On a
- * Namespace it is the {@link namespaceIdentity} of the deleted one.
- */
-export const RESTORED_FROM = "trireme.dev/restored-from";
-/** PV annotation: the {@link namespaceIdentity} of its claim's namespace. No other namespace can restore the volume. */
-export const VOLUME_NAMESPACE = "trireme.dev/namespace-uid";
-/** PV annotation: when the controller found the claim deleted. Removed by the write that binds the volume again. */
-export const VOLUME_RELEASED_AT = "trireme.dev/released-at";
-/** Annotation of a CSI volume: the size that its claim has requested, which a driver may round up. */
-export const VOLUME_REQUESTED = "trireme.dev/requested-storage";
-/** PV annotation that the agent sets before it removes the data of a released volume to free its disk. */
-export const VOLUME_DISCARDED = "trireme.dev/discarded";
+import {
+  type KubeObject,
+  type PersistentVolume,
+  RESTORED_FROM,
+  VOLUME_DISCARDED,
+  VOLUME_RELEASED_AT,
+} from "@trireme/api";
 
 /** Distinguishes namespaces of the same name. It stays the same if the deletion of a namespace is undone. */
 export function namespaceIdentity({ metadata }: KubeObject): string {

@@ -1,8 +1,5 @@
 /** Backups and replacements reach the files of a CSI or NFS volume through the mount of a pod. */
-import { HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
-
-/** Annotation of a driver volume: the node that backs it up. Unlike the hostname label, it does not locate the data. */
-export const BACKUP_NODE = "backup.trireme.dev/node";
+import { BACKUP_NODE, HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
 
 /** Whether the volume is the file system of a CSI driver or an NFS server. */
 export function isDriverVolume({ spec }: PersistentVolume): boolean {

@@ -1,8 +1,5 @@
 /** The folders of machines that projects mount. Their record is the PersistentVolume, which no tenant can write. */
-import { HOSTNAME_LABEL, type PersistentVolume, type ProjectFolder } from "@trireme/api";
-
-/** Annotation of a hostPath volume. If "true", nodes mount it read-only for every pod, and no import replaces it. */
-export const READ_ONLY_FOLDER = "trireme.dev/read-only";
+import { HOSTNAME_LABEL, type PersistentVolume, type ProjectFolder, READ_ONLY_FOLDER } from "@trireme/api";
 
 export const isReadOnlyFolder = ({ metadata, spec }: PersistentVolume): boolean =>
   spec.hostPath !== undefined && metadata.annotations?.[READ_ONLY_FOLDER] === "true";

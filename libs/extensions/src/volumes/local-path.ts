@@ -8,8 +8,6 @@ export const LOCAL_PATH_CLASS = "local-path";
 export const FALLBACK_LOCAL_PATH_CLASS = "trireme-local-path";
 /** Finalizer on local-path volumes. The agent removes it after deleting the volume's directory. */
 export const LOCAL_PATH_FINALIZER = "trireme.dev/local-path";
-/** Annotation on a Node: parent directory of its local-path volumes. */
-export const LOCAL_PATH_ROOT = "trireme.dev/local-path-root";
 
 /** Returns the name of the built-in StorageClass in a cluster with these classes. */
 export function localPathClassName(classes: readonly StorageClass[]): string {

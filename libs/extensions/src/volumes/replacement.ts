@@ -7,22 +7,14 @@ import {
   type KubeObject,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  REPLACEMENT_REPORT,
+  REPLACE_REQUEST,
   VOLUME_REPLACEMENT,
 } from "@trireme/api";
 import { backupNodeOf } from "./driver-volumes.ts";
 
-/** Claim annotation: a {@link ReplaceRequest}. The controller removes it at the end. Removing it earlier cancels it. */
-export const REPLACE_REQUEST = "trireme.dev/replace";
 /** Claim condition. The reason is the phase of the last request, and the message is `ID: TEXT`. */
 export const REPLACED_CONDITION = "Replaced";
-/** PV annotation: a {@link PhaseReport}. Only the {@link actingNode} can write it. */
-export const REPLACEMENT_REPORT = "trireme.dev/replacement-report";
-/** PV annotation: the volume's folder has existed, so a missing one means lost data. */
-export const VOLUME_HAS_DATA = "trireme.dev/has-data";
-/** Pod annotation: the name of a claim. The pod mounts the folder for an upload in place of that claim's volume. */
-export const UPLOAD_FOR = "trireme.dev/upload-for";
-/** Label of the pods that copy a volume. The value is `import`, `export` or `mount`. */
-export const COPY_LABEL = "trireme.dev/volume-copy";
 /** The folder in a volume that holds a copy of `tri apply` until it is complete. */
 export const IMPORT_STAGING = ".tri-import";
 

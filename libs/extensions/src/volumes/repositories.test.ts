@@ -1,6 +1,5 @@
-import { HOSTNAME_LABEL } from "@trireme/api";
+import { HOSTNAME_LABEL, RESTORED_FROM, VOLUME_NAMESPACE } from "@trireme/api";
 import { expect, it } from "vitest";
-import { RESTORED_FROM, VOLUME_NAMESPACE } from "./deleted-volumes.ts";
 import { backupOwnerOf, ownersOnNode, ownsSnapshot } from "./repositories.ts";
 
 const [OLD, NEW] = ["2026-01-01T00:00:00Z", "2026-02-01T00:00:00Z"];

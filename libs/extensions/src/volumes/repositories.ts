@@ -1,16 +1,13 @@
 /** The owners of backups, and the access of nodes to them. */
-import { type Namespace, type PersistentVolume, parseTime } from "@trireme/api";
+import { type Namespace, type PersistentVolume, RESTORE_SOURCE, VOLUME_NAMESPACE, parseTime } from "@trireme/api";
 import type { ClusterSettings } from "../settings/settings.ts";
-import { VOLUME_NAMESPACE, namespaceIdentity } from "./deleted-volumes.ts";
+import { namespaceIdentity } from "./deleted-volumes.ts";
 import { nodesOfVolume } from "./replacement.ts";
-import { RESTORE_SOURCE } from "./volume-task.ts";
 
 /** The path below which an agent serves the repositories that it holds for other nodes. */
 export const REPOSITORIES_PATH = "/repositories/";
 /** The apiserver's route for the password of the repository in the parameter `path`. */
 export const REPOSITORY_PASSWORD_PATH = "/trireme/v1/repository-password";
-/** Annotation of the settings: why the last deletion of expired backups failed. */
-export const PRUNE_PROBLEM = "backup.trireme.dev/prune-problem";
 
 /** Tags of restic snapshots. Those that end with "=" have a value. */
 export const SNAPSHOT_TAGS = {

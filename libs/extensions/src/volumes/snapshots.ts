@@ -1,7 +1,5 @@
-import { type PersistentVolume, type PersistentVolumeClaim, formatTime, parseTime } from "@trireme/api";
+import { type PersistentVolume, type PersistentVolumeClaim, SNAPSHOTS, formatTime, parseTime } from "@trireme/api";
 
-/** PV annotation that lists the most recent snapshots, each as `ID@TIME@BYTES`. The size is optional. */
-export const SNAPSHOTS = "backup.trireme.dev/snapshots";
 /** Claim condition whose message is a copy of {@link SNAPSHOTS}, for users who cannot read volumes. */
 export const BACKED_UP_CONDITION = "BackedUp";
 

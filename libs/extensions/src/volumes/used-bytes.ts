@@ -1,7 +1,4 @@
-import type { KubeObject } from "@trireme/api";
-
-/** PV annotation: the disk space that the volume's node has last measured, within a few percent. */
-export const USED_BYTES = "trireme.dev/used-bytes";
+import { type KubeObject, USED_BYTES } from "@trireme/api";
 
 export function usedBytesOf({ metadata }: KubeObject): number | undefined {
   const text = metadata.annotations?.[USED_BYTES] ?? "";

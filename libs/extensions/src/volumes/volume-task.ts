@@ -1,46 +1,7 @@
-import type { PersistentVolume } from "@trireme/api";
-import { VOLUME_DISCARDED } from "./deleted-volumes.ts";
-import { VOLUME_HAS_DATA, activeReplacementOf, phaseRule, replacementOf } from "./replacement.ts";
-import { SNAPSHOTS, snapshotsOf } from "./snapshots.ts";
-import { USED_BYTES } from "./used-bytes.ts";
+import { BACKUP_FOLDER, type PersistentVolume, VOLUME_HAS_DATA, VOLUME_TASK, VOLUME_TASK_DONE } from "@trireme/api";
+import { activeReplacementOf, phaseRule, replacementOf } from "./replacement.ts";
+import { snapshotsOf } from "./snapshots.ts";
 import { isDriverVolume } from "./driver-volumes.ts";
-
-/** PVC annotation. Setting it to a new value triggers a backup. */
-export const BACKUP_REQUEST = "backup.trireme.dev/request";
-
-/** PV annotation that the volume controller sets to assign a task to the agent on the volume's node. */
-export const VOLUME_TASK = "trireme.dev/volume-task";
-/** PV annotation that records the last completed task. */
-export const VOLUME_TASK_DONE = "trireme.dev/volume-task-done";
-/** PV annotation: why the last backup has reached only one of two destinations. */
-export const BACKUP_PROBLEM = "backup.trireme.dev/problem";
-/** PV annotation: why the last backup has failed. */
-export const BACKUP_FAILURE = "backup.trireme.dev/failure";
-/** Admin-only annotation that allows a volume to be restored from snapshots of the claim `NAMESPACE/NAME`. */
-export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
-/** Pod annotations with the commands that run before and after a backup, and their container (default: the first). */
-export const BACKUP_HOOKS = {
-  pre: "backup.trireme.dev/pre-command",
-  post: "backup.trireme.dev/post-command",
-  /** Runs in a verification of the backups, once the copy is healthy. */
-  check: "backup.trireme.dev/check-command",
-  container: "backup.trireme.dev/container",
-} as const;
-/** PV annotation. With "true", the node in the label of a hostPath volume backs it up. "false" excludes a driver volume. */
-export const BACKUP_FOLDER = "backup.trireme.dev/folder";
-/** Annotation of the settings: the time at which the cluster's state was last saved in the repository. */
-export const CLUSTER_SAVED = "backup.trireme.dev/cluster-saved";
-
-/** Volume annotations that are written by the node agent. */
-export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [
-  USED_BYTES,
-  VOLUME_TASK_DONE,
-  SNAPSHOTS,
-  BACKUP_FAILURE,
-  BACKUP_PROBLEM,
-  VOLUME_DISCARDED,
-  VOLUME_HAS_DATA,
-];
 
 /** An operation that the node agent performs on a volume. */
 export interface VolumeTask {

@@ -1,11 +1,15 @@
 /** Two servers on one folder corrupt it, and lock files do not help, since each container has its own process ids. */
-import type { Container, Deployment, KubeObject, PodSpec, StatefulSet } from "@trireme/api";
-import { ANONYMOUS_VOLUMES } from "../compose/labels.ts";
-import { WARM_UP_SECONDS } from "../compose/releases.ts";
+import {
+  ANONYMOUS_VOLUMES,
+  type Container,
+  type Deployment,
+  type KubeObject,
+  type PodSpec,
+  type StatefulSet,
+  WARM_UP_SECONDS,
+  WRITERS,
+} from "@trireme/api";
 import { isDatabaseImage } from "../images/databases.ts";
-
-/** Annotation of a workload: whether `one` of its pods may write its volumes at a time, or `many`. */
-export const WRITERS = "trireme.dev/writers";
 
 /** Returns the claims and host paths that these containers write, and that a second pod would share with them. */
 export function writtenVolumes({ volumes = [] }: PodSpec, containers: readonly Container[]): string[] {

@@ -10,7 +10,7 @@ import {
   type Secret,
   type Service,
 } from "@trireme/api";
-import { REPLACE_REQUEST, RESTORED_FROM, USED_BYTES, namespaceIdentity, ADOPTED_REVISIONS } from "@trireme/extensions";
+import { RESTORED_FROM, namespaceIdentity, ADOPTED_REVISIONS, ownAnnotations } from "@trireme/extensions";
 import type { ChangeObjects, ObjectRef } from "../changes.ts";
 import { type Path, differences, fieldAt, withField, without } from "./fields.ts";
 import type { UndoStep } from "./types.ts";
@@ -36,9 +36,8 @@ const SET_BY_SERVER: readonly Path[] = [
     "pv.kubernetes.io/bound-by-controller",
     "volume.beta.kubernetes.io/storage-provisioner",
     "volume.kubernetes.io/storage-provisioner",
-    "trireme.dev/stable-replica-set",
     SELECTED_NODE,
-    USED_BYTES,
+    ...ownAnnotations(({ undo }) => undo === "ignores"),
   ].map(annotation),
 ];
 
@@ -110,16 +109,17 @@ export function isRestored(desired: KubeObject, current: KubeObject): boolean {
 export function replacementOf({ change, before, managedFields = [] }: ChangeObjects): KubeObject {
   const deleted = before!;
   const finalizers = deleted.metadata.finalizers?.filter((one) => !TRANSIENT_FINALIZERS.has(one));
-  const object = desiredState(withField(withoutGenerated(deleted), ["metadata", "finalizers"], finalizers));
-  switch (builtInKind(deleted)) {
+  const kind = builtInKind(deleted);
+  const dropped = ownAnnotations(({ kinds, undo }) => undo === "drops" && kinds.some((one) => one === kind));
+  const kept = without(withoutGenerated(deleted), dropped.map(annotation));
+  const object = desiredState(withField(kept, ["metadata", "finalizers"], finalizers));
+  switch (kind) {
     case "Namespace":
       return withField(object, annotation(RESTORED_FROM), namespaceIdentity(deleted));
-    case "PersistentVolumeClaim": {
-      const claim = without(object, [annotation(REPLACE_REQUEST)]);
-      if (!hasProvisionedVolume(deleted)) return withoutEmpty(claim);
+    case "PersistentVolumeClaim":
+      if (!hasProvisionedVolume(deleted)) return object;
       // With `volumeName` the claim would stay pending for ever if the volume is gone.
-      return withField(without(claim, [["spec", "volumeName"]]), annotation(RESTORED_FROM), deleted.metadata.uid);
-    }
+      return withField(without(object, [["spec", "volumeName"]]), annotation(RESTORED_FROM), deleted.metadata.uid);
     case "Project": {
       const project = deleted as Project;
       const spec = specFor(project, project.spec.suspend ? undefined : project.status?.revisions?.at(-1), change.id);

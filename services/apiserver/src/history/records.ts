@@ -5,10 +5,10 @@ import {
   type Pod,
   type Project,
   type ResourceCatalog,
+  ownAnnotations,
   stringifyObject,
 } from "@trireme/api";
 import { isRecord } from "@trireme/base";
-import { BACKUP_FAILURE, BACKUP_REQUEST, CLUSTER_SAVED, SNAPSHOTS, USED_BYTES } from "@trireme/extensions";
 import type { Change, EventEntry, HistoryEntry } from "@trireme/history";
 import { deepEqual } from "../registry/equality.ts";
 import type { StoredEvent, StoredObject } from "../request/stored-object.ts";
@@ -34,9 +34,7 @@ const BOOKKEEPING: ReadonlySet<string> = new Set([
   "metadata.annotations[kubectl.kubernetes.io/last-applied-configuration]",
   "metadata.annotations[deployment.kubernetes.io/revision]",
   "metadata.annotations[control-plane.alpha.kubernetes.io/leader]",
-  ...[BACKUP_FAILURE, BACKUP_REQUEST, CLUSTER_SAVED, SNAPSHOTS, USED_BYTES].map(
-    (key) => `metadata.annotations[${key}]`,
-  ),
+  ...ownAnnotations(({ history }) => history === "omits").map((key) => `metadata.annotations[${key}]`),
 ]);
 
 /** An entry, and the namespace whose permissions apply to it. */

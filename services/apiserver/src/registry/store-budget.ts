@@ -1,9 +1,7 @@
 import { NAMESPACES, isQuantity, parseQuantity } from "@trireme/api";
-import { grantsOf } from "@trireme/extensions";
+import { STORE_BUDGET, grantsOf } from "@trireme/extensions";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
-/** Namespace annotation that replaces {@link DEFAULT_BUDGET}. */
-const STORE_BUDGET = "trireme.dev/store-budget";
 const DEFAULT_BUDGET = "64Mi";
 
 /** An update that adds at most this many bytes is small. */

@@ -1,7 +1,15 @@
 import { ManualClock } from "@trireme/base";
-import { CONFIGMAPS, type KubeObject, NODES, PODS, RESOURCES, type Resource, SECRETS } from "@trireme/api";
 import {
+  CONFIGMAPS,
+  type KubeObject,
+  NODES,
+  PODS,
+  RESOURCES,
+  type Resource,
+  SECRETS,
   STREAM_KEY_ANNOTATION,
+} from "@trireme/api";
+import {
   StreamKey,
   type StreamMessage,
   createMemoryHub,

@@ -1,10 +1,17 @@
 import { type ActorRef, ActorSystem, type Behaviour } from "@trireme/actor";
 import { type Clock, untilNextPeriod } from "@trireme/base";
-import { type KubeObject, NODES, PODS, type Resource, SECRETS, groupResource } from "@trireme/api";
+import {
+  type KubeObject,
+  NODES,
+  PODS,
+  type Resource,
+  SECRETS,
+  STREAM_KEY_ANNOTATION,
+  groupResource,
+} from "@trireme/api";
 import {
   type Bus,
   type Envelope,
-  STREAM_KEY_ANNOTATION,
   type StreamChange,
   StreamPublisher,
   StreamSigner,

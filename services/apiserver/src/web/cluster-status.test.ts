@@ -1,5 +1,6 @@
+import { HOST_LABEL } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
-import { HOST_LABEL, createCa, hostRecordName } from "@trireme/pki";
+import { createCa, hostRecordName } from "@trireme/pki";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it } from "vitest";
 import { type ClusterStatusParts, ClusterStatusReader } from "./cluster-status.ts";

@@ -1,13 +1,20 @@
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { CONFIGMAPS, type ConfigMap, NAMESPACES, NODES, type Namespace, type Node } from "@trireme/api";
+import {
+  CONFIGMAPS,
+  type ConfigMap,
+  HOST_LABEL,
+  NAMESPACES,
+  NODES,
+  type Namespace,
+  type Node,
+  REFRESH_COMPLETED,
+  REFRESH_REQUESTED,
+} from "@trireme/api";
 import { errorFrom, hasCode, sleep } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
 import { PORTS } from "@trireme/machine";
 import {
-  HOST_LABEL,
-  REFRESH_COMPLETED,
-  REFRESH_REQUESTED,
   ROTATION_PATH,
   ROTATION_PHASES,
   type Rotation,

@@ -1,15 +1,21 @@
 /** The machines of a cluster, read through ssh on one of its servers, because the API may not be reachable directly. */
-import { type ConfigMap, type Node, findCondition, isNodeReady, parseIpv4 } from "@trireme/api";
+import {
+  type ConfigMap,
+  HOST_LABEL,
+  type Node,
+  SSH_ANNOTATION,
+  findCondition,
+  isNodeReady,
+  parseIpv4,
+} from "@trireme/api";
 import { hasCode, sleep } from "@trireme/base";
-import { HOST_LABEL, type HostData, hostRecordName } from "@trireme/pki";
+import { type HostData, hostRecordName } from "@trireme/pki";
 import { isSshDestination } from "../access/ssh-tunnel.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { OWN_CLUSTER } from "./actions.ts";
 import type { Machine, Member } from "./machines.ts";
 import { type Remote, quote } from "./ssh.ts";
 
-/** The annotation of a machine's record that holds its destination for ssh. */
-const SSH_ANNOTATION = "trireme.dev/ssh";
 const NAMESPACE = "kube-system";
 const READY_TIMEOUT_MS = 120_000;
 const POLL_MS = 500;

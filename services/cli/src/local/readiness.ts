@@ -1,9 +1,9 @@
 import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
 import { TriremeError, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { HOST_LABEL, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { waitReady } from "@trireme/machine";
-import { HOST_LABEL, hostRecordName } from "@trireme/pki";
+import { hostRecordName } from "@trireme/pki";
 import type { Progress } from "../progress.ts";
 import { tryGet, withAdminClient } from "./api.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";

@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
-import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, HOST_LABEL } from "@trireme/api";
 import { TriremeError, errorFrom, sleep } from "@trireme/base";
 import { type Machine, PORTS, openMembers } from "@trireme/machine";
-import { HOST_LABEL, type ServerAddress, hostIdOf, hostRecordName, publicKeyOf } from "@trireme/pki";
+import { type ServerAddress, hostIdOf, hostRecordName, publicKeyOf } from "@trireme/pki";
 import { serverAccess } from "../access/server-access.ts";
 
 const NAMESPACE = "kube-system";

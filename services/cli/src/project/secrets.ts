@@ -1,7 +1,7 @@
 /** Values that `tri secret set` keeps in a project's namespace. Each is a key of the Secret that is named after it. */
-import { type KubeObject, SECRETS, type Secret } from "@trireme/api";
+import { type KubeObject, SECRETS, SECRET_LABEL, type Secret } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { SECRET_LABEL, type StoredSecret, storedSecretsOf } from "@trireme/compose";
+import { type StoredSecret, storedSecretsOf } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { ignoreForbidden } from "../objects/scope.ts";

@@ -10,7 +10,14 @@ import {
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { REQUESTERS, USERS_NAMESPACE } from "@trireme/extensions";
+import {
+  EXPIRES_ANNOTATION,
+  PROJECT_LABEL,
+  REQUESTERS,
+  ROLE_LABEL,
+  USERS_NAMESPACE,
+  USER_LABEL,
+} from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
 
 export const ROLES = ["view", "edit", "admin"] as const;
@@ -24,11 +31,6 @@ export interface User {
   /** The name of the ServiceAccount and of the RoleBinding. */
   readonly account: string;
 }
-
-const USER_LABEL = "trireme.dev/user";
-const PROJECT_LABEL = "trireme.dev/project";
-const ROLE_LABEL = "trireme.dev/role";
-const EXPIRES_ANNOTATION = "trireme.dev/expires";
 
 /** Returns the users of all projects, sorted by project and name. */
 export async function listUsers(client: ApiClient): Promise<User[]> {

@@ -4,7 +4,7 @@
  * container mounts in their place.
  */
 import type { Container, Deployment } from "@trireme/api";
-import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { BUSYBOX_IMAGE, WATCH_RESTARTED } from "@trireme/extensions";
 
 const FOLDER = "/.tri-watch";
 export const GATE_BUSYBOX = `${FOLDER}/busybox`;
@@ -62,7 +62,7 @@ export function gatedWorkload(workload: Deployment, name: string, paths: readonl
   ];
   const copies = kept.map((mountPath, i) => ({ name: volume, mountPath, subPath: String(i + 1) }));
   const template = {
-    metadata: { annotations: { [`restarted.trireme.dev/${name}`]: time } },
+    metadata: { annotations: { [WATCH_RESTARTED + name]: time } },
     spec: { initContainers, containers: [{ name, volumeMounts: copies }], volumes: [{ name: volume, emptyDir: {} }] },
   };
   return { apiVersion, kind, metadata: { name: metadata.name }, spec: { template } };

@@ -1,6 +1,5 @@
 import type { ConfigMap } from "@trireme/api";
-import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
-import { HOST_LABEL } from "@trireme/pki";
+import { HOST_LABEL, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { ROOT_CA_CONFIGMAP, trimConfigMap } from "./transforms.ts";
 

@@ -1,7 +1,6 @@
 // Transforms for informers. The leader caches all objects, so fields that no controller reads are removed first.
 import type { ConfigMap, Event, KubeObject } from "@trireme/api";
-import { isSettingsConfigMap } from "@trireme/extensions";
-import { HOST_LABEL } from "@trireme/pki";
+import { HOST_LABEL, isSettingsConfigMap } from "@trireme/extensions";
 
 export const ROOT_CA_CONFIGMAP = "kube-root-ca.crt";
 

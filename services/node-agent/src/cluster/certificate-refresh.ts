@@ -1,8 +1,7 @@
-import { NODES, type Node } from "@trireme/api";
+import { NODES, type Node, REFRESH_COMPLETED, REFRESH_REQUESTED } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
-import { REFRESH_COMPLETED, REFRESH_REQUESTED } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 
 const RETRY_MS = 3_000;

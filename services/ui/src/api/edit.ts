@@ -1,7 +1,7 @@
 /** Plans and requests the edits of a project's settings. Only deferred components may import this. */
-import { type Secret, toBase64 } from "@trireme/api";
+import { SECRET_LABEL, type Secret, toBase64 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, ignoring } from "@trireme/base";
-import { type Edit, SECRET_LABEL, type ServiceSettings, dnsLabel, settingsOf } from "@trireme/compose";
+import { type Edit, type ServiceSettings, dnsLabel, settingsOf } from "@trireme/compose";
 import {
   type Plan,
   editRequest,

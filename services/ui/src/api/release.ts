@@ -9,8 +9,8 @@ import {
   resourceForKind,
 } from "@trireme/api";
 import { TriremeError, errorFrom, ignoring } from "@trireme/base";
-import { SECRET_LABEL, type StoredSecret, memberSelector, storedSecretsOf } from "@trireme/compose";
-import { COMPOSE_MANAGER } from "@trireme/extensions";
+import { type StoredSecret, memberSelector, storedSecretsOf } from "@trireme/compose";
+import { COMPOSE_MANAGER, SECRET_LABEL } from "@trireme/extensions";
 import {
   type Deployed,
   type Plan,

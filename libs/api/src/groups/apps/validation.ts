@@ -1,3 +1,4 @@
+import { AUTO_ROLLBACK } from "../../annotations.ts";
 import { immutable } from "../../behavior/metadata.ts";
 import { notNegative, validateIntOrPercent } from "../../behavior/numbers.ts";
 import { Problems } from "../../values/field-error.ts";
@@ -5,7 +6,6 @@ import { dnsLabelProblems } from "../../values/names.ts";
 import type { PodTemplateSpec } from "../core/pods/schema.ts";
 import { validateSelectorAndTemplate } from "../core/pods/validation/pod.ts";
 import { validateClaimSpec } from "../core/volumes/validation.ts";
-import { AUTO_ROLLBACK } from "./auto-rollback.ts";
 import type {
   ControllerRevision,
   DaemonSet,

@@ -1,6 +1,6 @@
 /** The claims of a project. Annotations record what each one holds, so that a later conversion finds it again. */
 import { HOSTNAME_LABEL, type PersistentVolumeClaim, isMultiNode } from "@trireme/api";
-import { PART_OF_LABEL, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_GROUP_LABEL } from "@trireme/extensions";
 import type { ProjectVolume } from "../../conversion.ts";
 import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
@@ -11,7 +11,6 @@ import { accessModesOf, checkClass } from "./classes.ts";
 import { nfsVolumeSpec } from "./nfs.ts";
 
 const DEFAULT_SIZE = "10Gi";
-const VOLUME_GROUP_LABEL = "trireme.dev/volume-group";
 
 interface ClaimRequest extends Omit<Claim, "name" | "mounts" | "existing"> {
   /** The mounts that name this source in the file. */

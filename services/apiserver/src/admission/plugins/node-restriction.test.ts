@@ -1,4 +1,13 @@
-import { type KubeObject, LEASES, NODES, PERSISTENTVOLUMES, PODS, type Resource, WIREGUARD_KEY } from "@trireme/api";
+import {
+  type KubeObject,
+  LEASES,
+  NODES,
+  OWN_KEYS,
+  PERSISTENTVOLUMES,
+  PODS,
+  type Resource,
+  WIREGUARD_KEY,
+} from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Fixture, callerNamed, podNamed, startPipeline } from "../../../testing/fixture.ts";
 import { restrictNode } from "./node-restriction.ts";
@@ -146,6 +155,17 @@ describe("a node may write", () => {
     expect(report(node, "trireme.dev/replacement-report")).toThrow("can only");
     expect(report(other, "trireme.dev/replacement-report", [])).toThrow("can only");
     expect(report(other, "backup.trireme.dev/snapshots")).toThrow("can only");
+
+    // Spelled out, so that an edit of the table alone cannot give nodes a new right.
+    const reported = new Set([
+      ...["used-bytes", "has-data", "discarded", "volume-task-done"].map((name) => `trireme.dev/${name}`),
+      ...["snapshots", "problem", "failure"].map((name) => `backup.trireme.dev/${name}`),
+    ]);
+    for (const { key } of OWN_KEYS) {
+      if (reported.has(key)) expect(report(node, key), key).not.toThrow();
+      else expect(report(node, key), key).toThrow("can only");
+      if (key !== "trireme.dev/replacement-report") expect(report(other, key), key).toThrow("can only");
+    }
   });
 
   it("its own Lease", async () => {

@@ -13,13 +13,7 @@ import {
   WIREGUARD_KEY,
   groupResource,
 } from "@trireme/api";
-import {
-  AGENT_VOLUME_ANNOTATIONS,
-  LOCAL_PATH_FINALIZER,
-  REPLACEMENT_REPORT,
-  actingNode,
-  backupNodeOf,
-} from "@trireme/extensions";
+import { LOCAL_PATH_FINALIZER, actingNode, backupNodeOf, ownAnnotations } from "@trireme/extensions";
 import type { ClusterReads } from "../../registry/admission.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import { forbidden } from "../../registry/errors.ts";
@@ -204,6 +198,10 @@ function isUnreachable(address: string): boolean {
   return /^(127\.|169\.254\.|0\.0\.0\.0$)/.test(address) || ["::", "::1"].includes(address) || /^fe80:/i.test(address);
 }
 
+function writableBy(writer: "node" | "acting node"): string[] {
+  return ownAnnotations(({ kinds, writers }) => kinds.includes("PersistentVolume") && writers.includes(writer));
+}
+
 /**
  * On its own volumes, a node may only remove the local-path finalizer and set the agent's annotations. On any volume,
  * it may report on the phase of a replacement that is assigned to it.
@@ -216,8 +214,8 @@ function mayUpdateVolume(
   if (next === undefined || current === undefined) return false;
   const isOwn = backupNodeOf(current) === node;
   const writable = [
-    ...(isOwn ? AGENT_VOLUME_ANNOTATIONS : []),
-    ...(actingNode(current) === node ? [REPLACEMENT_REPORT] : []),
+    ...(isOwn ? writableBy("node") : []),
+    ...(actingNode(current) === node ? writableBy("acting node") : []),
   ];
   if (writable.length === 0) return false;
   const finalizers = (current.metadata.finalizers ?? []).filter(

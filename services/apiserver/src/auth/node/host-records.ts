@@ -1,6 +1,6 @@
-import { CONFIGMAPS, type ConfigMap, type KubeObject, type Resource } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, HOST_LABEL, type KubeObject, type Resource } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { HOST_LABEL, type HostData, type HostRole, NODE_AUTHORITY, hostRecordName } from "@trireme/pki";
+import { type HostData, type HostRole, NODE_AUTHORITY, hostRecordName } from "@trireme/pki";
 import { AUTHORITY, HOST_ID, type User } from "../../request/user.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";

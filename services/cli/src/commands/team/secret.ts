@@ -1,6 +1,5 @@
 import { PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
-import { SECRET_LABEL } from "@trireme/compose";
-import { PART_OF_LABEL } from "@trireme/extensions";
+import { PART_OF_LABEL, SECRET_LABEL } from "@trireme/extensions";
 import { isSecretName, secretConflict, secretRemoval, secretUser, secretWith, secretsIn } from "@trireme/release";
 import { Command, InvalidArgumentError } from "commander";
 import { type Access, ignoreNotFound } from "../../access/access.ts";

@@ -1,4 +1,4 @@
-import { INGRESSES, type Pod, SERVICES, isPodReady } from "@trireme/api";
+import { HEALTH_PROBE, INGRESSES, type Pod, SERVICES, isPodReady } from "@trireme/api";
 import type { UsageCache } from "@trireme/bus";
 import type { Route } from "@trireme/health";
 import type { Informers } from "../../shared/informers.ts";
@@ -6,8 +6,6 @@ import { withKind } from "../../shared/ownership.ts";
 import { type Probe, probesFor, publishedEndpoints } from "../../workloads/project/endpoints.ts";
 import type { Prober } from "./prober.ts";
 
-/** Pod annotation. With "false", the controller sends the pod no requests. */
-const HEALTH_PROBE = "trireme.dev/health-probe";
 /** Maximum number of probed endpoints in a namespace, and of pods for each. */
 const MAX = { endpoints: 8, pods: 3 };
 

@@ -1,8 +1,7 @@
-import { CONFIGMAPS, HEALTHREPORTS, NAMESPACES, NODES, NOTIFICATIONCHANNELS, SECRETS } from "@trireme/api";
+import { CONFIGMAPS, HEALTHREPORTS, HOST_LABEL, NAMESPACES, NODES, NOTIFICATIONCHANNELS, SECRETS } from "@trireme/api";
 import type { KubeObject, NotificationChannel, Resource } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { Deliver, Restriction } from "@trireme/notify";
-import { HOST_LABEL } from "@trireme/pki";
 import { beforeEach, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { NotificationController } from "./controller.ts";

@@ -1,8 +1,7 @@
 import { NOTIFICATIONCHANNELS, type NotificationChannel, SECRETS } from "@trireme/api";
 import { BoundedMap, ignoring } from "@trireme/base";
-import { CLUSTER_CHANNELS, MAX_NAMESPACE_CHANNELS } from "@trireme/extensions";
+import { CLUSTER_CHANNELS, HOST_LABEL, MAX_NAMESPACE_CHANNELS } from "@trireme/extensions";
 import { type Deliver, Notifier, RateLimit, type Restriction, deliver } from "@trireme/notify";
-import { HOST_LABEL } from "@trireme/pki";
 import { canonical } from "../../shared/canonical.ts";
 import {
   type ControllerContext,

@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { request } from "node:http";
 import { INGRESSES, INGRESS_PORTS, type Ingress, SECRETS, type Secret, internalIpv4, isNodeReady } from "@trireme/api";
 import { backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
-import { isSettingsConfigMap, managedIngresses, planIngresses } from "@trireme/extensions";
+import { ACME_ISSUED, isSettingsConfigMap, managedIngresses, planIngresses } from "@trireme/extensions";
 import type { Certificate } from "@trireme/health";
 import { createRequest, createSigningKey, servingPair } from "@trireme/pki";
 import {
@@ -16,7 +16,7 @@ import { readSecret } from "../../shared/secrets.ts";
 import { settingsIn } from "../../shared/settings.ts";
 import { ACCOUNT, readAccountKey } from "./account.ts";
 import { AcmeClient, thumbprintOf } from "./client.ts";
-import { ISSUED, type PresentCertificate, type WantedCertificate, dueAt, wantedCertificates } from "./decide.ts";
+import { type PresentCertificate, type WantedCertificate, dueAt, wantedCertificates } from "./decide.ts";
 
 /** Poll interval while waiting for all proxies to respond to challenges. */
 const PROXIES_MS = 1_000;
@@ -202,7 +202,7 @@ export class AcmeController implements ReconcilerSpec {
     const data = { "tls.crt": encoded(chain), "tls.key": encoded(key) };
     const secrets = this.context.client.resource<Secret>(SECRETS, namespace);
     const metadata = { ...present?.metadata, name, namespace };
-    metadata.annotations = { ...metadata.annotations, [ISSUED]: directory };
+    metadata.annotations = { ...metadata.annotations, [ACME_ISSUED]: directory };
     const secret = { ...present, metadata, type: "kubernetes.io/tls", data };
     await (present === undefined ? secrets.create(secret) : secrets.update(withKind(SECRETS, secret)));
   }

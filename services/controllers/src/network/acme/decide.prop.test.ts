@@ -1,7 +1,7 @@
-import type { Secret } from "@trireme/api";
+import { ACME_ISSUED, type Secret } from "@trireme/api";
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { ISSUED, dueAt } from "./decide.ts";
+import { dueAt } from "./decide.ts";
 
 const hostLists = fc.subarray(["a.example", "b.example", "c.example"], { minLength: 1 });
 const secretOf = (annotations: Record<string, string>): Secret => ({ metadata: { name: "s", annotations } });
@@ -15,7 +15,7 @@ it("never replaces a user's Secret, renews before expiry, and does not reorder a
     (hosts, covered, fromMs, lifetimeMs) => {
       const wanted = { namespace: "n", secret: "s", hosts };
       const present = { hosts: covered, fromMs, toMs: fromMs + lifetimeMs };
-      const issued = secretOf({ [ISSUED]: "ca" });
+      const issued = secretOf({ [ACME_ISSUED]: "ca" });
       expect(dueAt(wanted, secretOf({}), present, "ca")).toBeUndefined();
       expect(dueAt(wanted, issued, present, "ca")).toBeLessThan(
         hosts.every((host) => covered.includes(host)) ? present.toMs : 1,

@@ -1,11 +1,11 @@
 import type { Secret } from "@trireme/api";
-import type { IngressPlan } from "@trireme/extensions";
+import { ACME_ISSUED, type IngressPlan } from "@trireme/extensions";
 import { expect, it } from "vitest";
-import { ISSUED, dueAt, wantedCertificates } from "./decide.ts";
+import { dueAt, wantedCertificates } from "./decide.ts";
 
 const DIRECTORY = "https://acme.example/dir";
-const issued = { metadata: { name: "s", annotations: { [ISSUED]: DIRECTORY } } } as Secret;
-const issuedBefore = { metadata: { name: "s", annotations: { [ISSUED]: "https://old.example/dir" } } } as Secret;
+const issued = { metadata: { name: "s", annotations: { [ACME_ISSUED]: DIRECTORY } } } as Secret;
+const issuedBefore = { metadata: { name: "s", annotations: { [ACME_ISSUED]: "https://old.example/dir" } } } as Secret;
 const wanted = { namespace: "n", secret: "s", hosts: ["a.example", "b.example"] };
 const present = { hosts: ["a.example", "b.example"], fromMs: 300, toMs: 600 };
 

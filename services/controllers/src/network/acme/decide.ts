@@ -1,11 +1,5 @@
 import type { Secret } from "@trireme/api";
-import type { IngressPlan } from "@trireme/extensions";
-
-/**
- * Annotation that marks a Secret as managed by this controller. The value is the ACME directory URL. Secrets without it
- * are never overwritten.
- */
-export const ISSUED = "trireme.dev/acme";
+import { ACME_ISSUED, type IngressPlan } from "@trireme/extensions";
 
 /** A Secret that needs a certificate for these hosts. */
 export interface WantedCertificate {
@@ -38,7 +32,7 @@ export function dueAt(
   present: PresentCertificate | undefined,
   directory: string,
 ): number | undefined {
-  const issuer = secret?.metadata.annotations?.[ISSUED];
+  const issuer = secret?.metadata.annotations?.[ACME_ISSUED];
   if (secret !== undefined && issuer === undefined) return undefined;
   // Reissue if the issuer has changed, e.g. from a staging CA that browsers do not trust.
   if (issuer !== directory) return 0;

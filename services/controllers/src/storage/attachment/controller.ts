@@ -1,6 +1,7 @@
 import { hash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import {
+  ATTACHED_VOLUME,
   CSIDRIVERS,
   NODES,
   type Node,
@@ -31,8 +32,6 @@ import { Freshness } from "../../shared/freshness.ts";
 import { isShutDown, withKind } from "../../shared/ownership.ts";
 import { type AttachAction, type AttachObserved, type VolumeUser, decideAttachments } from "./decide.ts";
 
-/** Annotation with the unique name of an attachment's volume, since its PersistentVolume can be moved or deleted. */
-const ATTACHED_VOLUME = "trireme.dev/volume";
 /** Indexes by unique volume name. An attachment without the annotation is indexed by its PersistentVolume's name. */
 const BY_VOLUME = "csi volume";
 /** Warnings are repeated, since events expire. */

@@ -28,6 +28,7 @@ import {
   COPIED_ROLES,
   COPY_RESTORING,
   type CopyMark,
+  INHERITED_LABEL,
   PUSHED_IMAGES_CONFIGMAP,
   REPLACE_REQUEST,
   type ReplaceRequest,
@@ -53,8 +54,6 @@ import {
 } from "./objects.ts";
 import { type Bound, planCopy } from "./plan.ts";
 
-/** The label of the RoleBindings that follow those of the project. */
-const INHERITED = "trireme.dev/inherited";
 /** The part of the list of pushed images that namespaces may fill. */
 const MAX_LIST_BYTES = 768 * 1024;
 
@@ -167,11 +166,11 @@ export class Copier {
       .list(source)
       .filter(({ roleRef }) => roleRef.kind === "ClusterRole" && COPIED_ROLES.includes(roleRef.name))
       .map(({ metadata, roleRef, subjects = [] }) => ({
-        metadata: { name: metadata.name, labels: { [INHERITED]: "true" } },
+        metadata: { name: metadata.name, labels: { [INHERITED_LABEL]: "true" } },
         roleRef,
         subjects: subjects.map((one) => (one.kind === "ServiceAccount" ? { namespace: source, ...one } : one)),
       }));
-    const present = caches.roleBindings.list(name).filter(({ metadata }) => metadata.labels?.[INHERITED]);
+    const present = caches.roleBindings.list(name).filter(({ metadata }) => metadata.labels?.[INHERITED_LABEL]);
     const form = ({ metadata, roleRef, subjects = [] }: RoleBinding): unknown => [metadata.name, roleRef, subjects];
     const isIn = (all: readonly RoleBinding[], one: RoleBinding): boolean =>
       all.some((other) => jsonEqual(form(one), form(other)));

@@ -10,19 +10,19 @@ import {
 } from "@trireme/api";
 import { parseJson } from "@trireme/base";
 import { pushedImageKey } from "@trireme/client";
-import { type ProjectVersion, SECRET_LABEL } from "@trireme/compose";
+import type { ProjectVersion } from "@trireme/compose";
 import {
   COPY_MARK,
   COPY_RESTORING,
   type CopyMark,
   ENFORCE_LABEL,
-  GRANTS,
   ISOLATION_POLICY,
   PART_OF_LABEL,
   READ_ONLY_FOLDER,
-  VOLUME_ANNOTATIONS,
+  SECRET_LABEL,
   confined,
   isPinnedImageName,
+  ownAnnotations,
   projectOfImage,
   pushedImages,
   sharedFolderName,
@@ -32,9 +32,15 @@ import { idOf } from "@trireme/release";
 const pick = (all: Readonly<Record<string, string>> = {}, isKept: (key: string) => boolean): Record<string, string> =>
   Object.fromEntries(Object.entries(all).filter(([key]) => isKept(key)));
 
+/** Returns the annotations that a copy takes over from the Namespace or a claim of its project. */
+function copiedFrom(kind: "Namespace" | "PersistentVolumeClaim", { metadata }: KubeObject): Record<string, string> {
+  const keys = ownAnnotations(({ clone = "drops", kinds }) => clone !== "drops" && kinds.includes(kind));
+  return pick(metadata.annotations, (key) => keys.includes(key));
+}
+
 /** `level` is the Pod Security level that the project enforces. */
 export function namespaceFor(mark: CopyMark, source: Namespace, level: string): Namespace {
-  const { annotations, labels } = source.metadata;
+  const { labels } = source.metadata;
   return {
     metadata: {
       name: mark.name,
@@ -44,7 +50,7 @@ export function namespaceFor(mark: CopyMark, source: Namespace, level: string): 
         [ENFORCE_LABEL]: level === "restricted" ? level : "baseline",
       },
       annotations: {
-        ...pick(annotations, (key) => key === GRANTS || key === "trireme.dev/store-budget"),
+        ...copiedFrom("Namespace", source),
         [COPY_MARK]: JSON.stringify(mark),
         [COPY_RESTORING]: "true",
       },
@@ -98,7 +104,7 @@ export function claimFor(
   node: string | undefined,
 ): PersistentVolumeClaim {
   const { metadata, spec } = moved(mark, source);
-  const annotations = pick(metadata.annotations, (key) => Object.values<string>(VOLUME_ANNOTATIONS).includes(key));
+  const annotations = copiedFrom("PersistentVolumeClaim", source);
   const claim = {
     metadata: { ...metadata, annotations: { ...annotations, ...(node && { [SELECTED_NODE]: node }) } },
     spec: { resources: spec.resources, ...(!node && { volumeName: sharedFolderName(mark, metadata.name) }) },

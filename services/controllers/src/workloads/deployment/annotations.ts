@@ -1,4 +1,4 @@
-import type { Deployment, ReplicaSet } from "@trireme/api";
+import { type Deployment, type ReplicaSet, STABLE_REPLICA_SET } from "@trireme/api";
 import { replicasOf, rollingLimits } from "./limits.ts";
 
 /** Rollout annotations, read by both kubectl and this controller. */
@@ -6,8 +6,6 @@ export const REVISION = "deployment.kubernetes.io/revision";
 const REVISION_HISTORY = "deployment.kubernetes.io/revision-history";
 const DESIRED_REPLICAS = "deployment.kubernetes.io/desired-replicas";
 const MAX_REPLICAS = "deployment.kubernetes.io/max-replicas";
-/** Annotation of a Deployment that names the ReplicaSet to which an automatic rollback returns. */
-export const STABLE_REPLICA_SET = "trireme.dev/stable-replica-set";
 // Maximum length of the revision-history annotation, as in Kubernetes.
 const MAX_HISTORY_LENGTH = 2000;
 

@@ -5,6 +5,7 @@ import {
   POD_TEMPLATE_HASH,
   type Pod,
   type ReplicaSet,
+  STABLE_REPLICA_SET,
   findCondition,
   isPodTerminal,
   templatesEqual,
@@ -13,7 +14,6 @@ import { DEPLOYMENTS } from "@trireme/api";
 import { byAge, claim, controllerReference } from "../../shared/ownership.ts";
 import {
   REVISION,
-  STABLE_REPLICA_SET,
   byRevision,
   desiredReplicasOf,
   revisionOf,

@@ -6,8 +6,8 @@ import {
   POD_TEMPLATE_HASH,
   type ReplicaSet,
 } from "@trireme/api";
-import { isReleased } from "@trireme/extensions";
-import { STABLE_REPLICA_SET, byRevision } from "./annotations.ts";
+import { STABLE_REPLICA_SET, isReleased } from "@trireme/extensions";
+import { byRevision } from "./annotations.ts";
 import { availableOf, replicasOf } from "./limits.ts";
 import { hasTimedOut, isComplete, isProgressStale } from "./status.ts";
 

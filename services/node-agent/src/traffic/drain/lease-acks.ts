@@ -1,4 +1,4 @@
-import { LEASES, type Lease } from "@trireme/api";
+import { APPLIED_SLICES, LEASES, type Lease } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 import { createInformer } from "@trireme/controller";
@@ -6,8 +6,6 @@ import type { Logger } from "@trireme/telemetry";
 
 /** Namespace of the nodes' Leases. A node may write only its own. */
 const LEASE_NAMESPACE = "kube-node-lease";
-/** Lease annotation that holds the applied EndpointSlice revisions as JSON. */
-const ANNOTATION = "trireme.dev/applied-endpointslices";
 const RETRY_MS = 200;
 /** Maximum write attempts. By then, every drain that needs the acknowledgement has timed out. */
 const MAX_ATTEMPTS = 5;
@@ -56,8 +54,8 @@ export class LeaseAcks {
       log: this.options.log,
     });
     informer.onChange(({ type, object, old }) => {
-      const text = object.metadata.annotations?.[ANNOTATION];
-      if (type === "deleted" || text === undefined || text === old?.metadata.annotations?.[ANNOTATION]) return;
+      const text = object.metadata.annotations?.[APPLIED_SLICES];
+      if (type === "deleted" || text === undefined || text === old?.metadata.annotations?.[APPLIED_SLICES]) return;
       onAck(object.metadata.name, parseAcks(text));
     });
     informer.start();
@@ -74,7 +72,7 @@ export class LeaseAcks {
     this.isWriting = true;
     const text = this.wanted;
     try {
-      await this.leases.patch(node, { type: "merge", body: { metadata: { annotations: { [ANNOTATION]: text } } } });
+      await this.leases.patch(node, { type: "merge", body: { metadata: { annotations: { [APPLIED_SLICES]: text } } } });
       this.written = text;
       this.failures = 0;
     } catch (error) {

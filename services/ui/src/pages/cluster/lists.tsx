@@ -5,8 +5,12 @@ import {
   type AuditEvent,
   type AuditSearchResult,
   CLUSTER_SAVED,
+  EXPIRES_ANNOTATION,
+  PROJECT_LABEL,
+  ROLE_LABEL,
   type ServerStatus,
   USERS_NAMESPACE,
+  USER_LABEL,
   isRefusal,
   snapshotsOf,
 } from "@trireme/extensions";
@@ -159,17 +163,17 @@ export function Backups() {
 export function Users() {
   const { items, state } = useList(ACCOUNTS, { namespace: USERS_NAMESPACE });
   const label =
-    (name: string) =>
+    (key: string) =>
     ({ metadata }: KubeObject) =>
-      metadata.labels?.[`trireme.dev/${name}`] ?? "";
-  const expiry = ({ metadata }: KubeObject): number => Date.parse(metadata.annotations?.["trireme.dev/expires"] ?? "");
+      metadata.labels?.[key] ?? "";
+  const expiry = ({ metadata }: KubeObject): number => Date.parse(metadata.annotations?.[EXPIRES_ANNOTATION] ?? "");
   if (state === "loading") return <Loading />;
   if (state === "forbidden")
     return <Empty title={describeDenial({ verb: "list", kind: ACCOUNTS, namespace: USERS_NAMESPACE })} />;
   return (
     <Listing
       label="Users"
-      rows={items.filter(label("user")).map((item) => ({ ...item, key: item.metadata.name }))}
+      rows={items.filter(label(USER_LABEL)).map((item) => ({ ...item, key: item.metadata.name }))}
       empty={
         <Empty title="No project has users yet">
           <p>This adds one who can change a single project:</p>
@@ -177,9 +181,9 @@ export function Users() {
         </Empty>
       }
       columns={[
-        ["User", label("user")],
-        ["Project", label("project")],
-        ["Role", label("role"), { className: "optional" }],
+        ["User", label(USER_LABEL)],
+        ["Project", label(PROJECT_LABEL)],
+        ["Role", label(ROLE_LABEL), { className: "optional" }],
         ["Expires", expiry, { width: "8rem", cell: (user) => <Expiry time={expiry(user)} warnMs={7 * DAY_MS} /> }],
       ]}
     />

@@ -2,9 +2,6 @@ import { isConditionTrue } from "../../../objects/conditions.ts";
 import { type Ipv4, isUnicastIpv4, parseIpv4 } from "../../../values/address.ts";
 import type { Node } from "./schema.ts";
 
-/** Node annotation that holds the node's WireGuard public key. Only the node itself can set it. */
-export const WIREGUARD_KEY = "trireme.dev/wireguard-public-key";
-
 /** Returns the node's InternalIP, or undefined if it has none that other machines can reach. */
 export function internalIpv4(node: Node): Ipv4 | undefined {
   return addressOf(node, "InternalIP");

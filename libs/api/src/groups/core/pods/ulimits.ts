@@ -1,8 +1,5 @@
 /** Resource limits of a container's processes (`man 2 setrlimit`), for which Kubernetes has no field. */
 
-/** Prefix of a pod annotation key that ends in a container's name. The value is like `nofile=1024:4096,core=-1:-1`. */
-export const ULIMITS = "ulimits.trireme.dev/";
-
 /** Infinity stands for unlimited. */
 export interface Ulimit {
   readonly name: string;

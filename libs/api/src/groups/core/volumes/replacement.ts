@@ -1,8 +1,5 @@
 import type { PersistentVolumeClaim } from "./schema.ts";
 
-/** Annotation on a volume: its last restore, import or move. A write that advances it may change the volume's node. */
-export const VOLUME_REPLACEMENT = "trireme.dev/replacement";
-
 /** The conditions of a claim that belong to its expansion. A node can write no others. */
 export const RESIZE_CONDITIONS: ReadonlySet<string> = new Set([
   "Resizing",

@@ -1,9 +1,10 @@
+import { VOLUME_REPLACEMENT } from "../../../annotations.ts";
 import { immutable, validateSelector } from "../../../behavior/metadata.ts";
 import type { Problems } from "../../../values/field-error.ts";
 import { jsonEqual } from "../../../values/json.ts";
 import { dnsSubdomainProblems } from "../../../values/names.ts";
 import { isQuantity, parseQuantity } from "../../../values/quantity.ts";
-import { VOLUME_REPLACEMENT, mayRebind } from "./replacement.ts";
+import { mayRebind } from "./replacement.ts";
 import { validateNodeSelector } from "../node-selector-validation.ts";
 import { validateDriverSource } from "./driver-validation.ts";
 import { type PersistentVolume, type PersistentVolumeClaim, PersistentVolumeSource } from "./schema.ts";
