@@ -51,7 +51,7 @@ Pods with their temporary volumes, and other objects without data:
 
 Carries out the decision of a listed file, or of a client:
   - libs/client/src/client.ts
-  - libs/pki/src/files.ts
+  - libs/{pki,system}/src/files.ts
   - services/ui/src/api/edit.ts
   - services/apiserver/src/{grpc/manifest-service,http/resource-handler,memory-api}.ts
   - services/cli/src/{clones/copies,docker/driver,volumes/docker}.ts

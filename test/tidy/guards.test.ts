@@ -6,7 +6,7 @@ import { testFiles } from "../runner/files.ts";
 import { ROOT, readRepo } from "./repo.ts";
 
 const DESTRUCTIVE = [
-  /(?<!this\.|private )\b(?:rm|unlink|f?truncate|rename|copyFile|cp)(?:Sync)?\(|\bremoveTree\(/,
+  /(?<!this\.|private )\b(?:rm|unlink|f?truncate|rename|replaceFile|copyFile|cp)(?:Sync)?\(|\bremoveTree\(/,
   /\brm -|[[(](?:"rm"|"forget"),|(?:method: |\()"DELETE"/,
   /(?:await|ignor\w+\().*\.delete\(|\bdeleteTargets\(/,
 ];

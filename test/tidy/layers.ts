@@ -11,6 +11,7 @@ const RUNTIMES = new Set([
   "grpc-client",
   "store-client",
   "cri",
+  "system",
   "telemetry",
   "config",
   "notify",

@@ -1,5 +1,6 @@
 /** Reuses the files of an earlier restore, since restic before 0.17 downloads all files of a snapshot. */
 import { execFile } from "node:child_process";
+// oxlint-disable-next-line no-restricted-imports -- moves files between trees
 import { lstat, readdir, realpath, rename, utimes } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";

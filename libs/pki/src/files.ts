@@ -1,43 +1,13 @@
-import { randomBytes } from "node:crypto";
-import {
-  chmodSync,
-  closeSync,
-  existsSync,
-  fchownSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { replaceFileSync } from "@trireme/system";
 import { type Ca, type KeyPair, caFromPem } from "./ca.ts";
 
 /** Writes a file atomically with mode 0600. A file of root gets the owner of its directory, which must read it. */
 export function writePrivateFile(path: string, content: string | Uint8Array): void {
   mkdirPrivate(dirname(path));
-  const temporary = `${path}.${randomBytes(4).toString("hex")}`;
-  try {
-    const file = openSync(temporary, "wx", 0o600);
-    try {
-      // Unlike writeSync, this throws if the disk fills up after a partial write.
-      writeFileSync(file, content);
-      const { uid, gid } = statSync(dirname(path));
-      if (uid !== 0 && process.geteuid?.() === 0) fchownSync(file, uid, gid);
-      fsyncSync(file);
-    } finally {
-      closeSync(file);
-    }
-    renameSync(temporary, path);
-  } catch (thrown) {
-    // Errors from writing to a file descriptor do not include the path.
-    throw Object.assign(thrown as Error, { path });
-  } finally {
-    rmSync(temporary, { force: true });
-  }
+  const folder = statSync(dirname(path));
+  replaceFileSync(path, content, { owner: folder.uid !== 0 && process.geteuid?.() === 0 ? folder : undefined });
 }
 
 /** Like {@link writePrivateFile}, unless the file already has this content. */

@@ -1,6 +1,6 @@
-import { renameSync, writeFileSync } from "node:fs";
 import type { Node, Service } from "@trireme/api";
 import { UdpRelay } from "@trireme/machine";
+import { replaceFileSync } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import { type NodeTarget, nodePortsOf, orderNodes, readyNodesOf } from "./decide.ts";
 import { Forwarder, type Target } from "./forwarder.ts";
@@ -119,8 +119,7 @@ export class NodePorts {
     const ports: Record<string, number> = {};
     for (const [port, { local }] of this.listeners) if (local !== undefined) ports[port] = local;
     try {
-      writeFileSync(`${this.file}.new`, `${JSON.stringify(ports)}\n`, { mode: 0o600 });
-      renameSync(`${this.file}.new`, this.file);
+      replaceFileSync(this.file, `${JSON.stringify(ports)}\n`, { sync: "none" });
     } catch (err) {
       this.log.warn("failed to write the list of node ports", { file: this.file, err });
     }

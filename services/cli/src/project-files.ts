@@ -2,7 +2,18 @@
  * The reader of a project's files. Pods write to the folders that a project mounts, and `tri` often runs as root, so a
  * symbolic link must not give a pod a file from elsewhere.
  */
-import * as fs from "node:fs";
+import {
+  accessSync,
+  closeSync,
+  constants,
+  fstatSync,
+  lstatSync,
+  openSync,
+  readFileSync,
+  readdirSync,
+  readlinkSync,
+  statSync,
+} from "node:fs";
 import { dirname, isAbsolute, join, parse, relative, resolve, sep } from "node:path";
 import type { FileInfo, Files } from "@trireme/compose";
 import { printable } from "./colour.ts";
@@ -36,7 +47,7 @@ export function confinedFiles(folders: readonly string[]): ProjectFiles {
   const isStdin = (path: string): boolean => resolve(path) === resolve("-");
   const contents = new Map<string, Buffer>();
   const files: ProjectFiles = {
-    list: (path) => fs.readdirSync(path),
+    list: (path) => readdirSync(path),
     realPath: (path) => follow(path, []).real,
     resolve(path) {
       const { real, refusal } = follow(path, confined);
@@ -102,7 +113,7 @@ function mismatchOf(path: string, real: string): Error | undefined {
 
 function inodeOf(path: string): string | undefined {
   try {
-    const { dev, ino } = fs.statSync(path, { bigint: true });
+    const { dev, ino } = statSync(path, { bigint: true });
     return `${dev}:${ino}`;
   } catch {
     return undefined; // Differs from that of any file.
@@ -111,7 +122,7 @@ function inodeOf(path: string): string | undefined {
 
 function linkText(path: string): string | undefined {
   try {
-    return fs.lstatSync(path).isSymbolicLink() ? fs.readlinkSync(path) : undefined;
+    return lstatSync(path).isSymbolicLink() ? readlinkSync(path) : undefined;
   } catch {
     return undefined; // Missing or unreadable, which opening it reports.
   }
@@ -125,14 +136,14 @@ function contains(folder: string, path: string): boolean {
 }
 
 /** Opens a path that has no links, for reading. Throws if a part of it has been replaced by a link since. */
-export function openResolved(real: string, flags = fs.constants.O_NONBLOCK): number {
-  const fd = fs.openSync(real, flags | (process.platform === "darwin" ? O_NOFOLLOW_ANY : fs.constants.O_NOFOLLOW));
+export function openResolved(real: string, flags = constants.O_NONBLOCK): number {
+  const fd = openSync(real, flags | (process.platform === "darwin" ? O_NOFOLLOW_ANY : constants.O_NOFOLLOW));
   try {
     if (isOpenedAt(fd, real)) return fd;
     const fix = "stop the program that writes to the folder, and run this command again";
     throw cliError("unsafe-file", printable(`${real} changed while it was opened`), { fix });
   } catch (thrown) {
-    fs.closeSync(fd);
+    closeSync(fd);
     throw thrown;
   }
 }
@@ -142,7 +153,7 @@ function isOpenedAt(fd: number, real: string): boolean {
   if (path !== undefined) return path === real || path === `${real} (deleted)`;
   // Only /proc has the path of a descriptor. Without O_NOFOLLOW_ANY, three timed swaps can pass this check.
   if (follow(real, []).real !== real) return false;
-  const [opened, named] = [fs.fstatSync(fd, { bigint: true }), fs.lstatSync(real, { bigint: true })];
+  const [opened, named] = [fstatSync(fd, { bigint: true }), lstatSync(real, { bigint: true })];
   return opened.dev === named.dev && opened.ino === named.ino;
 }
 
@@ -150,19 +161,19 @@ function isOpenedAt(fd: number, real: string): boolean {
 export function readResolved(real: string, isPipe = false): Buffer {
   const fd = openResolved(real, isPipe ? 0 : undefined);
   try {
-    const info = fs.fstatSync(fd);
-    if (isPipe ? info.isFIFO() : info.isFile()) return fs.readFileSync(fd);
+    const info = fstatSync(fd);
+    if (isPipe ? info.isFIFO() : info.isFile()) return readFileSync(fd);
     throw cliError("unsafe-file", printable(`${real} is not a regular file`), { fix: "replace it with a file" });
   } finally {
-    fs.closeSync(fd);
+    closeSync(fd);
   }
 }
 
 /** Follows all links, and returns undefined if the path does not exist. */
 export function stat(path: string): FileInfo | undefined {
   try {
-    fs.accessSync(path, fs.constants.R_OK);
-    const info = fs.statSync(path);
+    accessSync(path, constants.R_OK);
+    const info = statSync(path);
     if (!info.isFile() && !info.isDirectory()) return SPECIAL;
     const { gid, mode, size: bytes, uid } = info;
     return { type: info.isFile() ? "file" : "folder", bytes, mode: mode & 0o777, uid, gid };

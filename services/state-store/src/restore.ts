@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+// oxlint-disable-next-line no-restricted-imports -- renames a folder
 import { readdir, rename, rm, stat, writeFile } from "node:fs/promises";
 import { TriremeError, assert } from "@trireme/base";
 import { type MvccStore, SnapshotReader } from "@trireme/mvcc";

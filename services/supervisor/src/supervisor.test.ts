@@ -44,10 +44,10 @@ async function until(condition: () => boolean): Promise<void> {
 
 it("runs a child whose pid file cannot be written, and writes the file later", async () => {
   const spec = child("unrecorded", "exec sleep 60");
-  mkdirSync(`${spec.pidFile}.new`);
+  mkdirSync(spec.pidFile);
   const { supervisor, logged } = supervise(spec);
   expect(logged).toEqual(["failed to write pid file, will retry undefined", "child started unrecorded"]);
-  rmSync(`${spec.pidFile}.new`, { recursive: true });
+  rmSync(spec.pidFile, { recursive: true });
   supervisor.apply({ name: "test", children: [spec] });
   expect(readLivePid(spec.pidFile)).toBeDefined();
 });

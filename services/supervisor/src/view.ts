@@ -2,9 +2,27 @@
  * The folder that a sandboxed process sees as its data directory. Files are copied, not mounted, because they are
  * replaced by a rename, which a mount does not follow.
  */
-import * as fs from "node:fs";
+import {
+  chmodSync,
+  chownSync,
+  closeSync,
+  constants,
+  existsSync,
+  fchmodSync,
+  fchownSync,
+  fstatSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readSync,
+  readdirSync,
+  statSync,
+  unlinkSync,
+  utimesSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import { type Sandbox, type SandboxMount, USERS, sandboxed } from "@trireme/machine";
+import { replaceFileSync } from "@trireme/system";
 
 /** Far more than any certificate, kubeconfig or list of machines. */
 const MAX_FILE_BYTES = 1024 * 1024;
@@ -20,10 +38,10 @@ export function prepareSandbox(command: readonly string[], sandbox: Sandbox): st
   for (const folder of [view, scratch]) createFolder(folder);
   for (const folder of outputs.map((file) => dirname(join(view, file)))) {
     createFolder(folder);
-    fs.chownSync(folder, user, user);
+    chownSync(folder, user, user);
   }
   const [readable, owned] = [reads.map((name) => join(dir, name)), owns.map((name) => join(dir, name))];
-  for (const folder of [...readable, ...owned]) fs.mkdirSync(folder, { recursive: true, mode: 0o700 });
+  for (const folder of [...readable, ...owned]) mkdirSync(folder, { recursive: true, mode: 0o700 });
   for (const folder of readable) shareWithGroup(folder, user, owned);
   const mounts: SandboxMount[] = [
     [view, dir, "rw"],
@@ -43,7 +61,7 @@ function codeCacheOf({ bundles, user }: Sandbox): SandboxMount[] {
   const own = `${bundles}/code-cache/${user}`;
   try {
     createFolder(own);
-    fs.chownSync(own, user, user);
+    chownSync(own, user, user);
     return [[own, dirname(own), "rw"]];
   } catch {
     return []; // A read-only installation. The process starts more slowly.
@@ -51,12 +69,12 @@ function codeCacheOf({ bundles, user }: Sandbox): SandboxMount[] {
 }
 
 function shareWithGroup(path: string, group: number, except: readonly string[]): void {
-  const stats = fs.lstatSync(path, { throwIfNoEntry: false });
+  const stats = lstatSync(path, { throwIfNoEntry: false });
   if (stats === undefined || !(stats.isFile() || stats.isDirectory()) || except.includes(path)) return;
-  fs.chownSync(path, 0, group);
+  chownSync(path, 0, group);
   // With the setgid bit, new files inherit the group.
-  fs.chmodSync(path, stats.isFile() ? 0o640 : 0o2750);
-  if (stats.isDirectory()) for (const name of fs.readdirSync(path)) shareWithGroup(join(path, name), group, except);
+  chmodSync(path, stats.isFile() ? 0o640 : 0o2750);
+  if (stats.isDirectory()) for (const name of readdirSync(path)) shareWithGroup(join(path, name), group, except);
 }
 
 /** Returns the files whose changes need a {@link syncView}. */
@@ -83,68 +101,53 @@ export function syncView(sandbox: Sandbox, onError: (file: string, thrown: unkno
   for (const file of outputs) sync(file);
   if (!inputs.map(sync).includes(true)) return;
   // Processes reload all their files when the ctime of their certificate changes.
-  for (const file of inputs) attempt(file, (copy) => fs.existsSync(copy) && fs.chmodSync(copy, 0o640));
+  for (const file of inputs) attempt(file, (copy) => existsSync(copy) && chmodSync(copy, 0o640));
 }
 
 /** A copy belongs to the user from its write until it is copied back. Returns whether the copy was changed. */
 function syncFile(original: string, copy: string, user: number): boolean {
   const seen = withFile(copy, (content, descriptor) => {
-    const { uid, mtimeMs } = fs.fstatSync(descriptor);
+    const { uid, mtimeMs } = fstatSync(descriptor);
     if (uid !== user) return content;
     // While no supervisor ran, a command may have replaced the original. A time in the future is that of a wrong clock.
-    const replacedAt = fs.statSync(original, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+    const replacedAt = statSync(original, { throwIfNoEntry: false })?.mtimeMs ?? 0;
     if (replacedAt <= mtimeMs || replacedAt > Date.now() + 1) {
-      replaceFile(original, content);
-      fs.utimesSync(original, new Date(mtimeMs - 1), new Date(mtimeMs - 1));
+      createFolder(dirname(original));
+      replaceFileSync(original, content);
+      utimesSync(original, new Date(mtimeMs - 1), new Date(mtimeMs - 1));
     }
-    fs.fchmodSync(descriptor, 0o640);
-    fs.fchownSync(descriptor, 0, user);
+    fchmodSync(descriptor, 0o640);
+    fchownSync(descriptor, 0, user);
     return content;
   });
   const wanted = withFile(original, (content) => content);
   if (wanted === seen) return false;
-  if (wanted === undefined) fs.unlinkSync(copy);
-  else replaceFile(copy, wanted, user);
+  if (wanted === undefined) unlinkSync(copy);
+  else {
+    createFolder(dirname(copy));
+    replaceFileSync(copy, wanted, { mode: 0o640, owner: { uid: 0, gid: user }, sync: "none" });
+  }
   return true;
 }
 
 /** Reads a file of a folder that another user may write. Returns undefined if it does not exist. */
 function withFile(path: string, use: (content: string, descriptor: number) => string): string | undefined {
-  if (fs.lstatSync(path, { throwIfNoEntry: false }) === undefined) return undefined;
-  const descriptor = fs.openSync(path, fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK);
+  if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return undefined;
+  const descriptor = openSync(path, constants.O_NOFOLLOW | constants.O_NONBLOCK);
   try {
-    const stats = fs.fstatSync(descriptor);
+    const stats = fstatSync(descriptor);
     if (!stats.isFile() || stats.size > MAX_FILE_BYTES) throw new Error(`${path} is not a small regular file`);
     const buffer = Buffer.alloc(stats.size);
-    return use(buffer.toString("utf8", 0, fs.readSync(descriptor, buffer)), descriptor);
+    return use(buffer.toString("utf8", 0, readSync(descriptor, buffer)), descriptor);
   } finally {
-    fs.closeSync(descriptor);
-  }
-}
-
-/** Writes a file atomically. Only root and `group` can read it. */
-function replaceFile(path: string, content: string, group?: number): void {
-  createFolder(dirname(path));
-  const temporary = `${path}.${process.hrtime.bigint()}`;
-  const descriptor = fs.openSync(temporary, "wx", 0o600);
-  try {
-    fs.writeFileSync(descriptor, content);
-    if (group === undefined) fs.fsyncSync(descriptor);
-    else {
-      fs.fchownSync(descriptor, 0, group);
-      fs.fchmodSync(descriptor, 0o640);
-    }
-    fs.renameSync(temporary, path);
-  } finally {
-    fs.closeSync(descriptor);
-    fs.rmSync(temporary, { force: true });
+    closeSync(descriptor);
   }
 }
 
 /** Creates a folder and its parents with mode 0755, under any umask. */
 function createFolder(path: string): void {
-  if (fs.existsSync(path)) return;
+  if (existsSync(path)) return;
   createFolder(dirname(path));
-  fs.mkdirSync(path, { recursive: true });
-  fs.chmodSync(path, 0o755);
+  mkdirSync(path, { recursive: true });
+  chmodSync(path, 0o755);
 }

@@ -1,4 +1,5 @@
-import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { replaceFileSync } from "@trireme/system";
 import type { ProcessId } from "./supervisor-spec.ts";
 
 /** Returns a process's pid and start time, or undefined once all of its threads have exited. */
@@ -49,8 +50,8 @@ const PID_FILE_BYTES = 64;
 export function writePidFile(path: string, id: ProcessId): void {
   const text = `${JSON.stringify(id).padEnd(PID_FILE_BYTES - 1)}\n`;
   try {
-    writeFileSync(`${path}.new`, text, { mode: 0o600 });
-    renameSync(`${path}.new`, path);
+    // No process outlives a power failure.
+    replaceFileSync(path, text, { sync: "none" });
   } catch (thrown) {
     if (!existsSync(path)) throw thrown;
     writeFileSync(path, text, { flag: "r+" });

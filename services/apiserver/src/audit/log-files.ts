@@ -1,8 +1,9 @@
 import { randomBytes } from "node:crypto";
-import { type FileHandle, mkdir, open, readFile, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
+import { type FileHandle, mkdir, open, readFile, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { formatTime } from "@trireme/api";
 import { type Clock, Semaphore } from "@trireme/base";
+import { replaceFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import { type Line, LineQueue } from "./line-queue.ts";
 import { type Charged, ShareTree } from "./shares.ts";
@@ -119,9 +120,7 @@ export class LogFiles {
     }
     const losses = [...this.losses].map(([share, time]) => `${share} ${time}\n`).join("");
     if (losses === this.savedLosses) return;
-    const path = this.pathOf(LOSSES_FILE);
-    await writeFile(`${path}.new`, losses, { mode: 0o600 });
-    await rename(`${path}.new`, path);
+    await replaceFile(this.pathOf(LOSSES_FILE), losses);
     this.savedLosses = losses;
   }
 

@@ -1,7 +1,8 @@
-import { mkdir, readFile, readdir, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, readFile, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "@trireme/base";
 import type { ClusterSettings } from "@trireme/extensions";
+import { replaceFile } from "@trireme/system";
 import type { Sealer } from "../trust/sealing/sealer.ts";
 import { type Coverage, NOTHING, rewindTo } from "./coverage.ts";
 import { DataKeys } from "./data-keys.ts";
@@ -88,9 +89,7 @@ export class Archive {
     await this.exclusively(() => this.expire());
     const checkpoint: Checkpoint = { coverage: this.coverage, evictions: this.evictions };
     await this.segments.sync();
-    const file = join(this.dir, "checkpoint.json");
-    await writeFile(`${file}.new`, JSON.stringify(checkpoint), { mode: 0o600, flush: true });
-    await rename(`${file}.new`, file);
+    await replaceFile(join(this.dir, "checkpoint.json"), JSON.stringify(checkpoint));
   }
 
   addEviction(eviction: Eviction): void {

@@ -1,6 +1,7 @@
-import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { loadKubeconfig } from "@trireme/client";
+import { replaceFileSync } from "@trireme/system";
 import { isMap, isSeq, parse, parseDocument } from "yaml";
 import { withPlace } from "../errors/classify.ts";
 import { cliError } from "../errors/problem.ts";
@@ -60,16 +61,11 @@ export function updateKubeconfig(file: string, update: (text: string) => string)
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
   const exists = existsSync(file);
   const path = exists ? realpathSync(file) : file;
-  const [lock, temporary] = [`${file}.lock`, `${path}.${process.pid}`];
+  const lock = `${file}.lock`;
   writeFileSync(lock, "", { flag: "wx" });
   try {
-    writeFileSync(temporary, update(exists ? readFileSync(path, "utf8") : ""), {
-      flag: "wx",
-      mode: 0o600,
-      flush: true,
-    });
-    renameSync(temporary, path);
+    replaceFileSync(path, update(exists ? readFileSync(path, "utf8") : ""));
   } finally {
-    for (const leftover of [temporary, lock]) rmSync(leftover, { force: true });
+    rmSync(lock, { force: true });
   }
 }

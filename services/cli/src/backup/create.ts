@@ -1,7 +1,10 @@
 import { existsSync } from "node:fs";
+// oxlint-disable-next-line no-restricted-imports -- discards a streamed backup if the keys have changed
 import { open, rename, rm, writeFile } from "node:fs/promises";
+import { dirname } from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { readSharedFolder } from "@trireme/pki";
+import { syncDirectory } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
 import { type Manifest, backupFiles, packFiles } from "./archive.ts";
 import { encrypt } from "./cipher.ts";
@@ -77,6 +80,7 @@ async function fromSource(
       if (JSON.stringify(readSharedFolder(source.pkiDir)) !== JSON.stringify(shared)) continue;
       await handle.sync();
       await rename(temporary, file);
+      await syncDirectory(dirname(file));
       return written;
     } finally {
       await handle.close();

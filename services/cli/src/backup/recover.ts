@@ -1,5 +1,5 @@
+// oxlint-disable-next-line no-restricted-imports -- renames folders
 import { existsSync, renameSync, rmSync } from "node:fs";
-import { open } from "node:fs/promises";
 import {
   type Machine,
   PORTS,
@@ -10,6 +10,7 @@ import {
   writeHostFile,
 } from "@trireme/machine";
 import { type ServerAddress, writePrivateFile } from "@trireme/pki";
+import { syncDirectory } from "@trireme/system";
 import type { MemberFact } from "../doctor/quorum.ts";
 import { cliError } from "../errors/problem.ts";
 import { restoreStore } from "./restore-server.ts";
@@ -94,6 +95,5 @@ export async function finishRecovery({ dir, cgroup }: Pick<Machine, "dir" | "cgr
   // A failed start leaves empty directories.
   rmSync(`${dir}/store`, { recursive: true, force: true });
   renameSync(`${dir}/${RECOVERED}`, `${dir}/store`);
-  const handle = await open(dir, "r");
-  await handle.sync().finally(() => handle.close());
+  await syncDirectory(dir);
 }

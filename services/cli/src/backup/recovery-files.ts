@@ -1,3 +1,4 @@
+// oxlint-disable-next-line no-restricted-imports -- stages several files
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { SECRETS, type Secret } from "@trireme/api";
 import { TriremeError } from "@trireme/base";

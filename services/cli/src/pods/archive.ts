@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { type Stats, createReadStream, createWriteStream, lstatSync, mkdirSync, openSync } from "node:fs";
+// oxlint-disable-next-line no-restricted-imports -- streams files, like cp without a sync
 import { readdir, readlink, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Duplex, Readable, Writable } from "node:stream";
@@ -57,7 +58,7 @@ export async function unpackArchive(
     for (const depth of parts.keys()) ensureFolder(join(destination, ...parts.slice(0, depth)), PERMISSIONS);
     if (type === "directory") ensureFolder(path, mode);
     else if (type === "file" || written.has(original)) {
-      await replaceFile(path, type === "file" ? entry : createReadStream(original), mode);
+      await receiveFile(path, type === "file" ? entry : createReadStream(original), mode);
       written.add(path);
     } else {
       const what = `${type} ${join(entry.header.name)}${linkname ? ` -> ${linkname}` : ""}`;
@@ -87,7 +88,7 @@ function ensureFolder(path: string, mode: number): void {
 }
 
 /** Renames a temporary file, so that an interrupted transfer keeps the previous content. */
-async function replaceFile(path: string, content: Readable, mode: number): Promise<void> {
+async function receiveFile(path: string, content: Readable, mode: number): Promise<void> {
   if (lstatSync(path, { throwIfNoEntry: false })?.isFile() === false) {
     throw cliError("file-exists", `${JSON.stringify(path)} exists and is not a regular file`);
   }

@@ -1,4 +1,5 @@
 // `node build.ts TARGET...` builds those targets of the checkout that are stale. It runs from source.
+// oxlint-disable-next-line no-restricted-imports -- the stamp is created before the build
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { reportFailure } from "../errors/report.ts";

@@ -1,5 +1,6 @@
 /** The sources and destinations of a copy: folders, tar archives, `-` and `docker:NAME`. */
 import { randomUUID } from "node:crypto";
+// oxlint-disable-next-line no-restricted-imports -- streams an archive, and never replaces a file
 import { createReadStream, createWriteStream, openSync, readdirSync, renameSync, rmSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";

@@ -1,5 +1,6 @@
 /** Folders of this machine as sources and destinations of a volume's content. */
 import { createHash } from "node:crypto";
+// oxlint-disable-next-line no-restricted-imports -- renames a folder
 import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { pipeline } from "node:stream/promises";

@@ -1,7 +1,8 @@
-import { mkdir, readFile, readdir, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, readFile, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { type Clock, parseJson } from "@trireme/base";
+import { replaceFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 
 /** Delay that coalesces writes, since a starting pod changes several times per second. */
@@ -69,8 +70,8 @@ export class ManifestStore {
     const path = join(this.dir, `${uid}${SUFFIX}`);
     // Managed fields are not needed here and often make up half of a manifest.
     const { managedFields: _, ...metadata } = pod.metadata;
-    await writeFile(`${path}.new`, JSON.stringify({ ...pod, metadata }), { mode: 0o600 });
-    await rename(`${path}.new`, path);
+    // A sync for each pod would slow down the start of the others. `list` skips a damaged file.
+    await replaceFile(path, JSON.stringify({ ...pod, metadata }), { sync: "none" });
   }
 }
 

@@ -1,4 +1,5 @@
 import { type Hash, createHash } from "node:crypto";
+// oxlint-disable-next-line no-restricted-imports -- writes through an open file, also on the simulation's disk
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import path from "node:path";
 import { TriremeError, collectAfter } from "@trireme/base";

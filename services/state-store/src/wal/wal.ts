@@ -1,3 +1,4 @@
+// oxlint-disable-next-line no-restricted-imports -- writes through an open file, also on the simulation's disk
 import { type FileHandle, mkdir, open, rename, unlink } from "node:fs/promises";
 import path from "node:path";
 import { assert } from "@trireme/base";

@@ -1,4 +1,5 @@
 import { spawn, spawnSync } from "node:child_process";
+// oxlint-disable-next-line no-restricted-imports -- sets the time of a file before it appears
 import { existsSync, readFileSync, renameSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { constants, setPriority, uptime } from "node:os";
 import { TriremeError } from "@trireme/base";

@@ -1,9 +1,11 @@
-import { mkdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
+// oxlint-disable-next-line no-restricted-imports -- moves logs
+import { mkdir, readFile, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { type Clock, Semaphore, parseJson } from "@trireme/base";
 import type { ClusterSettings } from "@trireme/extensions";
 import { type PodIdentity, type PostMortem, identityOf } from "@trireme/history";
+import { replaceFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import { namesIn } from "../../runtime/logs/log-files.ts";
 import type { AbnormalEnd } from "../../model/abnormal-ends.ts";
@@ -139,7 +141,7 @@ export class PodArchive {
       const evidence = { node: this.node, lastLines, lastStableStart, probeFailures };
       const text = JSON.stringify(postMortemOf(pod, end, evidence));
       const archived = await this.save(pod);
-      await writeAtomically(join(this.options.dir, uid, name), text);
+      await replaceFile(join(this.options.dir, uid, name), text, { sync: "none" });
       const { namespace } = archived.saved.identity;
       archived.files.set(name, { uid, namespace, name, time: finishedAt, bytes: text.length });
       await this.remove(this.postMortemsOf(uid).slice(MAX_POST_MORTEMS_PER_POD));
@@ -243,7 +245,7 @@ export class PodArchive {
     const { uid = "" } = pod.metadata;
     const saved = { identity: keptIdentityOf(pod), savedAt: clock.now() };
     await mkdir(join(dir, uid), { recursive: true, mode: 0o700 });
-    await writeAtomically(join(dir, uid, POD_FILE), JSON.stringify(saved));
+    await replaceFile(join(dir, uid, POD_FILE), JSON.stringify(saved), { sync: "none" });
     const archived = this.archived.get(uid) ?? { saved, files: new Map() };
     archived.saved = saved;
     this.archived.set(uid, archived);
@@ -315,11 +317,6 @@ export class PodArchive {
 }
 
 const isLog = ({ name }: ArchivedFile): boolean => !name.endsWith(".json");
-
-async function writeAtomically(path: string, text: string): Promise<void> {
-  await writeFile(`${path}.new`, text, { mode: 0o600 });
-  await rename(`${path}.new`, path);
-}
 
 /** Returns undefined for a missing or corrupt file. */
 async function readJson<T>(path: string): Promise<T | undefined> {

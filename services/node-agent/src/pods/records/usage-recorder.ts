@@ -1,4 +1,4 @@
-import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
+import { mkdir, readFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { deserialize, serialize } from "node:v8";
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, type Service, splitKey } from "@trireme/api";
@@ -16,6 +16,7 @@ import {
   type VolumeHistory,
   podMatcher,
 } from "@trireme/history";
+import { replaceFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import { overBudget } from "./fair-share.ts";
 import { keptIdentityOf } from "./pod-identity.ts";
@@ -202,8 +203,7 @@ export class UsageRecorder {
     }
     const write = async (): Promise<void> => {
       await mkdir(dirname(file), { recursive: true, mode: 0o700 });
-      await writeFile(`${file}.new`, serialize(this.state), { mode: 0o600 });
-      await rename(`${file}.new`, file);
+      await replaceFile(file, serialize(this.state));
     };
     return this.saves.run(write).catch((err: unknown) => log.warn("failed to save usage", { err }));
   }

@@ -1,3 +1,4 @@
+// oxlint-disable-next-line no-restricted-imports -- rotates logs
 import { readdir, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import type { Clock } from "@trireme/base";

@@ -1,7 +1,8 @@
 import { existsSync, readFileSync, readdirSync } from "node:fs";
-import { mkdir, open, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
+import { replaceFile, syncDirectory } from "@trireme/system";
 
 /** A map that survives a power cut, with one file per key. Writes of one key must not overlap. */
 export class Records<T extends object> {
@@ -34,15 +35,13 @@ export class Records<T extends object> {
     const text = JSON.stringify(value);
     if (text === JSON.stringify(this.entries.get(key))) return;
     if (await mkdir(this.dir, { recursive: true, mode: 0o700 })) await syncDirectory(dirname(this.dir));
-    await writeFile(join(this.dir, `${key}.new`), text, { mode: 0o600, flush: true });
-    await rename(join(this.dir, `${key}.new`), join(this.dir, `${key}.json`));
-    await syncDirectory(this.dir);
+    await replaceFile(join(this.dir, `${key}.json`), text);
     this.entries.set(key, value);
   }
 
   /** Needs no free disk space. */
   async delete(key: string): Promise<void> {
-    for (const suffix of [".new", ".json"]) await rm(join(this.dir, key + suffix), { force: true });
+    await rm(join(this.dir, `${key}.json`), { force: true });
     await syncDirectory(this.dir);
     this.entries.delete(key);
   }
@@ -57,9 +56,4 @@ export class Records<T extends object> {
       );
     }
   }
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  const handle = await open(path, "r");
-  await handle.sync().finally(() => handle.close());
 }

@@ -1,4 +1,5 @@
 /** The data that a node no longer serves: from before a switch, or of a volume that is on another node now. */
+// oxlint-disable-next-line no-restricted-imports -- renames the folders of volumes
 import { mkdir, rename, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type PersistentVolume, formatTime } from "@trireme/api";

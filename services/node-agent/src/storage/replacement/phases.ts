@@ -1,4 +1,5 @@
 /** The work of a node in each phase of a replacement. A phase starts again after a crash. */
+// oxlint-disable-next-line no-restricted-imports -- renames the folders of volumes
 import { mkdir, readdir, realpath, rename } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { type PersistentVolume, type Pod, formatTime, isPodTerminal, parseQuantity } from "@trireme/api";

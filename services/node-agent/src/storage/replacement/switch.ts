@@ -1,8 +1,10 @@
 /** Exchanges the data of a volume that no pod uses. Each step can be repeated after a crash. */
+// oxlint-disable-next-line no-restricted-imports -- renames the folders of volumes
 import { type FileHandle, mkdir, open, readFile, rename, statfs, symlink, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { confined } from "@trireme/machine";
+import { syncDirectory } from "@trireme/system";
 import { workspacePath } from "../volumes/claims.ts";
 import { type Folder, openFolder } from "../volumes/folders.ts";
 import { childOf } from "../volumes/safe-path.ts";
@@ -140,13 +142,13 @@ export async function stepSwitch({ live, workspace, fresh }: Switch): Promise<bo
     await using(openParent(live), async (parent) => {
       const path = childOf(parent, basename(live.path));
       await (step === "keep" ? rename(path, old) : rename(fresh, path));
-      await using(open(childOf(parent, ".")), (handle) => handle.sync());
+      await syncDirectory(childOf(parent, "."));
     });
   } else if (step === "keep") await rename(join(workspace, COPY), old);
   else if (step === "install") {
     await inFolder(live, fresh, workspace, "find /live -xdev -mindepth 1 -delete; cp -aT /other /live; sync -f /live");
     await rename(fresh, `${fresh}.used`);
   }
-  await using(open(workspace), (handle) => handle.sync());
+  await syncDirectory(workspace);
   return step === "done";
 }

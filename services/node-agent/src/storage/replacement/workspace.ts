@@ -4,6 +4,7 @@
  */
 import { execFile } from "node:child_process";
 import type { Stats } from "node:fs";
+// oxlint-disable-next-line no-restricted-imports -- renames the folders of volumes
 import { lstat, mkdtemp, readdir, readlink, realpath, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";

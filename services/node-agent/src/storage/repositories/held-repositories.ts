@@ -1,6 +1,6 @@
 import { createHash, randomUUID } from "node:crypto";
 import { createWriteStream, existsSync, linkSync, rmSync } from "node:fs";
-import { glob, mkdir, open, readdir, rm, stat, utimes } from "node:fs/promises";
+import { glob, mkdir, readdir, rm, stat, utimes } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { dirname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
@@ -8,6 +8,7 @@ import { statusOf } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import { type BackupOwner, REPOSITORIES_PATH, isPeerPath, mayRestoreFrom, peerPathOf } from "@trireme/extensions";
 import { type HeldRepository, UNTIL_HEADER, WRITER_HEADER, findProgram } from "@trireme/machine";
+import { syncDirectory } from "@trireme/system";
 import type { Logger, PathHandler } from "@trireme/telemetry";
 import { Rclone } from "./rclone.ts";
 
@@ -212,11 +213,6 @@ async function makeDirectory(dir: string): Promise<void> {
   const first = await mkdir(dir, { recursive: true, mode: 0o700 });
   if (first === undefined) return;
   for (let made = dir; made.startsWith(first); made = dirname(made)) await syncDirectory(dirname(made));
-}
-
-async function syncDirectory(dir: string): Promise<void> {
-  const handle = await open(dir, "r");
-  await handle.sync().finally(() => handle.close());
 }
 
 function checkInstalled(): void {

@@ -1,3 +1,4 @@
+// oxlint-disable-next-line no-restricted-imports -- replaces a symbolic link
 import { chmod, chown, lstat, mkdir, readFile, readdir, rename, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { dirname, join, normalize } from "node:path";
 import { TriremeError } from "@trireme/base";

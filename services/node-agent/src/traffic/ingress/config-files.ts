@@ -1,15 +1,7 @@
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  readlinkSync,
-  renameSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+// oxlint-disable-next-line no-restricted-imports -- replaces a symbolic link
+import { chmodSync, existsSync, mkdirSync, readFileSync, readlinkSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { replaceFileSync } from "@trireme/system";
 import { CONFIG_FILE, type ProxyFiles } from "./render.ts";
 
 /** Name of the symlink to the active configuration directory. */
@@ -20,10 +12,7 @@ export function writeGroupFile(path: string, content: string): void {
   if (existsSync(path) && readFileSync(path, "utf8") === content) return;
   mkdirSync(dirname(path), { recursive: true });
   chmodSync(dirname(path), 0o2750);
-  const temporary = `${path}.new`;
-  writeFileSync(temporary, content, { flush: true });
-  chmodSync(temporary, 0o640);
-  renameSync(temporary, path);
+  replaceFileSync(path, content, { mode: 0o640, sync: "file" });
 }
 
 /**

@@ -1,6 +1,7 @@
-import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
+import { mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Ipv4Cidr } from "@trireme/api";
+import { replaceFile } from "@trireme/system";
 import { BRIDGE } from "./interfaces.ts";
 
 export const CNI_NETWORK = { cniVersion: "0.4.0", name: "trireme" } as const;
@@ -26,7 +27,5 @@ export async function writeConflist(confDir: string, text: string): Promise<void
   const path = join(confDir, CONFLIST_FILE);
   if ((await readFile(path, "utf8").catch(() => "")) === text) return;
   await mkdir(confDir, { recursive: true });
-  // Write atomically, since the runtime may read the directory at any time. It ignores the `.new` file.
-  await writeFile(`${path}.new`, text, { mode: 0o644 });
-  await rename(`${path}.new`, path);
+  await replaceFile(path, text, { mode: 0o644 });
 }

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { rename, writeFile } from "node:fs/promises";
+import { replaceFile } from "@trireme/system";
 import type { PolicyState } from "./policy-rules.ts";
 
 /** The inputs of the rules other than pods, whose addresses may have changed by the time of a reboot. */
@@ -29,8 +29,7 @@ export class SavedPolicies {
     const needed = state.policies.length > 0 ? state : { ...state, namespaces: [] };
     const text = JSON.stringify(needed);
     if (text === this.text) return;
-    await writeFile(`${this.path}.new`, text, { mode: 0o600 });
-    await rename(`${this.path}.new`, this.path);
+    await replaceFile(this.path, text);
     this.text = text;
     this.current = needed;
   }

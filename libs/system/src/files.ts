@@ -1,0 +1,89 @@
+import * as fs from "node:fs";
+import { open, rename, rm } from "node:fs/promises";
+import { dirname, join } from "node:path";
+
+export interface ReplaceOptions {
+  /** Defaults to 0600. The umask does not apply. */
+  readonly mode?: number;
+  readonly owner?: { readonly uid: number; readonly gid: number } | undefined;
+  /**
+   * What is synced. After a power failure, the file has the new content with `all` (the default), the old or the new
+   * content with `file`, and any content with `none`.
+   */
+  readonly sync?: "all" | "file" | "none";
+}
+
+/** Creates or replaces a file atomically, in a folder that exists. A failure leaves no temporary file. */
+export async function replaceFile(
+  path: string,
+  content: string | Uint8Array,
+  { mode = 0o600, owner, sync = "all" }: ReplaceOptions = {},
+): Promise<void> {
+  const temporary = temporaryBeside(path);
+  try {
+    const file = await open(temporary, "wx", 0o600);
+    try {
+      await file.writeFile(content);
+      if (owner !== undefined) await file.chown(owner.uid, owner.gid);
+      await file.chmod(mode);
+      if (sync !== "none") await file.sync();
+      await rename(temporary, path);
+    } catch (thrown) {
+      await rm(temporary, { force: true });
+      throw thrown;
+    } finally {
+      await file.close();
+    }
+    if (sync === "all") await syncDirectory(dirname(path));
+  } catch (thrown) {
+    // The error of a file descriptor has no path.
+    throw Object.assign(thrown as Error, { path });
+  }
+}
+
+/** Like {@link replaceFile}, but blocks the thread. */
+export function replaceFileSync(
+  path: string,
+  content: string | Uint8Array,
+  { mode = 0o600, owner, sync = "all" }: ReplaceOptions = {},
+): void {
+  const temporary = temporaryBeside(path);
+  try {
+    const file = fs.openSync(temporary, "wx", 0o600);
+    try {
+      fs.writeFileSync(file, content);
+      if (owner !== undefined) fs.fchownSync(file, owner.uid, owner.gid);
+      fs.fchmodSync(file, mode);
+      if (sync !== "none") fs.fsyncSync(file);
+      fs.renameSync(temporary, path);
+    } catch (thrown) {
+      fs.rmSync(temporary, { force: true });
+      throw thrown;
+    } finally {
+      fs.closeSync(file);
+    }
+    if (sync === "all") syncDirectorySync(dirname(path));
+  } catch (thrown) {
+    throw Object.assign(thrown as Error, { path });
+  }
+}
+
+/** Makes the creation, renaming and removal of a directory's entries durable. */
+export async function syncDirectory(dir: string): Promise<void> {
+  const handle = await open(dir, "r");
+  await handle.sync().finally(() => handle.close());
+}
+
+function syncDirectorySync(dir: string): void {
+  const descriptor = fs.openSync(dir, "r");
+  try {
+    fs.fsyncSync(descriptor);
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}
+
+/** The name is unique, because several processes may replace one file. */
+function temporaryBeside(path: string): string {
+  return join(dirname(path), `.${process.pid}-${process.hrtime.bigint()}.tmp`);
+}
