@@ -1,7 +1,7 @@
-import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
+import { tryProgramSync } from "@trireme/system";
 import { parse } from "yaml";
 import type { ClientTls } from "./client-tls.ts";
 
@@ -121,21 +121,18 @@ function runPlugin({ file, fields }: Entry): {
   if (!fields["exec"]) return {};
   const { apiVersion, command, args, env } = fields["exec"] as Plugin;
   const interactive = process.stdin.isTTY === true;
-  const { error, status, stdout } = spawnSync(
-    command.includes("/") ? resolve(dirname(file), command) : command,
-    args ?? [],
-    {
-      stdio: [interactive ? "inherit" : "ignore", "pipe", "inherit"],
-      env: {
-        ...process.env,
-        ...Object.fromEntries((env ?? []).map(({ name, value }) => [name, value])),
-        KUBERNETES_EXEC_INFO: JSON.stringify({ apiVersion, kind: "ExecCredential", spec: { interactive } }),
-      },
+  const program = command.includes("/") ? resolve(dirname(file), command) : command;
+  const { code, error, stdout } = tryProgramSync([program, ...(args ?? [])], {
+    stdio: [interactive ? "inherit" : "ignore", "pipe", "inherit"],
+    env: {
+      ...process.env,
+      ...Object.fromEntries((env ?? []).map(({ name, value }) => [name, value])),
+      KUBERNETES_EXEC_INFO: JSON.stringify({ apiVersion, kind: "ExecCredential", spec: { interactive } }),
     },
-  );
-  if (status !== 0) throw invalid(file, `credential plugin ${command}: ${error?.message ?? `exit code ${status}`}`);
+  });
+  if (code !== 0) throw invalid(file, `credential plugin ${command}: ${error?.message ?? `exit code ${code}`}`);
   try {
-    return { ...(JSON.parse(stdout.toString()) as { status: object }).status };
+    return { ...(JSON.parse(stdout) as { status: object }).status };
   } catch {
     throw invalid(file, `credential plugin ${command} did not print an ExecCredential`);
   }

@@ -1,6 +1,6 @@
-import { spawnSync } from "node:child_process";
 import { accessSync, constants, statSync } from "node:fs";
 import type { HostRole } from "@trireme/pki";
+import { tryProgramSync } from "@trireme/system";
 
 export type Version = readonly [major: number, minor: number];
 
@@ -107,12 +107,9 @@ function checkVersion(
   path: string,
 ): Pick<InstalledProgram, "found" | "release" | "problem"> {
   if (version === undefined) return {};
-  const { status, stdout, stderr, error } = spawnSync(path, [version.option], {
-    encoding: "utf8",
-    timeout: VERSION_TIMEOUT_MS,
-  });
+  const { code, stdout, stderr, error } = tryProgramSync([path, version.option], { timeout: VERSION_TIMEOUT_MS });
   const [line = ""] = (error?.message ?? (stdout || stderr)).trim().split("\n");
-  if (status !== 0) return { problem: `${path} does not run: ${line || `exit code ${status}`}` };
+  if (code !== 0) return { problem: `${path} does not run: ${line || `exit code ${code}`}` };
   const found = versionOf(line);
   if (found === undefined || !isOlder(found, version.minimum)) return { found, release: releaseOf(stdout) };
   return { found, problem: `${path} is version ${found.join(".")}, older than ${version.minimum.join(".")}` };

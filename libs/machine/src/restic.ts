@@ -130,9 +130,9 @@ export class Repository {
 
   /** Throws if the repository exists and cannot be opened, for example with a wrong password. */
   async exists(): Promise<boolean> {
-    const { code, errors } = await this.start(["cat", "config", "--no-lock"]);
-    if (code === 0 || MISSING.test(errors)) return code === 0;
-    throw new TriremeError("InternalError", `restic cannot open the repository: ${errors.trim()}`);
+    const { code, stderr } = await this.start(["cat", "config", "--no-lock"]);
+    if (code === 0 || MISSING.test(stderr)) return code === 0;
+    throw new TriremeError("InternalError", `restic cannot open the repository: ${stderr.trim()}`);
   }
 
   async create(): Promise<void> {
@@ -152,11 +152,11 @@ export class Repository {
     if (at !== undefined) args.push("--time", timeArgument(at));
     if (rereadsAll) args.push("--force");
     let outcome = await this.startUnlocked(args, access);
-    if (outcome.code !== 0 && outcome.code !== PARTIAL && MISSING.test(outcome.errors)) {
+    if (outcome.code !== 0 && outcome.code !== PARTIAL && MISSING.test(outcome.stderr)) {
       await this.create();
       outcome = await this.start(args, access);
     }
-    const id = /"snapshot_id":"([0-9a-f]+)"/.exec(outcome.output)?.[1];
+    const id = /"snapshot_id":"([0-9a-f]+)"/.exec(outcome.stdout)?.[1];
     if (id === undefined) throw failure(args, outcome);
     if (outcome.code !== PARTIAL || mayBeIncomplete) return id.slice(0, 8);
     await this.run(["forget", "--quiet", id]);
@@ -167,7 +167,7 @@ export class Repository {
   async retag(id: string, tags: readonly string[]): Promise<void> {
     const args = ["tag", `--set=${tags.join(",")}`, id];
     const outcome = await this.startUnlocked(args);
-    if (outcome.code !== 0 || !/modified (?:tags on )?1 snapshot/.test(outcome.output)) throw failure(args, outcome);
+    if (outcome.code !== 0 || !/modified (?:tags on )?1 snapshot/.test(outcome.stdout)) throw failure(args, outcome);
   }
 
   /** Deletes snapshots, and the data that only they use. */
@@ -184,10 +184,10 @@ export class Repository {
   async list(ids: readonly string[] = []): Promise<readonly Snapshot[]> {
     const args = ["snapshots", "--json", "--no-lock", ...ids.slice(0, MAX_IDS)];
     const outcome = await this.start(args);
-    if (outcome.code !== 0 && MISSING.test(outcome.errors)) return [];
-    if (outcome.code !== 0 || (ids.length === 0 && /could not load snap|^Ignoring ""/m.test(outcome.errors)))
+    if (outcome.code !== 0 && MISSING.test(outcome.stderr)) return [];
+    if (outcome.code !== 0 || (ids.length === 0 && /could not load snap|^Ignoring ""/m.test(outcome.stderr)))
       throw failure(args, outcome);
-    const listed = (JSON.parse(outcome.output) ?? []) as { id: string; time: string; tags?: string[] }[];
+    const listed = (JSON.parse(outcome.stdout) ?? []) as { id: string; time: string; tags?: string[] }[];
     return listed.toReversed().map(({ id, time, tags = [] }) => {
       return { id: id.slice(0, 8), fullId: id, at: Math.floor(Date.parse(time) / 1000) * 1000, tags };
     });
@@ -203,7 +203,7 @@ export class Repository {
     const diff = base && (await this.start(["diff", "--no-lock", "--metadata", "--json", "--", base.id, snapshot]));
     // restic only warns of a folder that it could not compare.
     const unchanged =
-      base && diff?.code === 0 && diff.errors === "" ? await unchangedPaths(base.folder, diff.output) : [];
+      base && diff?.code === 0 && diff.stderr === "" ? await unchangedPaths(base.folder, diff.stdout) : [];
     const excludes = unchanged.map((path) => `--exclude=${path}`);
     await this.run(["restore", "--quiet", "--no-lock", "--verify", snapshot, "--target", target, ...excludes], {
       mount,
@@ -215,7 +215,7 @@ export class Repository {
   async run(args: readonly string[], access?: Access): Promise<string> {
     const outcome = await this.startUnlocked(args, access);
     if (outcome.code !== 0) throw failure(args, outcome);
-    return outcome.output;
+    return outcome.stdout;
   }
 
   /** Runs a command, and again after removing stale locks if it could not begin. */
@@ -224,7 +224,7 @@ export class Repository {
     if (!isLocked(outcome)) return outcome;
     // restic takes 30 minutes to find the lock of another machine stale. An exclusive lock is the only valid one.
     const [, hours = 0, minutes = 0] =
-      /locked exclusively.*\((?:(\d+)h)?(\d+)m[\d.]+s ago\)/s.exec(outcome.errors) ?? [];
+      /locked exclusively.*\((?:(\d+)h)?(\d+)m[\d.]+s ago\)/s.exec(outcome.stderr) ?? [];
     const isStale = (60 * Number(hours) + Number(minutes)) * 60_000 >= STALE_LOCK_MS;
     const unlocked = await this.start(["unlock", "--quiet", ...(isStale ? ["--remove-all"] : [])]);
     return unlocked.code === 0 ? this.start(args, access) : unlocked;
@@ -275,9 +275,9 @@ export class Repository {
   }
 
   private async runInside(path: string, command: readonly string[]): Promise<void> {
-    const { code, errors } = await this.spawn(this.inside(path, command), STALL_MS.other);
+    const { code, stderr } = await this.spawn(this.inside(path, command), STALL_MS.other);
     if (code !== 0)
-      throw new TriremeError("InternalError", `cannot use the repository ${this.location}: ${errors.trim()}`);
+      throw new TriremeError("InternalError", `cannot use the repository ${this.location}: ${stderr.trim()}`);
   }
 
   /** If the backup volume is not mounted, `restic init` would create the repository on the local disk. */
@@ -299,7 +299,7 @@ export class Repository {
     if (!outcome.isStalled) return outcome;
     throw new TriremeError(
       "Timeout",
-      `the repository has not responded for ${stallMs / 1000} s. ${outcome.errors}`.trim(),
+      `the repository has not responded for ${stallMs / 1000} s. ${outcome.stderr}`.trim(),
     );
   }
 }
@@ -311,11 +311,11 @@ function timeArgument(at: number): string {
 }
 
 /** The errors of a partial backup contain file names, which a pod can choose. */
-function isLocked({ code, errors }: Outcome): boolean {
-  return code !== 0 && code !== PARTIAL && errors.includes(LOCKED);
+function isLocked({ code, stderr }: Outcome): boolean {
+  return code !== 0 && code !== PARTIAL && stderr.includes(LOCKED);
 }
 
 function failure([command]: readonly string[], outcome: Outcome): TriremeError {
-  const reason = outcome.errors.trim() || `exit code ${outcome.code}`;
+  const reason = outcome.stderr.trim() || `exit code ${outcome.code}`;
   return new TriremeError(isLocked(outcome) ? "Conflict" : "InternalError", `restic ${command} failed: ${reason}`);
 }

@@ -1,10 +1,9 @@
 /** Reuses the files of an earlier restore, since restic before 0.17 downloads all files of a snapshot. */
-import { execFile } from "node:child_process";
 // oxlint-disable-next-line no-restricted-imports -- moves files between trees
 import { lstat, readdir, realpath, rename, utimes } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { promisify } from "node:util";
 import { assert } from "@trireme/base";
+import { runProgram } from "@trireme/system";
 
 /** A folder that a snapshot of the same repository was restored to. Nothing else may have access to it. */
 export interface RestoreBase {
@@ -22,8 +21,8 @@ export async function unchangedPaths(folder: string, diff: string): Promise<stri
   const lines = diff.trim().split("\n");
   const isComplete = lines.pop()!.startsWith('{"message_type":"statistics"');
   // The names of one file must come from the same restore.
-  const linked = await promisify(execFile)("find", [folder, "!", "-type", "d", "-links", "+1", "-print", "-quit"]);
-  if (!isComplete || linked.stdout !== "") return [];
+  const linked = await runProgram(["find", folder, "!", "-type", "d", "-links", "+1", "-print", "-quit"]);
+  if (!isComplete || linked !== "") return [];
   const changes = new Map<string, string>();
   for (const line of lines) {
     const { path, modifier } = JSON.parse(line) as { path: string; modifier: string };

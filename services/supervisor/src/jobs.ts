@@ -1,8 +1,8 @@
-import { spawn } from "node:child_process";
 import { mkdirSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname } from "node:path";
 import type { JobSpec } from "@trireme/machine";
+import { startProgram } from "@trireme/system";
 import type { Log } from "./supervisor.ts";
 
 /** A backup and a prune, and those of a previous control process that are about to exit. */
@@ -12,13 +12,13 @@ const MAX_JOBS = 4;
  * Runs the command for each connection to the socket, with the connection as its input and output, like inetd. The
  * permissions of the socket's folder limit the callers. Returns a function that stops listening.
  */
-export function serveJobs({ socket, command: [program, ...args] }: JobSpec, log: Log): () => void {
+export function serveJobs({ socket, command }: JobSpec, log: Log): () => void {
   const onError = (thrown: unknown): void => log("failed to serve job", { socket, err: String(thrown) });
   let running = 0;
   const server = createServer({ pauseOnConnect: true }, (connection) => {
     if (running < MAX_JOBS) {
       running++;
-      spawn(program!, args, { stdio: [connection, connection, "inherit"], cwd: "/" })
+      startProgram(command, { stdio: [connection, connection, "inherit"], cwd: "/" })
         .on("error", onError)
         .on("close", () => running--);
     }

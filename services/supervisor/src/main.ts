@@ -1,7 +1,8 @@
-import { type ChildProcess, spawn } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { dirname } from "node:path";
 import { flag, parseConfigOrExit } from "@trireme/config";
 import { SPEC_VERSION, type SupervisorSpec, processIdOf } from "@trireme/machine";
+import { startProgram } from "@trireme/system";
 import { openFirewalls } from "./firewalls.ts";
 import { serveJobs } from "./jobs.ts";
 import { watchMachine } from "./machine-watch.ts";
@@ -60,8 +61,7 @@ const self = processIdOf(process.pid);
 if (config.pidFile !== undefined && self !== undefined) supervisor.recordPid(config.pidFile, self);
 let postStart: ChildProcess | undefined;
 if (config.postStart !== undefined) {
-  const [program = "", ...argv] = JSON.parse(config.postStart) as string[];
-  postStart = spawn(program, argv, { stdio: "inherit" });
+  postStart = startProgram(JSON.parse(config.postStart) as string[], { stdio: "inherit" });
   postStart.on("exit", (code) => code !== 0 && process.exit(code ?? 1));
   process.on("exit", () => postStart?.kill());
 }

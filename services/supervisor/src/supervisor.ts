@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import {
   closeSync,
   copyFileSync,
@@ -20,6 +20,7 @@ import {
   signalProcess,
   writePidFile,
 } from "@trireme/machine";
+import { startProgram } from "@trireme/system";
 import { INITIAL_RESTART_STATE, type RestartState, decideRestart, isFinal } from "./decide.ts";
 import { watchPath } from "./file-watcher.ts";
 import { prepareSandbox, syncView, syncedFiles, viewOf } from "./view.ts";
@@ -136,9 +137,9 @@ export class Supervisor {
     let output: number | undefined;
     let started: ChildProcess;
     try {
-      const [program, ...argv] = spec.sandbox === undefined ? spec.command : prepareSandbox(spec.command, spec.sandbox);
+      const command = spec.sandbox === undefined ? spec.command : prepareSandbox(spec.command, spec.sandbox);
       output = openSync(spec.logFile, "a", 0o600);
-      started = spawn(program ?? "", argv, {
+      started = startProgram(command, {
         detached: true,
         stdio: ["ignore", output, output],
         env: { ...process.env, ...(spec.sandbox && SANDBOX_ENVIRONMENT), ...spec.env },

@@ -1,6 +1,6 @@
-import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { type Clock, backoffDelay } from "@trireme/base";
+import { startProgram } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 
 /** Restart backoff. It resets once the monitor has run for the longest delay. */
@@ -66,8 +66,7 @@ export class RulesetMonitor {
   start(): void {
     const { clock, log } = this;
     const startedAt = clock.monotonic();
-    // The monitor must not outlive this process.
-    const child = spawn("setpriv", ["--pdeathsig", "KILL", "nft", "monitor"], { stdio: ["ignore", "pipe", "ignore"] });
+    const child = startProgram(["nft", "monitor"], { endsWithParent: true, stdio: ["ignore", "pipe", "ignore"] });
     let transaction = new Transaction();
     let err: unknown;
     createInterface({ input: child.stdout }).on("line", (line) => {

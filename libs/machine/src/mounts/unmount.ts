@@ -1,6 +1,6 @@
-import { spawn } from "node:child_process";
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
+import { startProgram } from "@trireme/system";
 
 /** Time for a detached file system to write its cache. If its storage is unreachable, that never ends. */
 const FLUSH_MS = 10_000;
@@ -19,7 +19,7 @@ export async function unmountBelow(dir: string, flushMs = FLUSH_MS): Promise<voi
 /** Detaches mounts without accessing them, and returns the error output. Abandons a process that blocks in the kernel. */
 function detach(mounts: readonly string[], timeoutMs: number): Promise<string> {
   const args = ["--lazy", "--no-canonicalize", "--internal-only", ...mounts];
-  const child = spawn("umount", args, { stdio: ["ignore", "ignore", "pipe"] });
+  const child = startProgram(["umount", ...args], { stdio: ["ignore", "ignore", "pipe"] });
   let errors = "";
   child.stderr.setEncoding("utf8").on("data", (text: string) => (errors += text));
   const { promise, resolve, reject } = Promise.withResolvers<string>();

@@ -2,12 +2,12 @@
  * The administrator's additions to containerd's configuration. They are merged here, because the `imports` of
  * containerd 1.x replace the whole section of a plugin.
  */
-import { spawnSync } from "node:child_process";
 import { readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { TriremeError, errorFrom, isRecord } from "@trireme/base";
 import { writePrivateFile } from "@trireme/pki";
+import { tryProgramSync } from "@trireme/system";
 import { parse, stringify } from "smol-toml";
 
 const CHECK_TIMEOUT_MS = 60_000;
@@ -38,11 +38,12 @@ export function withDropIns(config: string, dir: string): string {
   );
   const candidate = `${dir}.check`;
   writePrivateFile(candidate, merged);
-  const options = { encoding: "utf8", timeout: CHECK_TIMEOUT_MS } as const;
-  const { error, status, stderr } = spawnSync("containerd", ["-c", candidate, "config", "dump"], options);
+  const { code, stderr } = tryProgramSync(["containerd", "-c", candidate, "config", "dump"], {
+    timeout: CHECK_TIMEOUT_MS,
+  });
   rmSync(candidate);
-  if (status === 0) return merged;
-  throw new TriremeError("Invalid", `containerd rejects the files in ${dir}: ${error?.message ?? stderr.trim()}`);
+  if (code === 0) return merged;
+  throw new TriremeError("Invalid", `containerd rejects the files in ${dir}: ${stderr.trim()}`);
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Runs a process as a user of its own, in a root that has only its own files. See DESIGN.md. */
-import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { dirname, isAbsolute, join } from "node:path";
+import { tryProgramSync } from "@trireme/system";
 import { findProgram } from "../required-programs.ts";
 import type { ChildSpec, Sandbox } from "./supervisor-spec.ts";
 
@@ -106,20 +106,19 @@ export function sandboxObstacle({ node, bundles }: { node: string; bundles: stri
   if (process.getuid?.() !== 0) return "not root";
   if (probed === undefined) {
     const check = [node, "--check", `${bundles}/supervisor.mjs`];
-    const [program, ...args] = sandboxed(
+    const command = sandboxed(
       check,
       { user: USERS.dns, bundles, capability: "net_bind_service" },
       [],
       `${bundles}/cli`,
     );
-    const { status, stderr, error } = spawnSync(program!, args, {
-      encoding: "utf8",
+    const { code, stderr, error } = tryProgramSync(command, {
       env: { ...process.env, LC_ALL: "C" },
       timeout: PROBE_TIMEOUT_MS,
       killSignal: "SIGKILL",
     });
     const reason = error?.message ?? /^Error: (.*)/m.exec(stderr)?.[1] ?? stderr.split("\n")[0]!;
-    probed = { obstacle: status !== 0 && LACKS_SUPPORT.test(reason) ? reason : undefined };
+    probed = { obstacle: code !== 0 && LACKS_SUPPORT.test(reason) ? reason : undefined };
   }
   return probed.obstacle;
 }

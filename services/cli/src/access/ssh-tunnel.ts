@@ -1,7 +1,7 @@
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { pipeline } from "node:stream";
+import { startProgram } from "@trireme/system";
 
 /** Disables the parts of an ssh configuration that are meant for interactive logins. */
 export const SSH_OPTIONS = ["-T", "-oRemoteCommand=none", "-oClearAllForwardings=yes", "-oConnectTimeout=20"];
@@ -30,7 +30,7 @@ export async function openTunnel(destination: string, target: string): Promise<s
   process.once("exit", () => exited.abort());
   const server = createServer((socket) => {
     const args = [...SSH_OPTIONS, "-oBatchMode=yes", "-oLogLevel=ERROR", "-W", target, "--", destination];
-    const ssh = spawn("ssh", args, { signal: exited.signal });
+    const ssh = startProgram(["ssh", ...args], { signal: exited.signal });
     ssh.on("error", () => socket.destroy());
     ssh.stderr.on("data", (data: Buffer) => process.stderr.write(data));
     pipeline(socket, ssh.stdin, () => ssh.kill());

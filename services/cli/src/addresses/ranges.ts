@@ -1,7 +1,7 @@
 import { type Ipv4Cidr, ipv4Bounds, ipv4RangeOf, isUnicastIpv4, formatIpv4, parseIpv4Cidr } from "@trireme/api";
 import { DEFAULT_RANGES, POD_BRIDGE, ROUTE_PROTOCOL, type Ranges } from "@trireme/machine";
+import { runProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
-import { runOk } from "../shell.ts";
 
 /** An entry of `ip -json route`. */
 export interface Route {
@@ -75,7 +75,7 @@ export function checkUnchanged(options: Partial<Ranges>, cluster: Ranges): void 
 
 /** Returns the routes and addresses of this machine, from all routing tables. */
 export async function readRoutes(): Promise<Route[]> {
-  return JSON.parse(await runOk(["ip", "-4", "-json", "route", "show", "table", "all"])) as Route[];
+  return JSON.parse(await runProgram(["ip", "-4", "-json", "route", "show", "table", "all"])) as Route[];
 }
 
 /** Returns the first route that overlaps each range. Ignores default routes and those of the pod network. Pure. */

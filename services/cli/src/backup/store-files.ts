@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 import { type Machine, PORTS, type Programs, removedReason } from "@trireme/machine";
-import { run } from "../shell.ts";
+import { tryProgram } from "@trireme/system";
 
 export type StoreHost = Pick<Machine, "dir" | "name" | "address">;
 
@@ -23,7 +23,7 @@ export async function runStore(
   verb: string,
   flags: readonly string[],
 ): Promise<string> {
-  const done = await run([
+  const done = await tryProgram([
     programs.node,
     `${programs.bundles}/state-store.mjs`,
     `--name=${name}`,

@@ -13,11 +13,11 @@ import {
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
+import { runProgram, tryProgram } from "@trireme/system";
 import { type Problem, cliError } from "../errors/problem.ts";
 import { repoRoot } from "../machine/programs.ts";
 import { installedRelease } from "../machine/release.ts";
 import type { Progress } from "../progress.ts";
-import { run, runOk } from "../shell.ts";
 import { compareVersions } from "./checks.ts";
 import type { Machine } from "./machines.ts";
 
@@ -64,7 +64,9 @@ export async function openRelease(
   const installed = installedRelease();
   if (installed === undefined) {
     const flags = [...new Set(architectures)].map((arch) => `--arch=${arch}`);
-    await progress.step("build the release", () => runOk([`${root}/tri`, "dev", "release", ...flags, `--out=${dir}`]));
+    await progress.step("build the release", () =>
+      runProgram([`${root}/tri`, "dev", "release", ...flags, `--out=${dir}`]),
+    );
     return readRelease(dir, architectures, progress.note);
   }
   const { version, arch } = installed;
@@ -74,7 +76,7 @@ export async function openRelease(
   const file = join(dir, `trireme-${version}-linux-${arch}.tar.gz`);
   const caches = ["code-cache", "compile-cache", "images/containerd"].map((name) => `--exclude=./.build/${name}`);
   const tar = ["tar", "-czf", file, "-C", root, ...caches, String.raw`--transform=s,^\.,trireme,S`, "."];
-  await progress.step("pack this installation", () => runOk(tar));
+  await progress.step("pack this installation", () => runProgram(tar));
   const release = await readRelease(file, architectures, () => undefined);
   return { ...release, installer: readFileSync(join(root, "install.sh"), "utf8") };
 }
@@ -90,7 +92,7 @@ async function verifySignature(dir: string, sums: string, key: string): Promise<
   const signers = join(temporaryFolder(), "signers");
   writeFileSync(signers, readFileSync(key, "utf8").replaceAll(/^(?=[a-z])/gm, "trireme "));
   const flags = ["-f", signers, "-I", "trireme", "-n", "trireme-release", "-s", join(dir, "SHA256SUMS.sig")];
-  if ((await run(["ssh-keygen", "-Y", "verify", ...flags], sums)).code === 0) return;
+  if ((await tryProgram(["ssh-keygen", "-Y", "verify", ...flags], { input: sums })).code === 0) return;
   const fix = "get the release again from its publisher, with SHA256SUMS and SHA256SUMS.sig";
   throw cliError("invalid-release", `SHA256SUMS is not signed by a key in ${key}`, { place: dir, fix });
 }

@@ -2,10 +2,10 @@ import { createReadStream, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
+import { type ProgramResult, tryProgram } from "@trireme/system";
 import { SSH_OPTIONS } from "../access/ssh-tunnel.ts";
 import { CliError, cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
-import { type CommandResult, run } from "../shell.ts";
 import { MARKER, connectionProblem, remoteMessages } from "./remote-output.ts";
 
 /** The exit code of ssh's own errors. */
@@ -72,11 +72,11 @@ export class Remote {
     await this.ssh(["-O", "exit"]);
   }
 
-  private ssh(options: readonly string[], command: readonly string[] = [], input?: Readable): Promise<CommandResult> {
-    return run(["ssh", ...this.options, ...options, "--", this.destination, ...command], input);
+  private ssh(options: readonly string[], command: readonly string[] = [], input?: Readable): Promise<ProgramResult> {
+    return tryProgram(["ssh", ...this.options, ...options, "--", this.destination, ...command], { input });
   }
 
-  private send(script: string, file: string | undefined, mayPrompt: boolean): Promise<CommandResult> {
+  private send(script: string, file: string | undefined, mayPrompt: boolean): Promise<ProgramResult> {
     async function* input(): AsyncGenerator<Buffer | string> {
       yield `${Buffer.from(`${PRELUDE}\n${script}`).toString("base64")}\n`;
       if (file !== undefined) yield* createReadStream(file);
@@ -84,7 +84,7 @@ export class Remote {
     return this.ssh(mayPrompt ? [] : ["-oBatchMode=yes"], [COMMAND], Readable.from(input()));
   }
 
-  private outputOf({ code, stdout, stderr }: CommandResult): string {
+  private outputOf({ code, stdout, stderr }: ProgramResult): string {
     const place = this.destination;
     const start = stdout.indexOf(`${MARKER}\n`);
     if (code === SSH_FAILED || start < 0) throw new CliError([connectionProblem(place, stderr, code === SSH_FAILED)]);

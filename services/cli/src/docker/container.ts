@@ -1,11 +1,11 @@
-import { spawn } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { hash } from "node:crypto";
 import { once } from "node:events";
 import { writeIfChanged } from "@trireme/machine";
+import { runProgram, startProgram } from "@trireme/system";
 import type { ClusterPlan, ClusterShape } from "../local/cluster-plan.ts";
 import { loopbackPortOf } from "../local/network/uplink-plan.ts";
 import { writeShape } from "../local/state.ts";
-import { runOk } from "../shell.ts";
 
 /** Paths in the container. */
 export const INSIDE = { state: "/var/lib/trireme", bundles: "/opt/trireme/.build", docker: "/run/docker" } as const;
@@ -25,7 +25,7 @@ export function containerOf({ name, dir }: Pick<ClusterPlan, "name" | "dir">): s
 
 /** Runs a command of Docker and returns the lines of its output. */
 export async function docker(...args: string[]): Promise<string[]> {
-  return (await runOk(["docker", ...args])).split("\n").filter((line) => line !== "");
+  return (await runProgram(["docker", ...args])).split("\n").filter((line) => line !== "");
 }
 
 /** Returns undefined if the container does not exist. */
@@ -73,8 +73,10 @@ export function execCommand(plan: ClusterPlan, command: readonly string[], optio
 }
 
 /** Runs a command with the streams of this process, or with `input`. Returns its exit code. */
-export async function runAttached([program = "", ...args]: readonly string[], input?: string): Promise<number> {
-  const child = spawn(program, args, { stdio: [input === undefined ? "inherit" : "pipe", "inherit", "inherit"] });
+export async function runAttached(command: readonly string[], input?: string): Promise<number> {
+  const child: ChildProcess = startProgram(command, {
+    stdio: [input === undefined ? "inherit" : "pipe", "inherit", "inherit"],
+  });
   // The input stays open: its end shows that this process has exited. The exit code reports an unread input.
   child.stdin?.on("error", () => undefined).write(`${input}\n`);
   const [code] = (await once(child, "close")) as [number | null];
@@ -83,7 +85,7 @@ export async function runAttached([program = "", ...args]: readonly string[], in
 
 /** Copies the shape and the administrator's credentials from the container, which has the originals. */
 export async function copyClientFiles(plan: ClusterPlan): Promise<void> {
-  const text = await runOk(execCommand(plan, [...GUEST, "export", plan.name]));
+  const text = await runProgram(execCommand(plan, [...GUEST, "export", plan.name]));
   const { shape, files } = JSON.parse(text) as { shape: ClusterShape; files: string[] };
   for (const [i, file] of CLIENT_FILES.entries()) writeIfChanged(`${plan.dir}/${file}`, files[i]!);
   writeShape({ ...shape, name: plan.name, driver: "docker" });

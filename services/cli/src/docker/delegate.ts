@@ -1,8 +1,8 @@
 /** Runs the commands that act on the machine of a local cluster in its container. */
 import { isAbsolute } from "node:path";
+import { runProgram, tryProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
 import { type ClusterPlan, kubeconfigPath } from "../local/cluster-plan.ts";
-import { run, runOk } from "../shell.ts";
 import { INSIDE, containerOf, copyClientFiles, execCommand, inspectContainer, runAttached } from "./container.ts";
 import { isForwarding } from "./forwarder.ts";
 import { isShared, readShares } from "./shares.ts";
@@ -45,7 +45,7 @@ export async function delegate(plan: ClusterPlan, command: Delegated): Promise<n
   const code = await runAttached(execCommand(plan, ["tri", ...args], [...folder, ...terminal, ...input]));
   if (code === 0 && command.creates && paths.length > 0) {
     const owner = `${process.getuid!()}:${process.getgid!()}`;
-    await runOk(execCommand(plan, ["chown", "--no-dereference", owner, "--", ...paths], folder));
+    await runProgram(execCommand(plan, ["chown", "--no-dereference", owner, "--", ...paths], folder));
   }
   if (command.changesCluster) await copyClientFiles(plan);
   return code;
@@ -53,7 +53,7 @@ export async function delegate(plan: ClusterPlan, command: Delegated): Promise<n
 
 /** Prints the status with the path of this machine's kubeconfig. */
 async function printStatus(plan: ClusterPlan, args: readonly string[]): Promise<number> {
-  const { code, stdout, stderr } = await run(execCommand(plan, ["tri", ...args]));
+  const { code, stdout, stderr } = await tryProgram(execCommand(plan, ["tri", ...args]));
   const inside = kubeconfigPath({ ...plan, dir: `${INSIDE.state}/${plan.name}` });
   process.stdout.write(stdout.replaceAll(inside, () => kubeconfigPath(plan)));
   process.stderr.write(stderr);

@@ -1,13 +1,13 @@
 /** The driver docker: a native local cluster in one privileged container. Only its volume outlasts `down`. */
 import { hash } from "node:crypto";
 import { existsSync, readdirSync, rmSync, rmdirSync } from "node:fs";
+import { tryProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
 import { type UpOptions, choosePlan } from "../local/choose-plan.ts";
 import { type ClusterPlan, type ClusterShape, kubeconfigPath } from "../local/cluster-plan.ts";
 import { readCredentials } from "../local/docker-credentials.ts";
 import { STATE_ROOT, findCluster, readCluster } from "../local/state.ts";
 import type { Progress } from "../progress.ts";
-import { run } from "../shell.ts";
 import {
   GUEST,
   containerOf,
@@ -100,7 +100,7 @@ export async function downInDocker(plan: ClusterPlan, progress: Progress): Promi
   const found = await inspectContainer(plan);
   await progress.step("processes and containers", async () => {
     if (found?.isRunning) {
-      const { code, stderr } = await run(execCommand(plan, ["tri", "down", "--all"]), "", { timeout: SHUTDOWN_MS });
+      const { code, stderr } = await tryProgram(execCommand(plan, ["tri", "down", "--all"]), { timeout: SHUTDOWN_MS });
       if (code !== 0) progress.note(`warning: the cluster is killed, because it failed to stop: ${stderr.trim()}`);
       else for (const warning of stderr.match(/warning: .*/g) ?? []) progress.note(warning);
     }

@@ -1,8 +1,8 @@
 /** The process on this machine that holds the tunnel. It has a lock while it runs, and exits with the container. */
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, openSync } from "node:fs";
 import { writePrivateFile } from "@trireme/pki";
+import { startProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
 import { waitForLock } from "../local/choose-plan.ts";
 import type { ClusterPlan } from "../local/cluster-plan.ts";
@@ -36,7 +36,7 @@ export async function ensureForwarder(plan: ClusterPlan): Promise<void> {
   const logFile = `${plan.dir}/forwarder.log`;
   const log = openSync(logFile, "w", 0o600);
   const args = [`${bundles}/docker.mjs`, "forward", plan.name];
-  const child = spawn(node, args, { detached: true, cwd: "/", stdio: ["ignore", log, log, "ipc"] });
+  const child = startProgram([node, ...args], { detached: true, cwd: "/", stdio: ["ignore", log, log, "ipc"] });
   closeSync(log);
   const timer = setTimeout(() => child.kill("SIGKILL"), START_MS);
   const [result] = await Promise.race([once(child, "message"), once(child, "exit")]);
@@ -48,7 +48,7 @@ export async function ensureForwarder(plan: ClusterPlan): Promise<void> {
 export async function forward(plan: ClusterPlan): Promise<void> {
   await waitForLock(lockOf(plan));
   const args = ["exec", "--interactive", containerOf(plan), ...GUEST, "tunnel", plan.name];
-  const child = spawn("docker", args, { stdio: ["pipe", "pipe", "inherit"] });
+  const child = startProgram(["docker", ...args], { stdio: ["pipe", "pipe", "inherit"] });
   child.on("exit", (code) => process.exit(code ?? 1));
   const tunnel = new Tunnel(child.stdout, child.stdin);
   for (const port of [plan.shape.httpsPort, plan.shape.grpcPort]) await tunnel.listen([port], () => port);

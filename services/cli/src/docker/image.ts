@@ -2,12 +2,12 @@ import { createHash } from "node:crypto";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Readable } from "node:stream";
+import { tryProgram } from "@trireme/system";
 import { pack } from "tar-stream";
 import { cliError } from "../errors/problem.ts";
 import { repoRoot } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
 import { CLUSTER_PROGRAMS, debianPackages } from "../setup/packages.ts";
-import { run } from "../shell.ts";
 import { INSIDE, docker, proxyVariables } from "./container.ts";
 
 const PACKAGES = [
@@ -46,7 +46,7 @@ export async function ensureImage(repository: string, progress: Progress): Promi
   const args = [`PACKAGES=${PACKAGES.join(" ")}`, ...(base ? [`BASE=${base}`] : []), ...proxyVariables().usable];
   const command = ["docker", "build", "--force-rm", `--tag=${image}`, ...args.map((one) => `--build-arg=${one}`), "-"];
   await progress.step("docker build", async () => {
-    const { code, stdout, stderr } = await run(command, Readable.from(context));
+    const { code, stdout, stderr } = await tryProgram(command, { input: Readable.from(context) });
     if (code === 0) return;
     for (const line of `${stdout}${stderr}`.trim().split("\n").slice(-LOG_LINES)) progress.note(line);
     throw cliError("setup-failed", "failed to build the image of the cluster's container; the output is above", {

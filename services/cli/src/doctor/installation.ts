@@ -13,7 +13,7 @@ import {
   waitReady,
 } from "@trireme/machine";
 import type { ServerAddress } from "@trireme/pki";
-import { run } from "../shell.ts";
+import { tryProgram } from "@trireme/system";
 import { listenError } from "./ports.ts";
 
 /** Observed state of a machine that has joined a cluster. */
@@ -73,7 +73,7 @@ async function waitIfStarting(host: Machine, unit: string | undefined): Promise<
   const deadline = performance.now() + START_MS;
   while (readLivePid(path) === undefined) {
     if (unit === undefined || performance.now() > deadline) return;
-    if ((await run(["systemctl", "is-active", "--quiet", unit])).code !== 0) return;
+    if ((await tryProgram(["systemctl", "is-active", "--quiet", unit])).code !== 0) return;
     await sleep(POLL_MS);
   }
   const leftMs = statSync(path).mtimeMs + START_MS - Date.now();
@@ -83,6 +83,6 @@ async function waitIfStarting(host: Machine, unit: string | undefined): Promise<
 
 /** Whether the rules of the Service proxy are in the kernel. */
 export async function hasServiceRules(): Promise<boolean> {
-  const listing = await run(["nft", "list", "chain", "ip", "trireme-proxy", "services"]).catch(() => undefined);
+  const listing = await tryProgram(["nft", "list", "chain", "ip", "trireme-proxy", "services"]).catch(() => undefined);
   return listing?.code === 0;
 }

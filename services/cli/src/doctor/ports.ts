@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { resolve } from "node:path";
-import { run } from "../shell.ts";
+import { tryProgram } from "@trireme/system";
 
 export type RequiredPort = readonly [port: number, purpose: string];
 
@@ -58,7 +58,7 @@ export function listenError(port: number, address: string): Promise<string | und
 }
 
 async function findListener(port: number, address: string, dataDir: string): Promise<Listener | undefined> {
-  const sockets = (await run(["ss", "-Hltnp", `sport = :${port}`])).stdout.split("\n");
+  const sockets = (await tryProgram(["ss", "-Hltnp", `sport = :${port}`])).stdout.split("\n");
   const hosts = [address, ANY, "*", "[::]"];
   const socket = sockets.find((line) => address === ANY || hosts.some((host) => line.includes(` ${host}:${port} `)));
   // ss lists the oldest process last. A child also has the socket between its fork and its exec.

@@ -1,6 +1,6 @@
-import { spawnSync } from "node:child_process";
 import { accessSync, constants, readFileSync } from "node:fs";
 import { cgroupRoots } from "@trireme/machine";
+import { tryProgramSync } from "@trireme/system";
 
 /** The reason why a process cannot run containers. */
 export interface Obstacle {
@@ -25,8 +25,10 @@ export function containerObstacle(): Obstacle | undefined {
   const readOnly = [...cgroups, "/proc/sys/net/ipv4/ip_forward"].find((path) => !isWritable(path));
   if (readOnly !== undefined) return { cause: `${readOnly} is not writable`, fix: PRIVILEGED };
   // Seccomp, AppArmor and sandboxes deny what the capabilities permit. A missing program is reported elsewhere.
-  const { status, stderr } = spawnSync("unshare", ["--mount", "--net", "true"], { encoding: "utf8" });
-  return status ? { cause: `namespaces cannot be created (${stderr.trim()})`, fix: PRIVILEGED } : undefined;
+  const { code, stderr, error } = tryProgramSync(["unshare", "--mount", "--net", "true"]);
+  return code !== 0 && !error
+    ? { cause: `namespaces cannot be created (${stderr.trim()})`, fix: PRIVILEGED }
+    : undefined;
 }
 
 function isWritable(path: string): boolean {

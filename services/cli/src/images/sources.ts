@@ -1,15 +1,13 @@
-import { spawn } from "node:child_process";
 import { createReadStream, createWriteStream, existsSync, statSync } from "node:fs";
 import { mkdtemp, open, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { createGunzip } from "node:zlib";
 import { TriremeError } from "@trireme/base";
+import { startProgram, tryProgram } from "@trireme/system";
 import { problemsOf } from "../errors/classify.ts";
 import { CliError, cliError } from "../errors/problem.ts";
-import { run } from "../shell.ts";
 import { GZIP_MAGIC } from "./image-archive.ts";
 import { readAt } from "./tar-index.ts";
 
@@ -52,7 +50,7 @@ export async function withSource<T>(source: string, work: (source: Source) => Pr
 async function save(name: string, path: string): Promise<void> {
   const failures: string[] = [];
   for (const engine of ENGINES) {
-    const found = await run([engine, "image", "inspect", name]).catch(() => undefined);
+    const found = await tryProgram([engine, "image", "inspect", name]).catch(() => undefined);
     if (found?.code === 0) return writeOutput([engine, "save", name], path);
     failures.push(`${engine} ${found === undefined ? "is not installed" : `has no such image`}`);
   }
@@ -62,9 +60,9 @@ async function save(name: string, path: string): Promise<void> {
 }
 
 async function writeOutput([program = "", ...args]: readonly string[], path: string): Promise<void> {
-  const child = spawn(program, args, { stdio: ["ignore", "pipe", "inherit"] });
+  const child = startProgram([program, ...args], { stdio: ["ignore", "pipe", "inherit"] });
   const exited = new Promise<number | null>((resolve, reject) => child.once("close", resolve).once("error", reject));
-  await pipeline(child.stdout as Readable, createWriteStream(path));
+  await pipeline(child.stdout, createWriteStream(path));
   const code = await exited;
   if (code !== 0) throw new TriremeError("InternalError", `${program} ${args.join(" ")} failed; see above`);
 }

@@ -1,10 +1,9 @@
 /** Copies the user's registry credentials from Docker's configuration to the nodes of a local cluster. */
-import type { SpawnOptions } from "node:child_process";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { homedir } from "node:os";
 import { errorFrom } from "@trireme/base";
 import { findProgram, isNode, writeIfChanged } from "@trireme/machine";
-import { run } from "../shell.ts";
+import { type RunOptions, tryProgram } from "@trireme/system";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 
 /** The `auths` of a Docker configuration, by registry. */
@@ -19,7 +18,7 @@ interface DockerConfig {
 /** A user whose credential helpers are run. */
 interface User {
   readonly home: string;
-  readonly options: SpawnOptions;
+  readonly options: RunOptions;
 }
 
 type Warn = (message: string) => void;
@@ -61,7 +60,7 @@ export async function readCredentials(env: NodeJS.ProcessEnv, warn: Warn): Promi
 /** Returns the user who invoked sudo, with the session variables that sudo removes and keyrings need. */
 async function sudoUser(env: NodeJS.ProcessEnv): Promise<User | undefined> {
   if (!(Number(env.SUDO_UID) > 0)) return undefined;
-  const [name, , uid, gid, , home] = (await run(["getent", "passwd", `${env.SUDO_UID}`])).stdout.split(":");
+  const [name, , uid, gid, , home] = (await tryProgram(["getent", "passwd", `${env.SUDO_UID}`])).stdout.split(":");
   if (home === undefined) return undefined;
   const session = { XDG_RUNTIME_DIR: `/run/user/${uid}`, DBUS_SESSION_BUS_ADDRESS: `unix:path=/run/user/${uid}/bus` };
   const own = { ...session, ...env, HOME: home, USER: name, LOGNAME: name };
@@ -98,7 +97,7 @@ async function runHelper(helper: string, registry: string, user: User, warn: War
   // `timeout` also ends the helper's children, but macOS does not have it.
   const limit = findProgram("timeout") ? ["timeout", "--kill-after=1", `${HELPER_SECONDS}`] : ["env"];
   const options = { ...user.options, timeout: (HELPER_SECONDS + 2) * 1000 };
-  const { code, stdout, stderr } = await run([...limit, helper, "get"], registry, options);
+  const { code, stdout, stderr } = await tryProgram([...limit, helper, "get"], { input: registry, ...options });
   if (code !== 0 && stdout.includes("credentials not found")) return undefined;
   const found = code === 0 ? parseHelperOutput(stdout) : undefined;
   if (found !== undefined) return found;

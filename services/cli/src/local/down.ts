@@ -7,8 +7,8 @@ import {
   terminateGroups,
   unmountBelow,
 } from "@trireme/machine";
+import { runProgram, tryProgram } from "@trireme/system";
 import type { Progress } from "../progress.ts";
-import { run, runOk } from "../shell.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { removeCredentials } from "./docker-credentials.ts";
 import { teardownScript } from "./network/fabric-script.ts";
@@ -38,7 +38,7 @@ export async function down(plan: ClusterPlan, progress: Progress, graceMs = GRAC
   }
   await progress.step("mounts and network", async () => {
     for (const host of plan.hosts) await clearVolatileState(host);
-    await run(["sh"], teardownScript(plan));
+    await tryProgram(["sh"], { input: teardownScript(plan) });
     rmSync(uplinkFile(plan), { force: true });
     removeCredentials(plan);
     removeCgroup(plan.cgroup);
@@ -50,7 +50,7 @@ export async function purge(plan: ClusterPlan, progress: Progress): Promise<void
   await down(plan, progress, PURGE_GRACE_MS);
   await unmountBelow(plan.dir);
   // Use rm, because Node.js fails to delete very deep directory trees, which containers can create.
-  await runOk(["rm", "-rf", "--one-file-system", plan.dir]);
+  await runProgram(["rm", "-rf", "--one-file-system", plan.dir]);
   if (plan.shape.driver === "loopback") return removeIfEmpty(STATE_ROOT);
   // Remove the parent cgroup only if it is empty, since other clusters share it.
   removeEmptyCgroup("/trireme");

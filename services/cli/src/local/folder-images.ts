@@ -1,8 +1,8 @@
-import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { basename, join, relative, resolve } from "node:path";
 import { TriremeError } from "@trireme/base";
+import { tryProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
 import { type ImageArchive, loadImages, readArchive } from "../machine/images.ts";
 import { repoRoot } from "../machine/programs.ts";
@@ -70,7 +70,7 @@ export function builderOf(folder: string): readonly string[] {
 }
 
 async function buildFolder(folder: string): Promise<ImageArchive> {
-  const code = await runVisibly(builderOf(folder));
+  const { code } = await tryProgram(builderOf(folder), { stdio: ["ignore", "ignore", "inherit"] });
   if (code !== 0) throw new TriremeError("InternalError", `failed to build the images of ${folder}; see above`);
   return readArchive(cacheOf(folder));
 }
@@ -80,13 +80,4 @@ function cacheOf(folder: string): string {
   const path = relative(repoRoot(), resolve(folder));
   const hash = createHash("sha256").update(path).digest("hex").slice(0, 8);
   return join(repoRoot(), ".tools/images", `${basename(path)}-${hash}`);
-}
-
-/** Runs a program with inherited stderr and returns its exit code. */
-function runVisibly([program = "", ...argv]: readonly string[]): Promise<number> {
-  return new Promise((done, reject) => {
-    const child = spawn(program, argv, { stdio: ["ignore", "ignore", "inherit"] });
-    child.on("error", reject);
-    child.on("close", (code) => done(code ?? 1));
-  });
 }

@@ -2,8 +2,9 @@ import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { TriremeError, sleep } from "@trireme/base";
 import { criSocketOf, killGroup, signalGroup, signalProcess, unmountBelow, unmountKubeletDir } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
+import { tryProgram } from "@trireme/system";
 import { cancelShutdown } from "../machine/shutdown.ts";
-import { run, runScript } from "../shell.ts";
+import { runScript } from "../shell.ts";
 import { type ClusterPlan, type HostPlan, isIsolated } from "./cluster-plan.ts";
 import { killByPidFiles, signalByPidFiles } from "./drivers/loopback.ts";
 import { hostScript, linkScript } from "./network/fabric-script.ts";
@@ -83,7 +84,7 @@ async function resetNamespace(plan: ClusterPlan, host: HostPlan): Promise<void> 
   await clearVolatileState(host);
   if (existingNetwork(plan).namespaces.has(host.netns)) await runScript(`ip netns del ${host.netns}\n`);
   // Delete the old link explicitly, because the kernel cleans up a deleted namespace's links asynchronously.
-  await run(["ip", "-n", plan.fabric.netns, "link", "del", host.name]);
+  await tryProgram(["ip", "-n", plan.fabric.netns, "link", "del", host.name]);
   await runScript(hostScript(plan, host));
   await connectHost(plan, host);
 }

@@ -1,4 +1,3 @@
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 // oxlint-disable-next-line no-restricted-imports -- renames a folder
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -7,9 +6,9 @@ import { dirname } from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { containerdConfig, findRuntime } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
+import { runProgram, startProgram } from "@trireme/system";
 import { builtinImages, loadImages } from "../machine/images.ts";
 import type { Progress } from "../progress.ts";
-import { runOk } from "../shell.ts";
 import type { HostPlan } from "./cluster-plan.ts";
 
 /** containerd's root directory, relative to a host's directory. */
@@ -41,8 +40,7 @@ async function createImageStore(node: HostPlan, path: string): Promise<void> {
   const config = `${host.dir}/config.toml`;
   try {
     writeFileSync(config, containerdConfig(host, findRuntime()));
-    // Containerd must not outlive an interrupted command.
-    const containerd = spawn("setpriv", ["--pdeathsig", "KILL", "containerd", "-c", config], { stdio: "ignore" });
+    const containerd = startProgram(["containerd", "-c", config], { endsWithParent: true, stdio: "ignore" });
     const exited = once(containerd, "close");
     const crashed = exited.then(([code]) => {
       throw new TriremeError("InternalError", `containerd exited with code ${code}`);
@@ -64,7 +62,7 @@ async function copyAtomically(from: string, to: string): Promise<void> {
   const temporary = `${to}.${process.pid}`;
   mkdirSync(dirname(to), { recursive: true });
   try {
-    await runOk(["cp", "--archive", "--no-target-directory", from, temporary]);
+    await runProgram(["cp", "--archive", "--no-target-directory", from, temporary]);
     if (!existsSync(to)) renameSync(temporary, to);
   } finally {
     rmSync(temporary, { recursive: true, force: true });

@@ -1,4 +1,3 @@
-import { spawn } from "node:child_process";
 import { closeSync, openSync, rmSync } from "node:fs";
 import { TriremeError, sleep } from "@trireme/base";
 import {
@@ -18,6 +17,7 @@ import {
   writeRunFiles,
 } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
+import { startProgram } from "@trireme/system";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { hasNats } from "./drivers/loopback.ts";
 import { balancerChild, balancerConfigOf, enterCommand, supervisorChild } from "./processes.ts";
@@ -135,7 +135,7 @@ async function startKeeper(plan: ClusterPlan, programs: Programs): Promise<void>
   ];
   const log = openSync(`${plan.dir}/log/keeper.log`, "a", 0o600);
   try {
-    const child = spawn(command[0] ?? "", command.slice(1), {
+    const child = startProgram(command, {
       detached: true,
       stdio: ["ignore", log, log],
       cwd: "/",

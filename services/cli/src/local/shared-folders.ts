@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, readdirSync, rmSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
 import { writePrivateFile } from "@trireme/pki";
-import { run } from "../shell.ts";
+import { tryProgram } from "@trireme/system";
 import { STATE_ROOT, clusterNames } from "./state.ts";
 
 /** Machine-wide directories that external tools create on first use. */
@@ -35,7 +35,7 @@ export async function removeSharedFolders(): Promise<void> {
 export async function removeIfEmpty(dir: string): Promise<void> {
   if (!existsSync(dir) || !isEmptyTree(dir)) return;
   // `ip netns` bind-mounts this directory onto itself. Leave it in place if it cannot be unmounted.
-  if (isMountPoint(dir)) await run(["umount", dir]);
+  if (isMountPoint(dir)) await tryProgram(["umount", dir]);
   if (!isMountPoint(dir)) rmSync(dir, { recursive: true });
 }
 

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { TriremeError, sleep } from "@trireme/base";
 import { type Machine, criSocketOf } from "@trireme/machine";
-import { run, runOk } from "../shell.ts";
+import { runProgram, tryProgram } from "@trireme/system";
 import { repoRoot } from "./programs.ts";
 
 /** containerd usually starts in a few hundred milliseconds, but takes much longer on a busy machine. */
@@ -48,7 +48,7 @@ export async function loadImages(host: Machine, { archive, digests }: ImageArchi
 
 /** Loads an image archive (OCI or docker) onto a node. */
 export async function importImages(host: Pick<Machine, "dir">, archive: string): Promise<void> {
-  await runOk(["ctr", "-a", criSocketOf(host), "-n", NAMESPACE, "images", "import", archive]);
+  await runProgram(["ctr", "-a", criSocketOf(host), "-n", NAMESPACE, "images", "import", archive]);
 }
 
 /** Returns the digests of the images on a node, by image name. */
@@ -58,7 +58,7 @@ async function listImages(host: Machine): Promise<ReadonlyMap<string, string>> {
     if (existsSync(criSocketOf(host))) {
       // Skip running ctr on a new node, which has no images.
       if (!existsSync(`${host.dir}/${BLOBS}`)) return new Map();
-      const result = await run(["ctr", "-a", criSocketOf(host), "-n", NAMESPACE, "images", "list"]);
+      const result = await tryProgram(["ctr", "-a", criSocketOf(host), "-n", NAMESPACE, "images", "list"]);
       if (result.code === 0) return parseImageList(result.stdout);
     }
     if (performance.now() > deadline) {

@@ -1,7 +1,7 @@
 import { statSync } from "node:fs";
 import { resolve } from "node:path";
+import { tryProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
-import { run } from "../shell.ts";
 import { repoRoot } from "./programs.ts";
 import { installedRelease } from "./release.ts";
 
@@ -14,7 +14,7 @@ export async function installRelease(path: string, note: (text: string) => void)
     });
   }
   statSync(file);
-  const { code, stdout, stderr } = await run(["sh", `${repoRoot()}/install.sh`, "--upgrade", file]);
+  const { code, stdout, stderr } = await tryProgram(["sh", `${repoRoot()}/install.sh`, "--upgrade", file]);
   if (code === 0) {
     for (const warning of new Set(stderr.match(/^warning: .*/gm))) note(warning);
     return `${repoRoot()}/tri`;

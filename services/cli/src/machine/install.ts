@@ -1,11 +1,10 @@
-import { spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { TriremeError, sleep } from "@trireme/base";
 import { type Machine, readLivePid, stopProcesses, waitReady } from "@trireme/machine";
 import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
+import { runProgram, startProgram } from "@trireme/system";
 import type { Progress } from "../progress.ts";
-import { runOk } from "../shell.ts";
 import { repoRoot } from "./programs.ts";
 import { type Environment, environmentPath, readServiceEnvironment } from "../service-settings.ts";
 
@@ -64,11 +63,11 @@ export async function installService(host: Machine, progress: Progress): Promise
   const path = environmentPath(command);
   writePrivateFile(path, environmentFile(existsSync(path) ? readFileSync(path, "utf8") : "", env));
   const unit = `trireme-${command}`;
-  await runOk(["systemctl", "daemon-reload"]);
-  await runOk(["systemctl", "stop", unit]);
+  await runProgram(["systemctl", "daemon-reload"]);
+  await runProgram(["systemctl", "stop", unit]);
   // Stop any supervisor that was started in the foreground, so that the service replaces it.
   await stopProcesses(host.dir, ["supervisor"]);
-  await runOk(["systemctl", "enable", "--now", unit]);
+  await runProgram(["systemctl", "enable", "--now", unit]);
   progress.note(`service ${unit} starts at boot; its output is in journalctl -u ${unit}`);
 }
 
@@ -90,7 +89,7 @@ export function runningUnit(host: Machine): string | undefined {
 export async function stopSupervisor(host: Machine): Promise<void> {
   if (supervisorPid(host) === undefined) return;
   const unit = runningUnit(host);
-  if (unit !== undefined) await runOk(["systemctl", "stop", unit]);
+  if (unit !== undefined) await runProgram(["systemctl", "stop", unit]);
   await stopProcesses(host.dir, ["supervisor"]);
 }
 
@@ -102,7 +101,7 @@ export async function restartSupervisor(host: Machine): Promise<void> {
     throw new TriremeError("Conflict", `the supervisor of "${host.name}" is too old for this release; ${fix}`);
   }
   await waitReady(host);
-  await runOk(["systemctl", "restart", unit]);
+  await runProgram(["systemctl", "restart", unit]);
   for (let waitedMs = 0; supervisorPid(host) === undefined; waitedMs += POLL_MS) {
     if (waitedMs > START_TIMEOUT_MS)
       throw new TriremeError("Timeout", `${unit} did not start; see journalctl -u ${unit}`);
@@ -120,7 +119,7 @@ export function installedUnit(host: Machine): string | undefined {
 export async function updateUnits(host: Machine): Promise<void> {
   if (installedUnit(host) === undefined) return;
   await writeUnits(host);
-  await runOk(["systemctl", "daemon-reload"]);
+  await runProgram(["systemctl", "daemon-reload"]);
 }
 
 async function writeUnits(host: Machine): Promise<void> {
@@ -134,6 +133,6 @@ async function startDetached(host: Machine, env: Environment): Promise<void> {
   await stopProcesses(host.dir, ["supervisor"]);
   mkdirPrivate(`${host.dir}/log`);
   const log = openSync(`${host.dir}/log/supervisor.log`, "a", 0o600);
-  spawn(`${repoRoot()}/tri`, [commandOf(host)], { detached: true, stdio: ["ignore", log, log], env }).unref();
+  startProgram([`${repoRoot()}/tri`, commandOf(host)], { detached: true, stdio: ["ignore", log, log], env }).unref();
   closeSync(log);
 }

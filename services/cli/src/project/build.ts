@@ -1,18 +1,15 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { errorFrom } from "@trireme/base";
 import type { Build } from "@trireme/compose";
+import { runProgram, tryProgram } from "@trireme/system";
 import { shownPlace } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
 import { withArchivedImages } from "../images/push-archive.ts";
 import type { ImageApi } from "../images/image-api.ts";
 import type { ArchivedImage } from "../images/image-archive.ts";
 import type { Progress } from "../progress.ts";
-import { run, runOk } from "../shell.ts";
 
 const BUILDERS = ["docker", "podman", "buildah"] as const;
 type Builder = (typeof BUILDERS)[number];
@@ -22,7 +19,7 @@ async function findBuilder(build: Build): Promise<Builder> {
   const reasons: string[] = [];
   for (const builder of BUILDERS) {
     try {
-      const { code, stderr } = await run([builder, "info"]);
+      const { code, stderr } = await tryProgram([builder, "info"]);
       if (code === 0) return builder;
       reasons.push(`${builder} fails (${stderr.trim().split("\n")[0]})`);
     } catch (thrown) {
@@ -74,7 +71,7 @@ async function buildImage(
     await runBuilder(builder, { ...build, dockerfile }, progress);
     const save =
       builder === "buildah" ? ["push", build.image, `docker-archive:${archive}`] : ["save", "-o", archive, build.image];
-    await runOk([builder, ...save]);
+    await runProgram([builder, ...save]);
     await withArchivedImages(archive, architectures, async ([image]) => {
       if (image === undefined)
         throw cliError("invalid-archive", `${builder} exported no image`, { place: build.place });
@@ -93,15 +90,12 @@ async function runBuilder(builder: Builder, build: Build, progress: Progress): P
   // The default format of podman and buildah, OCI, has no HEALTHCHECK.
   const format = builder === "docker" ? [] : ["--format=docker"];
   const args = ["build", ...cache, ...format, `--tag=${image}`, ...file, ...flags, context];
-  const child = spawn(builder, args, { stdio: ["ignore", "pipe", "pipe"] });
-  let lastError = "";
-  for (const input of [child.stdout, child.stderr]) {
-    createInterface({ input }).on("line", (line) => {
-      if (input === child.stderr && line.trim() !== "") lastError = line;
-      progress.note(`${service} | ${line}`);
-    });
-  }
-  await once(child, "close");
-  if (child.exitCode !== 0)
+  const onLine = (line: string): void => progress.note(`${service} | ${line}`);
+  const { code, stderr } = await tryProgram([builder, ...args], { onLine });
+  const lastError = stderr
+    .trimEnd()
+    .split(/[\r\n]/)
+    .at(-1);
+  if (code !== 0)
     throw cliError("build-failed", `${builder} failed to build ${service}: ${lastError}`, { place: shownPlace(place) });
 }

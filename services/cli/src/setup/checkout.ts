@@ -1,7 +1,7 @@
 // Runs from source before every command of a checkout, so it imports as little as possible.
-import { spawnSync } from "node:child_process";
 import { existsSync, lstatSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { tryProgramSync } from "@trireme/system";
 import { repoRoot } from "../machine/programs.ts";
 
 /** Something that a checkout builds. Paths are relative to the checkout. */
@@ -78,10 +78,10 @@ function hasChanged(path: string, sinceMs: number): boolean {
 /** Builds the targets that are stale, in order. If that fails, it exits after the builder has printed the error. */
 export function ensureBuilt(...names: TargetName[]): void {
   if (!maySetUp() || !names.some(isStale)) return;
-  const builder = [join(repoRoot(), BUILDER), ...names];
+  const builder = [process.execPath, join(repoRoot(), BUILDER), ...names];
   const options = { stdio: ["ignore", 2, 2] satisfies ("ignore" | number)[] };
   // The script `tri` holds the same lock during `npm ci`. macOS has no flock.
-  const locked = spawnSync("flock", [repoRoot(), process.execPath, ...builder], options);
-  const { status } = locked.error === undefined ? locked : spawnSync(process.execPath, builder, options);
-  if (status !== 0) process.exit(1);
+  const locked = tryProgramSync(["flock", repoRoot(), ...builder], options);
+  const { code } = locked.error === undefined ? locked : tryProgramSync(builder, options);
+  if (code !== 0) process.exit(1);
 }

@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import { findCniFolder, findProgram } from "@trireme/machine";
+import { tryProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
-import { run } from "../shell.ts";
 import { maySetUp } from "./checkout.ts";
 import { type ProgramName, debianPackages } from "./packages.ts";
 import { runStep } from "./step.ts";
@@ -90,7 +90,7 @@ export async function installPrograms(programs: readonly ProgramName[], progress
 /** Marks packages as manually installed. After the removal of Trireme's .deb, `apt autoremove` would remove them. */
 export async function keepPrograms(programs: readonly ProgramName[], progress: Progress): Promise<void> {
   if (!maySetUp() || !canInstall()) return;
-  const automatic = (await run(["apt-mark", "showauto", ...debianPackages(programs)])).stdout.match(/\S+/g);
-  if (automatic === null || (await run(["apt-mark", "manual", ...automatic])).code === 0) return;
+  const automatic = (await tryProgram(["apt-mark", "showauto", ...debianPackages(programs)])).stdout.match(/\S+/g);
+  if (automatic === null || (await tryProgram(["apt-mark", "manual", ...automatic])).code === 0) return;
   progress.note(`warning: failed to run apt-mark manual ${automatic.join(" ")}`);
 }

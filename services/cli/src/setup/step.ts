@@ -1,8 +1,7 @@
-import type { SpawnOptions } from "node:child_process";
+import { type RunOptions, tryProgram } from "@trireme/system";
 import type { ErrorId } from "../errors/catalogue.ts";
 import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
-import { run } from "../shell.ts";
 
 /** The known causes of a failed step, each with the line of output that shows it. */
 const CAUSES: readonly (readonly [ErrorId, RegExp])[] = [
@@ -22,10 +21,10 @@ export function runStep(
   name: string,
   command: readonly string[],
   progress: Progress,
-  options: SpawnOptions,
+  options: RunOptions,
 ): Promise<void> {
   return progress.step(name, async () => {
-    const { code, stdout, stderr } = await run(command, "", options);
+    const { code, stdout, stderr } = await tryProgram(command, options);
     if (code === 0) return;
     const lines = `${stdout}${stderr}`.trim().split("\n");
     const [id, pattern] = CAUSES.find(([, one]) => lines.some((line) => one.test(line))) ?? ["setup-failed"];

@@ -1,10 +1,10 @@
 import { existsSync, globSync, readdirSync, realpathSync, rmSync, rmdirSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { mountsBelow } from "@trireme/machine";
+import { runProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
 import { repoRoot } from "../machine/programs.ts";
 import { ARCHIVE_PREFIX, PACKAGE_ROOT } from "../machine/release.ts";
-import { runOk } from "../shell.ts";
 
 /** Deletes a data directory. If it is a mount point, it is only emptied. Throws if it contains one. */
 export async function deleteData(dir: string): Promise<void> {
@@ -16,7 +16,7 @@ export async function deleteData(dir: string): Promise<void> {
     });
   }
   // Use rm, because Node.js fails to delete very deep directory trees, which containers can create.
-  await runOk(["rm", "-rf", "--one-file-system", ...readdirSync(dir).map((name) => `${dir}/${name}`)]);
+  await runProgram(["rm", "-rf", "--one-file-system", ...readdirSync(dir).map((name) => `${dir}/${name}`)]);
   try {
     rmdirSync(dir);
   } catch (thrown) {
@@ -28,7 +28,7 @@ export async function deleteData(dir: string): Promise<void> {
 /** Removes the release that this program belongs to. Returns false for a checkout or an unpacked archive, which stay. */
 export async function removeRelease(): Promise<boolean> {
   const root = repoRoot();
-  if (root === PACKAGE_ROOT) await runOk(["dpkg", "--purge", "trireme"]);
+  if (root === PACKAGE_ROOT) await runProgram(["dpkg", "--purge", "trireme"]);
   else if (root === `${ARCHIVE_PREFIX}/lib/trireme`) {
     const shared = globSync("share/**", { cwd: root }).filter((path) => statSync(`${root}/${path}`).isFile());
     for (const path of ["bin/tri", ...shared]) removeLink(`${ARCHIVE_PREFIX}/${path}`, root);

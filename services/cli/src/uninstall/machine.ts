@@ -14,10 +14,10 @@ import {
   unmountBelow,
   unmountLogs,
 } from "@trireme/machine";
+import { runProgram } from "@trireme/system";
 import { commandOf, isSandbox, removeCniResults, removeDeadShimSockets } from "../local/runtime-leftovers.ts";
 import { SYSTEMD_RUNNING, UNITS_DIR } from "../machine/install.ts";
 import { CONFIG_DIR } from "../service-settings.ts";
-import { runOk } from "../shell.ts";
 
 /** The data directory of a server or node, and the parent cgroup of its pods. */
 export interface Installation {
@@ -39,10 +39,10 @@ const PROCESSES = ["supervisor", "agent", "dns", "ingress", "relay", "udp-relay"
 export async function stopUnits(): Promise<string[]> {
   const units = UNITS.filter((unit) => existsSync(`${UNITS_DIR}/${unit}`));
   if (units.length === 0) return [];
-  await runOk(["systemctl", "disable", ...units]);
+  await runProgram(["systemctl", "disable", ...units]);
   if (!existsSync(SYSTEMD_RUNNING)) return [];
-  const groups = await runOk(["systemctl", "show", "--property=ControlGroup", "--value", ...units]);
-  await runOk(["systemctl", "stop", ...units]);
+  const groups = await runProgram(["systemctl", "show", "--property=ControlGroup", "--value", ...units]);
+  await runProgram(["systemctl", "stop", ...units]);
   return groups.split("\n").filter((group) => group.endsWith(".service"));
 }
 
@@ -54,8 +54,8 @@ export async function removeUnits(groups: readonly string[]): Promise<void> {
     rmSync(path, { recursive: true, force: true });
   }
   if (paths.length === 0 || !existsSync(SYSTEMD_RUNNING)) return;
-  await runOk(["systemctl", "daemon-reload"]);
-  await runOk(["systemctl", "reset-failed", "trireme-*"]);
+  await runProgram(["systemctl", "daemon-reload"]);
+  await runProgram(["systemctl", "reset-failed", "trireme-*"]);
 }
 
 /** Ends the processes and containers of a machine, and removes its cgroups and mounts. Its data stays. */
@@ -77,7 +77,8 @@ export async function stopMachine({ dir, cgroup }: Installation): Promise<void> 
   // Other mounts in the data directory are the user's, such as a disk for volumes.
   for (const folder of ["containerd/state", "containerd/root/tmpmounts", "volumes"])
     await unmountBelow(`${dir}/${folder}`);
-  for (const folder of ["containerd/state", "run"]) await runOk(["rm", "-rf", "--one-file-system", `${dir}/${folder}`]);
+  for (const folder of ["containerd/state", "run"])
+    await runProgram(["rm", "-rf", "--one-file-system", `${dir}/${folder}`]);
 }
 
 async function destroyCgroup(group: string): Promise<void> {

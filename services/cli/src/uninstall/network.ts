@@ -1,6 +1,6 @@
 import { existsSync, rmSync } from "node:fs";
 import { POD_BRIDGE, ROUTE_PROTOCOL, findProgram, removeFirewallRules } from "@trireme/machine";
-import { runOk } from "../shell.ts";
+import { runProgram } from "@trireme/system";
 import { hostPortRemoval } from "./host-ports.ts";
 
 /** Prefix of the agent's nftables tables, and of its links other than the bridge. */
@@ -18,14 +18,14 @@ export async function removeNetwork(dir: string): Promise<void> {
   const tables = await listTables();
   const own = tables.filter(([, name]) => name.startsWith(PREFIX));
   if (!existsSync(configuration) && own.length === 0) return;
-  await runOk(["ip", "route", "flush", "proto", ROUTE_PROTOCOL]);
-  for (const { ifname } of JSON.parse(await runOk(["ip", "-json", "link"])) as { ifname: string }[]) {
-    if (ifname === POD_BRIDGE || ifname.startsWith(PREFIX)) await runOk(["ip", "link", "delete", ifname]);
+  await runProgram(["ip", "route", "flush", "proto", ROUTE_PROTOCOL]);
+  for (const { ifname } of JSON.parse(await runProgram(["ip", "-json", "link"])) as { ifname: string }[]) {
+    if (ifname === POD_BRIDGE || ifname.startsWith(PREFIX)) await runProgram(["ip", "link", "delete", ifname]);
   }
-  const removal = hostPortRemoval(/^\*nat\n[^]*?^COMMIT$/m.exec(await runOk(["iptables-save"]))?.[0] ?? "");
-  if (removal !== "") await runOk(["iptables-restore", "--noflush", "--wait"], removal);
+  const removal = hostPortRemoval(/^\*nat\n[^]*?^COMMIT$/m.exec(await runProgram(["iptables-save"]))?.[0] ?? "");
+  if (removal !== "") await runProgram(["iptables-restore", "--noflush", "--wait"], { input: removal });
   for (const table of tables) {
-    if (own.includes(table) || (await isUnusedNat(table))) await runOk(["nft", "delete", "table", ...table]);
+    if (own.includes(table) || (await isUnusedNat(table))) await runProgram(["nft", "delete", "table", ...table]);
   }
   // ipam has the addresses of pods that no longer exist.
   for (const path of [`${dir}/ipam`, configuration]) rmSync(path, { recursive: true, force: true });
@@ -33,14 +33,14 @@ export async function removeNetwork(dir: string): Promise<void> {
 
 async function listTables(): Promise<Table[]> {
   if (findProgram("nft") === undefined) return [];
-  const listed = await runOk(["nft", "list", "tables"]);
+  const listed = await runProgram(["nft", "list", "tables"]);
   return [...listed.matchAll(/^table (\S+) (\S+)$/gm)].map(([, family, name]) => [family!, name!]);
 }
 
 /** Whether a table has at most the empty built-in chains that iptables creates for the portmap plugin. */
 async function isUnusedNat([family, name]: Table): Promise<boolean> {
   if (name !== "nat" || !family.startsWith("ip")) return false;
-  const { nftables } = JSON.parse(await runOk(["nft", "--json", "list", "table", family, name])) as {
+  const { nftables } = JSON.parse(await runProgram(["nft", "--json", "list", "table", family, name])) as {
     nftables: { metainfo?: object; table?: object; chain?: { name: string; policy?: string } }[];
   };
   return nftables.every(

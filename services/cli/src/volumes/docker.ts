@@ -2,14 +2,13 @@
  * The volumes and containers of this machine's Docker engine. Data passes through `docker cp` and a container that never
  * starts, which needs neither root nor an image, and also works if the engine runs in a virtual machine.
  */
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { accessSync, constants } from "node:fs";
 import { Readable } from "node:stream";
 import { errorFrom } from "@trireme/base";
+import { startProgram, tryProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
 import { printable } from "../objects/output.ts";
-import { run } from "../shell.ts";
 import { type Entries, type Warn, decode, encode } from "./entries.ts";
 
 export interface DockerContainer {
@@ -38,7 +37,7 @@ const MAX_MESSAGE = 2000;
 
 /** Returns undefined if Docker is not installed or not running. Throws if the user may not use it. */
 export async function readDocker(): Promise<DockerState | undefined> {
-  const listed = await run(["docker", "volume", "ls", "--quiet"]).catch((thrown: unknown) => {
+  const listed = await tryProgram(["docker", "volume", "ls", "--quiet"]).catch((thrown: unknown) => {
     if ((errorFrom(thrown).cause as NodeJS.ErrnoException | undefined)?.code !== "ENOENT") throw thrown;
   });
   if (listed !== undefined && listed.code !== 0 && /permission denied/i.test(listed.stderr)) {
@@ -50,7 +49,8 @@ export async function readDocker(): Promise<DockerState | undefined> {
   if (listed?.code !== 0) return undefined;
   const ids = linesOf(await docker(["ps", "--all", "--quiet"]));
   // The command fails if a container has been removed meanwhile, but still prints the others.
-  const { stdout = "[]", stderr = "" } = ids.length === 0 ? {} : await run(["docker", "container", "inspect", ...ids]);
+  const { stdout = "[]", stderr = "" } =
+    ids.length === 0 ? {} : await tryProgram(["docker", "container", "inspect", ...ids]);
   if (linesOf(stderr).some((line) => !/no such|warning/i.test(line))) throw failed(["container", "inspect"], stderr);
   const containers = (JSON.parse(stdout) as Inspected[]).map(({ Name, State, Config, Mounts }) => ({
     name: Name.replace(/^\//, ""),
@@ -105,10 +105,8 @@ export async function writeDockerVolume(entries: Entries, name: string): Promise
   try {
     const { id, remove } = await createContainer(name, "");
     const archive = Readable.from(encode(entries, FOLDER));
-    const cancel = new AbortController();
     const args = ["cp", "-", `${id}:/`];
-    const { code, stderr } = await run(["docker", ...args], archive, { signal: cancel.signal }).finally(() => {
-      cancel.abort();
+    const { code, stderr } = await tryProgram(["docker", ...args], { input: archive }).finally(() => {
       archive.destroy();
       return remove();
     });
@@ -136,7 +134,7 @@ async function createContainer(volume: string, flags: string): Promise<{ id: str
 }
 
 async function* output(args: readonly string[]): AsyncGenerator<Buffer> {
-  const child = spawn("docker", args, { stdio: ["ignore", "pipe", "pipe"] });
+  const child = startProgram(["docker", ...args], { stdio: ["ignore", "pipe", "pipe"] });
   let message = "";
   child.stderr.on("data", (data: Buffer) => (message = (message + data.toString()).slice(0, MAX_MESSAGE)));
   const closed = once(child, "close");
@@ -149,7 +147,7 @@ async function* output(args: readonly string[]): AsyncGenerator<Buffer> {
 }
 
 async function docker(args: readonly string[], input = ""): Promise<string> {
-  const { code, stdout, stderr } = await run(["docker", ...args], input);
+  const { code, stdout, stderr } = await tryProgram(["docker", ...args], { input });
   if (code !== 0) throw failed(args, stderr);
   return stdout.trim();
 }

@@ -1,11 +1,10 @@
 // `backup-job DIR` reads one job for the server with this data directory, and writes its problems.
-import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { promisify } from "node:util";
 import { pruneOffSite } from "@trireme/apiserver";
 import { errorFrom } from "@trireme/base";
+import { runProgram } from "@trireme/system";
 import type { BackupJob } from "./client.ts";
 
 const SAVE_TIMEOUT_MS = 6 * 3600_000;
@@ -14,7 +13,7 @@ async function run(job: BackupJob, dir: string, signal: AbortSignal): Promise<re
   if (job.type === "prune") return pruneOffSite(job, join(dir, "prune.tmp"), signal);
   const args = [join(import.meta.dirname, "cli.mjs"), "backup", `--data-dir=${dir}/`];
   const env = { PATH: process.env["PATH"], TRIREME_NO_BUILD: "1" };
-  await promisify(execFile)(process.execPath, args, { env, timeout: SAVE_TIMEOUT_MS, signal });
+  await runProgram([process.execPath, ...args], { name: "tri backup", env, timeout: SAVE_TIMEOUT_MS, signal });
   return [];
 }
 

@@ -1,9 +1,9 @@
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Semaphore, TriremeError, sleep } from "@trireme/base";
 import { cgroupRoots, processesIn, thawGroup } from "@trireme/machine";
+import { startProgram } from "@trireme/system";
 import { podCgroup } from "./pod-cgroups.ts";
 
 const POLL_MS = 2;
@@ -86,7 +86,7 @@ export class PodPauses {
     return this.queue.run(async () => {
       const began = performance.now();
       const args = ["-c", SCRIPT, "trireme-pause", (Math.max(1, limitMs) / 1000).toFixed(3), ...groups];
-      const shell = spawn("sh", args, { detached: true, stdio: ["pipe", "pipe", "ignore"] });
+      const shell = startProgram(["sh", ...args], { detached: true, stdio: ["pipe", "pipe", "ignore"] });
       const abort = new AbortController();
       const { signal } = abort;
       const late = new TriremeError("Timeout", "the pause has reached its limit");

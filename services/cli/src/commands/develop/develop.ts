@@ -1,7 +1,7 @@
-import { spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
+import { tryProgramSync } from "@trireme/system";
 import { Command } from "commander";
 import { repoRoot } from "../../machine/programs.ts";
 import { profileCommand } from "./profile.ts";
@@ -24,8 +24,8 @@ export function developCommands(createProgram: () => Promise<Command>): Command[
 
 /** Runs a program of the checkout. If it fails, this command exits with its code. */
 function runScript(path: string, args: readonly string[], cwd = process.cwd()): void {
-  const { status } = spawnSync(process.execPath, [join(repoRoot(), path), ...args], { cwd, stdio: "inherit" });
-  if (status !== 0) process.exitCode = status ?? 1;
+  const { code } = tryProgramSync([process.execPath, join(repoRoot(), path), ...args], { cwd, stdio: "inherit" });
+  if (code !== 0) process.exitCode = code;
 }
 
 function testCommand(): Command {

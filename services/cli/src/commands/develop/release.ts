@@ -1,7 +1,7 @@
-import { spawnSync } from "node:child_process";
 import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { VERSION } from "@trireme/base";
+import { tryProgramSync } from "@trireme/system";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { renderManPage } from "../../completion/man-page.ts";
 import { cliError } from "../../errors/problem.ts";
@@ -41,11 +41,11 @@ export function releaseCommand(): Command {
       const builder = join(repoRoot(), "deploy/release/build.ts");
       const args = [builder, dir, as, ...ARCHITECTURES.filter((one) => arch.includes(one))];
       rmSync(join(dir, "SHA256SUMS.sig"), { force: true });
-      if (spawnSync(process.execPath, args, { stdio: "inherit" }).status !== 0)
+      if (tryProgramSync([process.execPath, ...args], { stdio: "inherit" }).code !== 0)
         throw cliError("setup-failed", "failed to build the release; see above", { place: builder });
       if (sign !== undefined) signRelease(dir, sign);
       const verdict = join(repoRoot(), "test/runner/verdict.ts");
-      if (spawnSync(process.execPath, [verdict], { stdio: ["ignore", 2, 2] }).status !== 0)
+      if (tryProgramSync([process.execPath, verdict], { stdio: ["ignore", 2, 2] }).code !== 0)
         throw cliError("setup-failed", "failed to read the record of the tests; see above", { place: verdict });
     });
 }
@@ -53,7 +53,7 @@ export function releaseCommand(): Command {
 /** Writes SHA256SUMS.sig, which install.sh verifies. */
 export function signRelease(dir: string, key: string): void {
   const args = ["-q", "-Y", "sign", "-n", "trireme-release", "-f", key, join(dir, "SHA256SUMS")];
-  if (spawnSync("ssh-keygen", args, { stdio: "inherit" }).status === 0) return;
+  if (tryProgramSync(["ssh-keygen", ...args], { stdio: "inherit" }).code === 0) return;
   throw cliError("setup-failed", "failed to sign the release", {
     place: key,
     fix: "install openssh-client, and name a key from `ssh-keygen -t ed25519`",

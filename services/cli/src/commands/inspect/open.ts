@@ -1,7 +1,7 @@
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Service } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
+import { startProgram } from "@trireme/system";
 import { Command } from "commander";
 import { cliError } from "../../errors/problem.ts";
 import { podUrls } from "../../manifests/pod-urls.ts";
@@ -62,7 +62,7 @@ export async function openBrowser(url: string): Promise<void> {
   const program = BROWSER || (process.platform === "darwin" ? "open" : (DISPLAY || WAYLAND_DISPLAY) && "xdg-open");
   if (!program) return printNote("No browser was started, because neither DISPLAY nor BROWSER is set.");
   try {
-    await once(spawn(program, [url], { stdio: "ignore", detached: true }), "spawn");
+    await once(startProgram([program, url], { stdio: "ignore", detached: true }), "spawn");
   } catch (thrown) {
     printNote(`Failed to start a browser: ${errorFrom(thrown).message}`);
   }

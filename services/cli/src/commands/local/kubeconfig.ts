@@ -1,6 +1,6 @@
-import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { loadKubeconfig } from "@trireme/client";
+import { programError, tryProgramSync } from "@trireme/system";
 import { Command, Option } from "commander";
 import { exportKubeconfig, renewOnServer } from "../../access/export-kubeconfig.ts";
 import { mergeIntoFiles } from "../../access/merge-kubeconfig.ts";
@@ -87,7 +87,9 @@ async function merge(source: string, { kubeconfig, useContext }: KubeconfigOptio
 function becomeCaller(): void {
   const { SUDO_UID: uid, SUDO_GID: gid } = process.env;
   if (process.getuid?.() !== 0 || !uid || !gid || uid === "0") return;
-  process.env.HOME = execFileSync("getent", ["passwd", uid], { encoding: "utf8" }).split(":")[5];
+  const entry = tryProgramSync(["getent", "passwd", uid]);
+  if (entry.code !== 0) throw programError("getent passwd", entry);
+  process.env.HOME = entry.stdout.split(":")[5];
   process.setgroups?.([]);
   process.setgid?.(Number(gid));
   process.setuid?.(Number(uid));

@@ -9,6 +9,7 @@ import {
   stopProcesses,
   waitReady,
 } from "@trireme/machine";
+import { runProgram } from "@trireme/system";
 import { Command } from "commander";
 import { describeRecovery, finishRecovery, isRecovered, recoverServer, serversIn } from "../../backup/recover.ts";
 import { newestServer, withStoreFiles } from "../../backup/store-files.ts";
@@ -24,7 +25,6 @@ import { installedUnit, runningUnit } from "../../machine/install.ts";
 import { rejectOldCluster } from "../../machine/old-cluster.ts";
 import { findPrograms } from "../../machine/programs.ts";
 import { type Progress, createProgress } from "../../progress.ts";
-import { runOk } from "../../shell.ts";
 import { confirm } from "../options/confirm.ts";
 
 const HELP = `
@@ -78,13 +78,13 @@ async function recoverMachine({ dataDir, cgroup, yes }: RecoverOptions, progress
   const unit = runningUnit(host) ?? installedUnit(host);
   await recover(host, yes, progress, async () => {
     // Also without a supervisor, because systemd may be about to restart it.
-    if (unit !== undefined) await runOk(["systemctl", "stop", unit]);
+    if (unit !== undefined) await runProgram(["systemctl", "stop", unit]);
     await stopProcesses(dir, ["supervisor", "control", "store", "nats"]);
   });
   if (!(await isLocalAddress(host.address))) {
     process.stdout.write(`start it at its new address: tri server --address NEW${dataDirFlag(dir)} --install\n`);
   } else if (unit !== undefined || readLivePid(`${dir}/run/supervisor.pid`) !== undefined) {
-    if (unit !== undefined) await runOk(["systemctl", "start", unit]);
+    if (unit !== undefined) await runProgram(["systemctl", "start", unit]);
     await progress.step(`${host.name} ready`, () => waitReady(host));
   } else process.stdout.write(`start it: tri server${dataDirFlag(dir)} --install\n`);
 }

@@ -3,11 +3,11 @@
 import { existsSync, readdirSync } from "node:fs";
 import { TriremeError, sleep } from "@trireme/base";
 import { PORTS, findProgram, readLivePid, signalProcess } from "@trireme/machine";
+import { tryProgram } from "@trireme/system";
 import { listenError } from "../../doctor/ports.ts";
 import { repoRoot } from "../../machine/programs.ts";
 import type { Progress } from "../../progress.ts";
 import { maySetUp } from "../../setup/checkout.ts";
-import { run } from "../../shell.ts";
 import { type ClusterShape, FIRST_SERVER } from "../cluster-plan.ts";
 
 /** Linux delivers all of 127.0.0.0/8 locally. */
@@ -39,7 +39,9 @@ export async function provideNats(progress: Progress): Promise<void> {
   let reason = "nats-server is not installed";
   if (maySetUp() && existsSync("/etc/debian_version")) {
     const command = [process.execPath, "deploy/images/fetch-program.ts", "nats-server", `${repoRoot()}/.tools/bin`];
-    const { code, stderr } = await progress.step("download nats-server", () => run(command, "", { cwd: repoRoot() }));
+    const { code, stderr } = await progress.step("download nats-server", () =>
+      tryProgram(command, { cwd: repoRoot() }),
+    );
     if (hasNats()) return;
     if (code !== 0) reason += `, and its download failed (${stderr.trim().split("\n").at(-1)})`;
   }

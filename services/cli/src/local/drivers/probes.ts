@@ -1,4 +1,4 @@
-import { spawnSync } from "node:child_process";
+import { tryProgramSync } from "@trireme/system";
 import { type Obstacle, containerObstacle } from "../../doctor/privileges.ts";
 import type { DriverProbes } from "./choose.ts";
 
@@ -13,9 +13,9 @@ export const PROBES: DriverProbes = {
 };
 
 function dockerObstacle(): Obstacle | undefined {
-  const { error, status, stderr } = spawnSync("docker", ["version"], { encoding: "utf8", timeout: DOCKER_TIMEOUT_MS });
-  if (status === 0) return undefined;
-  if (error !== undefined && (error as NodeJS.ErrnoException).code !== "ETIMEDOUT") {
+  const { code, error, hasTimedOut, stderr } = tryProgramSync(["docker", "version"], { timeout: DOCKER_TIMEOUT_MS });
+  if (code === 0) return undefined;
+  if (error !== undefined && !hasTimedOut) {
     return { cause: "Docker is not installed", fix: "install Docker" };
   }
   if (/permission denied/i.test(stderr)) {

@@ -2,8 +2,9 @@ import { existsSync, readFileSync, realpathSync, rmSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { TriremeError, sleep } from "@trireme/base";
 import { type ChildSpec, findProgram, stopProcesses, writeIfChanged } from "@trireme/machine";
+import { runProgram } from "@trireme/system";
 import { cliError } from "../../errors/problem.ts";
-import { runOk, runScript } from "../../shell.ts";
+import { runScript } from "../../shell.ts";
 import type { ClusterPlan, HostPlan } from "../cluster-plan.ts";
 import {
   UPLINK_DEVICE,
@@ -91,7 +92,7 @@ export function uplinkChild(plan: ClusterPlan): ChildSpec {
 /** Waits until slirp4netns has opened the tap device. */
 export async function waitForUplink(plan: ClusterPlan): Promise<void> {
   const deadline = performance.now() + START_MS;
-  while (!(await runOk(["ip", "-n", plan.fabric.netns, "link", "show", UPLINK_DEVICE])).includes("LOWER_UP")) {
+  while (!(await runProgram(["ip", "-n", plan.fabric.netns, "link", "show", UPLINK_DEVICE])).includes("LOWER_UP")) {
     if (performance.now() > deadline) {
       throw new TriremeError("Timeout", `${PROGRAM} did not start in time; see ${uplinkChild(plan).logFile}`);
     }

@@ -1,8 +1,8 @@
-import { spawn, spawnSync } from "node:child_process";
 // oxlint-disable-next-line no-restricted-imports -- sets the time of a file before it appears
 import { existsSync, readFileSync, renameSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { constants, setPriority, uptime } from "node:os";
 import { TriremeError } from "@trireme/base";
+import { startProgram, tryProgramSync } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 
 /**
@@ -65,7 +65,10 @@ export class Watchdog {
   /** Starts the process if a deadline is set and it does not run. */
   revive(): void {
     if (read(this.file) === "" || this.pid() !== undefined) return;
-    const child = spawn("sh", ["-c", SCRIPT, "trireme-watchdog", this.file], { detached: true, stdio: "ignore" });
+    const child = startProgram(["sh", "-c", SCRIPT, "trireme-watchdog", this.file], {
+      detached: true,
+      stdio: "ignore",
+    });
     child.on("error", (err) => this.log.error("failed to start fencing watchdog", { err })).unref();
     if (child.pid === undefined) throw new TriremeError("ServiceUnavailable", "the fencing watchdog did not start");
     this.started = child.pid;
@@ -83,7 +86,7 @@ export class Watchdog {
    */
   private killIfExpired(): void {
     if ((statSync(this.file, { throwIfNoEntry: false })?.mtimeMs ?? Infinity) > uptime() * 1000) return;
-    const { error } = spawnSync("sh", ["-c", KILL, "trireme-fence", this.file], { stdio: "ignore" });
+    const { error } = tryProgramSync(["sh", "-c", KILL, "trireme-fence", this.file], { stdio: "ignore" });
     if (error !== undefined) throw error;
     this.log.warn("fencing deadline has passed, killed fenced pods");
   }

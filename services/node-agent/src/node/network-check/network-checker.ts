@@ -1,8 +1,8 @@
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
+import { startProgram } from "@trireme/system";
 import { sendJson } from "../../cluster/http-json.ts";
 import {
   HTTP_STATUS,
@@ -243,7 +243,8 @@ async function sendAll(paths: readonly Path[], probes: Probes, timeoutMs: number
 
 /** Starts to trace packets. Returns a function that returns the chains that have dropped those of the addresses. */
 async function startTrace(addresses: readonly string[], defer: Defer): Promise<() => FirewallChain[]> {
-  const child = spawn("setpriv", ["--pdeathsig", "KILL", "nft", "monitor", "trace"], {
+  const child = startProgram(["nft", "monitor", "trace"], {
+    endsWithParent: true,
     stdio: ["ignore", "pipe", "ignore"],
   });
   await once(child, "spawn");

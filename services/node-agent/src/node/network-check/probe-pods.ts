@@ -1,13 +1,12 @@
-import { type ChildProcessByStdio, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { readFile, readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import type { Readable, Writable } from "node:stream";
 import { type Ipv4, parseIpv4 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { runTool } from "@trireme/machine";
+import { startProgram } from "@trireme/system";
 import { runCniPlugin } from "../../traffic/network/cni.ts";
 import { CONFLIST_FILE } from "../../traffic/network/pod-network.ts";
 import { type Attempt, attempt } from "./attempt.ts";
@@ -93,8 +92,7 @@ export class ProbePods {
 }
 
 async function startProcess(defer: Defer): Promise<Pick<Probe, "send"> & { pid: number }> {
-  const args = ["--net", process.execPath, "-e", PROGRAM];
-  const child: ChildProcessByStdio<Writable, Readable, null> = spawn("unshare", args, {
+  const child = startProgram(["unshare", "--net", process.execPath, "-e", PROGRAM], {
     stdio: ["pipe", "pipe", "ignore"],
     timeout: LIFETIME_MS,
   });

@@ -1,10 +1,11 @@
-import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { basename } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { TriremeError } from "@trireme/base";
 import { confined, findProgram } from "@trireme/machine";
+import { startProgram } from "@trireme/system";
 import type { CopierConfig, CopierRequest, PassResult } from "./copier/main.ts";
 import { LIFETIME, unlessStuck } from "../volumes/driver-mounts.ts";
 
@@ -50,7 +51,7 @@ export class Copier {
     const command = confined(process.execPath, args, { mounts, programs: ["rsync", "sync"] });
     this.path = path;
     // The copier ends with the agent, so that two copiers never write one copy.
-    this.child = spawn("setpriv", [...LIFETIME, ...command.flat()], { env: { PATH: process.env["PATH"] } });
+    this.child = startProgram([...LIFETIME, ...command.flat()], { env: { PATH: process.env["PATH"] } });
     const record = (text: unknown): void =>
       void (this.errors = (this.errors + String(text)).slice(0, MAX_ERROR_CHARACTERS));
     this.child.on("error", record).stderr.on("data", record);

@@ -1,10 +1,10 @@
 /** Operations on mounts whose storage may be unreachable. Only child processes access them. Paths must be canonical. */
-import { execFile } from "node:child_process";
 import { mkdir, readdir, rmdir, unlink } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { TriremeError } from "@trireme/base";
 import { dependent, mountPoints } from "@trireme/machine";
+import { type RunOptions, runProgram } from "@trireme/system";
 import { ifAbsent } from "../volumes/claim-links.ts";
 import { isInside } from "../volumes/folders.ts";
 import { type VolumeStats, statsOf } from "../volumes/plugin.ts";
@@ -16,25 +16,26 @@ export const OPERATION_MS = 120_000;
 const GROUP_MS = 3600_000;
 
 /** Runs a program, and kills it after the timeout. Settles only once it has exited, so that blocked ones never add up. */
-export function runChild(command: readonly string[], signal?: AbortSignal, timeout = OPERATION_MS): Promise<string> {
-  return new Promise((resolve, reject) => {
-    signal?.throwIfAborted();
-    const kill = (): void => void child.kill("SIGKILL");
-    signal?.addEventListener("abort", kill);
-    const child = execFile(...dependent(command), { timeout, killSignal: "SIGKILL" }, (error, output, errors) => {
-      signal?.removeEventListener("abort", kill);
-      if (error === null) resolve(output);
-      else if (signal?.aborted) reject(new TriremeError("Cancelled", "the pod has ended"));
-      else if (error.killed) reject(new TriremeError("Timeout", `no response within ${timeout / 1000} s`));
-      else reject(new TriremeError("InternalError", errors.trim() || error.message));
-    });
+export function runChild(command: readonly string[], signal?: AbortSignal, more: RunOptions = {}): Promise<string> {
+  const options: RunOptions = {
+    name: basename(command[0]!),
+    signal,
+    timeout: OPERATION_MS,
+    killSignal: "SIGKILL",
+    ...more,
+  };
+  return runProgram(dependent(command), options).catch((thrown: unknown) => {
+    throw signal?.aborted ? new TriremeError("Cancelled", "the pod has ended") : thrown;
   });
 }
 
 export async function runHelper(request: HelperRequest, signal: AbortSignal): Promise<void> {
   const file = import.meta.url.endsWith(".ts") ? "./helper/main.ts" : "./volume-helper.mjs";
   const command = [process.execPath, fileURLToPath(new URL(file, import.meta.url)), JSON.stringify(request)];
-  await runChild(command, signal, request.type === "group" ? GROUP_MS : OPERATION_MS);
+  await runChild(command, signal, {
+    name: "volume-helper",
+    timeout: request.type === "group" ? GROUP_MS : OPERATION_MS,
+  });
 }
 
 export async function readStats(path: string, signal: AbortSignal): Promise<VolumeStats> {

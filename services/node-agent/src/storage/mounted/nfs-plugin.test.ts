@@ -64,7 +64,7 @@ it("mounts an inline export without setuid files and devices", async () => {
 });
 
 it.each([
-  ["nas", "echo refused >&2; exit 32", "NFS server nas: refused"],
+  ["nas", "echo refused >&2; exit 32", "NFS server nas: mount.nfs failed: exit code 32: refused"],
   ["nas", "exit 0", "nothing was mounted"],
   ["-obind", "exit 0", "neither a host name nor an IP address"],
 ])("fails for the server %s if mount.nfs runs `%s`", async (server, script, message) => {

@@ -4,11 +4,11 @@ import { type FileHandle, mkdir, open, readFile, rename, statfs, symlink, writeF
 import { basename, dirname, join } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { confined } from "@trireme/machine";
-import { syncDirectory } from "@trireme/system";
+import { runProgram, syncDirectory } from "@trireme/system";
 import { workspacePath } from "../volumes/claims.ts";
 import { type Folder, openFolder } from "../volumes/folders.ts";
 import { childOf } from "../volumes/safe-path.ts";
-import { OLD, entriesOf, find, flush, run, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
+import { OLD, entriesOf, find, flush, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
 import { VolumeFiles } from "./volume-files.ts";
 
 export interface Switch {
@@ -117,7 +117,8 @@ function inFolder(live: Switch["live"], other: string, lock: string, script: str
       { source: other, target: "/other", isWritable: true },
     ];
     const programs = ["cp", "find", "sync"];
-    return run("flock", [lock, ...confined("sh", ["-ec", `PATH=/bin; ${script}`], { mounts, programs }).flat()]);
+    const command = confined("sh", ["-ec", `PATH=/bin; ${script}`], { mounts, programs });
+    return runProgram(["flock", lock, ...command.flat()], { name: "sh" });
   });
 }
 

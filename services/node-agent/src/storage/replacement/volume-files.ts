@@ -3,8 +3,8 @@ import type { PersistentVolume } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { IMPORT_STAGING, isDriverVolume } from "@trireme/extensions";
 import { type ConfinedMount, confined } from "@trireme/machine";
-import { type DriverMounts, LIFETIME } from "../volumes/driver-mounts.ts";
-import { run } from "./workspace.ts";
+import { runProgram } from "@trireme/system";
+import { type DriverMounts, LIFETIME, unlessStuck } from "../volumes/driver-mounts.ts";
 
 const PROGRAMS = ["chown", "cp", "du", "find", "mktemp", "rmdir", "stat", "sync"];
 const FIRST_ENTRY = `find /live -mindepth 1 -maxdepth 1 ! -name lost+found ! -name ${IMPORT_STAGING} -print -quit`;
@@ -77,7 +77,8 @@ export class VolumeFiles {
     return this.use(outer, (source, signal) => {
       const mounts = [{ source, target: "/live", isWritable: true }, ...others];
       const command = confined("sh", ["-ec", `PATH=/bin; ${script}`], { mounts, programs });
-      return run("setpriv", [...LIFETIME, ...command.flat()], signal);
+      const running = runProgram([...LIFETIME, ...command.flat()], { name: "sh", signal, killSignal: "SIGKILL" });
+      return unlessStuck(running, signal);
     });
   }
 }

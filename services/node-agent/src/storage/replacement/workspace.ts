@@ -2,43 +2,26 @@
  * The folder of one request for one volume, which no pod can reach. Its entry `new` is complete and on disk, and `old`
  * is the data from before the switch. Both appear only by a rename. All other entries are temporary.
  */
-import { execFile } from "node:child_process";
 import type { Stats } from "node:fs";
 // oxlint-disable-next-line no-restricted-imports -- renames the folders of volumes
 import { lstat, mkdtemp, readdir, readlink, realpath, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import { TriremeError } from "@trireme/base";
+import { runProgram } from "@trireme/system";
 import { workspacePath } from "../volumes/claims.ts";
 import { removeTree } from "../volumes/mounts.ts";
-import { unlessStuck } from "../volumes/driver-mounts.ts";
 
 export const NEW = "new";
 export const OLD = "old";
 /** Keeps a workspace inside of a project out of its commits. */
 const IGNORE = ".gitignore";
 
-/** Runs a program without a time limit, since its work grows with the volume. */
-export async function run(command: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
-  signal?.throwIfAborted();
-  const running = promisify(execFile)(command, args);
-  const kill = (): boolean => running.child.kill("SIGKILL");
-  signal?.addEventListener("abort", kill);
-  const ended = signal
-    ? unlessStuck(running, signal).finally(() => signal.removeEventListener("abort", kill))
-    : running;
-  const { stdout } = await ended.catch((cause: Error & { stderr?: string }) => {
-    throw new TriremeError("InternalError", cause.stderr?.trim() || cause.message, { cause });
-  });
-  return stdout;
-}
-
 /** Flushes the file system of a path. */
-export const flush = (path: string): Promise<string> => run("sync", ["-f", path]);
+export const flush = (path: string): Promise<string> => runProgram(["sync", "-f", path]);
 
 /** Returns the bytes that a tree occupies. If a file vanishes, du prints the total of the others and exits with 1. */
 export async function sizeOf(path: string): Promise<number> {
-  return Number.parseInt(await run("sh", ["-c", 'du -sxB1 -- "$0" || [ -e "$0" ]', path]), 10);
+  return Number.parseInt(await runProgram(["sh", "-c", 'du -sxB1 -- "$0" || [ -e "$0" ]', path]), 10);
 }
 
 /** Returns undefined only if the path does not exist. */

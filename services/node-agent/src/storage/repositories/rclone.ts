@@ -1,10 +1,10 @@
-import { spawn } from "node:child_process";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type ClientHttp2Session, type IncomingHttpHeaders, connect } from "node:http2";
 import { Duplex } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { TriremeError } from "@trireme/base";
 import { dependent } from "@trireme/machine";
+import { startProgram } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 
 /** An idle server is stopped, since it needs about 50 MB of memory. */
@@ -43,7 +43,7 @@ export class Rclone {
   }
 
   private start(): ClientHttp2Session {
-    const child = spawn(...dependent([...SERVE, this.root]), { env: { PATH: process.env["PATH"], HOME: "/" } });
+    const child = startProgram(dependent([...SERVE, this.root]), { env: { PATH: process.env["PATH"], HOME: "/" } });
     const createConnection = (): Duplex => Duplex.from({ readable: child.stdout, writable: child.stdin });
     const session = connect("http://rclone", { createConnection });
     child.stderr.setEncoding("utf8").on("data", (output: string) => {

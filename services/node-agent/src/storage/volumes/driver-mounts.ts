@@ -2,18 +2,17 @@
  * Gives backups and replacements the files of a CSI or NFS volume through the mount of a pod. Only child processes
  * access such a mount, since it can hang.
  */
-import { execFile } from "node:child_process";
 import { realpathSync } from "node:fs";
 import { relative } from "node:path";
-import { promisify } from "node:util";
 import { type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
 import { TriremeError, sleep } from "@trireme/base";
 import { isMountPod } from "@trireme/extensions";
 import { mountsBelow } from "@trireme/machine";
 import { claimNamesOf } from "@trireme/scheduling";
+import { runProgram } from "@trireme/system";
 
-/** Arguments of setpriv. The program and its children end with the agent, and with the first process. */
-export const LIFETIME = ["--pdeathsig", "KILL", "unshare", "--pid", "--kill-child"];
+/** Precedes a command. The program and its children end with the agent, and with the first process. */
+export const LIFETIME = ["setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--kill-child"];
 /** How long a killed process may take to end. One that waits for a dead mount may never do so. */
 const KILL_MS = 5000;
 /** `mountMs` covers the attachment of a disk, and `replyMs` the failover of a storage server. */
@@ -105,11 +104,11 @@ export class DriverMounts {
     // A probe that hangs would keep the mount busy.
     const limit = { timeout: this.times.replyMs, killSignal: "SIGKILL" } as const;
     const running =
-      this.probes.get(path) ?? promisify(execFile)("stat", ["-f", path], limit).finally(() => this.probes.delete(path));
+      this.probes.get(path) ?? runProgram(["stat", "-f", path], limit).finally(() => this.probes.delete(path));
     this.probes.set(path, running);
     const replied = new AbortController();
-    const fail = (cause?: { stderr?: string } | void): never => {
-      const reason = cause?.stderr?.trim() || "check its server or driver";
+    const fail = (cause?: TriremeError | void): never => {
+      const reason = cause?.code === "InternalError" ? cause.message : "check its server or driver";
       throw new TriremeError("ServiceUnavailable", `${subjectOf(volume)} does not respond: ${reason}`, { cause });
     };
     const late = sleep(limit.timeout, AbortSignal.any([signal, replied.signal])).then(fail);

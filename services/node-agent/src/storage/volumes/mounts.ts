@@ -1,10 +1,7 @@
-import { execFile } from "node:child_process";
 import { mkdir, realpath } from "node:fs/promises";
-import { promisify } from "node:util";
 import { TriremeError } from "@trireme/base";
 import { mountPoints, mountsBelow } from "@trireme/machine";
-
-const run = promisify(execFile);
+import { runProgram } from "@trireme/system";
 
 export interface TmpfsOptions {
   /** Size limit. Defaults to the kernel's default of half the machine's memory. */
@@ -19,7 +16,7 @@ export async function mountTmpfs(dir: string, { sizeBytes, noSwap = false }: Tmp
   if (await isMountPoint(dir)) return;
   const options = ["mode=1777", ...(sizeBytes === undefined ? [] : [`size=${sizeBytes}`])];
   const mount = (more: readonly string[]): Promise<unknown> =>
-    run("mount", ["-t", "tmpfs", "-o", [...options, ...more].join(), "tmpfs", dir]);
+    runProgram(["mount", "-t", "tmpfs", "-o", [...options, ...more].join(), "tmpfs", dir]);
   if (!noSwap) return void (await mount([]));
   // Kernels before 6.4 do not support `noswap`. On those, Secrets may be swapped to disk, as with kubelet.
   await mount(["noswap"]).catch(() => mount([]));
@@ -27,13 +24,13 @@ export async function mountTmpfs(dir: string, { sizeBytes, noSwap = false }: Tmp
 
 /** Bind-mounts an open file or directory on an existing target, even if its path has changed. */
 export async function bindDescriptor(fd: number, target: string): Promise<void> {
-  await run("mount", ["--no-canonicalize", "--bind", `/proc/${process.pid}/fd/${fd}`, target]);
+  await runProgram(["mount", "--no-canonicalize", "--bind", `/proc/${process.pid}/fd/${fd}`, target]);
 }
 
 /** Unmounts a directory and everything below it. */
 export async function unmountAll(dir: string): Promise<void> {
-  for (const mount of mountsBelow(dir)) await run("umount", [mount]);
-  while (await isMountPoint(dir)) await run("umount", [dir]);
+  for (const mount of mountsBelow(dir)) await runProgram(["umount", mount]);
+  while (await isMountPoint(dir)) await runProgram(["umount", dir]);
 }
 
 async function isMountPoint(dir: string): Promise<boolean> {
@@ -54,5 +51,5 @@ export async function removeTree(dir: string): Promise<void> {
   const left = mountsBelow(dir);
   if (left.length > 0) throw new TriremeError("InternalError", `failed to unmount ${left.join(", ")}`);
   // `fs.rm` uses full paths, so it fails for trees deeper than PATH_MAX, which containers can create.
-  await run("rm", ["-rf", "--one-file-system", dir]);
+  await runProgram(["rm", "-rf", "--one-file-system", dir]);
 }

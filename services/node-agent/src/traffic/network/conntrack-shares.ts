@@ -4,13 +4,11 @@
  * The agent counts the entries itself. nftables' `ct count` omits those in TIME_WAIT, and searches a list of all
  * connections of a key for new ones, which takes milliseconds.
  */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { createInterface } from "node:readline";
 import type { Ipv4, Pod } from "@trireme/api";
-import { type Clock, TriremeError, untilNextPeriod } from "@trireme/base";
+import { type Clock, untilNextPeriod } from "@trireme/base";
 import { runTool } from "@trireme/machine";
+import { runProgram } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import { renderReplacement } from "./nft-table.ts";
 
@@ -94,20 +92,15 @@ function readSysctl(name: "max" | "count"): number {
   }
 }
 
-/** Counts by namespace the entries of the connections that pods have opened. The list is too long for `runTool`. */
+/** Counts by namespace the entries of the connections that pods have opened. The list is too long to keep. */
 async function countEntries(pods: ReadonlyMap<string, Pod>): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
-  const child = spawn("conntrack", ["-L", "-f", "ipv4"], {
-    stdio: ["ignore", "pipe", "ignore"],
-    timeout: LIST_TIMEOUT_MS,
-  });
-  createInterface({ input: child.stdout }).on("line", (line) => {
+  const onLine = (line: string): void => {
     // The first source is that of the original direction.
     const namespace = pods.get(/ src=(\S+)/.exec(line)?.[1] ?? "")?.metadata.namespace;
     if (namespace !== undefined) counts.set(namespace, (counts.get(namespace) ?? 0) + 1);
-  });
-  const [code] = await once(child, "close");
-  if (code !== 0) throw new TriremeError("InternalError", "conntrack -L failed");
+  };
+  await runProgram(["conntrack", "-L", "-f", "ipv4"], { onLine, timeout: LIST_TIMEOUT_MS });
   return counts;
 }
 

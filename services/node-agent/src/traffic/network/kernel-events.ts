@@ -1,6 +1,6 @@
-import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { Clock } from "@trireme/base";
+import { startProgram } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import { BRIDGE } from "./interfaces.ts";
 
@@ -33,8 +33,7 @@ export class KernelNetworkMonitor {
 
   start(): void {
     const command = ["ip", "-oneline", "monitor", "link", "address", "route"];
-    // The monitor must not outlive the agent.
-    const child = spawn("setpriv", ["--pdeathsig", "KILL", ...command], { stdio: ["ignore", "pipe", "ignore"] });
+    const child = startProgram(command, { endsWithParent: true, stdio: ["ignore", "pipe", "ignore"] });
     let err: unknown;
     createInterface({ input: child.stdout }).on("line", (line) => {
       if (!isPodEvent(line)) this.onChange(line);

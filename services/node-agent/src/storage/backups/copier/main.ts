@@ -4,6 +4,7 @@
  *
  * Paths are relative, and hold one byte per character, since names need not be UTF-8.
  */
+/* oxlint-disable no-restricted-imports -- its sandbox has no library */
 import { spawnSync } from "node:child_process";
 import fs, { type BigIntStats as Stats } from "node:fs";
 import { createInterface } from "node:readline";
