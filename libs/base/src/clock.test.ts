@@ -1,5 +1,5 @@
-import { expect, it, vi } from "vitest";
-import { type Clock, ManualClock, afterIterations } from "./index.ts";
+import { describe, expect, it, vi } from "vitest";
+import { type Clock, ManualClock, TriremeError, afterIterations, pollUntil, retryUntil } from "./index.ts";
 
 it("afterIterations expires on time, unless it is cancelled", () => {
   const clock = new ManualClock();
@@ -28,4 +28,47 @@ it("afterIterations does not expire during one stall of the process", () => {
   expect(onTimeout).not.toHaveBeenCalled();
   manual.advance(500);
   expect(onTimeout).toHaveBeenCalledOnce();
+});
+
+describe("pollUntil", () => {
+  /** Returns options with a clock that skips each wait. */
+  function instant() {
+    const clock = new ManualClock();
+    clock.after = (ms, callback) => (clock.advance(ms), callback(), () => undefined);
+    return { intervalMs: 10, timeoutMs: 25, clock };
+  }
+
+  it("returns the first result that is neither false nor undefined", async () => {
+    const results = [false, undefined, 0, 1];
+    expect(await pollUntil(() => results.shift(), instant())).toBe(0);
+  });
+
+  it("checks at once, and once more after the timeout", async () => {
+    const options = instant();
+    const times: number[] = [];
+    expect(await pollUntil(() => void times.push(options.clock.monotonic()), options)).toBeUndefined();
+    expect(times).toEqual([0, 10, 20, 30]);
+  });
+
+  it("throws Timeout with the message", async () => {
+    const polling = pollUntil(() => false, { ...instant(), message: () => "late" });
+    await expect(polling).rejects.toMatchObject({ code: "Timeout", message: "late" });
+  });
+
+  it.each([{}, { clock: new ManualClock() }])("throws the reason of an abort", async (options) => {
+    const abort = new AbortController();
+    const wait = { intervalMs: 60_000, timeoutMs: Infinity, signal: abort.signal, ...options };
+    await expect(pollUntil(() => abort.abort(new Error("stop")), wait)).rejects.toThrow("stop");
+  });
+
+  it.each([
+    ["ServiceUnavailable", 4],
+    ["Forbidden", 1],
+  ] as const)("throws %s after %i attempts", async (code, attempts) => {
+    const request = vi.fn(() => Promise.reject(new TriremeError(code, "no")));
+    await expect(retryUntil(request, { ...instant(), retryIf: (error) => error.retryable })).rejects.toMatchObject({
+      code,
+    });
+    expect(request).toHaveBeenCalledTimes(attempts);
+  });
 });

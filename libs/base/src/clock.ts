@@ -1,3 +1,6 @@
+import { TriremeError, errorFrom } from "./error.ts";
+import { untilAborted } from "./until-aborted.ts";
+
 /** Source of time. Code that does I/O takes a Clock; pure code takes `now` as a number. */
 export interface Clock {
   /** Wall-clock milliseconds since the epoch, for timestamps. Not for durations: it may jump. */
@@ -110,4 +113,51 @@ export function afterIterations(clock: Clock, ms: number, onTimeout: () => void)
   };
   wait(ITERATIONS);
   return () => cancel();
+}
+
+export interface PollOptions {
+  readonly intervalMs: number;
+  readonly timeoutMs: number;
+  /** If the timeout passes, a Timeout with this message is thrown. */
+  readonly message?: string | (() => string);
+  /** Selects the errors of the check that mean "not yet". Such an error is thrown only after the timeout. */
+  readonly retryIf?: (error: TriremeError) => boolean;
+  /** An abort ends the wait between two checks, and its reason is thrown. */
+  readonly signal?: AbortSignal;
+  /** Defaults to the system's time, with timers that keep the process alive. */
+  readonly clock?: Clock;
+}
+
+type Check<T> = () => T | false | undefined | Promise<T | false | undefined>;
+
+/**
+ * Repeats `check` until it returns neither false nor undefined, and returns that result. The first check runs at once.
+ * Without a `message`, returns undefined if a check fails after the timeout.
+ */
+export function pollUntil<T>(
+  check: Check<T>,
+  options: PollOptions & Required<Pick<PollOptions, "message">>,
+): Promise<T>;
+export function pollUntil<T>(check: Check<T>, options: PollOptions): Promise<T | undefined>;
+export async function pollUntil<T>(check: Check<T>, options: PollOptions): Promise<T | undefined> {
+  const { intervalMs, timeoutMs, message, retryIf, signal, clock } = options;
+  const now = (): number => clock?.monotonic() ?? performance.now();
+  const deadline = now() + timeoutMs;
+  for (;;) {
+    try {
+      const result = await check();
+      if (result !== false && result !== undefined) return result;
+      if (now() >= deadline) break;
+    } catch (thrown) {
+      if (!retryIf?.(errorFrom(thrown)) || now() >= deadline) throw thrown;
+    }
+    await (clock ? untilAborted(sleepOn(clock, intervalMs), signal) : sleep(intervalMs, signal));
+  }
+  if (message !== undefined) throw new TriremeError("Timeout", typeof message === "string" ? message : message());
+  return undefined;
+}
+
+/** Repeats an idempotent request while `retryIf` selects its error. Throws the last error after the timeout. */
+export async function retryUntil<T>(request: () => Promise<T>, options: Omit<PollOptions, "message">): Promise<T> {
+  return (await pollUntil(async () => ({ value: await request() }), options))!.value;
 }

@@ -15,6 +15,8 @@ export {
   MAX_TIMEOUT_MS,
   afterIterations,
   cpuTime,
+  pollUntil,
+  retryUntil,
   sleep,
   sleepOn,
   systemClock,

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { sleep } from "@trireme/base";
+import { pollUntil, sleep } from "@trireme/base";
 
 /**
  * Returns the mount points of all cgroup hierarchies: one per v1 controller, plus the unified v2 hierarchy. A hybrid
@@ -170,10 +170,10 @@ export async function terminateGroups(
   roots = cgroupRoots(),
 ): Promise<boolean> {
   for (const group of groups) signalGroup(group, "SIGTERM", roots);
-  const deadline = performance.now() + graceMs;
   const hasExited = (group: string): boolean => [...processesIn(group, roots)].every(isIgnored);
-  while (!groups.every(hasExited) && performance.now() < deadline) await sleep(TERMINATE_POLL_MS);
-  return groups.every(hasExited);
+  return (
+    (await pollUntil(() => groups.every(hasExited), { intervalMs: TERMINATE_POLL_MS, timeoutMs: graceMs })) ?? false
+  );
 }
 
 /** Kills processes in `group` until it is empty. Returns the pids of any that remain after two seconds. */

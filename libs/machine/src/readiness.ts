@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { Agent, type RequestOptions, request } from "node:https";
 import { createSecureContext } from "node:tls";
-import { TriremeError, sleep } from "@trireme/base";
+import { pollUntil } from "@trireme/base";
 import { type Machine, PORTS, isNode } from "./machine.ts";
 
 /** Startup usually takes seconds, but minutes on an overloaded machine. */
@@ -16,15 +16,11 @@ export async function waitReady(host: Machine): Promise<void> {
   for (const endpoint of endpointsOf(host)) {
     // Reuse the connection, because handshakes slow down a starting machine.
     const agent = new Agent({ keepAlive: true, secureContext: createSecureContext(endpoint) });
-    while (!(await respondsOk({ host: host.address, ...endpoint, agent }))) {
-      if (performance.now() > deadline) {
-        throw new TriremeError(
-          "Timeout",
-          `${host.role} "${host.name}" did not become ready in time; see the logs in ${host.dir}/log`,
-        );
-      }
-      await sleep(POLL_MS);
-    }
+    await pollUntil(() => respondsOk({ host: host.address, ...endpoint, agent }), {
+      intervalMs: POLL_MS,
+      timeoutMs: deadline - performance.now(),
+      message: `${host.role} "${host.name}" did not become ready in time; see the logs in ${host.dir}/log`,
+    });
     agent.destroy();
   }
 }

@@ -16,10 +16,10 @@ import {
   SECRETS,
   type Secret,
 } from "@trireme/api";
-import { ignoring } from "@trireme/base";
+import { ignoring, pollUntil } from "@trireme/base";
 import { SETTINGS_CONFIGMAP, clusterSettings, holdsVolumes, isUnfenceable } from "@trireme/extensions";
 import { boundVolumesOf } from "@trireme/scheduling";
-import { type Api, type Print, sleep } from "./port.ts";
+import type { Api, Print } from "./port.ts";
 
 export type Role = "server" | "node";
 
@@ -110,10 +110,6 @@ export async function isServing(client: Api, address: string | undefined): Promi
 
 /** Whether the apiserver at this address still serves after the time that the others need to notice a dead one. */
 export async function keepsServing(client: Api, address: string | undefined): Promise<boolean> {
-  const deadline = performance.now() + DETECTION_MS;
-  while (await isServing(client, address)) {
-    if (performance.now() > deadline) return true;
-    await sleep(RETRY_MS);
-  }
-  return false;
+  const hasStopped = async (): Promise<boolean> => !(await isServing(client, address));
+  return !(await pollUntil(hasStopped, { intervalMs: RETRY_MS, timeoutMs: DETECTION_MS }));
 }

@@ -7,7 +7,7 @@ import {
   isPodReady,
   isPodTerminal,
 } from "@trireme/api";
-import { errorFrom, hasCode, ignoring } from "@trireme/base";
+import { errorFrom, hasCode, ignoring, pollUntil } from "@trireme/base";
 import { COPY_LABEL, REPLACE_REQUEST, type ReplaceRequest, progressOf, replaceRequestOf } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { type Api, type Print, problemError, sleep } from "./port.ts";
@@ -175,12 +175,9 @@ async function readyUsers({ client, name, namespace }: Claim, { others = [] }: R
 }
 
 async function awaitRestart(claim: Claim, request: ReplaceRequest, count: number, print: Print): Promise<void> {
-  const deadline = performance.now() + RESTART_TIMEOUT_MS;
-  while ((await readyUsers(claim, request)) < count) {
-    if (performance.now() > deadline)
-      return print(`warning: the volume's pods are not ready yet; see \`tri why -n ${claim.namespace}\``);
-    await sleep(POLL_MS);
-  }
+  const areReady = async (): Promise<boolean> => (await readyUsers(claim, request)) >= count;
+  if (await pollUntil(areReady, { intervalMs: POLL_MS, timeoutMs: RESTART_TIMEOUT_MS })) return;
+  print(`warning: the volume's pods are not ready yet; see \`tri why -n ${claim.namespace}\``);
 }
 
 function failure(claim: Claim, { source }: ReplaceRequest, reason: string): Error {

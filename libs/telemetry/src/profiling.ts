@@ -15,7 +15,7 @@ import {
 } from "node:fs";
 import { constants } from "node:os";
 import { BroadcastChannel, isMainThread } from "node:worker_threads";
-import { TriremeError, sleep } from "@trireme/base";
+import { TriremeError, pollUntil, sleep } from "@trireme/base";
 import type { Logger } from "./log.ts";
 
 /** `cpu` samples stacks. `heap` samples allocations and reports those that are still live at the end. */
@@ -80,14 +80,14 @@ export async function collectProfiles(pid: number, request: ProfileRequest): Pro
     const { uid, gid } = statSync(`/proc/${pid}`);
     for (const path of [`${directory}/${REQUEST_FILE}`, directory]) chownSync(path, uid, gid);
     process.kill(pid, SIGNAL);
-    await sleep(request.seconds * 1000);
-    for (let waitedMs = 0; waitedMs < WRITE_TIMEOUT_MS; waitedMs += POLL_MS) {
-      await sleep(POLL_MS);
+    await sleep(request.seconds * 1000 + POLL_MS);
+    const written = (): string[] | false => {
       const files = readdirSync(directory).filter((file) => file !== REQUEST_FILE);
-      if (files.length === 0 || files.some((file) => file.endsWith(PENDING_SUFFIX))) continue;
-      return new Map(files.map((file) => [file, readWithoutLink(`${directory}/${file}`)]));
-    }
-    throw new TriremeError("Timeout", `process ${pid} wrote no profile; see its log`);
+      return files.length > 0 && !files.some((file) => file.endsWith(PENDING_SUFFIX)) && files;
+    };
+    const message = `process ${pid} wrote no profile; see its log`;
+    const files = await pollUntil(written, { intervalMs: POLL_MS, timeoutMs: WRITE_TIMEOUT_MS, message });
+    return new Map(files.map((file) => [file, readWithoutLink(`${directory}/${file}`)]));
   } finally {
     removeFlat(directory);
   }

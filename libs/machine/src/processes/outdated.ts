@@ -1,5 +1,5 @@
 import { readFileSync, statSync } from "node:fs";
-import { TriremeError, sleep } from "@trireme/base";
+import { pollUntil } from "@trireme/base";
 import { signalProcess } from "../cgroups.ts";
 import { isAlive, readLivePid } from "./process-id.ts";
 import { runsAsRoot } from "./sandbox.ts";
@@ -64,17 +64,17 @@ async function restart(child: ChildSpec): Promise<void> {
   const started = performance.now();
   const elapsed = (): number => performance.now() - started;
   let stopped: number | undefined;
-  // Loop, because the supervisor restarts the old command if it has not reloaded its spec yet.
-  while (isOutdated(child) || readLivePid(child.pidFile) === undefined) {
+  // Repeat, because the supervisor restarts the old command if it has not reloaded its spec yet.
+  const step = (): boolean => {
+    if (!isOutdated(child) && readLivePid(child.pidFile) !== undefined) return true;
     const pid = readLivePid(child.pidFile)?.pid;
     if (pid !== undefined && pid !== stopped) signalProcess(pid, "SIGTERM");
     else if (pid !== undefined && elapsed() > STOP_TIMEOUT_MS) signalProcess(pid, "SIGKILL");
     stopped = pid ?? stopped;
-    if (elapsed() > RESTART_TIMEOUT_MS) {
-      throw new TriremeError("Timeout", `${child.name} did not restart in time; see ${child.logFile}`);
-    }
-    await sleep(POLL_MS);
-  }
+    return false;
+  };
+  const message = `${child.name} did not restart in time; see ${child.logFile}`;
+  await pollUntil(step, { intervalMs: POLL_MS, timeoutMs: RESTART_TIMEOUT_MS, message });
 }
 
 /** Terminates the named processes of a machine one after the other. Their supervisor must be stopped first. */
@@ -83,12 +83,13 @@ export async function stopProcesses(dir: string, names: readonly string[]): Prom
     const id = readLivePid(`${dir}/run/${name}.pid`);
     if (id === undefined) continue;
     signalProcess(id.pid, "SIGTERM");
-    const started = performance.now();
-    while (isAlive(id)) {
-      const elapsed = performance.now() - started;
-      if (elapsed > RESTART_TIMEOUT_MS) throw new TriremeError("Timeout", `${name} (pid ${id.pid}) did not exit`);
-      if (elapsed > STOP_TIMEOUT_MS) signalProcess(id.pid, "SIGKILL");
-      await sleep(POLL_MS);
-    }
+    if (await pollUntil(() => !isAlive(id), { intervalMs: POLL_MS, timeoutMs: STOP_TIMEOUT_MS })) continue;
+    signalProcess(id.pid, "SIGKILL");
+    const message = `${name} (pid ${id.pid}) did not exit`;
+    await pollUntil(() => !isAlive(id), {
+      intervalMs: POLL_MS,
+      timeoutMs: RESTART_TIMEOUT_MS - STOP_TIMEOUT_MS,
+      message,
+    });
   }
 }

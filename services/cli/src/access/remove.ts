@@ -1,5 +1,5 @@
 import { CONFIGMAPS, type ConfigMap, NODES, type Node, isNodeReady } from "@trireme/api";
-import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
+import { TriremeError, errorFrom, hasCode, pollUntil, sleep } from "@trireme/base";
 import { drainNode, setUnschedulable } from "@trireme/controller";
 import { type Members, openMembers } from "@trireme/machine";
 import { type Role, apiserverEndpoints, isServing, removeLostMachine, removeMachine } from "@trireme/operations";
@@ -74,18 +74,16 @@ export async function removeFromStore(at: StoreAccess, name: string): Promise<vo
 }
 
 async function removeMember(members: Members, id: bigint): Promise<void> {
-  const deadline = performance.now() + MEMBER_REMOVAL_TIMEOUT_MS;
-  for (;;) {
-    try {
-      await members.remove(id);
-    } catch (thrown) {
-      // A previous attempt may have succeeded without a response. Check the member list.
-      if (!(await members.list()).some((one) => one.id === id)) return;
-      if (performance.now() > deadline) throw thrown;
-    }
-    if (!(await members.list()).some((one) => one.id === id)) return;
-    await sleep(RETRY_MS);
-  }
+  const isGone = async (): Promise<boolean> => !(await members.list()).some((one) => one.id === id);
+  const remove = async (): Promise<boolean> => {
+    // A previous attempt may have succeeded without a response.
+    await members.remove(id).catch(async (thrown: unknown) => {
+      if (!(await isGone())) throw thrown;
+    });
+    return isGone();
+  };
+  const message = "the store still lists the removed member";
+  await pollUntil(remove, { intervalMs: RETRY_MS, timeoutMs: MEMBER_REMOVAL_TIMEOUT_MS, message, retryIf: () => true });
 }
 
 /** Removes a node: drains it unless `force` is set, and deletes its record and its Node object. */
@@ -132,17 +130,13 @@ async function drain({ client }: Access, node: string): Promise<void> {
 }
 
 async function waitUnlisted(access: Access, address: string | undefined): Promise<void> {
-  const deadline = performance.now() + UNLISTED_TIMEOUT_MS;
-  for (;;) {
-    try {
-      const { endpoints } = await apiserverEndpoints(access.client);
-      if (endpoints?.some((one) => one.addresses.includes(address ?? "")) !== true) return;
-    } catch (thrown) {
-      if (!errorFrom(thrown).retryable) throw thrown;
-    }
-    if (performance.now() > deadline) {
-      throw new TriremeError("Timeout", `${address} is still listed in EndpointSlice default/kubernetes`);
-    }
-    await sleep(RETRY_MS);
-  }
+  const isUnlisted = async (): Promise<boolean> =>
+    !(await apiserverEndpoints(access.client)).endpoints?.some((one) => one.addresses.includes(address ?? ""));
+  const message = `${address} is still listed in EndpointSlice default/kubernetes`;
+  await pollUntil(isUnlisted, {
+    intervalMs: RETRY_MS,
+    timeoutMs: UNLISTED_TIMEOUT_MS,
+    message,
+    retryIf: (error) => error.retryable,
+  });
 }

@@ -1,17 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
-import {
-  CONFIGMAPS,
-  type ConfigMap,
-  HOST_LABEL,
-  NAMESPACES,
-  NODES,
-  type Namespace,
-  type Node,
-  REFRESH_COMPLETED,
-  REFRESH_REQUESTED,
-} from "@trireme/api";
-import { errorFrom, hasCode, sleep } from "@trireme/base";
+import { CONFIGMAPS, type ConfigMap, HOST_LABEL, NAMESPACES, NODES, type Namespace, type Node, REFRESH_COMPLETED, REFRESH_REQUESTED } from "@trireme/api";
+import { errorFrom, hasCode, pollUntil, sleep } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
 import { PORTS } from "@trireme/machine";
 import {
@@ -168,22 +158,14 @@ export class AuthorityRotator {
 
   /** Repeats `attempt` until it returns no problems. Throws them after the timeout. */
   private async until(attempt: (client: ApiClient) => Promise<string[]>, fix: string): Promise<void> {
-    const deadline = performance.now() + this.timeoutMs;
     const { client } = await this.target.open();
-    try {
-      for (;;) {
-        const problems = await attempt(client);
-        if (problems.length === 0) return;
-        if (performance.now() > deadline) {
-          throw cliError("unavailable", [...problems, this.state].join("\n"), {
-            fix: `${fix}, then run this command again;\na machine that returns is still accepted, and continues where it stopped`,
-          });
-        }
-        await sleep(POLL_MS);
-      }
-    } finally {
-      client.close();
-    }
+    let problems: string[] = [];
+    const isDone = async (): Promise<boolean> => (problems = await attempt(client)).length === 0;
+    if (await pollUntil(isDone, { intervalMs: POLL_MS, timeoutMs: this.timeoutMs }).finally(() => client.close()))
+      return;
+    throw cliError("unavailable", [...problems, this.state].join("\n"), {
+      fix: `${fix}, then run this command again;\na machine that returns is still accepted, and continues where it stopped`,
+    });
   }
 }
 

@@ -7,7 +7,7 @@ import {
   SELFSUBJECTACCESSREVIEWS,
   type SelfSubjectAccessReview,
 } from "@trireme/api";
-import { ignoring, sleep } from "@trireme/base";
+import { ignoring, pollUntil } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Storage } from "@trireme/compose";
 import { type CopyMark, VOLUME_ANNOTATIONS, copyMarkOf, unconfirmedCopy } from "@trireme/extensions";
@@ -46,11 +46,9 @@ export async function removeCopy(client: ApiClient, project: string, isDryRun = 
 export async function deleteClone(client: ApiClient, { name, source, uid }: CopyMark): Promise<void> {
   const clones = client.resource<ProjectClone>(PROJECTCLONES, source);
   await ignoring(["Conflict", "NotFound"], clones.delete(name, { preconditions: { uid } }));
-  for (const deadline = performance.now() + REMOVAL_MS; (await readCopyMark(client, name))?.uid === uid;) {
-    if (performance.now() > deadline)
-      throw cliError("not-ready", `${name} is still being removed`, { fix: `see \`tri describe namespace ${name}\`` });
-    await sleep(POLL_MS);
-  }
+  const isGone = async (): Promise<boolean> => (await readCopyMark(client, name))?.uid !== uid;
+  if (await pollUntil(isGone, { intervalMs: POLL_MS, timeoutMs: REMOVAL_MS })) return;
+  throw cliError("not-ready", `${name} is still being removed`, { fix: `see \`tri describe namespace ${name}\`` });
 }
 
 /** A copy gets the files of its own checkout instead of folders, and its volumes have one class whatever the file names. */

@@ -1,14 +1,6 @@
 /** The machines of a cluster, read through ssh on one of its servers, because the API may not be reachable directly. */
-import {
-  type ConfigMap,
-  HOST_LABEL,
-  type Node,
-  SSH_ANNOTATION,
-  findCondition,
-  isNodeReady,
-  parseIpv4,
-} from "@trireme/api";
-import { hasCode, sleep } from "@trireme/base";
+import { type ConfigMap, HOST_LABEL, type Node, SSH_ANNOTATION, findCondition, isNodeReady, parseIpv4 } from "@trireme/api";
+import { hasCode, pollUntil } from "@trireme/base";
 import { type HostData, hostRecordName } from "@trireme/pki";
 import { isSshDestination } from "../access/ssh-tunnel.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
@@ -61,20 +53,20 @@ export async function recordDestinations(server: Remote, machines: readonly Memb
 
 /** Waits until the Nodes of these machines are Ready. Throws with the reason of each one that is not. */
 export async function waitForNodes(server: Remote, machines: readonly Member[]): Promise<void> {
-  for (const deadline = performance.now() + READY_TIMEOUT_MS; ; await sleep(POLL_MS)) {
-    const nodes = await list<Node>(server, "nodes").catch((thrown: unknown) => {
-      // A server that has just joined or restarted may cause an election.
-      if (!hasCode(thrown, "ServiceUnavailable") || performance.now() > deadline) throw thrown;
-      return [];
-    });
-    const problems = machines.flatMap(({ name, destination }): Problem[] => {
+  let problems: Problem[] = [];
+  const areReady = async (): Promise<boolean> => {
+    const nodes = await list<Node>(server, "nodes");
+    problems = machines.flatMap(({ name, destination }): Problem[] => {
       const node = nodes.find(({ metadata }) => metadata.name === name);
       if (node !== undefined && isNodeReady(node)) return [];
       const reason = findCondition(node?.status, "Ready")?.message ?? "it has not registered";
       const fix = "run `tri doctor` on the machine, and this command again";
       return [{ id: "not-ready", place: destination, message: `node "${name}" is not Ready: ${reason}`, fix }];
     });
-    if (problems.length === 0) return;
-    if (performance.now() > deadline) throw new CliError(problems);
-  }
+    return problems.length === 0;
+  };
+  // A server that has just joined or restarted may cause an election.
+  const retryIf = (error: unknown): boolean => hasCode(error, "ServiceUnavailable");
+  if (!(await pollUntil(areReady, { intervalMs: POLL_MS, timeoutMs: READY_TIMEOUT_MS, retryIf })))
+    throw new CliError(problems);
 }

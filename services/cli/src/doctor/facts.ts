@@ -13,7 +13,7 @@ import {
 import { request } from "node:https";
 import { release } from "node:os";
 import path from "node:path";
-import { errorFrom, sleep } from "@trireme/base";
+import { errorFrom, pollUntil } from "@trireme/base";
 import {
   PORTS,
   type Ranges,
@@ -126,13 +126,15 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
  * listed the cluster's objects, and the Ingress lags by up to {@link CONVERGENCE_MS}.
  */
 async function ownNetwork({ dir, file }: Installation, hasOutside: boolean): Promise<NetworkFact> {
-  const deadline = performance.now() + CONVERGENCE_MS;
-  for (;;) {
-    const host = { dir, address: file.address };
-    const fact = await checkOwnNetwork(host, hasOutside).catch((thrown) => ({ error: errorFrom(thrown) }));
-    if (!mayConverge(fact) || performance.now() > deadline) return fact;
-    await sleep(RETRY_MS);
-  }
+  let fact!: NetworkFact;
+  const hasConverged = async (): Promise<boolean> => {
+    fact = await checkOwnNetwork({ dir, address: file.address }, hasOutside).catch((thrown) => ({
+      error: errorFrom(thrown),
+    }));
+    return !mayConverge(fact);
+  };
+  await pollUntil(hasConverged, { intervalMs: RETRY_MS, timeoutMs: CONVERGENCE_MS });
+  return fact;
 }
 
 function readControllers(): Set<string> {

@@ -1,5 +1,5 @@
 import { existsSync, statSync } from "node:fs";
-import { sleep } from "@trireme/base";
+import { pollUntil, sleep } from "@trireme/base";
 import {
   type ExcessWeight,
   type HostFile,
@@ -70,12 +70,11 @@ const supervisorFile = (dir: string): string => `${dir}/run/supervisor.pid`;
 /** Waits for a machine that has just been started, so that its start is not reported as a fault. */
 async function waitIfStarting(host: Machine, unit: string | undefined): Promise<void> {
   const path = supervisorFile(host.dir);
-  const deadline = performance.now() + START_MS;
-  while (readLivePid(path) === undefined) {
-    if (unit === undefined || performance.now() > deadline) return;
-    if ((await tryProgram(["systemctl", "is-active", "--quiet", unit])).code !== 0) return;
-    await sleep(POLL_MS);
-  }
+  const isRunning = (): boolean => readLivePid(path) !== undefined;
+  const isSettled = async (): Promise<boolean> =>
+    isRunning() || unit === undefined || (await tryProgram(["systemctl", "is-active", "--quiet", unit])).code !== 0;
+  await pollUntil(isSettled, { intervalMs: POLL_MS, timeoutMs: START_MS });
+  if (!isRunning()) return;
   const leftMs = statSync(path).mtimeMs + START_MS - Date.now();
   // The checks report why a machine is not ready.
   if (leftMs > 0) await Promise.race([waitReady(host).catch(() => undefined), sleep(Math.min(leftMs, START_MS))]);

@@ -1,4 +1,4 @@
-import { TriremeError, sleep } from "@trireme/base";
+import { TriremeError, pollUntil } from "@trireme/base";
 import { createCgroup, readHostFile } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import {
@@ -101,14 +101,10 @@ async function createPlan(options: UpOptions): Promise<ClusterPlan> {
 }
 
 /** The lock is usually held for milliseconds. */
-const LOCK_TRIES = 200;
+const LOCK_TIMEOUT_MS = 10_000;
 const LOCK_POLL_MS = 25;
 
 export async function waitForLock(name: string): Promise<() => void> {
-  for (let i = 0; i < LOCK_TRIES; i++) {
-    const release = await tryLock(name);
-    if (release !== undefined) return release;
-    await sleep(LOCK_POLL_MS);
-  }
-  throw new TriremeError("Timeout", `timed out waiting for lock "${name}", which another tri command holds`);
+  const message = `timed out waiting for lock "${name}", which another tri command holds`;
+  return pollUntil(() => tryLock(name), { intervalMs: LOCK_POLL_MS, timeoutMs: LOCK_TIMEOUT_MS, message });
 }

@@ -1,5 +1,5 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
-import { TriremeError, sleep } from "@trireme/base";
+import { TriremeError, pollUntil } from "@trireme/base";
 import { criSocketOf, killGroup, signalGroup, signalProcess, unmountBelow, unmountKubeletDir } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { tryProgram } from "@trireme/system";
@@ -71,13 +71,8 @@ export async function startHost(plan: ClusterPlan, host: HostPlan): Promise<void
   if (keeper === undefined)
     throw new TriremeError("ServiceUnavailable", "the cluster is not running; ./tri up starts it");
   signalProcess(keeper.pid, "SIGHUP");
-  const deadline = performance.now() + START_MS;
-  while (hostPid(host, "supervisor") === undefined) {
-    if (performance.now() > deadline) {
-      throw new TriremeError("Timeout", `${host.name} did not start in time; see ${host.dir}/log/supervisor.log`);
-    }
-    await sleep(POLL_MS);
-  }
+  const message = `${host.name} did not start in time; see ${host.dir}/log/supervisor.log`;
+  await pollUntil(() => hostPid(host, "supervisor"), { intervalMs: POLL_MS, timeoutMs: START_MS, message });
 }
 
 async function resetNamespace(plan: ClusterPlan, host: HostPlan): Promise<void> {

@@ -1,4 +1,4 @@
-import { errorFrom, sleep } from "@trireme/base";
+import { retryUntil } from "@trireme/base";
 import {
   type HostFile,
   type Programs,
@@ -88,15 +88,11 @@ async function finishJoin(plan: ClusterPlan, host: HostPlan, programs: Programs,
 
 /** Retries with a new token each time: the response to a successful request may have been lost. */
 async function requestJoin(joining: Join): Promise<HostFile> {
-  const deadline = performance.now() + JOIN_TIMEOUT_MS;
-  for (;;) {
-    try {
-      return await requestJoinOnce(joining);
-    } catch (thrown) {
-      if (!errorFrom(thrown).retryable || performance.now() > deadline) throw thrown;
-    }
-    await sleep(RETRY_MS);
-  }
+  return retryUntil(() => requestJoinOnce(joining), {
+    intervalMs: RETRY_MS,
+    timeoutMs: JOIN_TIMEOUT_MS,
+    retryIf: (error) => error.retryable,
+  });
 }
 
 /**

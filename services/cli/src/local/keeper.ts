@@ -1,5 +1,5 @@
 import { closeSync, openSync, rmSync } from "node:fs";
-import { TriremeError, sleep } from "@trireme/base";
+import { pollUntil, sleep } from "@trireme/base";
 import {
   type ProcessId,
   type Programs,
@@ -145,13 +145,8 @@ async function startKeeper(plan: ClusterPlan, programs: Programs): Promise<void>
   } finally {
     closeSync(log);
   }
-  const deadline = performance.now() + KEEPER_START_MS;
-  while (keeperPid(plan) === undefined) {
-    if (performance.now() > deadline) {
-      throw new TriremeError("Timeout", `the keeper did not start in time; see ${plan.dir}/log/keeper.log`);
-    }
-    await sleep(POLL_MS);
-  }
+  const message = `the keeper did not start in time; see ${plan.dir}/log/keeper.log`;
+  await pollUntil(() => keeperPid(plan), { intervalMs: POLL_MS, timeoutMs: KEEPER_START_MS, message });
 }
 
 /** Kills the keeper, so that it does not restart processes that are about to be stopped. */

@@ -1,5 +1,5 @@
 import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
-import { TriremeError, sleep } from "@trireme/base";
+import { pollUntil } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { HOST_LABEL, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { waitReady } from "@trireme/machine";
@@ -83,9 +83,5 @@ async function waitForNodesReady(plan: ClusterPlan, client: ApiClient): Promise<
 
 /** Polls until `done` returns true. Throws Timeout with the message returned by `problem`. */
 async function poll(done: () => Promise<boolean>, problem: () => string): Promise<void> {
-  const deadline = performance.now() + READY_TIMEOUT_MS;
-  while (!(await done())) {
-    if (performance.now() > deadline) throw new TriremeError("Timeout", problem());
-    await sleep(POLL_MS);
-  }
+  await pollUntil(done, { intervalMs: POLL_MS, timeoutMs: READY_TIMEOUT_MS, message: problem });
 }

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { TriremeError, sleep } from "@trireme/base";
+import { pollUntil } from "@trireme/base";
 import { type Machine, criSocketOf } from "@trireme/machine";
 import { runProgram, tryProgram } from "@trireme/system";
 import { repoRoot } from "./programs.ts";
@@ -53,22 +53,16 @@ export async function importImages(host: Pick<Machine, "dir">, archive: string):
 
 /** Returns the digests of the images on a node, by image name. */
 async function listImages(host: Machine): Promise<ReadonlyMap<string, string>> {
-  const deadline = performance.now() + CONTAINERD_START_MS;
-  for (;;) {
-    if (existsSync(criSocketOf(host))) {
-      // Skip running ctr on a new node, which has no images.
-      if (!existsSync(`${host.dir}/${BLOBS}`)) return new Map();
-      const result = await tryProgram(["ctr", "-a", criSocketOf(host), "-n", NAMESPACE, "images", "list"]);
-      if (result.code === 0) return parseImageList(result.stdout);
-    }
-    if (performance.now() > deadline) {
-      throw new TriremeError(
-        "Timeout",
-        `${host.name}: containerd is not responding on ${criSocketOf(host)}; see ${host.dir}/log/containerd.log`,
-      );
-    }
-    await sleep(POLL_MS);
-  }
+  const socket = criSocketOf(host);
+  const list = async (): Promise<ReadonlyMap<string, string> | false> => {
+    if (!existsSync(socket)) return false;
+    // Skip running ctr on a new node, which has no images.
+    if (!existsSync(`${host.dir}/${BLOBS}`)) return new Map();
+    const { code, stdout } = await tryProgram(["ctr", "-a", socket, "-n", NAMESPACE, "images", "list"]);
+    return code === 0 && parseImageList(stdout);
+  };
+  const message = `${host.name}: containerd is not responding on ${socket}; see ${host.dir}/log/containerd.log`;
+  return pollUntil(list, { intervalMs: POLL_MS, timeoutMs: CONTAINERD_START_MS, message });
 }
 
 /** Parses the output of `ctr images list`. */

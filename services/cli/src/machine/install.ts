@@ -1,6 +1,6 @@
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { TriremeError, sleep } from "@trireme/base";
+import { TriremeError, pollUntil } from "@trireme/base";
 import { type Machine, readLivePid, stopProcesses, waitReady } from "@trireme/machine";
 import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import { runProgram, startProgram } from "@trireme/system";
@@ -102,11 +102,8 @@ export async function restartSupervisor(host: Machine): Promise<void> {
   }
   await waitReady(host);
   await runProgram(["systemctl", "restart", unit]);
-  for (let waitedMs = 0; supervisorPid(host) === undefined; waitedMs += POLL_MS) {
-    if (waitedMs > START_TIMEOUT_MS)
-      throw new TriremeError("Timeout", `${unit} did not start; see journalctl -u ${unit}`);
-    await sleep(POLL_MS);
-  }
+  const message = `${unit} did not start; see journalctl -u ${unit}`;
+  await pollUntil(() => supervisorPid(host), { intervalMs: POLL_MS, timeoutMs: START_TIMEOUT_MS, message });
 }
 
 /** Returns the systemd unit that `--install` has created for a machine, if any. It may be stopped. */

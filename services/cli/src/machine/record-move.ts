@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { CONFIGMAPS, type ConfigMap, HOST_LABEL } from "@trireme/api";
-import { TriremeError, errorFrom, sleep } from "@trireme/base";
+import { TriremeError, errorFrom, retryUntil } from "@trireme/base";
 import { type Machine, PORTS, openMembers } from "@trireme/machine";
 import { type ServerAddress, hostIdOf, hostRecordName, publicKeyOf } from "@trireme/pki";
 import { serverAccess } from "../access/server-access.ts";
@@ -15,20 +15,14 @@ const RETRY_MS = 500;
  * the store's member list. The member keeps its ID and its log. Idempotent.
  */
 export async function recordMove(host: Machine, others: readonly ServerAddress[]): Promise<void> {
-  const deadline = performance.now() + TIMEOUT_MS;
-  for (;;) {
-    try {
-      await updateRecord(host);
-      return await updateMember(host, others);
-    } catch (thrown) {
-      const { code, message, retryable } = errorFrom(thrown);
-      if (!retryable) throw thrown;
-      if (performance.now() > deadline) {
-        const need = `a majority of the servers must be running without "${host.name}"`;
-        throw new TriremeError(code, `failed to record the new address: ${message}; ${need}`, { cause: thrown });
-      }
-    }
-    await sleep(RETRY_MS);
+  const record = (): Promise<void> => updateRecord(host).then(() => updateMember(host, others));
+  try {
+    await retryUntil(record, { intervalMs: RETRY_MS, timeoutMs: TIMEOUT_MS, retryIf: (error) => error.retryable });
+  } catch (thrown) {
+    const { code, message, retryable } = errorFrom(thrown);
+    if (!retryable) throw thrown;
+    const need = `a majority of the servers must be running without "${host.name}"`;
+    throw new TriremeError(code, `failed to record the new address: ${message}; ${need}`, { cause: thrown });
   }
 }
 

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
-import { errorFrom, sleep } from "@trireme/base";
+import { retryUntil } from "@trireme/base";
 import { SETTINGS_CONFIGMAP, validateClusterSettings } from "@trireme/extensions";
 import type { Machine } from "@trireme/machine";
 import { serverAccess } from "../access/server-access.ts";
@@ -42,19 +42,9 @@ export async function applySettings({ dir }: Machine, data: Settings): Promise<v
   if (Object.keys(data).length === 0) return;
   const { client } = await serverAccess(dir);
   const maps = client.resource<ConfigMap>(CONFIGMAPS, SETTINGS_CONFIGMAP.namespace);
-  const deadline = performance.now() + TIMEOUT_MS;
-  try {
-    for (;;) {
-      try {
-        await maps.patch(SETTINGS_CONFIGMAP.name, { type: "merge", body: { data } });
-        return;
-      } catch (thrown) {
-        const { code, retryable } = errorFrom(thrown);
-        if ((code !== "NotFound" && !retryable) || performance.now() > deadline) throw thrown;
-      }
-      await sleep(RETRY_MS);
-    }
-  } finally {
-    client.close();
-  }
+  await retryUntil(() => maps.patch(SETTINGS_CONFIGMAP.name, { type: "merge", body: { data } }), {
+    intervalMs: RETRY_MS,
+    timeoutMs: TIMEOUT_MS,
+    retryIf: ({ code, retryable }) => retryable || code === "NotFound",
+  }).finally(() => client.close());
 }

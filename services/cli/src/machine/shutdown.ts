@@ -1,5 +1,5 @@
 import { rmSync, writeFileSync } from "node:fs";
-import { TriremeError, sleep } from "@trireme/base";
+import { pollUntil } from "@trireme/base";
 import { type Machine, processesIn, shutdownFileOf } from "@trireme/machine";
 
 /** Default shutdown grace period of a node: twice the usual pod grace period, plus time for system pods. */
@@ -15,16 +15,12 @@ const POLL_MS = 100;
  */
 export async function shutDownPods(host: Machine, seconds: number): Promise<void> {
   writeFileSync(shutdownFileOf(host), `${seconds}\n`);
-  const deadline = performance.now() + seconds * 1000 + SLACK_MS;
-  for (;;) {
-    const left = processesIn(`${host.cgroup}/pods`).size;
-    if (left === 0) return;
-    if (performance.now() > deadline) {
-      const where = `${host.dir}/log/agent.log`;
-      throw new TriremeError("Timeout", `${host.name}: ${left} pod processes are still running; see ${where}`);
-    }
-    await sleep(POLL_MS);
-  }
+  const left = (): number => processesIn(`${host.cgroup}/pods`).size;
+  await pollUntil(() => left() === 0, {
+    intervalMs: POLL_MS,
+    timeoutMs: seconds * 1000 + SLACK_MS,
+    message: () => `${host.name}: ${left()} pod processes are still running; see ${host.dir}/log/agent.log`,
+  });
 }
 
 /** Lets the node start pods again. */

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { type KubeObject, parseWarnings } from "@trireme/api";
-import { type ErrorCode, errorFrom, hasCode, parseJson, sleep } from "@trireme/base";
+import { type ErrorCode, hasCode, parseJson, pollUntil } from "@trireme/base";
 import type { ApiClient, RawResponse } from "@trireme/client";
 import { MANIFEST_MANAGER } from "@trireme/extensions";
 import { desiredState } from "@trireme/release";
@@ -125,19 +125,15 @@ async function send(client: ApiClient, manifest: ResolvedManifest, dryRun: boole
     fieldValidation: "Strict",
   });
   if (dryRun) query.set("dryRun", "All");
-  const deadline = performance.now() + SEND_TIMEOUT_MS;
-  for (;;) {
-    try {
-      const response = await client.raw("PATCH", `${pathOf(manifest)}?${query.toString()}`, {
-        body: manifest.object,
-        headers: { "content-type": "application/apply-patch+yaml" },
-      });
-      if (response.status < 500 || performance.now() > deadline) return response;
-    } catch (thrown) {
-      if (!TRANSIENT_CODES.has(errorFrom(thrown).code) || performance.now() > deadline) throw thrown;
-    }
-    await sleep(RETRY_MS);
-  }
+  const path = `${pathOf(manifest)}?${query.toString()}`;
+  const request = { body: manifest.object, headers: { "content-type": "application/apply-patch+yaml" } };
+  let response!: RawResponse;
+  await pollUntil(async () => (response = await client.raw("PATCH", path, request)).status < 500, {
+    intervalMs: RETRY_MS,
+    timeoutMs: SEND_TIMEOUT_MS,
+    retryIf: ({ code }) => TRANSIENT_CODES.has(code),
+  });
+  return response;
 }
 
 /** Formats a change like kubectl. */

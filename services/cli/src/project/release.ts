@@ -1,6 +1,6 @@
 /** Requests a release from the project's controller, and follows it. */
 import { PROJECTS, type Project, type ProjectProblem, type ProjectSpec } from "@trireme/api";
-import { hasCode, sleep } from "@trireme/base";
+import { hasCode, retryUntil } from "@trireme/base";
 import { type ApiClient, projectStore } from "@trireme/client";
 import { releaseProgress, writeSpec } from "@trireme/release";
 import { plainLine } from "../colour.ts";
@@ -18,13 +18,8 @@ const STALLED_MS = 600_000;
 
 /** Sends an idempotent request for a Project, and repeats it while a server fails over. */
 export async function submit(request: () => Promise<Project>): Promise<Project> {
-  for (const deadline = performance.now() + ACCEPT_MS; ; await sleep(RETRY_MS)) {
-    try {
-      return await request();
-    } catch (cause) {
-      if (!(isTransient(cause) || hasCode(cause, "Unknown")) || performance.now() > deadline) throw cause;
-    }
-  }
+  const retryIf = (error: unknown): boolean => isTransient(error) || hasCode(error, "Unknown");
+  return retryUntil(request, { intervalMs: RETRY_MS, timeoutMs: ACCEPT_MS, retryIf });
 }
 
 /** Waits until `isEnough` accepts the Project, or its release has ended. Throws if another request supersedes it. */

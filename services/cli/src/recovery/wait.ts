@@ -1,12 +1,12 @@
-import { TriremeError, sleep } from "@trireme/base";
+import { pollUntil } from "@trireme/base";
 
 const TIMEOUT_MS = 300_000;
 const POLL_MS = 250;
 
 export async function waitUntil(condition: string, isMet: () => Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + TIMEOUT_MS;
-  while (!(await isMet())) {
-    if (performance.now() > deadline) throw new TriremeError("Timeout", `timed out waiting until ${condition}`);
-    await sleep(POLL_MS);
-  }
+  await pollUntil(isMet, {
+    intervalMs: POLL_MS,
+    timeoutMs: TIMEOUT_MS,
+    message: `timed out waiting until ${condition}`,
+  });
 }

@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { basename } from "node:path";
-import { TriremeError, sleep } from "@trireme/base";
+import { TriremeError, pollUntil } from "@trireme/base";
 import {
   isAlive,
   killGroup,
@@ -67,7 +67,7 @@ export async function stopMachine({ dir, cgroup }: Installation): Promise<void> 
   await destroyCgroup(pods);
   const helpers = helpersOf(dir).flatMap((pid) => processIdOf(pid) ?? []);
   for (const { pid } of helpers) signalProcess(pid, "SIGKILL");
-  if (!(await waitFor(() => !helpers.some(isAlive), EXIT_MS)))
+  if (!(await pollUntil(() => !helpers.some(isAlive), { intervalMs: POLL_MS, timeoutMs: EXIT_MS })))
     throw notExited(helpers.filter(isAlive).map(({ pid }) => pid));
   removeEmptyCgroup(cgroup);
   await removeDeadShimSockets(dir);
@@ -96,15 +96,6 @@ function helpersOf(dir: string): number[] {
     const [program = "", ...args] = commandOf(pid);
     return /^(?:containerd-shim|haproxy$)/.test(basename(program)) && args.some((arg) => arg.startsWith(`${dir}/`));
   });
-}
-
-async function waitFor(isDone: () => boolean, timeoutMs: number): Promise<boolean> {
-  const deadline = performance.now() + timeoutMs;
-  while (!isDone()) {
-    if (performance.now() > deadline) return false;
-    await sleep(POLL_MS);
-  }
-  return true;
 }
 
 function notExited(pids: readonly number[]): TriremeError {

@@ -1,5 +1,5 @@
 import path from "node:path";
-import { type Clock, RunningClock, assert, collectAfter, sleep } from "@trireme/base";
+import { type Clock, RunningClock, assert, collectAfter, pollUntil, sleep } from "@trireme/base";
 import type { Command, MvccStore, Outcome, WatchHub } from "@trireme/mvcc";
 import {
   type ConfOperation,
@@ -213,13 +213,12 @@ export class Replica implements PeerHandler, RaftNode {
   async transferBeforeStop(): Promise<void> {
     const { role, progress } = this.raft.status();
     if (role !== "leader") return;
-    const { clock, heartbeatMs, self } = this.options;
+    const { heartbeatMs, self } = this.options;
     const others = [...progress].filter(([id, one]) => id !== self && !one.learner && one.recentActive);
     const [next] = others.sort(([, a], [, b]) => b.match - a.match);
     if (next === undefined) return;
     this.moveLeader(next[0]);
-    const until = clock.monotonic() + TRANSFER_TIMEOUT_MS;
-    while (this.leader !== next[0] && clock.monotonic() < until) await sleep(heartbeatMs / 4);
+    await pollUntil(() => this.leader === next[0], { intervalMs: heartbeatMs / 4, timeoutMs: TRANSFER_TIMEOUT_MS });
     // Keep running briefly to reject proposals that followers still forward here. They would otherwise be lost.
     await sleep(heartbeatMs);
   }

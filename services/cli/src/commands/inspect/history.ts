@@ -1,6 +1,5 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { PROJECTS, type Project } from "@trireme/api";
-import { errorFrom } from "@trireme/base";
+import { errorFrom, pollUntil, sleep } from "@trireme/base";
 import { commandHeaders, replaceRequestOf } from "@trireme/extensions";
 import {
   type Send,
@@ -199,13 +198,11 @@ async function undo(scope: Scope, words: readonly string[], options: HistoryOpti
 }
 
 async function planWhenTerminated(send: Send, id: string): Promise<UndoPlan> {
-  const deadline = performance.now() + TERMINATION_TIMEOUT_MS;
   let plan = await planUndo(send, id);
-  if (plan.isWaiting) printNote(`${plan.conflicts[0]} Waiting for the deletion to finish.`);
-  while (plan.isWaiting && performance.now() < deadline) {
-    await sleep(TERMINATION_POLL_MS);
-    plan = await planUndo(send, id);
-  }
+  if (!plan.isWaiting) return plan;
+  printNote(`${plan.conflicts[0]} Waiting for the deletion to finish.`);
+  const isTerminated = async (): Promise<boolean> => !(plan = await planUndo(send, id)).isWaiting;
+  await pollUntil(isTerminated, { intervalMs: TERMINATION_POLL_MS, timeoutMs: TERMINATION_TIMEOUT_MS });
   return plan;
 }
 

@@ -10,7 +10,7 @@ import {
   type Secret,
   dnsSubdomainProblems,
 } from "@trireme/api";
-import { sleep } from "@trireme/base";
+import { pollUntil, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { SETTINGS_CONFIGMAP, WEB_INGRESS, clusterSettings, webHostOf, webIngress } from "@trireme/extensions";
 import { certifiesHost } from "@trireme/pki";
@@ -43,16 +43,18 @@ export async function enableWebHost(client: ApiClient, host: string): Promise<vo
     ? ingresses.update(webIngress(host, present))
     : ingresses.create(webIngress(host, present)));
   await createProgress().step(`certificate for ${host}`, async () => {
-    const deadline = performance.now() + CERTIFICATE_TIMEOUT_MS;
     const secrets = client.resource<Secret>(SECRETS, namespace);
-    while (!certifiesHost((await ignoreNotFound(secrets.get(name)))?.data, host, Date.now())) {
+    let reason: string | undefined;
+    const outcome = async (): Promise<"issued" | "failed" | false> => {
+      if (certifiesHost((await ignoreNotFound(secrets.get(name)))?.data, host, Date.now())) return "issued";
       const failures = await failuresOf(client, ingress);
-      if (failures.some(({ metadata }) => !earlier.has(metadata.resourceVersion)) || performance.now() > deadline) {
-        throw cliError("not-ready", failures.at(-1)?.message ?? `${host} has no certificate yet`, {
-          fix: `point ${host} to the nodes, and open their port 80. The cluster keeps trying until \`tri ui --no-host\``,
-        });
-      }
-      await sleep(POLL_MS);
+      reason = failures.at(-1)?.message;
+      return failures.some(({ metadata }) => !earlier.has(metadata.resourceVersion)) && "failed";
+    };
+    if ((await pollUntil(outcome, { intervalMs: POLL_MS, timeoutMs: CERTIFICATE_TIMEOUT_MS })) !== "issued") {
+      throw cliError("not-ready", reason ?? `${host} has no certificate yet`, {
+        fix: `point ${host} to the nodes, and open their port 80. The cluster keeps trying until \`tri ui --no-host\``,
+      });
     }
     await sleep(LOAD_MS);
   });

@@ -1,7 +1,7 @@
 // The driver `loopback`: servers as plain processes of the caller, each on its own loopback address. It has neither
 // namespaces nor cgroups, so processes are found by their pid files.
 import { existsSync, readdirSync } from "node:fs";
-import { TriremeError, sleep } from "@trireme/base";
+import { pollUntil } from "@trireme/base";
 import { PORTS, findProgram, readLivePid, signalProcess } from "@trireme/machine";
 import { tryProgram } from "@trireme/system";
 import { listenError } from "../../doctor/ports.ts";
@@ -60,8 +60,7 @@ export function signalByPidFiles(dir: string, signal: NodeJS.Signals): number[] 
 
 /** Kills the processes that have a pid file in a data directory, and waits until they have exited. */
 export async function killByPidFiles(dir: string): Promise<void> {
-  const deadline = performance.now() + KILL_TIMEOUT_MS;
-  for (let left; (left = signalByPidFiles(dir, "SIGKILL")).length > 0; await sleep(POLL_MS)) {
-    if (performance.now() > deadline) throw new TriremeError("Timeout", `failed to kill processes ${left.join(", ")}`);
-  }
+  const kill = (): number[] => signalByPidFiles(dir, "SIGKILL");
+  const message = (): string => `failed to kill processes ${kill().join(", ")}`;
+  await pollUntil(() => kill().length === 0, { intervalMs: POLL_MS, timeoutMs: KILL_TIMEOUT_MS, message });
 }

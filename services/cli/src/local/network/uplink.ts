@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, realpathSync, rmSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
-import { TriremeError, sleep } from "@trireme/base";
+import { TriremeError, pollUntil } from "@trireme/base";
 import { type ChildSpec, findProgram, stopProcesses, writeIfChanged } from "@trireme/machine";
 import { runProgram } from "@trireme/system";
 import { cliError } from "../../errors/problem.ts";
@@ -91,13 +91,10 @@ export function uplinkChild(plan: ClusterPlan): ChildSpec {
 
 /** Waits until slirp4netns has opened the tap device. */
 export async function waitForUplink(plan: ClusterPlan): Promise<void> {
-  const deadline = performance.now() + START_MS;
-  while (!(await runProgram(["ip", "-n", plan.fabric.netns, "link", "show", UPLINK_DEVICE])).includes("LOWER_UP")) {
-    if (performance.now() > deadline) {
-      throw new TriremeError("Timeout", `${PROGRAM} did not start in time; see ${uplinkChild(plan).logFile}`);
-    }
-    await sleep(POLL_MS);
-  }
+  const message = `${PROGRAM} did not start in time; see ${uplinkChild(plan).logFile}`;
+  const isUp = async (): Promise<boolean> =>
+    (await runProgram(["ip", "-n", plan.fabric.netns, "link", "show", UPLINK_DEVICE])).includes("LOWER_UP");
+  await pollUntil(isUp, { intervalMs: POLL_MS, timeoutMs: START_MS, message });
 }
 
 /** Whether a running process has other proxy variables than the cluster's current ones. */

@@ -1,4 +1,4 @@
-import { type Clock, TriremeError, errorFrom, sleep } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, pollUntil } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
 import { PUSHED_IMAGES_CONFIGMAP, projectOfImage, pushedImages, referenceOf } from "@trireme/extensions";
 import { Shares } from "@trireme/overload";
@@ -101,9 +101,10 @@ export class PushedImages {
   /** Waits until the image is listed as pushed with this manifest digest, then ensures it is on this node. */
   async expect(image: string, digest: string): Promise<ProvidedImage> {
     const name = referenceOf(image);
-    await this.until(`${name}@${digest} is in the list of pushed images`, async () => {
-      return this.record.current.get(name) === digest || undefined;
-    });
+    await this.until(
+      `${name}@${digest} is in the list of pushed images`,
+      () => this.record.current.get(name) === digest,
+    );
     return this.provide(image);
   }
 
@@ -185,7 +186,7 @@ export class PushedImages {
     await store.label(digest, { ...SHARED, ...referenceLabels(manifest) });
     await store.tag(name, { mediaType: manifest.mediaType, digest, size: BigInt(size) }, SHARED);
     const id = manifest.config.digest;
-    await this.until(`the runtime lists ${name}`, async () => (await cri.imageStatus(name))?.id === id || undefined);
+    await this.until(`the runtime lists ${name}`, async () => (await cri.imageStatus(name))?.id === id);
     await store.deleteLease(digest);
     log.info("installed pushed image", { image: name, digest });
     return id;
@@ -219,14 +220,11 @@ export class PushedImages {
     throw new TriremeError("NotFound", `no other node has ${digest} of the pushed image (${tried})`);
   }
 
-  private async until<T>(condition: string, find: () => Promise<T | undefined>): Promise<T> {
-    const { clock } = this.options;
-    const deadline = clock.monotonic() + SETTLE_MS;
-    for (;;) {
-      const found = await find();
-      if (found !== undefined) return found;
-      if (clock.monotonic() > deadline) throw new TriremeError("Timeout", `timed out waiting until ${condition}`);
-      await sleep(POLL_MS);
-    }
+  private async until(condition: string, isMet: () => boolean | Promise<boolean>): Promise<void> {
+    await pollUntil(isMet, {
+      intervalMs: POLL_MS,
+      timeoutMs: SETTLE_MS,
+      message: `timed out waiting until ${condition}`,
+    });
   }
 }

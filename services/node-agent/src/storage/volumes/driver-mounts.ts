@@ -5,7 +5,7 @@
 import { realpathSync } from "node:fs";
 import { relative } from "node:path";
 import { type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
-import { TriremeError, sleep } from "@trireme/base";
+import { TriremeError, pollUntil, sleep } from "@trireme/base";
 import { isMountPod } from "@trireme/extensions";
 import { mountsBelow } from "@trireme/machine";
 import { claimNamesOf } from "@trireme/scheduling";
@@ -90,11 +90,9 @@ export class DriverMounts {
   }
 
   private async untilMounted(volume: PersistentVolume, signal: AbortSignal): Promise<string> {
-    const deadline = performance.now() + this.times.mountMs;
-    for (; performance.now() < deadline; await sleep(this.times.pollMs, signal)) {
-      const [path] = await this.pathsOf(volume);
-      if (path !== undefined) return path;
-    }
+    const { pollMs: intervalMs, mountMs: timeoutMs } = this.times;
+    const path = await pollUntil(async () => (await this.pathsOf(volume))[0], { intervalMs, timeoutMs, signal });
+    if (path !== undefined) return path;
     const fix = `see \`tri events -n ${volume.spec.claimRef?.namespace}\``;
     throw new TriremeError("ServiceUnavailable", `no pod could mount ${subjectOf(volume)}: ${fix}`);
   }

@@ -9,7 +9,7 @@ import {
   type Service,
   apiVersionOf,
 } from "@trireme/api";
-import { type Clock, backoffDelay } from "@trireme/base";
+import { type Clock, backoffDelay, pollUntil } from "@trireme/base";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import {
   ACME_THUMBPRINT,
@@ -316,8 +316,8 @@ export class IngressProxy {
   private async readSecrets({ certificates, targets }: IngressPlan): Promise<void> {
     const wanted = [...certificates, ...targets.flatMap(({ users }) => users ?? [])];
     this.defaultCertificate ||= await this.selfSigned();
-    const deadline = this.options.clock.monotonic() + SECRETS_MS;
-    while (!this.secrets.follow(wanted) && this.options.clock.monotonic() < deadline) await this.sleep(POLL_MS);
+    const { clock } = this.options;
+    await pollUntil(() => this.secrets.follow(wanted), { intervalMs: POLL_MS, timeoutMs: SECRETS_MS, clock });
   }
 
   /** Returns the certificates, the default one first. */
@@ -335,9 +335,5 @@ export class IngressProxy {
     const { cert, key } = await createCa("default certificate of the ingress proxy");
     writeGroupFile(path, cert + key);
     return cert + key;
-  }
-
-  private sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.options.clock.after(ms, resolve));
   }
 }
