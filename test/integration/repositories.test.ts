@@ -10,6 +10,7 @@ import { type AddressInfo, type Socket, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Namespace, PersistentVolume } from "@trireme/api";
+import { reasonOf } from "@trireme/base";
 import { RESTORE_SOURCE, backupOwnerOf, clusterSettings } from "@trireme/extensions";
 import { Repository } from "@trireme/machine";
 import { afterAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
@@ -94,7 +95,8 @@ afterAll(async () => {
 it("a missing directory neither stops the copy to another node, nor is hidden", async () => {
   const saved = await save("one", NOW - 9000);
   ids.first = saved.id;
-  expect(saved.problem).toContain(`mkdir -p ${offSite}`);
+  expect(saved.problem?.message).toContain(`mkdir -p ${offSite}`);
+  expect(reasonOf(saved.problem)).toBe("RepositoryUnusable");
   expect(holding().map(({ holder }) => holder.node)).toEqual([expect.stringMatching(/^[ab]$/)]);
   expect(await store.list(volume)).toEqual([{ id: saved.id, at: NOW - 9000, bytes: 7 }]);
   expect(warnings).toEqual([expect.stringContaining(offSite)]);

@@ -300,6 +300,8 @@ export const SNAPSHOTS = annotation("backup.trireme.dev/snapshots", PV, ["node",
 export const BACKUP_PROBLEM = annotation("backup.trireme.dev/problem", PV, "node", "text");
 /** Why the last backup has failed. */
 export const BACKUP_FAILURE = annotation("backup.trireme.dev/failure", PV, "node", "text", UNRECORDED);
+/** The reason of that failure or problem, such as `WrongPassword`, if it has one. */
+export const BACKUP_REASON = annotation("backup.trireme.dev/reason", PV, "node", "text", UNRECORDED);
 /** With `true`, the node in the label of a hostPath volume backs it up. `false` excludes a driver volume. */
 export const BACKUP_FOLDER = annotation("backup.trireme.dev/folder", PV, ["user", "client"], "boolean");
 /** The node that backs up a driver volume. Unlike the hostname label, it does not locate the data. */

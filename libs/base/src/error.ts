@@ -28,6 +28,37 @@ export type ErrorCode =
   /** The request was sent but no response arrived: it may or may not have taken effect. Retry only if idempotent. */
   | "Unknown";
 
+/** The causes on which a caller branches, where the code of an error is not specific enough. */
+const ERROR_REASONS = [
+  // Requests to a server.
+  "CredentialRevoked",
+  "InvalidJoinToken",
+  "NoEndpoints",
+  "NoServiceAccount",
+  "ServerUnreachable",
+  "StoreFull",
+  "ViolatesPodSecurity",
+  // Requests to the issuer of certificates.
+  "IssuerFailed",
+  // Backups.
+  "BackupsDisabled",
+  "RepositoryUnusable",
+  "ResticFailed",
+  "SecondCopyFailed",
+  "WrongPassword",
+  // Restores, imports and moves of volumes.
+  "NoCommonSnapshot",
+  "NoKeptData",
+  "NoMoveNeeded",
+  "NoSnapshot",
+  "NodeUnavailable",
+  "UnknownClass",
+  "UnknownNode",
+  "VolumeNotEmpty",
+] as const;
+
+export type ErrorReason = (typeof ERROR_REASONS)[number];
+
 /** One cause of an error, such as an invalid field. `field` is a Kubernetes field path such as `spec.replicas`. */
 export interface ErrorCause {
   readonly reason: string;
@@ -49,16 +80,23 @@ export interface ErrorDetails {
 
 const RETRYABLE: ReadonlySet<ErrorCode> = new Set(["TooManyRequests", "ServiceUnavailable", "Timeout", "NotLeader"]);
 
+interface ErrorOptions {
+  readonly cause?: unknown;
+  readonly details?: ErrorDetails;
+  /** Becomes the only one of `details.causes`, and so reaches the clients of a server. See {@link reasonOf}. */
+  readonly reason?: ErrorReason | undefined;
+}
+
 /** An expected failure. Its code maps to one HTTP status and one gRPC status. */
 export class TriremeError extends Error {
   override readonly name = "TriremeError";
   readonly code: ErrorCode;
   readonly details: ErrorDetails;
 
-  constructor(code: ErrorCode, message: string, options: { cause?: unknown; details?: ErrorDetails } = {}) {
-    super(message, options.cause === undefined ? undefined : { cause: options.cause });
+  constructor(code: ErrorCode, message: string, { cause, details = {}, reason }: ErrorOptions = {}) {
+    super(message, cause === undefined ? undefined : { cause });
     this.code = code;
-    this.details = options.details ?? {};
+    this.details = reason === undefined ? details : { ...details, causes: [{ reason, message }] };
   }
 
   /** Whether the same request may succeed later. `Unknown` is not retryable: the request may have taken effect. */
@@ -76,9 +114,9 @@ export class ProblemError<Problem> extends TriremeError {
     code: ErrorCode,
     problems: readonly Problem[],
     causes: readonly string[],
-    { outcome, cause }: { outcome?: string; cause?: unknown } = {},
+    { outcome, ...options }: ErrorOptions & { outcome?: string } = {},
   ) {
-    super(code, [...causes, outcome ?? []].flat().join("\n"), { cause });
+    super(code, [...causes, outcome ?? []].flat().join("\n"), options);
     this.problems = problems;
     this.outcome = outcome;
   }
@@ -106,6 +144,16 @@ export function errorFrom(thrown: unknown, fallback: ErrorCode = "InternalError"
 /** Whether `thrown` is an error with this code, including one from another copy of the class. */
 export function hasCode(thrown: unknown, code: ErrorCode): boolean {
   return typeof thrown === "object" && thrown !== null && (thrown as { code?: unknown }).code === code;
+}
+
+/** Returns undefined if `text` is missing, or is a reason of a later release. */
+export function parseReason(text: unknown): ErrorReason | undefined {
+  return ERROR_REASONS.find((reason) => reason === text);
+}
+
+/** Returns the reason of an error. An error from a server of an earlier release may lack it. */
+export function reasonOf(thrown: unknown): ErrorReason | undefined {
+  return parseReason(errorFrom(thrown).details.causes?.[0]?.reason);
 }
 
 /** Awaits `request`, and returns undefined if it rejects with one of `codes`. */

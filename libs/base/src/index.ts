@@ -26,11 +26,14 @@ export {
   type ErrorCause,
   type ErrorCode,
   type ErrorDetails,
+  type ErrorReason,
   ProblemError,
   TriremeError,
   errorFrom,
   hasCode,
   ignoring,
+  parseReason,
+  reasonOf,
 } from "./error.ts";
 export { EventQueue } from "./event-queue.ts";
 export { EXIT_REMOVED } from "./exit-codes.ts";

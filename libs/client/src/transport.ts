@@ -187,7 +187,10 @@ export class Transport {
     if (attempt.stopped === "timeout") {
       return new TriremeError("Timeout", `${what}: no response within ${timeoutMs} ms`, { cause });
     }
-    return new TriremeError("ServiceUnavailable", `${what}: no apiserver is reachable: ${cause.message}`, { cause });
+    return new TriremeError("ServiceUnavailable", `${what}: no apiserver is reachable: ${cause.message}`, {
+      cause,
+      reason: "ServerUnreachable",
+    });
   }
 
   /** Tries each server in turn until one returns a usable response. */

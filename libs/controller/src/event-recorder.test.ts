@@ -55,6 +55,13 @@ describe("the event recorder", () => {
     expect(created[0]!.metadata.name).toMatch(/^a\.[0-9a-f]+$/);
   });
 
+  it("does not count an event with another action as a repetition", async () => {
+    const { created, recorder, settle } = setup();
+    for (const action of ["first", "second"]) recorder.warning(POD, "Failed", "the same", { action });
+    await settle();
+    expect(created.map(({ action }) => action)).toEqual(["first", "second"]);
+  });
+
   it("writes the event of a namespace while another one fills the queue", async () => {
     const { created, recorder, settle } = setup();
     for (let i = 0; i < 9000; i++) recorder.normal({ metadata: { name: `p${i}`, namespace: "flood" } }, "Flood", "");

@@ -4,10 +4,13 @@ import { BoundedMap, type Clock, errorFrom, sleepOn } from "@trireme/base";
 import { FairSet } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 
+/** The fields of an Event for programs: what was attempted, and a second object that is involved. */
+export type EventDetails = Pick<Event, "action" | "related">;
+
 /** Records Events about objects. Best effort: never throws or blocks, and drops events when overloaded. */
 export interface EventRecorder {
-  normal(object: KubeObject, reason: string, message: string): void;
-  warning(object: KubeObject, reason: string, message: string): void;
+  normal(object: KubeObject, reason: string, message: string, details?: EventDetails): void;
+  warning(object: KubeObject, reason: string, message: string, details?: EventDetails): void;
   /** Drops queued events. */
   stop(): void;
 }
@@ -47,6 +50,7 @@ const BURST_PER_OBJECT = 25;
 const REFILL_MS = 10_000;
 // The API rejects longer messages.
 const MAX_MESSAGE_LENGTH = 1024;
+const MAX_ACTION_LENGTH = 128;
 
 interface WrittenEvent {
   readonly name: string;
@@ -66,6 +70,7 @@ interface PendingEvent {
   readonly type: "Normal" | "Warning";
   readonly reason: string;
   readonly message: string;
+  readonly details: EventDetails | undefined;
   readonly atMs: number;
 }
 
@@ -73,8 +78,8 @@ export function createEventRecorder(options: EventRecorderOptions): SharedEventR
   const writer = new EventWriter(options);
   const record =
     (component: string, type: PendingEvent["type"]): EventRecorder["normal"] =>
-    (object, reason, message) =>
-      writer.record({ component, object: objectReference(object), type, reason, message });
+    (object, reason, message, details) =>
+      writer.record({ component, object: objectReference(object), type, reason, message, details });
   const recorderOf = (component: string): SharedEventRecorder => ({
     normal: record(component, "Normal"),
     warning: record(component, "Warning"),
@@ -169,7 +174,7 @@ class EventWriter {
 
   private async write(key: string, repeats: readonly PendingEvent[]): Promise<void> {
     const { client, clock, host } = this.options;
-    const { component, object, type, reason, message, atMs } = repeats.at(-1)!;
+    const { component, object, type, reason, message, details, atMs } = repeats.at(-1)!;
     const before = this.written.get(key);
     const time = formatTime(atMs);
     if (before !== undefined && atMs - before.lastMs < REPEAT_WINDOW_MS) {
@@ -192,6 +197,8 @@ class EventWriter {
       type,
       reason,
       message,
+      ...details,
+      ...(details?.action && { action: details.action.slice(0, MAX_ACTION_LENGTH) }),
       source: { component, ...(host === undefined ? {} : { host }) },
       reportingComponent: component,
       ...(host === undefined ? {} : { reportingInstance: host }),
@@ -202,8 +209,8 @@ class EventWriter {
   }
 }
 
-function identity({ component, object, type, reason, message }: PendingEvent): string {
-  return [component, object.uid ?? object.name, type, reason, message].join("\n");
+function identity({ component, object, type, reason, message, details }: PendingEvent): string {
+  return [component, object.uid ?? object.name, type, reason, message, details?.action].join("\n");
 }
 
 /** Returns a reference to an object, which must have apiVersion and kind. */

@@ -37,6 +37,7 @@ export {
   listWatchOf,
 } from "./informer-factory.ts";
 export {
+  type EventDetails,
   type EventRecorder,
   type EventRecorderOptions,
   type SharedEventRecorder,

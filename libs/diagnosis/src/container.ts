@@ -1,10 +1,10 @@
 import type { Container, ContainerStatus, Pod } from "@trireme/api";
-import { isPinnedImageName, registryOf, stopsAfter } from "@trireme/extensions";
+import { EVENT_ACTIONS, isPinnedImageName, registryOf, stopsAfter } from "@trireme/extensions";
 import { amountsOf } from "@trireme/scheduling";
-import { isPullFailure, withoutRuntimePrefix } from "./container-status.ts";
 import { type Diagnosis, type Fix, formatAmount, problem } from "./diagnosis.ts";
-import { type Facts, lastWarning } from "./facts.ts";
-import { changePod, containerPatch, fixIn, fixesForMessage, sh } from "./fixes.ts";
+import { type Facts, lastWarning, warningsOf } from "./facts.ts";
+import { changePod, complete, containerPatch, fixIn, fixesForFailure, sh } from "./fixes.ts";
+import { creationFailure, isPullFailure, probeFailure, withoutRuntimePrefix } from "./foreign-text.ts";
 
 /** One container of a pod. */
 export interface Subject {
@@ -20,6 +20,7 @@ type ProbeField = "readinessProbe" | "livenessProbe" | "startupProbe";
 
 /** Exit codes after SIGTERM and SIGKILL, and of a process that handles SIGTERM. */
 const STOPPED_CODES = [143, 137, 0];
+const PULL_ACTIONS = new Set<string>([EVENT_ACTIONS.pullImage, EVENT_ACTIONS.authenticate, EVENT_ACTIONS.refreshImage]);
 
 /** Explains why a container is not ready. */
 export function diagnoseContainer(subject: Subject): Diagnosis {
@@ -43,16 +44,19 @@ export function diagnoseContainer(subject: Subject): Diagnosis {
   }
   const message = waiting?.message ?? lastWarning(facts, pod, /^Failed(?!Scheduling)/);
   if (message === undefined) return problem(pod, `is starting: ${nameOf(subject)} is being created`);
-  const fixes = message.includes("runAsNonRoot")
-    ? [change(subject, "Run it as another user", "user", { securityContext: { runAsUser: 1000 } })]
-    : fixesForMessage(pod, message);
+  const failure = creationFailure(message);
+  const fixes =
+    failure?.reason === "RunsAsRoot"
+      ? [change(subject, "Run it as another user", "user", { securityContext: { runAsUser: 1000 } })]
+      : fixesForFailure(pod, failure);
   return problem(pod, `cannot start ${nameOf(subject)}: ${message}`, { fixes });
 }
 
 function diagnosePull(subject: Subject): Diagnosis {
   const { facts, pod, container, status } = subject;
   const image = container.image ?? "";
-  const message = lastWarning(facts, pod, /Failed to pull/) ?? status?.state?.waiting?.message ?? "";
+  const failed = warningsOf(facts, pod).find(({ action }) => PULL_ACTIONS.has(action ?? ""));
+  const message = failed?.message ?? status?.state?.waiting?.message ?? "";
   const fixes = [
     change(subject, "If the name of the image is wrong, correct it", "image", { image: "IMAGE" }),
     // A pinned name exists only in the cluster.
@@ -60,7 +64,7 @@ function diagnosePull(subject: Subject): Diagnosis {
       ? { description: "Or push or load it again unless it is built, and apply its project", command: "tri apply" }
       : { description: "Or, if you built it on this machine, push it", command: sh`tri image push ${image}` },
   ];
-  if (message.includes("credentials")) {
+  if (failed?.action === EVENT_ACTIONS.authenticate) {
     const create = sh`kubectl create secret docker-registry registry --docker-server=${registryOf(image)}`;
     const patch = { imagePullSecrets: [{ name: "registry" }] };
     fixes.push(
@@ -68,7 +72,7 @@ function diagnosePull(subject: Subject): Diagnosis {
       changePod(facts, pod, { description: "Then use that login", patch }),
     );
   }
-  if (message.includes("already present")) {
+  if (failed?.action === EVENT_ACTIONS.refreshImage) {
     fixes.unshift(change(subject, "Use the image on the node", "pull_policy", { imagePullPolicy: "IfNotPresent" }));
   }
   return problem(pod, `cannot pull the image ${image} of ${nameOf(subject)}`, { details: [message], fixes });
@@ -98,7 +102,7 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
     return explain("cannot run its command", [setCommand("Set a command that exists in the image")]);
   if (stopsAfter(pod, container.name, status?.state?.terminated?.exitCode, status?.restartCount)) {
     const fixes = [
-      fixIn(pod, "Start it again", sh`tri delete pod ${pod.metadata.name}`),
+      complete(fixIn(pod, "Start it again", sh`tri delete pod ${pod.metadata.name}`)),
       {
         description: "To restart it automatically, set restart: unless-stopped in the compose file",
         command: "tri apply",
@@ -129,7 +133,9 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
 function diagnoseProbe(subject: Subject, field: ProbeField, outcome: string): Diagnosis | undefined {
   const { facts, pod, container } = subject;
   const kind = field.replace("Probe", "");
-  const failure = lastWarning(facts, pod, new RegExp(`^Unhealthy: ${kind}`, "i"));
+  const failure = warningsOf(facts, pod).find(
+    ({ reason, message }) => reason === "Unhealthy" && probeFailure(message).probe === kind,
+  )?.message;
   const probe = container[field];
   if (probe === undefined || failure === undefined) return undefined;
   const [description, patch] = probeChange(container, probe, failure);
@@ -148,14 +154,15 @@ function probeChange(
   probe: NonNullable<Container[ProbeField]>,
   failure: string,
 ): [string, object] {
-  if (/time(d )?out|deadline/i.test(failure)) {
+  const { reason } = probeFailure(failure);
+  if (reason === "Timeout") {
     return ["Give the probe more time", { timeoutSeconds: 5 * (probe.timeoutSeconds ?? 1) }];
   }
   const action = (["httpGet", "tcpSocket", "grpc"] as const).find((key) => probe[key] !== undefined);
   if (action === undefined) {
     return ["If the application works, correct the probe", { exec: { command: ["PROGRAM", "ARGUMENT"] } }];
   }
-  if (failure.includes("statuscode")) {
+  if (reason === "HttpStatus") {
     return ["If the application works, probe a path that returns 200", { httpGet: { path: "/PATH" } }];
   }
   const { ports = [] } = container;

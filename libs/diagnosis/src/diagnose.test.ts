@@ -56,6 +56,19 @@ it("follows dependencies to a failed node, and stops at cycles", async () => {
   ]);
 });
 
+it.each([
+  ["PullImage", ["kubectl patch", "tri image"]],
+  ["Authenticate", ["kubectl patch", "tri image", "kubectl create", "kubectl patch"]],
+  ["RefreshImage", ["kubectl patch", "kubectl patch", "tri image"]],
+])("selects the fixes for a failed pull by the action of its event: %s", (action, commands) => {
+  const containerStatuses = [{ name: "app", state: { waiting: { reason: "ImagePullBackOff" } } }];
+  const failing = pod("api", { nodeName: "node1" }, { containerStatuses });
+  const events = [{ type: "Warning", involvedObject: { uid: "api" }, action, message: "the cause" }];
+  const { details, fixes } = diagnose({ now: 0, events } as unknown as Facts, PODS, failing);
+  expect(details).toEqual(["the cause"]);
+  expect(fixes.map(({ command }) => command.split(" ", 2).join(" "))).toEqual(commands);
+});
+
 it("reports a container that is ready between two crashes", () => {
   const state = { running: { startedAt: new Date(0).toISOString() } };
   const containerStatuses = [{ name: "app", ready: true, state, lastState: { terminated: { exitCode: 3 } } }];

@@ -4,6 +4,8 @@ import type { KubeObject } from "@trireme/api";
 export interface Fix {
   readonly description: string;
   readonly command: string;
+  /** Whether the command resolves the problem without an edit or a choice. */
+  readonly isComplete?: boolean;
 }
 
 /** The state of one object, with the chain of its causes. */
@@ -11,6 +13,8 @@ export interface Diagnosis {
   /** `<kind>/<name>`, with the kind in lower case. */
   readonly object: string;
   readonly healthy: boolean;
+  /** Set for the problems on which a caller branches. */
+  readonly reason?: "CannotCreatePods" | "NotScheduled";
   /** Continues a sentence that starts with `object`, such as "is not ready". */
   readonly message: string;
   /** Evidence, one line each. */

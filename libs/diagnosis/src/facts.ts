@@ -166,10 +166,15 @@ export function timeOf(event: Event): string {
   return event.series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? "";
 }
 
-/** Returns the message of an object's latest warning whose `<reason>: <message>` matches. */
-export function lastWarning(facts: Facts, { metadata }: KubeObject, pattern = /./): string | undefined {
-  return facts.events
-    ?.filter(({ type, involvedObject }) => type === "Warning" && involvedObject.uid === metadata.uid)
+/** Returns an object's warnings, the latest first. */
+export function warningsOf(facts: Facts, { metadata }: KubeObject): Event[] {
+  return (facts.events ?? [])
+    .filter(({ type, involvedObject }) => type === "Warning" && involvedObject.uid === metadata.uid)
     .toSorted((a, b) => timeOf(a).localeCompare(timeOf(b)))
-    .findLast(({ reason, message }) => pattern.test(`${reason}: ${message}`))?.message;
+    .toReversed();
+}
+
+/** Returns the message of an object's latest warning whose reason matches. */
+export function lastWarning(facts: Facts, object: KubeObject, reasons = /^/): string | undefined {
+  return warningsOf(facts, object).find(({ reason = "" }) => reasons.test(reason))?.message;
 }

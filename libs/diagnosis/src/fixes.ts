@@ -2,6 +2,7 @@ import { type Container, type KubeObject, type Pod, controllerOf } from "@trirem
 import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
 import { type Fix, referenceTo } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
+import type { CreationFailure } from "./foreign-text.ts";
 
 /** Builds a command line. Each value becomes one word for a POSIX shell; objects are written as JSON. */
 export function sh(parts: TemplateStringsArray, ...values: readonly unknown[]): string {
@@ -15,6 +16,8 @@ export function sh(parts: TemplateStringsArray, ...values: readonly unknown[]): 
 export function fixIn({ metadata }: KubeObject, description: string, command: string): Fix {
   return { description, command: command + sh` -n ${metadata.namespace}` };
 }
+
+export const complete = (fix: Fix): Fix => ({ ...fix, isComplete: true });
 
 /** Returns the workload whose template defines a pod as `<kind>/<name>`, or else the pod itself. */
 export function workloadOf(facts: Facts, pod: Pod): string {
@@ -73,28 +76,25 @@ export function containerPatch(pod: Pod, { name }: Container, fields: object): o
   return { [list]: [{ name, ...fields }] };
 }
 
-/** Returns the fixes for an error message of the apiserver or the agent that names another object. */
-export function fixesForMessage(object: KubeObject, message: string): Fix[] {
-  const [, kind, name] = /\b(configmap|secret|serviceaccount) "([\w.-]+)" not found/.exec(message) ?? [];
+/** Returns the fixes for a failure whose cause is another object. */
+export function fixesForFailure(object: KubeObject, failure: CreationFailure | undefined): Fix[] {
+  if (failure === undefined || failure.reason === "RunsAsRoot") return [];
+  const { name } = failure;
+  if (failure.reason === "QuotaExceeded") {
+    const patch = { spec: { hard: { [failure.resource]: "LIMIT" } } };
+    return [fixIn(object, "Raise the quota", sh`kubectl patch resourcequota ${name} -p ${patch}`)];
+  }
+  const { kind } = failure;
+  if (failure.reason === "MissingKey") {
+    const patch = { [kind === "secret" ? "stringData" : "data"]: { [failure.key]: "VALUE" } };
+    return [fixIn(object, "Add the key", sh`kubectl patch ${kind} ${name} -p ${patch}`)];
+  }
   if (kind === "serviceaccount") {
     return [fixIn(object, "Create the ServiceAccount", sh`kubectl create serviceaccount ${name}`)];
   }
-  if (kind !== undefined) {
-    const keys = keysUsedBy(object as Pod, name).map((key) => sh` --from-literal=${key}=VALUE`);
-    const create = kind === "secret" ? sh`kubectl create secret generic ${name}` : sh`kubectl create configmap ${name}`;
-    return [fixIn(object, `Create the ${kind === "secret" ? "Secret" : "ConfigMap"}`, create + keys.join(""))];
-  }
-  const [, key, source = "", sourceName] = /couldn't find key (\S+) in (\w+) [\w-]+\/([\w.-]+)/.exec(message) ?? [];
-  if (key !== undefined) {
-    const patch = { [source === "Secret" ? "stringData" : "data"]: { [key]: "VALUE" } };
-    return [fixIn(object, "Add the key", sh`kubectl patch ${source.toLowerCase()} ${sourceName} -p ${patch}`)];
-  }
-  const [, quota, resource] = /exceeded quota: ([\w.-]+), requested: ([^=]+)=/.exec(message) ?? [];
-  if (resource !== undefined) {
-    const patch = { spec: { hard: { [resource]: "LIMIT" } } };
-    return [fixIn(object, "Raise the quota", sh`kubectl patch resourcequota ${quota} -p ${patch}`)];
-  }
-  return [];
+  const keys = keysUsedBy(object as Pod, name).map((key) => sh` --from-literal=${key}=VALUE`);
+  const create = kind === "secret" ? sh`kubectl create secret generic ${name}` : sh`kubectl create configmap ${name}`;
+  return [fixIn(object, `Create the ${kind === "secret" ? "Secret" : "ConfigMap"}`, create + keys.join(""))];
 }
 
 /** Returns the keys of a ConfigMap or Secret that a pod's variables refer to, or a placeholder. */

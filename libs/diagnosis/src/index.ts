@@ -1,8 +1,14 @@
 /** Explains why an object does not work, and how to fix it. Callers read the facts with {@link gatherFacts}. */
-export { isPullFailure, withoutRuntimePrefix } from "./container-status.ts";
 export { diagnose } from "./diagnose.ts";
 export type { Diagnosis, Fix } from "./diagnosis.ts";
 export { gatherFacts } from "./facts.ts";
+export {
+  creationFailure,
+  isPullFailure,
+  runtimeFailure,
+  schedulingFailure,
+  withoutRuntimePrefix,
+} from "./foreign-text.ts";
 export { type Loss, type LossFacts, describeLosses, gatherLossFacts, lossesOf } from "./loss.ts";
 export { isVolumeFailing } from "./mount.ts";
 export { nodesToCheck, withNetwork } from "./network.ts";

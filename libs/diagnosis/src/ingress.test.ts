@@ -24,11 +24,12 @@ const ingress = {
 };
 const failed = (cause: string) => ({
   involvedObject: { uid: "ingress" },
+  related: { name: "web-tls" },
   reason: "CertificateFailed",
   message: `failed to obtain a certificate for Secret web-tls: ${cause}; next attempt in 1 minutes`,
   lastTimestamp: "2026-01-02T00:00:00Z",
 });
-const unreachable = failed("acme.example: getaddrinfo ENOTFOUND acme.example");
+const unreachable = { ...failed("acme.example: getaddrinfo ENOTFOUND acme.example"), action: "CallIssuer" };
 const secretFrom = (creationTimestamp: string) => ({ metadata: { name: "web-tls", creationTimestamp } });
 
 async function why({ issuer = ISSUER, events = [] as object[], secrets = [] as object[], isTenant = false }) {

@@ -1,13 +1,11 @@
-import { type Deployment, type Ingress, type KubeObject, labelSelectorMatches } from "@trireme/api";
-import { SETTINGS_CONFIGMAP, backendServices, usesAcme } from "@trireme/extensions";
+import { type Deployment, type Event, type Ingress, type KubeObject, labelSelectorMatches } from "@trireme/api";
+import { EVENT_ACTIONS, SETTINGS_CONFIGMAP, backendServices, usesAcme } from "@trireme/extensions";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { type Facts, named, timeOf } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";
 import { diagnoseService } from "./service.ts";
 
 const EDIT_SETTINGS = sh`kubectl edit configmap ${SETTINGS_CONFIGMAP.name} -n ${SETTINGS_CONFIGMAP.namespace}`;
-/** Node's codes for a failed connection. The issuer reports its own failed connections in prose. */
-const UNREACHABLE = /\bE(?:CONN[A-Z]+|NOTFOUND|AI_AGAIN|TIMEDOUT|[A-Z]+UNREACH)\b/;
 
 /** Explains the Services of an Ingress, and then its ACME certificates. */
 export function diagnoseIngress(facts: Facts, ingress: Ingress): Diagnosis {
@@ -66,7 +64,7 @@ function certificateProblem(facts: Facts, ingress: Ingress): Diagnosis | undefin
     if (failure !== undefined) {
       const fixes = fixesFor(failure, hosts[0]!, facts.issuer);
       return problem(ingress, exists ? `cannot renew its ${subject}` : `has no ${subject}`, {
-        details: [failure],
+        details: [failure.message ?? ""],
         fixes,
       });
     }
@@ -79,26 +77,25 @@ function certificateProblem(facts: Facts, ingress: Ingress): Diagnosis | undefin
   return undefined;
 }
 
-/** Returns the message of the latest order for a Secret if that order failed, and the Secret was not created since. */
-function lastFailure(facts: Facts, { metadata }: Ingress, secret: string): string | undefined {
+/** Returns the event of the latest order for a Secret if that order failed, and the Secret was not created since. */
+function lastFailure(facts: Facts, { metadata }: Ingress, secret: string): Event | undefined {
   const last = facts.events
     ?.filter(
-      ({ involvedObject, reason = "", message = "" }) =>
+      ({ involvedObject, reason = "", related }) =>
         involvedObject.uid === metadata.uid &&
         /^Certificate(?:Failed|Issued)$/.test(reason) &&
-        /Secret ([^\s:]+)/.exec(message)?.[1] === secret,
+        // The events of release 0.3.0 name no Secret.
+        (related?.name ?? secret) === secret,
     )
     .toSorted((a, b) => timeOf(a).localeCompare(timeOf(b)))
     .at(-1);
   if (last?.reason !== "CertificateFailed") return undefined;
   const created = named(facts.secrets, secret)?.metadata.creationTimestamp ?? "";
-  return Date.parse(created) >= Date.parse(timeOf(last)) ? undefined : last.message;
+  return Date.parse(created) >= Date.parse(timeOf(last)) ? undefined : last;
 }
 
-function fixesFor(failure: string, host: string, issuer: string | undefined): Fix[] {
-  // Errors of requests to the issuer start with its host. Other errors are failed challenges.
-  const isRequest = issuer !== undefined && failure.includes(`: ${URL.parse(issuer)?.host}: `);
-  if (!isRequest && !UNREACHABLE.test(failure)) return [checkHost(host)];
+function fixesFor({ action }: Event, host: string, issuer: string | undefined): Fix[] {
+  if (action !== EVENT_ACTIONS.callIssuer) return [checkHost(host)];
   return [
     { description: "Check on a server that it reaches the issuer", command: sh`curl ${issuer ?? "DIRECTORY_URL"}` },
     { description: "Or correct the ingress.acme-* settings, which starts a new attempt", command: EDIT_SETTINGS },

@@ -5,6 +5,7 @@ import { claimNameOf } from "@trireme/scheduling";
 import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, named, timeOf } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";
+import { failedVolume } from "./foreign-text.ts";
 
 /** Nodes repeat the event every 30 s while a mounted volume fails, and send none when it recovers. */
 const ABNORMAL_MS = 90_000;
@@ -32,7 +33,7 @@ export function diagnoseMounts(facts: Facts, pod: Pod): Diagnosis | undefined {
   const details = warning === undefined ? [] : [warning];
   for (const volume of pod.spec.volumes ?? []) {
     const bound = named(facts.volumes, named(facts.claims, claimNameOf(pod, volume))?.spec.volumeName);
-    const subject = /volume "?([\w.-]+)/i.exec(warning ?? "")?.[1] ?? "";
+    const subject = failedVolume(warning) ?? "";
     const hasFailed = [volume.name, bound?.metadata.name].includes(subject);
     const cause =
       (isMounted ? undefined : driverCause(facts, pod, volume, bound)) ??

@@ -3,7 +3,7 @@ import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { sh } from "./fixes.ts";
 
 export function uncordon(node: string): Fix {
-  return { description: `Allow new pods on ${node}`, command: sh`tri uncordon ${node}` };
+  return { description: `Allow new pods on ${node}`, command: sh`tri uncordon ${node}`, isComplete: true };
 }
 
 export function recoverNode(node: string): Fix {

@@ -5,7 +5,7 @@ import { type Subject, diagnoseContainer, diagnoseExit } from "./container.ts";
 import { type Diagnosis, healthy, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, named } from "./facts.ts";
 import { diagnoseFailover } from "./failover.ts";
-import { changePod, fixIn, sh } from "./fixes.ts";
+import { changePod, complete, fixIn, sh } from "./fixes.ts";
 import { lostVolumesOf } from "./lost-volume.ts";
 import { diagnoseMounts } from "./mount.ts";
 import { diagnoseNode } from "./node.ts";
@@ -37,7 +37,7 @@ export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): D
   const { spec, status, metadata } = pod;
   if (status?.phase === "Succeeded" || isPodCompleted(pod)) return healthy(pod, "has completed");
   if (status?.phase === "Failed" && status.reason) {
-    const fixes = [fixIn(pod, "Delete it; a workload replaces it", sh`tri delete pod ${metadata.name}`)];
+    const fixes = [complete(fixIn(pod, "Delete it; a workload replaces it", sh`tri delete pod ${metadata.name}`))];
     return problem(pod, `has failed (${status.reason}): ${status.message}`, { fixes });
   }
   if (!spec.nodeName) return diagnoseUnbound(facts, pod, visited);

@@ -152,7 +152,7 @@ function preferred(pod: Pod, field: "podAffinity" | "podAntiAffinity"): object {
 
 function deletePod(description: string, [first = ""]: readonly string[]): Fix {
   const [namespace, name] = first.split("/");
-  return { description, command: sh`tri delete pod ${name} -n ${namespace}` };
+  return { description, command: sh`tri delete pod ${name} -n ${namespace}`, isComplete: true };
 }
 
 /** Omits the tolerations that admission adds. */

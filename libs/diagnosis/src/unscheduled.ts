@@ -26,7 +26,7 @@ export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
     const command = sh`tri why pod/${pod.metadata.name}`;
     const fixes = [fixIn(pod, "For the details of each node, run this as an administrator", command)];
     const message = findCondition(pod.status, "PodScheduled")?.message ?? "the scheduler has not reported a reason";
-    return problem(pod, "is not scheduled", { details: [message], fixes });
+    return problem(pod, "is not scheduled", { reason: "NotScheduled", details: [message], fixes });
   }
   const explanations = explainScheduling(cluster, pod).nodes.toSorted(
     (a, b) => Number(isUnwanted(a)) - Number(isUnwanted(b)) || Number(isExcluded(a)) - Number(isExcluded(b)),

@@ -10,7 +10,8 @@ import {
 import { isPodCompleted, isReleased } from "@trireme/extensions";
 import { type Diagnosis, healthy, problem, referenceTo } from "./diagnosis.ts";
 import { type Facts, lastWarning, ownedBy } from "./facts.ts";
-import { fixIn, fixesForMessage, sh } from "./fixes.ts";
+import { complete, fixIn, fixesForFailure, sh } from "./fixes.ts";
+import { creationFailure } from "./foreign-text.ts";
 import { diagnosePods } from "./pod.ts";
 
 const REVISION = "deployment.kubernetes.io/revision";
@@ -27,7 +28,7 @@ export function diagnoseDeployment(facts: Facts, deployment: Deployment): Diagno
   const { readyReplicas: ready = 0, updatedReplicas: updated = 0, replicas: total = 0 } = status ?? {};
   const counts = { wanted: spec.replicas ?? 1, ready, updated, total };
   if (spec.paused) {
-    const fixes = [fixIn(deployment, "Resume it", sh`tri rollout resume ${referenceTo(deployment)}`)];
+    const fixes = [complete(fixIn(deployment, "Resume it", sh`tri rollout resume ${referenceTo(deployment)}`))];
     return problem(deployment, `is paused, with ${updated} of ${counts.wanted} pods up to date`, { fixes });
   }
   const revision = metadata.annotations?.[REVISION];
@@ -40,7 +41,7 @@ export function diagnoseDeployment(facts: Facts, deployment: Deployment): Diagno
   const undo = isReleased(deployment)
     ? { description, command: sh`tri rollback ${metadata.namespace!}` }
     : fixIn(deployment, description, sh`tri rollout undo ${referenceTo(deployment)}`);
-  return { ...diagnosis, details: ["the previous version is still serving"], fixes: [undo] };
+  return { ...diagnosis, details: ["the previous version is still serving"], fixes: [complete(undo)] };
 }
 
 /** Also handles ReplicaSets and ReplicationControllers, which have the same fields but no rollouts. */
@@ -102,6 +103,9 @@ function podProblems(facts: Facts, workload: KubeObject, owner: KubeObject, want
   const refusal = lastWarning(facts, owner, /^FailedCreate/)?.replace("Error creating: ", "");
   if (refusal === undefined) return diagnosePods(facts, all);
   const edit = fixIn(workload, "Correct the pod template", sh`kubectl edit ${referenceTo(workload)}`);
-  const [fix = edit] = fixesForMessage(owner, refusal);
-  return [problem(owner, "cannot create pods", { details: [refusal], fixes: [fix] }), ...diagnosePods(facts, all)];
+  const [fix = edit] = fixesForFailure(owner, creationFailure(refusal));
+  return [
+    problem(owner, "cannot create pods", { reason: "CannotCreatePods", details: [refusal], fixes: [fix] }),
+    ...diagnosePods(facts, all),
+  ];
 }

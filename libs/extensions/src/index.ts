@@ -15,6 +15,7 @@ export {
   matchesAuditQuery,
 } from "./audit-event.ts";
 export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
+export * from "./event-actions.ts";
 export * from "./images/databases.ts";
 export * from "./nodes/disk-pressure.ts";
 export * from "./notifications/channels.ts";

@@ -105,6 +105,8 @@ export interface ServerStatus {
   readonly isLearner: boolean;
   /** Why the server or its store did not respond. The fields below, or only `raft`, are then missing. */
   readonly problem?: string | undefined;
+  /** Whether the server has responded, but its store has taken too long. */
+  readonly isSlow?: boolean | undefined;
   readonly version?: string | undefined;
   /** The SHA-256 fingerprint of the certificate that the server presents to browsers. */
   readonly fingerprint?: string | undefined;

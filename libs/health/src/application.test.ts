@@ -171,6 +171,13 @@ describe("releases", () => {
     expect(world.begun).toEqual(["release/blog"]);
   });
 
+  it("a release that stays has a rollback as its fix, if its status names a revision", () => {
+    const fixOf = (status: object) =>
+      new World().run(1, { project: project("Failed", status) }).report.alerts?.[0]?.fix;
+    expect(fixOf({ rollbackRevision: 3 })).toBe("tri rollback blog --to-revision 3");
+    expect(fixOf({})).toBe("tri describe project blog -n blog");
+  });
+
   it("a release that stays explains the outage that follows it, but no later one", () => {
     const failed = project("Failed", { problems });
     expect(new World().run(20, { project: failed, pods: broken }).begun[1]).toBe("application/blog<release/blog");

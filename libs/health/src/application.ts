@@ -30,6 +30,8 @@ interface Assessment extends Explanation {
   readonly state: string;
   /** The service that the reason names. */
   readonly service?: Service | undefined;
+  /** The id of the symptom that the reason describes. */
+  readonly symptom?: string | undefined;
   /** Whether the state raises no alert. Set for a scheduled job, which has a separate alert. */
   readonly isQuiet?: boolean;
 }
@@ -42,7 +44,7 @@ export function assessApplication(context: ApplicationContext, application: Appl
   const { now, previous } = context;
   const services = application.workloads.map((workload) => assessService(context, workload));
   const assessed = excused(context, name, assess(context, name, services));
-  const { state, reason, fix, service } = assessed;
+  const { state, reason, fix, service, symptom } = assessed;
   const since = previous?.state === state ? previous.since : formatTime(now);
   const shown = services.map((one) => {
     const isExcused = isProblem(one.state) && !isProblem(state) && one.desired > 0;
@@ -55,6 +57,7 @@ export function assessApplication(context: ApplicationContext, application: Appl
     since,
     ...(reason && { reason }),
     ...(fix && { fix }),
+    ...(symptom && { symptom }),
     services: shown,
   };
   if (!isProblem(state) || assessed.isQuiet) return { health, findings: [] };
@@ -92,9 +95,9 @@ function excused(context: ApplicationContext, name: string, assessed: Assessment
 }
 
 function kept({ previous, raised }: ApplicationContext, name: string): Assessment {
-  const { state, reason, fix } = previous!;
+  const { state, reason, fix, symptom } = previous!;
   const alert = raised.get(`application/${name}`);
-  return { state, reason, fix, cause: alert?.cause, isQuiet: state === "Degraded" && alert === undefined };
+  return { state, reason, fix, symptom, cause: alert?.cause, isQuiet: state === "Degraded" && alert === undefined };
 }
 
 function assess(context: ApplicationContext, name: string, services: readonly Service[]): Assessment {
@@ -130,7 +133,7 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
       isSilent && service.kind !== "Pod"
         ? sh`tri restart ${target} -n ${context.namespace}`
         : sh`tri logs ${target} --tail 50 -n ${context.namespace}`;
-    return { state, service, reason: `${subjectOf(service, services)} ${message}`, fix };
+    return { state, service, reason: `${subjectOf(service, services)} ${message}`, fix, symptom: symptom.id };
   }
   // Replacements may still start, and a new leader has no responses yet.
   const isOpen =
@@ -148,12 +151,11 @@ function failedRun({ name, workload }: Service): Explanation {
 }
 
 function worstSymptom(context: ApplicationContext, fronts: readonly { route: Route; service: Service }[]) {
-  const { previous } = context;
-  const isKnown = (message: string): boolean => previous?.reason?.endsWith(message) ?? false;
+  const known = context.previous?.symptom;
   const symptoms = fronts.flatMap(({ route, service }) => {
     const usualMs = context.usualMs.get(route.service);
     const symptom = symptomOf(
-      { ...context, isKnown, hasHealthcheck: hasHealthcheck(service.workload.object), usualMs },
+      { ...context, known, hasHealthcheck: hasHealthcheck(service.workload.object), usualMs },
       route,
     );
     return symptom ? { ...symptom, service } : [];

@@ -1,8 +1,10 @@
 import type { PersistentVolume, ProjectClone } from "@trireme/api";
+import type { ErrorReason } from "@trireme/base";
 import { sh } from "@trireme/diagnosis";
 import {
   BACKUP_FAILURE,
   BACKUP_PROBLEM,
+  BACKUP_REASON,
   backupVerdict,
   claimKeyOf,
   clusterSettings,
@@ -17,6 +19,8 @@ import { quoted } from "./text.ts";
 const REPOSITORY = "backups/repository";
 /** The repository is reported before the volumes that fail because of it. */
 const DELAY_MS = { repository: 10_000, volume: 20_000, firstState: 600_000 };
+/** Other failures can be caused by one tenant, and can have the output of its hook. */
+const OF_REPOSITORY: ReadonlySet<string> = new Set<ErrorReason>(["RepositoryUnusable", "WrongPassword"]);
 
 function errorOf({ metadata: { annotations } }: PersistentVolume): string | undefined {
   return annotations?.[BACKUP_FAILURE] ?? annotations?.[BACKUP_PROBLEM];
@@ -60,11 +64,8 @@ export function repositoryFindings(context: Context, volumes: readonly Persisten
   const findings: Finding[] = [];
   const saved = volumes.filter(isSaved).toSorted((a, b) => claimKeyOf(a).localeCompare(claimKeyOf(b)));
   const failing = saved.filter(errorOf);
-  // A repository's error begins with its destination. Other errors may contain the output of a tenant's hook.
-  const isOfRepository = (error: string): boolean =>
-    (error.startsWith(`${root}: `) || error.startsWith("node ")) && /repository/i.test(error);
   const witness =
-    failing.find((volume) => isOfRepository(errorOf(volume)!)) ??
+    failing.find(({ metadata }) => OF_REPOSITORY.has(metadata.annotations?.[BACKUP_REASON] ?? "")) ??
     (failing.length > 1 && failing.length === saved.length ? failing[0] : undefined);
   if (witness !== undefined) {
     const { name, namespace } = witness.spec.claimRef!;

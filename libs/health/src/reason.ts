@@ -7,9 +7,6 @@ import { homeOf, volumesOf } from "./pod.ts";
 import type { Service } from "./service.ts";
 import { quoted } from "./text.ts";
 
-/** The fixes of a diagnosis that need no edit and no choice. */
-const COMPLETE_FIX = /^tri (?:uncordon|delete pod|rollout (?:resume|undo)|rollback) /;
-
 export function isDatabase({ name, workload }: Service): boolean {
   const containers = podSpecOf(workload.object)?.containers ?? [];
   return /^(?:db|database)$/.test(name) || [name, ...containers.map(({ image }) => image)].some(isDatabaseImage);
@@ -43,14 +40,15 @@ export function explain(context: Context, service: Service, subject: string): Ex
   const facts = { claims, events, now, pods, replicaSets, volumes, nodes: [...context.nodes.values()] };
   const root = rootOf(diagnose(facts, resource, object));
   // Other details change over time, or name the objects of other tenants.
-  const detail = /^(?:is not scheduled|cannot create pods)$/.test(root.message) ? `: ${quoted(root.details[0])}` : "";
+  const detail =
+    root.reason === "NotScheduled" || root.reason === "CannotCreatePods" ? `: ${quoted(root.details[0])}` : "";
   const isOwn = !/^(?:persistentvolumeclaim|node)\//.test(root.object);
   const isUpdate = service.ready >= service.desired && isUpdating(workload.object as Deployment);
   const who = isUpdate ? `the new version of ${service.name}` : subject;
-  const command = root.fixes[0]?.command ?? "";
+  const [fix] = root.fixes;
   return {
     reason: `${isOwn ? who : root.object} ${root.message}${detail}`,
-    fix: COMPLETE_FIX.test(command) ? command : why,
+    fix: fix?.isComplete ? fix.command : why,
     cause: fullDiskOf(context, service),
   };
 }

@@ -1,6 +1,5 @@
 import { type Project, findCondition } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
-import { lastGoodRevision } from "@trireme/release";
 import type { Context, Finding } from "./facts.ts";
 import { quoted } from "./text.ts";
 
@@ -29,12 +28,11 @@ export function releaseCause({ project, raised }: Context, application: string, 
 export function releaseFindings({ project, raised }: Context): Finding[] {
   if (project === undefined || project.spec.suspend) return [];
   const { name } = project.metadata;
-  const { phase, problems = [], message, revisions = [] } = project.status ?? {};
+  const { phase, problems = [], message, rollbackRevision } = project.status ?? {};
   const id = `release/${name}`;
   const before = raised.get(id);
   if (!isFinished(project) || phase === "Interrupted") return before ? [{ ...before, delayMs: 0 }] : [];
   if (phase !== "Failed" && phase !== "RolledBack") return [];
-  const good = phase === "Failed" && message?.includes("`tri rollback ") ? lastGoodRevision(revisions) : undefined;
   return [
     {
       id,
@@ -43,7 +41,9 @@ export function releaseFindings({ project, raised }: Context): Finding[] {
       summary:
         phase === "Failed" ? `the last release of ${name} has failed` : `the last release of ${name} is rolled back`,
       reason: quoted(problems[0]?.message ?? message),
-      fix: good ? sh`tri rollback ${name} --to-revision ${good.revision}` : sh`tri describe project ${name} -n ${name}`,
+      fix: rollbackRevision
+        ? sh`tri rollback ${name} --to-revision ${rollbackRevision}`
+        : sh`tri describe project ${name} -n ${name}`,
       since: findCondition(project.status, "Finished")?.lastTransitionTime,
       delayMs: 0,
     },

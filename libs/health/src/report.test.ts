@@ -1,5 +1,5 @@
 import { type Alert, HOSTNAME_LABEL, type KubeObject, type PersistentVolume, type ProjectClone } from "@trireme/api";
-import { BACKUP_FAILURE, CLUSTER_SAVED, LOCAL_PATH_PROVISIONER, SNAPSHOTS } from "@trireme/extensions";
+import { BACKUP_FAILURE, BACKUP_REASON, CLUSTER_SAVED, LOCAL_PATH_PROVISIONER, SNAPSHOTS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { START, World, at, node } from "../testing/world.ts";
 import type { ClusterFacts } from "./facts.ts";
@@ -10,11 +10,12 @@ const LOST = new Map([node("node1", "Unknown"), node("node2")]);
 const cluster = (facts: Partial<ClusterFacts> = {}) => ({ servers: [], disks: new Map(), volumes: [], ...facts });
 const empty = (): World => new World().run(0, { workloads: [], pods: [], routes: [] });
 
-function volume(claim: string, savedAt: number, failure?: string): PersistentVolume {
+function volume(claim: string, savedAt: number, failure?: string, reason?: string): PersistentVolume {
   const annotations = {
     "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER,
     [SNAPSHOTS]: `abc@${at(savedAt)}`,
     ...(failure && { [BACKUP_FAILURE]: failure }),
+    ...(reason && { [BACKUP_REASON]: reason }),
   };
   return {
     metadata: { name: claim, annotations, labels: { [HOSTNAME_LABEL]: "node1" } },
@@ -72,7 +73,10 @@ describe("backups", () => {
   });
 
   it("a dead repository is the cause for all volumes, and one volume's own failure is not", () => {
-    const volumes = [volume("data", 0, "/backups: unable to open repository"), volume("files", 0)];
+    const volumes = [
+      volume("data", 0, "/backups: unable to open repository", "RepositoryUnusable"),
+      volume("files", 0),
+    ];
     expect(empty().run(10, { settings, cluster: cluster({ volumes }) }).begun).toEqual(["backups/repository"]);
     const effects = empty().run(20, { settings, volumes, ...alert("backups/repository") });
     expect(effects.begun).toEqual(["backup/data<backups/repository"]);

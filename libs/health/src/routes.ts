@@ -1,7 +1,11 @@
 /** What the responses of a route say about an application whose pods are ready. */
 import type { Context, Probed, Route } from "./facts.ts";
 
+type Check = keyof typeof CONFIRM_MS;
+
 export interface Symptom {
+  /** The same as long as one check of one route fails. */
+  readonly id: string;
   readonly state: "Down" | "Degraded" | "Slow";
   /** Continues a sentence that starts with the service. */
   readonly message: string;
@@ -10,8 +14,8 @@ export interface Symptom {
 }
 
 export interface RouteContext extends Context {
-  /** Whether the previous report has this symptom. It then needs no confirmation, and has a lower threshold. */
-  readonly isKnown: (message: string) => boolean;
+  /** The id of the symptom in the previous report. It needs no confirmation, and has a lower threshold. */
+  readonly known: string | undefined;
   readonly hasHealthcheck: boolean;
   /** The usual latency of the route, in milliseconds. */
   readonly usualMs: number | undefined;
@@ -25,39 +29,52 @@ const CONFIRM_MS = { status: 8_000, silence: 15_000, errors: 35_000, slow: 60_00
 /** A route is slow above both this latency and this multiple of its usual one. */
 const SLOW = { ms: 2_000, factor: 5 };
 
+const symptomId = (type: Check, { service }: Route, path = ""): string => `${type}/${service}${path}`;
+
 export function symptomOf(context: RouteContext, route: Route): Symptom | undefined {
-  const { isKnown, timers, usualMs } = context;
-  const confirmed = (type: keyof typeof CONFIRM_MS, symptom: Symptom): Symptom | undefined =>
-    timers.hasLasted(`${type}/${route.service}`, CONFIRM_MS[type]) || isKnown(symptom.message) ? symptom : undefined;
+  const { known, timers, usualMs } = context;
+  const confirmed = (type: Check, symptom: Symptom): Symptom | undefined =>
+    timers.hasLasted(symptomId(type, route), CONFIRM_MS[type]) || symptom.id === known ? symptom : undefined;
   const { requests = 0, errors = 0, latencyMs = 0 } = route.traffic ?? {};
   const isBusy = requests >= MIN_REQUESTS;
   // Ignore the probes while real traffic succeeds: only their path, or the API's proxy, may be failing.
   const isServed = isBusy && errors / requests < ERROR_SHARE.keep;
-  const broken = isServed ? [] : route.probes.flatMap((probe) => probeSymptom(context, probe) ?? []);
+  const broken = isServed ? [] : route.probes.flatMap((probe) => probeSymptom(context, route, probe) ?? []);
   if (broken.length > 0) {
     const isTotal = broken.length === route.probes.length && broken.every((one) => one.isTotal);
-    const { type, message } = broken[0]!;
-    const symptom = confirmed(type, { state: isTotal ? "Down" : "Degraded", message, isSilent: type === "silence" });
+    const { id, type, message } = broken[0]!;
+    const symptom = confirmed(type, {
+      id,
+      state: isTotal ? "Down" : "Degraded",
+      message,
+      isSilent: type === "silence",
+    });
     if (symptom !== undefined) return symptom;
   }
   if (!isBusy) return undefined;
   // One visitor or one node can produce these figures, so they never make an application down.
-  const failing = "responds to many requests with server errors";
-  if (errors / requests >= ERROR_SHARE[isKnown(failing) ? "keep" : "raise"])
-    return confirmed("errors", { state: "Degraded", message: failing });
-  const slow = "responds much later than usual";
-  const limitMs = Math.max(SLOW.ms, SLOW.factor * (usualMs ?? Infinity)) / (isKnown(slow) ? 2 : 1);
-  return latencyMs > limitMs ? confirmed("slow", { state: "Slow", message: slow }) : undefined;
+  const [failing, slow] = [symptomId("errors", route), symptomId("slow", route)];
+  if (errors / requests >= ERROR_SHARE[failing === known ? "keep" : "raise"])
+    return confirmed("errors", {
+      id: failing,
+      state: "Degraded",
+      message: "responds to many requests with server errors",
+    });
+  const limitMs = Math.max(SLOW.ms, SLOW.factor * (usualMs ?? Infinity)) / (slow === known ? 2 : 1);
+  if (latencyMs <= limitMs) return undefined;
+  return confirmed("slow", { id: slow, state: "Slow", message: "responds much later than usual" });
 }
 
-function probeSymptom({ hasHealthcheck, isKnown }: RouteContext, { path, statuses, hasResponded, hasWorked }: Probed) {
+function probeSymptom({ hasHealthcheck, known }: RouteContext, route: Route, probe: Probed) {
+  const { path, statuses, hasResponded, hasWorked } = probe;
   const [status] = statuses;
   if (status === undefined || isGoodStatus(status)) return undefined;
   const type = status === 0 ? ("silence" as const) : ("status" as const);
   const message = status === 0 ? `does not respond at ${path}` : `responds to ${path} with HTTP ${status}`;
   // As in a release, a service with a healthcheck may have a path that has always returned an error.
   const isExpected = status === 0 ? !hasResponded : hasHealthcheck && !hasWorked;
-  return isExpected && !isKnown(message) ? undefined : { type, message, isTotal: !statuses.some(isGoodStatus) };
+  const id = symptomId(type, route, path);
+  return isExpected && id !== known ? undefined : { id, type, message, isTotal: !statuses.some(isGoodStatus) };
 }
 
 /** A server that does not implement GET responds with 501. */

@@ -68,7 +68,8 @@ export function verdictOf(reports: readonly HealthReport[]): Verdict {
       .filter((one) => !isRepeated(one, alerts))
       .map(problemOf),
     ...alerts.map(({ id, namespace, severity, since, summary, reason, fix }) => {
-      const isNamed = reports.length === 1 || namespace === CLUSTER_NAMESPACE || summary.includes(` ${namespace} `);
+      const namesProject = id === `release/${namespace}` || id === "backups/verification";
+      const isNamed = reports.length === 1 || namespace === CLUSTER_NAMESPACE || namesProject;
       return {
         id,
         namespace,

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
-import { TriremeError } from "@trireme/base";
+import { type ErrorReason, TriremeError } from "@trireme/base";
 import { type ConfinedMount, confined } from "./confinement.ts";
 import { findProgram } from "./required-programs.ts";
 import { type RestoreBase, movePaths, unchangedPaths } from "./unchanged-files.ts";
@@ -15,6 +15,7 @@ const STALL_MS = { reading: 15_000, other: 60_000 };
 /** restic prints this question for an unreachable repository too. */
 const MISSING = /(?:does not exist|no such file or directory)\.?(?:\n|\\n)Is there a repository at/;
 const LOCKED = "repository is already locked";
+const WRONG_PASSWORD = /wrong password/;
 /** The exit code of a backup that has saved a snapshot without some files. */
 const PARTIAL = 3;
 /** Bounds the length of a command line. */
@@ -108,7 +109,10 @@ export class Repository {
 
   constructor(options: RepositoryOptions) {
     const { root, path, credentials, cacheDir } = options;
-    if (root === "") throw new TriremeError("Invalid", "the cluster setting backup.repository is not set");
+    if (root === "")
+      throw new TriremeError("Invalid", "the cluster setting backup.repository is not set", {
+        reason: "BackupsDisabled",
+      });
     if (credentials?.has("RESTIC_PASSWORD") !== true) {
       throw new TriremeError("NotFound", "Secret kube-system/trireme-backup has no RESTIC_PASSWORD");
     }
@@ -132,7 +136,8 @@ export class Repository {
   async exists(): Promise<boolean> {
     const { code, stderr } = await this.start(["cat", "config", "--no-lock"]);
     if (code === 0 || MISSING.test(stderr)) return code === 0;
-    throw new TriremeError("InternalError", `restic cannot open the repository: ${stderr.trim()}`);
+    const reason = WRONG_PASSWORD.test(stderr) ? "WrongPassword" : "RepositoryUnusable";
+    throw new TriremeError("InternalError", `restic cannot open the repository: ${stderr.trim()}`, { reason });
   }
 
   async create(): Promise<void> {
@@ -260,6 +265,7 @@ export class Repository {
       throw new TriremeError(
         "InternalError",
         `restic is not installed on ${hostname()}; run there: apt-get install restic rclone rsync`,
+        { reason: "ResticFailed" },
       );
     }
     await this.checkMounted();
@@ -277,7 +283,9 @@ export class Repository {
   private async runInside(path: string, command: readonly string[]): Promise<void> {
     const { code, stderr } = await this.spawn(this.inside(path, command), STALL_MS.other);
     if (code !== 0)
-      throw new TriremeError("InternalError", `cannot use the repository ${this.location}: ${stderr.trim()}`);
+      throw new TriremeError("InternalError", `cannot use the repository ${this.location}: ${stderr.trim()}`, {
+        reason: "RepositoryUnusable",
+      });
   }
 
   /** If the backup volume is not mounted, `restic init` would create the repository on the local disk. */
@@ -285,7 +293,9 @@ export class Repository {
     const { root } = this.options;
     if (!root.startsWith("/") || (await this.isDirectory(root))) return;
     const fix = `mount it, or create it with \`mkdir -p ${root}\``;
-    throw new TriremeError("NotFound", `the backup repository ${root} does not exist on this machine: ${fix}`);
+    throw new TriremeError("NotFound", `the backup repository ${root} does not exist on this machine: ${fix}`, {
+      reason: "RepositoryUnusable",
+    });
   }
 
   /** Uses a process, because a dead network file system would block a thread of this one forever. */
@@ -300,6 +310,7 @@ export class Repository {
     throw new TriremeError(
       "Timeout",
       `the repository has not responded for ${stallMs / 1000} s. ${outcome.stderr}`.trim(),
+      { reason: "RepositoryUnusable" },
     );
   }
 }
@@ -316,6 +327,12 @@ function isLocked({ code, stderr }: Outcome): boolean {
 }
 
 function failure([command]: readonly string[], outcome: Outcome): TriremeError {
-  const reason = outcome.stderr.trim() || `exit code ${outcome.code}`;
-  return new TriremeError(isLocked(outcome) ? "Conflict" : "InternalError", `restic ${command} failed: ${reason}`);
+  const message = `restic ${command} failed: ${outcome.stderr.trim() || `exit code ${outcome.code}`}`;
+  return new TriremeError(isLocked(outcome) ? "Conflict" : "InternalError", message, { reason: reasonFor(outcome) });
+}
+
+function reasonFor({ code, stderr }: Outcome): ErrorReason {
+  if (code === PARTIAL) return "ResticFailed";
+  if (WRONG_PASSWORD.test(stderr)) return "WrongPassword";
+  return /repository/i.test(stderr) ? "RepositoryUnusable" : "ResticFailed";
 }

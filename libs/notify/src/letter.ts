@@ -23,6 +23,8 @@ export interface Origin {
   readonly name: string;
 }
 
+type Named = Pick<PlacedAlert, "id" | "namespace" | "summary">;
+
 /** The text fits in Discord's 2000 characters. */
 const MAX = { title: 150, line: 600, text: 1700, effects: 5, alerts: 100 };
 
@@ -59,9 +61,9 @@ function contentOf(message: Message, origin: Origin, now: number) {
     return { title: "Test message from Trireme", blocks: [[text]], alerts: [], key: message.id };
   }
   // A name alone could stand for an application of another project.
-  const named = ({ namespace, summary }: Pick<PlacedAlert, "namespace" | "summary">): string =>
-    namespace === origin.namespace || summary.startsWith(`${namespace} `) ? summary : `in ${namespace}, ${summary}`;
-  const titleOf = (all: readonly Pick<PlacedAlert, "namespace" | "summary">[]): string =>
+  const named = ({ id, namespace, summary }: Named): string =>
+    namespace === origin.namespace || id === `application/${namespace}` ? summary : `in ${namespace}, ${summary}`;
+  const titleOf = (all: readonly Named[]): string =>
     `${named(all[0]!)}${all.length > 1 ? `, and ${all.length - 1} more` : ""}`;
   if (message.type === "resolved") {
     const { problems } = message;

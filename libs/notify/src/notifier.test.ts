@@ -163,6 +163,7 @@ it("requests a heartbeat each minute, without a change of the status", async () 
   url = "heartbeat+https://example.com/ping";
   await run(0);
   const { status } = notifier;
+  expect(status.type).toBe("heartbeat");
   expect(await run(600, cluster(NODE))).toHaveLength(10);
   expect(notifier.status).toEqual(status);
 });

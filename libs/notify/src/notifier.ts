@@ -100,9 +100,10 @@ export class Notifier {
       const description = describeDestination(destination);
       // Clear the error when the destination changes, since it was about the previous destination.
       if (description !== this.status.destination) this.status = { ...this.withError(), destination: description };
+      if (destination.kind !== this.status.type) this.status = { ...this.status, type: destination.kind };
       return destination;
     } catch (thrown) {
-      const { destination: _, ...status } = this.withError(errorFrom(thrown).message);
+      const { destination: _, type: __, ...status } = this.withError(errorFrom(thrown).message);
       this.status = status;
       return undefined;
     }

@@ -17,6 +17,7 @@ import {
   BACKUP_REQUEST,
   SETTINGS_CONFIGMAP,
   VOLUME_ANNOTATIONS,
+  backupTask,
   clusterSettings,
   hasBackups,
   savedFolderOf,
@@ -25,7 +26,7 @@ import {
 import { type Api, type Print, type ResourceApi, problemError, sleep } from "./port.ts";
 
 /** Event reasons that indicate failure and cancel the request. */
-const FAILURES = ["VolumeRequestFailed", "VolumeBackupFailed"];
+const FAILURES = ["VolumeRequestFailed", "VolumeBackupFailed", "BackupsDisabled"];
 const POLL_MS = 500;
 const POLLS_PER_NODE_CHECK = 10;
 /** How long the command waits. Timing out does not cancel the request. */
@@ -57,27 +58,32 @@ export async function backUpClaims(
 export async function requestBackup(client: Api, namespace: string, name: string, print: Print): Promise<void> {
   const claims = client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
   const claim = await claims.get(name);
+  const place = `persistentvolumeclaim/${name}`;
   await checkRequest(client, claim);
   const before = new Set((await eventsOf(client, claim)).map(describe));
-  const annotations = { [BACKUP_REQUEST]: new Date().toISOString() };
+  let request = new Date().toISOString();
+  const annotations = { [BACKUP_REQUEST]: request };
   await claims.patch(name, { type: "merge", body: { metadata: { uid: claim.metadata.uid, annotations } } });
   let deadline = performance.now() + TIMEOUT_MS;
   let isReported = false;
   let isCompleted = false;
   for (let polls = 1; ; polls++) {
     const now = await claims.get(name);
+    // The request of another client may replace this one, and is at least as recent.
+    request = now.metadata.annotations?.[BACKUP_REQUEST] ?? request;
     for (const event of await eventsOf(client, claim)) {
       const line = describe(event);
-      if (before.has(line)) continue;
+      // Release 0.3.0 sets no action, so its failures count for every request.
+      if (before.has(line) || (event.action && event.action !== backupTask(request))) continue;
       before.add(line);
       const message = `${event.reason}: ${event.message}`;
-      if (
-        event.reason === "VolumeCopyFailed" ||
-        (FAILURES.includes(event.reason ?? "") && (await withdraw(claims, now)))
-      ) {
+      if (event.reason === "VolumeCopyFailed")
+        throw problemError("backup-failed", message, { place, reason: "SecondCopyFailed" });
+      if (FAILURES.includes(event.reason ?? "") && (await withdraw(claims, now))) {
         // A user who cannot read the settings gets the reason from the node.
-        if (message.includes("backup.repository is not set")) throw backupsDisabled();
-        throw problemError("backup-failed", message, { place: `persistentvolumeclaim/${name}` });
+        throw event.reason === "BackupsDisabled"
+          ? backupsDisabled()
+          : problemError("backup-failed", message, { place });
       }
       print(message);
       isReported ||= event.reason === "VolumeBackedUp";
@@ -91,7 +97,7 @@ export async function requestBackup(client: Api, namespace: string, name: string
     if (isCompleted && isSaved && (isReported || isLate)) return;
     if (isLate) {
       const reason = isCompleted ? "the request was removed before a backup was made" : "the backup is still running";
-      throw problemError("backup-failed", reason, { place: `persistentvolumeclaim/${name}` });
+      throw problemError("backup-failed", reason, { place });
     }
     if (polls % POLLS_PER_NODE_CHECK === 0) await ignoring("Forbidden", checkNodes(client, now));
     await sleep(POLL_MS);

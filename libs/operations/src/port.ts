@@ -1,5 +1,5 @@
 import type { KubeObject, Resource } from "@trireme/api";
-import { type ErrorCode, ProblemError } from "@trireme/base";
+import { type ErrorCode, type ErrorReason, ProblemError } from "@trireme/base";
 
 /** Requests with the caller's credentials. They reject with a TriremeError. */
 export interface Api {
@@ -45,11 +45,18 @@ export interface Problem {
   readonly fix?: string;
 }
 
-export function problemsError(problems: readonly Problem[], options?: { outcome: string }): Error {
+export function problemsError(
+  problems: readonly Problem[],
+  options?: { outcome?: string; reason?: ErrorReason | undefined },
+): Error {
   const causes = problems.map(({ message }) => message);
   return new ProblemError(CODES[problems[0]!.id], problems, causes, options);
 }
 
-export function problemError(id: Problem["id"], message: string, rest?: Pick<Problem, "place" | "fix">): Error {
-  return problemsError([{ id, message, ...rest }]);
+export function problemError(
+  id: Problem["id"],
+  message: string,
+  { reason, ...rest }: Pick<Problem, "place" | "fix"> & { readonly reason?: ErrorReason | undefined } = {},
+): Error {
+  return problemsError([{ id, message, ...rest }], { reason });
 }

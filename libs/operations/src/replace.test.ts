@@ -1,11 +1,12 @@
 /** Goal: a replacement reports only its own outcome, and overwrites no other request. Method: one fake claim. */
+import type { ProblemError } from "@trireme/base";
 import { REPLACE_REQUEST } from "@trireme/extensions";
 import { expect, it } from "vitest";
-import type { Api } from "./port.ts";
+import type { Api, Problem } from "./port.ts";
 import { restoreClaims } from "./replace.ts";
 
 /** The controller ends each request with `phase`, or drops it without one. */
-function restore(phase: string | undefined, annotations = {}) {
+function restore(phase: string | undefined, annotations = {}, failure?: { reason: string; id: string | undefined }) {
   const claim = {
     metadata: { name: "data", resourceVersion: "7", annotations },
     status: { phase: "Bound", conditions: [{ type: "Replaced", reason: "Done", message: "earlier: done" }] },
@@ -18,6 +19,8 @@ function restore(phase: string | undefined, annotations = {}) {
       const { id, ...request } = JSON.parse(body.metadata.annotations[REPLACE_REQUEST]!) as { id: string };
       patches.push({ ...body.metadata, annotations: request });
       if (phase) claim.status.conditions = [{ type: "Replaced", reason: phase, message: `${id}: the reason` }];
+      if (failure)
+        claim.status.conditions.push({ type: "ReplaceFailed", reason: failure.reason, message: failure.id ?? id });
     },
   });
   return {
@@ -43,4 +46,12 @@ it("leaves the request of another client", async () => {
   });
   await expect(done).rejects.toThrow("is busy");
   expect(patches).toEqual([]);
+});
+
+it("selects the fix by the reason of its own failure", async () => {
+  const fixOf = (reason: string, id?: string): Promise<unknown> =>
+    restore("Failed", {}, { reason, id }).done.catch((error: ProblemError<Problem>) => error.problems[0]!.fix);
+  const general = await fixOf("OfLaterRelease");
+  expect(await fixOf("NodeUnavailable")).toContain("tri volume restore data -n shop --node NAME");
+  expect(await fixOf("NodeUnavailable", "earlier")).toBe(general);
 });

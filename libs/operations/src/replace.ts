@@ -7,7 +7,7 @@ import {
   isPodReady,
   isPodTerminal,
 } from "@trireme/api";
-import { errorFrom, hasCode, ignoring, pollUntil } from "@trireme/base";
+import { type ErrorReason, errorFrom, hasCode, ignoring, pollUntil } from "@trireme/base";
 import { COPY_LABEL, REPLACE_REQUEST, type ReplaceRequest, progressOf, replaceRequestOf } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { type Api, type Print, problemError, sleep } from "./port.ts";
@@ -136,10 +136,10 @@ export async function awaitRequest(
       if (performance.now() > acceptBy) await withdraw(claim, id);
       continue;
     }
-    const { phase, text } = progress;
+    const { phase, text, reason } = progress;
     if (phase !== last && phase !== "Failed") print(`volume ${[claim.name, ...others].join(", ")}: ${text}`);
     last = phase;
-    if (phase === "Failed" && !isPending) throw failure(claim, request, text);
+    if (phase === "Failed" && !isPending) throw failure(claim, request, text, reason);
     if (phase === "Done" ? !isPending : phase === until) break;
   }
   if (until === "Done") await awaitRestart(claim, request, stopped, print);
@@ -180,22 +180,19 @@ async function awaitRestart(claim: Claim, request: ReplaceRequest, count: number
   print(`warning: the volume's pods are not ready yet; see \`tri why -n ${claim.namespace}\``);
 }
 
-function failure(claim: Claim, { source }: ReplaceRequest, reason: string): Error {
+function failure(claim: Claim, { source }: ReplaceRequest, message: string, reason?: ErrorReason): Error {
   const volume = `${claim.name} -n ${claim.namespace}`;
-  const fixes: [RegExp, string][] = [
-    [/has no StorageClass/, "see `tri get storageclasses`"],
-    [/has no node/, "see `tri get nodes`"],
-    [/needs no move|--snapshot/, `see \`tri volume ls\` and \`tri volume snapshots ${volume}\``],
-    [
-      /keeps no data/,
-      `if that change had failed, \`tri history pvc/${volume}\` lists earlier ones for \`tri undo ID\``,
-    ],
-    [/is not available/, `if the volume's node is lost: \`tri volume restore ${volume} --node NAME\``],
-    [/of one instant/, `see \`tri volume snapshots ${volume}\`, and restore one claim at a time`],
-    [/no snapshot/, `see \`tri volume snapshots ${volume}\``],
-    [/is not set|not enabled/, "run `tri backup enable`"],
-  ];
-  const fix = fixes.find(([pattern]) => pattern.test(reason))?.[1] ?? "remove the cause, and run this command again";
+  const fixes: Partial<Record<ErrorReason, string>> = {
+    UnknownClass: "see `tri get storageclasses`",
+    UnknownNode: "see `tri get nodes`",
+    NoMoveNeeded: "see `tri volume ls`",
+    NoKeptData: `if that change had failed, \`tri history pvc/${volume}\` lists earlier ones for \`tri undo ID\``,
+    NodeUnavailable: `if the volume's node is lost: \`tri volume restore ${volume} --node NAME\``,
+    NoCommonSnapshot: `see \`tri volume snapshots ${volume}\`, and restore one claim at a time`,
+    NoSnapshot: `see \`tri volume snapshots ${volume}\``,
+    BackupsDisabled: "run `tri backup enable`",
+  };
+  const fix = (reason && fixes[reason]) ?? "remove the cause, and run this command again";
   const code = (
     {
       snapshot: "backup-failed",
@@ -205,5 +202,5 @@ function failure(claim: Claim, { source }: ReplaceRequest, reason: string): Erro
       kept: "undo-refused",
     } as const
   )[source];
-  return problemError(code, reason, { place: placeOf(claim), fix });
+  return problemError(code, message, { place: placeOf(claim), fix, reason });
 }

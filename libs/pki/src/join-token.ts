@@ -35,6 +35,7 @@ export function parseJoinToken(text: string): JoinToken {
       "BadRequest",
       `malformed join token: it must have the form ${VERSION}.<64 hex digits>.<${ID_LENGTH} characters>.<${SECRET_LENGTH} characters>; ` +
         "copy the whole token, or create another one with ./tri token create",
+      { reason: "InvalidJoinToken" },
     );
   }
   const [, caHash = "", id = "", secret = ""] = match;

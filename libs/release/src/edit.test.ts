@@ -209,7 +209,8 @@ it("does not overwrite a request that was made since the plan", async () => {
       if (body.some(({ op, path, value }) => op === "test" && path === "/metadata/generation" && value !== generation))
         throw new TriremeError("Invalid", "operation 1: test failed");
     };
-    const store = { ...WEB_CODEC, name: "shop", projects: { patch }, secrets: { create: async () => ({}) } };
+    const get = async () => ({ metadata: { ...project!.metadata, generation } });
+    const store = { ...WEB_CODEC, name: "shop", projects: { get, patch }, secrets: { create: async () => ({}) } };
     return submitRelease(store as unknown as ProjectStore, revisions[0]!.version, { requestID: "tri-1" }, project);
   };
   await submit(4);

@@ -14,7 +14,13 @@ import {
   rolloutState,
   templatesEqual,
 } from "@trireme/api";
-import { isPullFailure, withoutRuntimePrefix } from "@trireme/diagnosis";
+import {
+  creationFailure,
+  isPullFailure,
+  runtimeFailure,
+  schedulingFailure,
+  withoutRuntimePrefix,
+} from "@trireme/diagnosis";
 import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted, stopsAfter } from "@trireme/extensions";
 import { startsFirst, writtenBy } from "./deletions.ts";
 
@@ -80,7 +86,6 @@ const NO_NODES = {
     "the cluster has no nodes: to run pods on a server, run `tri server --with-node --install` there,\n" +
     "or join another machine with a token from `tri token create`",
 } as const;
-const WRONG_ARCHITECTURE = /no match for platform|exec format error/;
 const PHASES: readonly Phase[] = ["failing", "starting", "waiting"];
 
 const RUNNING = "Running";
@@ -137,11 +142,11 @@ export function serviceState(
 }
 
 function diagnoseRejection({ metadata }: KubeObject, status: string): Diagnosis {
-  const quota = /exceeded quota: ([a-z\d.-]+),/.exec(status)?.[1];
-  if (quota === undefined) return { phase: "failing", status, failure: PERSISTENT };
+  const cause = creationFailure(status);
+  if (cause?.reason !== "QuotaExceeded") return { phase: "failing", status, failure: PERSISTENT };
   const fix =
     "an update needs room for new pods beside the old ones: reduce the project, or have an administrator run\n" +
-    `\`kubectl -n ${metadata.namespace} edit quota ${quota}\``;
+    `\`kubectl -n ${metadata.namespace} edit quota ${cause.name}\``;
   return { phase: "failing", status, failure: { ...PERSISTENT, fix } };
 }
 
@@ -207,9 +212,10 @@ function diagnose(pod: Pod): Diagnosis | undefined {
   if ((pod.spec.schedulingGates ?? []).length > 0) return { phase: "waiting", status: message ?? "Waiting" };
   if (reason === "Unschedulable") {
     const status = `${reason}: ${message}`;
-    if (message?.startsWith("no nodes available")) return { phase: "failing", status, failure: NO_NODES };
+    const cause = schedulingFailure(message);
+    if (cause === "NoNodes") return { phase: "failing", status, failure: NO_NODES };
     // A taint is not a failure: nodes are tainted while they start or recover.
-    const failure = message?.includes("taint") ? undefined : PERSISTENT;
+    const failure = cause === "Tainted" ? undefined : PERSISTENT;
     return { phase: "failing", status, failure };
   }
   const initializing = initContainerStatuses.filter(({ state }) => state?.terminated?.exitCode !== 0);
@@ -238,9 +244,10 @@ function diagnoseContainer(pod: Pod, { name, state, lastState, restartCount }: C
     return { phase: "failing", status: `Exited with code ${exitCode}`, failure: exitCode === 0 ? ENDED : FAILED };
   const { reason = "", message = "" } = state?.waiting ?? {};
   const status = `${reason}: ${withoutRuntimePrefix(message)}`;
-  if (message.endsWith(": no users found"))
+  const ofRuntime = runtimeFailure(message);
+  if (ofRuntime === "UnknownUser")
     return { phase: "failing", status: "Its user is not in /etc/passwd of the image", failure: FINAL };
-  if (WRONG_ARCHITECTURE.test(message))
+  if (ofRuntime === "WrongArchitecture")
     return { phase: "failing", status, failure: { ...FINAL, id: "wrong-architecture" } };
   if (isPullFailure(reason)) return { phase: "failing", status, failure: NO_IMAGE };
   if (reason.endsWith("Error")) return { phase: "failing", status, failure: PERSISTENT };

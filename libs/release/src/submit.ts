@@ -1,6 +1,6 @@
 /** The client's half of a release. */
 import { PROJECTS, type Project, type ProjectSpec, apiVersionOf, isConditionTrue } from "@trireme/api";
-import { TriremeError, errorFrom, ignoring } from "@trireme/base";
+import { TriremeError, hasCode, ignoring } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { type ProjectStore, writeVersion } from "./store.ts";
 
@@ -30,7 +30,10 @@ async function replaceSpec({ name, projects }: ProjectStore, spec: ProjectSpec, 
   try {
     return await projects.patch(name, { type: "json", body });
   } catch (cause) {
-    if (!errorFrom(cause).message.includes("test failed")) throw cause;
+    // A failed test and an invalid spec have the same code.
+    if (!hasCode(cause, "Invalid")) throw cause;
+    const { metadata } = await projects.get(name);
+    if (metadata.uid === uid && metadata.generation === generation) throw cause;
     throw new TriremeError("Conflict", `another release of ${name} was requested first; plan again`, { cause });
   }
 }

@@ -1,5 +1,6 @@
 /** Describes the services that a wait follows, for the status of a Project and for the terminal. */
 import { type KubeObject, type ProjectProblem, type ProjectService, podSpecOf } from "@trireme/api";
+import { runtimeFailure } from "@trireme/diagnosis";
 import type { Watched } from "./verdict.ts";
 
 /** How many lines of a log to request. The cause of a crash often precedes a stack trace. */
@@ -53,7 +54,7 @@ export function serviceProblem(
   const { container, failure, status } = state;
   const { kind = "", metadata } = workload;
   const { name, namespace } = metadata;
-  const id = log.at(-1)?.includes("exec format error") ? "wrong-architecture" : (failure?.id ?? "not-ready");
+  const id = runtimeFailure(log.at(-1)) === "WrongArchitecture" ? "wrong-architecture" : (failure?.id ?? "not-ready");
   const tail =
     log.length > 1
       ? ["last log lines:", ...log.map((line) => `  ${line}`)]

@@ -21,6 +21,8 @@ export interface Unschedulable {
   readonly kind: "unschedulable";
   /** Kubernetes' message for the PodScheduled condition and the FailedScheduling event. */
   readonly message: string;
+  /** The message without the result of the preemption. */
+  readonly summary: string;
   /** The filters that rejected a node. They determine which events requeue the pod. */
   readonly filters: ReadonlySet<FilterName>;
   readonly preemption: Preemption | undefined;
@@ -35,12 +37,8 @@ export type ScheduleResult = Placement | Unschedulable;
 export function schedule(cluster: ClusterState, pod: Pod, prng: Prng): ScheduleResult {
   const { all } = cluster.nodes;
   if (all.length === 0) {
-    return {
-      kind: "unschedulable",
-      message: "no nodes available to schedule pods",
-      filters: new Set(),
-      preemption: undefined,
-    };
+    const summary = "no nodes available to schedule pods";
+    return { kind: "unschedulable", message: summary, summary, filters: new Set(), preemption: undefined };
   }
   const chain = new FilterChain(cluster, podInfo(pod));
   const { error, unbound } = chain.volumes;
@@ -66,6 +64,7 @@ export function schedule(cluster: ClusterState, pod: Pod, prng: Prng): ScheduleR
   return {
     kind: "unschedulable",
     message,
+    summary,
     filters: new Set([...new Set(rejections)].map(({ filter }) => filter)),
     preemption,
   };

@@ -110,7 +110,10 @@ export class Connection {
       await Promise.race([connection.ready(Date.now() + TRANSPORT_KEEPALIVE_MS), timeout.promise]);
     } catch (cause) {
       connection.close();
-      throw new TriremeError("ServiceUnavailable", `failed to connect to the store at ${endpoint}`, { cause });
+      throw new TriremeError("ServiceUnavailable", `failed to connect to the store at ${endpoint}`, {
+        cause,
+        reason: "ServerUnreachable",
+      });
     } finally {
       cancel();
     }

@@ -4,6 +4,8 @@ import type { SessionError } from "@trireme/proto/trireme/store/v1/session";
 
 /** etcd's error for compacted revisions. */
 export const COMPACTED = "etcdserver: mvcc: required revision has been compacted";
+/** etcd's error for an exceeded quota, and the kernel's for a full disk. */
+const NO_SPACE = /space exceeded|no space left/;
 
 /** Converts a per-request session error to a TriremeError. */
 export function fromSessionError(error: SessionError): TriremeError {
@@ -18,7 +20,9 @@ export function fromSessionError(error: SessionError): TriremeError {
     case status.PERMISSION_DENIED:
       return new TriremeError("Forbidden", error.message);
     case status.RESOURCE_EXHAUSTED:
-      return new TriremeError("TooManyRequests", error.message);
+      return new TriremeError("TooManyRequests", error.message, {
+        reason: NO_SPACE.test(error.message) ? "StoreFull" : undefined,
+      });
     case status.INVALID_ARGUMENT:
     case status.OUT_OF_RANGE:
     case status.UNIMPLEMENTED:

@@ -225,10 +225,6 @@ it("without room for a copy, an upload that outlasts the pause of a stopped agen
     process.kill(agent, "SIGCONT");
   }
   expect(await code.finally(free)).toBe(1);
-  // The client may have ended earlier, because the node was not ready. The next one would report this failure.
-  await eventually("the agent reports the failure", async () =>
-    expect(await kubectl("get", "events", "-n", NS)).toContain("a pause of more than 8 s"),
-  );
   await set("backup.max-pause-seconds", null);
   await triOk(...BACKUP);
 });

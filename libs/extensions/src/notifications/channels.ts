@@ -89,5 +89,5 @@ export async function muteChannel({ channels }: ChannelStore, name: string, unti
 
 /** A heartbeat cannot be muted, since its silence is the alarm. */
 export function isHeartbeat({ status }: NotificationChannel): boolean {
-  return status?.destination?.startsWith("heartbeat ") ?? false;
+  return status?.type === "heartbeat";
 }

@@ -7,14 +7,17 @@ import {
   type KubeObject,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  REPLACED_CONDITION,
   REPLACEMENT_REPORT,
   REPLACE_REQUEST,
   VOLUME_REPLACEMENT,
+  findCondition,
 } from "@trireme/api";
+import { type ErrorReason, parseReason } from "@trireme/base";
 import { backupNodeOf } from "./driver-volumes.ts";
 
-/** Claim condition. The reason is the phase of the last request, and the message is `ID: TEXT`. */
-export const REPLACED_CONDITION = "Replaced";
+/** Claim condition. The reason is the ErrorReason of a failed request, and the message is its id. */
+export const REPLACE_FAILED_CONDITION = "ReplaceFailed";
 /** The folder in a volume that holds a copy of `tri apply` until it is complete. */
 export const IMPORT_STAGING = ".tri-import";
 
@@ -87,6 +90,8 @@ export interface PhaseResult {
     | undefined;
   /** Describes the new content, or the failure. */
   readonly message?: string | undefined;
+  /** The cause of the failure, if a client has a fix for it. */
+  readonly reason?: ErrorReason | undefined;
 }
 
 export interface PhaseReport extends PhaseResult, Pick<Replacement, "id" | "phase"> {
@@ -113,10 +118,19 @@ export function replaceRequestOf(claim: KubeObject): ReplaceRequest | undefined 
   return isValid ? request : undefined;
 }
 
+export interface RequestProgress {
+  readonly phase: string;
+  readonly text: string;
+  readonly reason?: ErrorReason | undefined;
+}
+
 /** Returns the phase of a request, if it is the last one that the controller has handled for the claim. */
-export function progressOf({ status }: PersistentVolumeClaim, id: string): { phase: string; text: string } | undefined {
-  const { reason = "", message = "" } = status?.conditions?.find(({ type }) => type === REPLACED_CONDITION) ?? {};
-  return message.startsWith(`${id}: `) ? { phase: reason, text: message.slice(id.length + 2) } : undefined;
+export function progressOf({ status }: PersistentVolumeClaim, id: string): RequestProgress | undefined {
+  const { reason: phase = "", message = "" } = findCondition(status, REPLACED_CONDITION) ?? {};
+  if (!message.startsWith(`${id}: `)) return undefined;
+  const failure = findCondition(status, REPLACE_FAILED_CONDITION);
+  const reason = failure?.message === id ? parseReason(failure.reason) : undefined;
+  return { phase, text: message.slice(id.length + 2), ...(reason && { reason }) };
 }
 
 export function replacementOf(volume: PersistentVolume): Replacement | undefined {

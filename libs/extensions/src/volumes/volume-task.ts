@@ -9,6 +9,12 @@ export interface VolumeTask {
   readonly request: string;
 }
 
+/**
+ * Returns the task for a request, which is empty for a scheduled backup. The events about an attempt have its task as
+ * their `action`, so that a client can distinguish them from those of an earlier attempt.
+ */
+export const backupTask = (request = ""): string => `backup ${request}`;
+
 /** Parses a hook command, either a JSON array or a shell command line, into argv. */
 export function hookCommand(text: string): readonly string[] {
   try {

@@ -1,5 +1,5 @@
 import type { KubeObject } from "@trireme/api";
-import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { TriremeError, errorFrom, hasCode, reasonOf } from "@trireme/base";
 import { UNDO_MANAGER } from "@trireme/extensions";
 import { differences, fieldAt, overlaps, withField, withFieldsOf } from "./fields.ts";
 import { collectionPath, objectPath, read } from "./requests.ts";
@@ -97,10 +97,9 @@ class UndoRun {
       this.send("POST", collectionPath(object) + AS_UNDO, withManagers(withStatus(body, step), step));
     let created: KubeObject;
     try {
-      // A definition is served, a namespace has its default ServiceAccount and a quota its usage a moment after its creation.
+      // A definition is served, and a namespace has its default ServiceAccount, a moment after its creation.
       const isNotReady = (thrown: unknown): boolean =>
-        hasCode(thrown, "NotFound") ||
-        /service ?account.* not found|status unknown for quota/.test(errorFrom(thrown).message);
+        hasCode(thrown, "NotFound") || reasonOf(thrown) === "NoServiceAccount";
       created = await this.retry(isNotReady, () => this.withFreeAddresses(step, desired, post));
     } catch (thrown) {
       const live = hasCode(thrown, "AlreadyExists") ? await read(this.send, objectPath(object)) : undefined;

@@ -67,8 +67,10 @@ export async function joinCluster(
   };
   const { status, body } = await postPinned(server, ca, JOIN_PATH, { address, body: request });
   if (status !== 200) {
-    const { code, message } = errorFromResponse(status, Buffer.from(body));
-    throw new TriremeError(code, `${server.host} rejected the join request of ${role} "${name}": ${message}`);
+    const { code, details, message } = errorFromResponse(status, Buffer.from(body));
+    throw new TriremeError(code, `${server.host} rejected the join request of ${role} "${name}": ${message}`, {
+      details,
+    });
   }
   const existing = readHostFile(host.dir);
   // A founding member already has its keys, and its store is running.

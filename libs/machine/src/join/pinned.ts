@@ -49,6 +49,7 @@ export async function pinCa(server: URL, caHash: string, address?: string): Prom
     `CA hash mismatch: ${server.host} has ${found === undefined ? `no CA (HTTP ${status})` : `a CA with the hash ${found}`}, but the ` +
       `token expects ${caHash}. The token was not sent. Either the address or the token belongs to another cluster, the token is ` +
       "older than a rotation of the CAs, or the connection is intercepted",
+    { reason: "InvalidJoinToken" },
   );
 }
 
@@ -90,7 +91,7 @@ function send(server: URL, { address, ...options }: SendOptions, body = ""): Pro
     const fail = (cause: NodeJS.ErrnoException): void => {
       const hint = address === undefined ? "" : firewallHint(cause.code, address, server.port || "443");
       const message = `failed to connect to ${server.host}: ${cause.message}${hint}`;
-      reject(new TriremeError("ServiceUnavailable", message, { cause }));
+      reject(new TriremeError("ServiceUnavailable", message, { cause, reason: "ServerUnreachable" }));
     };
     const outgoing = request({
       host: server.hostname,

@@ -12,6 +12,7 @@ import {
   RUNTIMECLASSES,
   type Resource,
 } from "@trireme/api";
+import { reasonOf } from "@trireme/base";
 import { DEPENDS_ON } from "@trireme/extensions";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
@@ -58,6 +59,7 @@ describe("a namespace with an enforced level", () => {
   it("rejects a pod in create, dry run and apply with Kubernetes' message", async () => {
     await expect(create(pod("p", PRIVILEGED))).rejects.toThrow(REFUSED);
     await expect(create(pod("p", PRIVILEGED), "team", ADMIN, true)).rejects.toThrow(REFUSED);
+    expect(await create(pod("p", PRIVILEGED), "team", ADMIN, true).catch(reasonOf)).toBe("ViolatesPodSecurity");
     await expect(patch(at(PODS, "p", "team"), pod("p", PRIVILEGED), "apply")).rejects.toThrow(REFUSED);
     expect((await create(pod("p"))).warnings).toEqual([]);
   });

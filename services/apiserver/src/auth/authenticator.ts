@@ -97,7 +97,10 @@ export class Authenticator {
     if (certificate !== undefined) {
       this.onCertificate((certificate.expiresAt - this.clock.now()) / 1000);
       const problem = certificate.key && (await this.tokens.admit(certificate, allowsStale));
-      if (problem) throw new TriremeError("Unauthorized", `Unauthorized: invalid client certificate (${problem})`);
+      if (problem)
+        throw new TriremeError("Unauthorized", `Unauthorized: invalid client certificate (${problem})`, {
+          reason: "CredentialRevoked",
+        });
       return certificate.user;
     }
     const token = bearerToken(authorization);

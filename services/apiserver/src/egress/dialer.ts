@@ -43,7 +43,7 @@ export class Dialer {
    * Aborting `signal` closes the connection.
    */
   async dial(targets: readonly DialTarget[], signal: AbortSignal): Promise<Duplex> {
-    let failure: unknown = new TriremeError("ServiceUnavailable", "no endpoints available");
+    let failure: unknown = new TriremeError("ServiceUnavailable", "no endpoints available", { reason: "NoEndpoints" });
     for (const target of targets) {
       try {
         return await this.open(target, signal);

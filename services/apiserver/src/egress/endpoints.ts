@@ -75,7 +75,9 @@ export class Endpoints {
     if (endpoints.length === 0) {
       const names = ports.map((one) => one.name ?? one.port);
       const hint = found === undefined && ports.length > 0 ? `: choose one of its ports: ${names.join(", ")}` : "";
-      throw new TriremeError("ServiceUnavailable", `no endpoints available for service "${name}"${hint}`);
+      throw new TriremeError("ServiceUnavailable", `no endpoints available for service "${name}"${hint}`, {
+        reason: "NoEndpoints",
+      });
     }
     const first = this.indexIn(endpoints);
     const targets = Array.from({ length: MAX_TARGETS }, (_, i) => {

@@ -1,9 +1,9 @@
 import { type Resource, groupResource } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { type ErrorReason, TriremeError } from "@trireme/base";
 
 /** Returns the Forbidden error for an admission rejection, in Kubernetes' wording. */
-export function forbidden(resource: Resource, name: string, reason: string): TriremeError {
-  return new TriremeError("Forbidden", `${groupResource(resource)} "${name}" is forbidden: ${reason}`, {
-    details: { name, group: resource.group, kind: resource.resource },
+export function forbidden(resource: Resource, name: string, message: string, reason?: ErrorReason): TriremeError {
+  return new TriremeError("Forbidden", `${groupResource(resource)} "${name}" is forbidden: ${message}`, {
+    details: { name, group: resource.group, kind: resource.resource, ...(reason && { causes: [{ reason, message }] }) },
   });
 }

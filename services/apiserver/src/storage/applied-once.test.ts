@@ -94,7 +94,9 @@ describe("interrupted transactions", () => {
   it("do not prevent deletions in a full store", async () => {
     const inner = createMemoryStore();
     await inner.put({ key: KEY, value: Buffer.from("x") });
-    const full = new TriremeError("TooManyRequests", "etcdserver: mvcc: database space exceeded");
+    const full = new TriremeError("TooManyRequests", "etcdserver: mvcc: database space exceeded", {
+      reason: "StoreFull",
+    });
     const store = withAppliedOnce({
       ...inner,
       txn: (request) => (request.success.some((op) => "put" in op) ? Promise.reject(full) : inner.txn(request)),

@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { TriremeError, assert, errorFrom, hasCode } from "@trireme/base";
+import { TriremeError, assert, errorFrom, hasCode, reasonOf } from "@trireme/base";
 import type { Compare, StoreClient, TxnOp, TxnOpResult, TxnRequest, TxnResult } from "@trireme/store-client";
 import { AUTHORED_RECEIPT_PREFIX, type AuthoredTxn, RECEIPT_ID_BYTES, withAuthor } from "./authors.ts";
 
@@ -82,7 +82,7 @@ class Writer {
         }
       } catch (thrown) {
         // A full store must still accept deletions, so omit the receipt. A lost response then stays unresolved.
-        if (isOutOfSpace(thrown)) return this.store.txn(request);
+        if (reasonOf(thrown) === "StoreFull") return this.store.txn(request);
         if (!hasCode(thrown, "Unknown")) throw thrown;
         interruptions += 1;
         const result = await this.resolve(request, receipt, epoch, committed);
@@ -167,11 +167,6 @@ class Writer {
     const [before] = prevKv === true ? (await this.store.range({ key, revision: revision - 1 })).kvs : [];
     return { put: { revision, ...(before === undefined ? {} : { prevKv: before }) } };
   }
-}
-
-/** Whether the store has rejected a write because of its quota or a full disk. */
-function isOutOfSpace(thrown: unknown): boolean {
-  return hasCode(thrown, "TooManyRequests") && /space exceeded|no space left/.test(errorFrom(thrown).message);
 }
 
 function epochIs(revision: number): Compare {

@@ -38,7 +38,7 @@ it("waits once for a frozen server or store, and shares calls", async () => {
     { name: "dead", problem: "is unreachable" },
     { name: "frozen", problem: "no response within 900 ms" },
     { name: "learner", isLearner: true },
-    { name: "s1", problem: "store: no response within 500 ms", actors: [] },
+    { name: "s1", problem: "store: no response within 500 ms", isSlow: true, actors: [] },
   ];
   expect(await reads).toMatchObject([{ servers }, { servers }]);
   expect(calls).toHaveLength(3);

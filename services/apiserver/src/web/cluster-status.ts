@@ -74,6 +74,7 @@ export class ClusterStatusReader {
       const [ofStore, ofActors, ofCertificates] = await Promise.all([raft(), actors(), certificates()]);
       return {
         problem: ofStore.problem && `store: ${ofStore.problem}`,
+        isSlow: ofStore.isLate,
         version: VERSION,
         fingerprint: new X509Certificate(tls.cert).fingerprint256,
         raft: ofStore.value,
@@ -150,6 +151,7 @@ export class ClusterStatusReader {
 interface Outcome<T> {
   readonly value?: T;
   readonly problem?: string;
+  readonly isLate?: boolean;
 }
 
 /**
@@ -161,7 +163,9 @@ function probe<T>(clock: Clock, reuseMs: number, waitMs: number, read: () => Pro
   const start = sharedRead(clock, reuseMs, async () => {
     const first = Promise.withResolvers<Outcome<T>>();
     outcome = first.promise;
-    const cancel = clock.after(waitMs, () => first.resolve({ problem: `no response within ${waitMs} ms` }));
+    const cancel = clock.after(waitMs, () =>
+      first.resolve({ problem: `no response within ${waitMs} ms`, isLate: true }),
+    );
     const result = await read().then(
       (value) => ({ value }),
       (thrown: unknown) => ({ problem: errorFrom(thrown).message }),

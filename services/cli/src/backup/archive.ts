@@ -2,6 +2,7 @@ import { Readable, type Writable, pipeline } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { TriremeError } from "@trireme/base";
 import { pack } from "tar-stream";
+import { cliError } from "../errors/problem.ts";
 import { extractTar } from "../tar.ts";
 
 /*
@@ -99,12 +100,11 @@ export async function* unpackFiles(input: AsyncIterable<Uint8Array>): AsyncGener
 }
 
 export function notABackup(): TriremeError {
-  return new TriremeError("Invalid", "the file is not a backup written by tri backup");
+  return cliError("invalid-backup", "the file is not a backup written by tri backup");
 }
 
 export function unsupported(problem: string): TriremeError {
-  return new TriremeError(
-    "Invalid",
-    `the backup was written by another release: ${problem}; restore it with the release that made it`,
-  );
+  return cliError("invalid-backup", `the backup was written by another release: ${problem}`, {
+    fix: "restore it with the release that made it",
+  });
 }

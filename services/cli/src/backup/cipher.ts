@@ -1,6 +1,7 @@
 /** Encryption of backups in the age format (https://age-encryption.org/v1). */
 import { TriremeError } from "@trireme/base";
 import { Decrypter, Encrypter, Stanza } from "age-encryption";
+import { cliError } from "../errors/problem.ts";
 import { type RecoveryPrivate, type RecoveryPublic, checkKeyId } from "./recovery-key.ts";
 
 /** The start of every age file. */
@@ -78,9 +79,9 @@ export function damagedChunk(offset: number): TriremeError {
 }
 
 export function truncated(): TriremeError {
-  return new TriremeError("Invalid", "the backup is truncated, or damaged at its end; use another copy");
+  return cliError("invalid-backup", "the backup is truncated, or damaged at its end", { fix: "use another copy" });
 }
 
 function damaged(problem: string): TriremeError {
-  return new TriremeError("Invalid", `the backup is damaged: ${problem}; use another copy`);
+  return cliError("invalid-backup", `the backup is damaged: ${problem}`, { fix: "use another copy" });
 }

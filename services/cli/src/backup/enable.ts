@@ -1,7 +1,7 @@
 /** The steps of `backup enable` and `backup disable`. */
 import { writeFileSync } from "node:fs";
 import { CONFIGMAPS, type ConfigMap, NODES, type Node } from "@trireme/api";
-import { errorFrom } from "@trireme/base";
+import { errorFrom, reasonOf } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { SETTINGS_CONFIGMAP, isBackedUpKind, isDriverVolume } from "@trireme/extensions";
 import { requestBackup } from "@trireme/operations";
@@ -101,9 +101,7 @@ export async function backUpVolumes(client: ApiClient, progress: Progress): Prom
     try {
       // The first attempt may reach the node before the new settings do. One that has made a snapshot is final.
       await progress.step(`back up ${namespace}/${name}`, () =>
-        backUp().catch((error: Error) =>
-          error.message.includes("VolumeCopyFailed") ? Promise.reject(error) : backUp(),
-        ),
+        backUp().catch((error: unknown) => (reasonOf(error) === "SecondCopyFailed" ? Promise.reject(error) : backUp())),
       );
       printLine(`backup of volume ${namespace}/${name}`);
     } catch (thrown) {

@@ -5,6 +5,7 @@ import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { readSharedFolder, sharedFolderOf, writePrivateFile, writeSharedFolder } from "@trireme/pki";
 import { ignoreNotFound } from "../access/access.ts";
+import { cliError } from "../errors/problem.ts";
 import {
   PROOF_FILE,
   RECOVERY_FILE,
@@ -36,7 +37,7 @@ export function readRecoveryPublic(pkiDirs: readonly string[]): RecoveryPublic |
 /** Reads a private key from a file, or from stdin for `-`. */
 export function readSecret(file: string): RecoveryPrivate {
   if (file !== "-" && !existsSync(file))
-    throw new TriremeError("NotFound", `no such file: ${file} (--recovery-key-file)`);
+    throw cliError("file-not-found", `no such file: ${file} (--recovery-key-file)`, { place: file });
   return parseSecret(readFileSync(file === "-" ? 0 : file, "utf8"));
 }
 

@@ -1,6 +1,7 @@
 import { type KeyObject, createHash, createHmac, createPrivateKey, createPublicKey, randomBytes } from "node:crypto";
 import { bech32 } from "@scure/base";
 import { TriremeError } from "@trireme/base";
+import { cliError } from "../errors/problem.ts";
 
 /*
  * A recovery key is an X25519 key pair. Servers store the public key, so that they can make backups. The private key is
@@ -94,9 +95,10 @@ export function parsePublic(text: string, source: string): RecoveryPublic {
 /** Throws Forbidden unless `id`, from the header of a backup, is the ID of this key. */
 export function checkKeyId(id: string, secret: RecoveryPrivate): void {
   if (id === secret.public.id) return;
-  throw new TriremeError(
-    "Forbidden",
+  throw cliError(
+    "wrong-recovery-key",
     `the backup was encrypted for recovery key ${id}, but the provided key is ${secret.public.id}`,
+    { place: "recovery key" },
   );
 }
 
@@ -115,5 +117,5 @@ function publicKeyFrom(raw: Buffer): RecoveryPublic {
 
 /** The reason must not contain the key: it is a secret, even if mistyped. */
 function notAKey(why: string): TriremeError {
-  return new TriremeError("BadRequest", `not a recovery key: ${why}`);
+  return cliError("wrong-recovery-key", `not a recovery key: ${why}`, { place: "recovery key" });
 }

@@ -4,9 +4,9 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { buffer } from "node:stream/consumers";
-import { TriremeError } from "@trireme/base";
+import { errorFrom, reasonOf } from "@trireme/base";
 import { Repository } from "@trireme/machine";
-import { CliError, cliError } from "../errors/problem.ts";
+import { cliError } from "../errors/problem.ts";
 import { type Credentials, PASSWORD, s3Credentials } from "../volumes/backup-settings.ts";
 import type { RecoveryPublic } from "./recovery-key.ts";
 
@@ -40,12 +40,13 @@ export async function withRepository<T>(
   try {
     return await work(new Repository({ root, path, credentials, cacheDir: join(folder, "cache") }), folder);
   } catch (cause) {
-    if (cause instanceof CliError || !(cause instanceof TriremeError) || !/restic|repository/i.test(cause.message))
-      throw cause;
-    const fix = /wrong password/.test(cause.message)
-      ? `the repository has other backups; run \`tri backup enable ${root}\` with their password in ${PASSWORD}`
-      : undefined;
-    throw cliError("backup-failed", cause.message, { place: root, fix, cause });
+    const reason = reasonOf(cause);
+    if (reason !== "ResticFailed" && reason !== "RepositoryUnusable" && reason !== "WrongPassword") throw cause;
+    const fix =
+      reason === "WrongPassword"
+        ? `the repository has other backups; run \`tri backup enable ${root}\` with their password in ${PASSWORD}`
+        : undefined;
+    throw cliError("backup-failed", errorFrom(cause).message, { place: root, fix, cause });
   } finally {
     await rm(folder, { recursive: true });
   }
@@ -99,8 +100,8 @@ export function withStateFile<T>(root: string, key: RecoveryPublic, work: (file:
   const password = Buffer.from(passwordOf(key));
   const credentials = new Map([...s3Credentials(root, process.env), [PASSWORD, password]]);
   return readRepository({ root, credentials }, async (repository, folder) => {
-    await repository.restore("latest", folder).catch((cause: Error) => {
-      if (!cause.message.includes("wrong password")) throw cause;
+    await repository.restore("latest", folder).catch((cause: unknown) => {
+      if (reasonOf(cause) !== "WrongPassword") throw cause;
       throw cliError("wrong-recovery-key", `recovery key ${key.id} does not open the repository`, {
         place: root,
         fix: "use the cluster's newest key; the repository of a release before 0.3.0 needs release 0.3.0",

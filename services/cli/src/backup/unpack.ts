@@ -44,7 +44,7 @@ export interface BackupFile {
  * file, is detected before the restore changes anything.
  */
 export async function unpackBackup({ file, secret }: BackupFile, staging: string): Promise<Unpacked> {
-  if (!existsSync(file)) throw new TriremeError("NotFound", `no such file: ${file}`);
+  if (!existsSync(file)) throw cliError("file-not-found", `no such file: ${file}`, { place: file });
   await rm(staging, { recursive: true, force: true });
   mkdirPrivate(staging);
   const storeFile = `${staging}/store.snapshot`;

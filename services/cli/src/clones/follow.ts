@@ -32,8 +32,8 @@ export async function awaitClone(client: ApiClient, clone: ProjectClone, progres
   return result;
 }
 
-/** Returns the message of a ProjectClone as an error. `fix` applies unless the message has its own. */
+/** Returns the message of a ProjectClone as an error. `fix` applies unless the status has its own. */
 export function cloneError({ metadata, status }: ProjectClone, fix: string): CliError {
-  const [message = "", own = fix] = printable(status?.message ?? "").split(/\nfix: (?=.*$)/);
-  return cliError("clone-failed", message, { place: `project ${metadata.namespace}`, fix: own });
+  const place = `project ${metadata.namespace}`;
+  return cliError("clone-failed", printable(status?.message ?? ""), { place, fix: printable(status?.fix ?? fix) });
 }

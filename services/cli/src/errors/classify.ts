@@ -1,10 +1,10 @@
-import { type ErrorCode, type TriremeError, errorFrom } from "@trireme/base";
+import { type ErrorCode, type ErrorReason, type TriremeError, errorFrom, reasonOf } from "@trireme/base";
 import type { ErrorId } from "./catalogue.ts";
 import { CliError, type Problem, hasProblems } from "./problem.ts";
 
 /**
- * Failures that are recognized by their text, because they pass through other programs or the API, which drop the
- * error number. The first match wins. A group named `place` captures the place.
+ * The texts of the kernel, Node, OpenSSL and Kubernetes' authorizer. Other programs and the API drop the error number.
+ * The first match wins. A group named `place` captures the place.
  */
 const BY_TEXT: readonly (readonly [ErrorId, RegExp])[] = [
   ["disk-full", /\b(?:ENOSPC|EDQUOT)\b|no space left on device/i],
@@ -14,19 +14,18 @@ const BY_TEXT: readonly (readonly [ErrorId, RegExp])[] = [
   ["needs-root", /listen EACCES|\bEACCES\b.* '\/(?:var\/lib\/trireme|sys)\b/],
   ["permission-denied", /\b(?:EACCES|EPERM):/],
   ["missing-program", /spawn(?:Sync)? (?<place>\S+) ENOENT/],
-  ["file-not-found", /\b(?:ENOENT|ENOTDIR|EISDIR|ELOOP|ENAMETOOLONG):|^no such file: (?<place>\S+)/],
+  ["file-not-found", /\b(?:ENOENT|ENOTDIR|EISDIR|ELOOP|ENAMETOOLONG):/],
   ["file-exists", /\bEEXIST:/],
   ["certificate-expired", /certificate (?:has expired|expired|is not yet valid)/],
   ["certificate-untrusted", /self-signed cert|unable to (?:verify|get) .*certificate|certificate signature|altnames/],
-  [
-    "invalid-join-token",
-    /^malformed (?<place>join token)|^CA hash mismatch|rejected the join request .*": (?:\w+ ){0,3}token/,
-  ],
-  ["server-unreachable", /no apiserver is reachable|^failed to connect to |^(?:connect|getaddrinfo) E[A-Z]/],
+  ["server-unreachable", /^(?:connect|getaddrinfo) E[A-Z]/],
   ["forbidden", /User ".*" cannot \w+ (?<place>.*)/],
-  ["wrong-recovery-key", /^(?:not a|the backup was encrypted for) (?<place>recovery key)/],
-  ["invalid-backup", /^the backup (?:is|has|contains|was written) |not a (?:tri )?backup/],
 ];
+
+const BY_REASON: Partial<Record<ErrorReason, ErrorId>> = {
+  InvalidJoinToken: "invalid-join-token",
+  ServerUnreachable: "server-unreachable",
+};
 
 const BY_CODE: Partial<Record<ErrorCode, ErrorId>> = {
   BadRequest: "invalid-request",
@@ -77,18 +76,20 @@ export async function withPlace<T>(place: string, work: () => T | Promise<T>): P
 
 function classify(error: TriremeError): Problem {
   const [, message = error.message, fix] = INSTRUCTION.exec(error.message) ?? [];
-  if (message.includes("client certificate (the credential has been revoked)")) {
+  const reason = reasonOf(error);
+  if (reason === "CredentialRevoked") {
     const renew = "run `tri kubeconfig --renew` on a server or for the local cluster, or get a new kubeconfig";
     return { id: "unauthorized", message, fix: renew };
   }
-  for (const [id, pattern] of BY_TEXT) {
-    const match = pattern.exec(message);
-    if (match === null) continue;
+  const [textId, pattern] = BY_TEXT.find(([, one]) => one.test(message)) ?? [];
+  const known = textId ?? (reason && BY_REASON[reason]);
+  if (known !== undefined) {
     const addresses = [...new Set(message.match(ADDRESS))].join(", ") || undefined;
-    if (id === "server-unreachable" && LOOPBACK.test(addresses ?? "")) {
-      return { id, message, fix: fix ?? "start the local cluster with `tri up`, or check the port", place: addresses };
+    if (known === "server-unreachable" && LOOPBACK.test(addresses ?? "")) {
+      const start = "start the local cluster with `tri up`, or check the port";
+      return { id: known, message, fix: fix ?? start, place: addresses };
     }
-    return { id, message, fix, place: match.groups?.place ?? pathOf(error) ?? addresses };
+    return { id: known, message, fix, place: pattern?.exec(message)?.groups?.place ?? pathOf(error) ?? addresses };
   }
   const id = BY_CODE[error.code] ?? internalId(error);
   const { kind, name } = error.details;

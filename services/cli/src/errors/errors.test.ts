@@ -13,13 +13,19 @@ it.each([
   ["EACCES: permission denied, mkdir '/var/lib/trireme/host'", "needs-root", undefined],
   ["EACCES: permission denied, open 'a.yaml'", "permission-denied", undefined],
   ["failed to run nft: spawn nft ENOENT", "missing-program", "nft"],
-  ["GET /: no apiserver is reachable: a:6443: certificate has expired", "certificate-expired", "a:6443"],
-  ["GET /: no apiserver is reachable: a:6443: timeout; b:6443: timeout", "server-unreachable", "a:6443, b:6443"],
   ["socket hang up", "unavailable", undefined],
   ["docker save -o failed: no such image", "program-failed", undefined],
   ["x is not a function", "unexpected", undefined],
 ])("classifies %j", (message, id, place) => {
   expect(problemsOf(new Error(message))).toEqual([{ id, message, place }]);
+});
+
+it.each([
+  ["a:6443: certificate has expired", "certificate-expired", "a:6443"],
+  ["a:6443: timeout; b:6443: timeout", "server-unreachable", "a:6443, b:6443"],
+])("classifies an unreachable server: %j", (message, id, place) => {
+  const error = new TriremeError("ServiceUnavailable", message, { reason: "ServerUnreachable" });
+  expect(problemsOf(error)).toEqual([{ id, message, place }]);
 });
 
 it("distinguishes failures of the server and of system calls from its own", () => {

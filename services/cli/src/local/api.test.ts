@@ -1,16 +1,18 @@
+import { statusOf } from "@trireme/api";
+import { type ErrorReason, TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { expect, it } from "vitest";
 import { problemsOf } from "../errors/classify.ts";
 import { tryGet } from "./api.ts";
 
-function rejecting(message: string): ApiClient {
-  const body = Buffer.from(JSON.stringify({ kind: "Status", reason: "Unauthorized", code: 401, message }));
+function rejecting(reason?: ErrorReason): ApiClient {
+  const body = Buffer.from(JSON.stringify(statusOf(new TriremeError("Unauthorized", "rejected", { reason }))));
   return { raw: () => ({ status: 401, body }) } as unknown as ApiClient;
 }
 
 it("does not take a revoked certificate for a cluster that is starting, and advises a new one", async () => {
-  const revoked = rejecting("Unauthorized: invalid client certificate (the credential has been revoked)");
+  const revoked = rejecting("CredentialRevoked");
   const [problem] = problemsOf(await tryGet(revoked, "/readyz").catch((thrown: unknown) => thrown));
   expect(problem).toMatchObject({ id: "unauthorized", fix: expect.stringContaining("`tri kubeconfig --renew`") });
-  expect(await tryGet(rejecting("Unauthorized"), "/readyz")).toBeUndefined();
+  expect(await tryGet(rejecting(), "/readyz")).toBeUndefined();
 });

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { errorFrom, parseJson } from "@trireme/base";
+import { errorFrom, parseJson, reasonOf } from "@trireme/base";
 import { type ApiClient, type RawResponse, errorFromResponse } from "@trireme/client";
 import { type Access, createAccess } from "../access/access.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
@@ -49,8 +49,7 @@ export async function tryGetText(client: ApiClient, path: string, timeoutMs = 10
     if (response.status === 401) throw errorFromResponse(response.status, response.body);
     return response.status === 200 ? response.body.toString() : undefined;
   } catch (thrown) {
-    const { code, message } = errorFrom(thrown);
-    if (code === "InternalError" || message.includes("has been revoked")) throw thrown;
+    if (errorFrom(thrown).code === "InternalError" || reasonOf(thrown) === "CredentialRevoked") throw thrown;
     return undefined;
   }
 }

@@ -7,7 +7,7 @@ import {
   podSecurityViolations,
   podTemplateOf,
 } from "@trireme/api";
-import { errorFrom } from "@trireme/base";
+import { errorFrom, reasonOf } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings, defaultPodSecurity } from "@trireme/extensions";
 import { ignoreNotFound } from "../access/access.ts";
@@ -68,9 +68,9 @@ async function rejection(
     parseResponse(await client.raw("POST", `/api/v1/namespaces/${namespace}/pods?dryRun=All`, { body: pod }));
     return undefined;
   } catch (thrown) {
-    const { code, message } = errorFrom(thrown);
+    const { code, details } = errorFrom(thrown);
     // Report only Pod Security. Other rejections, such as a full quota, may end once the old pods are gone.
     if (!["Forbidden", "Invalid", "AlreadyExists", "NotFound"].includes(code)) throw thrown;
-    return /violates PodSecurity .*/s.exec(message)?.[0];
+    return reasonOf(thrown) === "ViolatesPodSecurity" ? details.causes![0]!.message : undefined;
   }
 }

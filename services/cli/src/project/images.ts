@@ -11,6 +11,7 @@ import {
   pinsByImage,
   platformMismatch,
 } from "@trireme/compose";
+import { runtimeFailure } from "@trireme/diagnosis";
 import { type Inspection, projectImageName, projectOfImage } from "@trireme/extensions";
 import { shownPlace } from "../compose/read.ts";
 import { CliError, type Problem } from "../errors/problem.ts";
@@ -168,7 +169,7 @@ async function inspectImage(
   if (result.status === "unchanged") return known;
   if (result.status === "found") return { ...result.image, image };
   if (isUnbuilt) return undefined;
-  const id = result.message.includes("no match for platform") ? "wrong-architecture" : "image-not-found";
+  const id = runtimeFailure(result.message) === "WrongArchitecture" ? "wrong-architecture" : "image-not-found";
   return { id, message: `the image ${image} of ${key} is not available: ${printable(result.message)}`, place };
 }
 

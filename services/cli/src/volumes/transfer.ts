@@ -8,6 +8,7 @@ import {
   type Pod,
   isPodTerminal,
 } from "@trireme/api";
+import { reasonOf } from "@trireme/base";
 import { sh } from "@trireme/diagnosis";
 import { COPY_LABEL, IMPORT_STAGING, IMPORT_STATE, type ReplaceRequest, UPLOAD_FOR } from "@trireme/extensions";
 import { awaitRequest, submitRequest } from "@trireme/operations";
@@ -39,8 +40,8 @@ export async function importVolume(
   const requestOf = (pod: Pod): ReplaceRequest => ({ id: pod.metadata.uid!, source: "upload", ifEmpty: !replace });
   const start = async (pod: Pod): Promise<void> => {
     await submitRequest(claim, requestOf(pod));
-    await awaitRequest(claim, requestOf(pod), () => {}, "Receiving").catch((thrown: Error) => {
-      throw thrown.message.includes("is not empty") ? notEmpty(claim, source) : thrown;
+    await awaitRequest(claim, requestOf(pod), () => {}, "Receiving").catch((thrown: unknown) => {
+      throw reasonOf(thrown) === "VolumeNotEmpty" ? notEmpty(claim, source) : thrown;
     });
   };
   const upload = async (run: RunScript, pod: Pod): Promise<number> => {

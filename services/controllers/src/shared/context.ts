@@ -1,7 +1,7 @@
 import type { KubeObject, Resource } from "@trireme/api";
 import type { Clock, Prng } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import type { CachedResource, EventRecorder, Informer } from "@trireme/controller";
+import type { CachedResource, EventDetails, EventRecorder, Informer } from "@trireme/controller";
 import { claimNamesOf } from "@trireme/scheduling";
 import type { Logger } from "@trireme/telemetry";
 import type { Informers } from "./informers.ts";
@@ -23,11 +23,12 @@ export interface EventSpec {
   readonly type: "Normal" | "Warning";
   readonly reason: string;
   readonly message: string;
+  readonly details?: EventDetails;
 }
 
 /** Records an event about an object, which must have apiVersion and kind. */
-export function recordEvent(events: EventRecorder, object: KubeObject, { type, reason, message }: EventSpec): void {
-  events[type === "Normal" ? "normal" : "warning"](object, reason, message);
+export function recordEvent(events: EventRecorder, object: KubeObject, event: EventSpec): void {
+  events[event.type === "Normal" ? "normal" : "warning"](object, event.reason, event.message, event.details);
 }
 
 /** Result of a reconciliation. */

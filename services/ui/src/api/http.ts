@@ -1,4 +1,4 @@
-import { type ErrorCode, TriremeError, parseJson } from "@trireme/base";
+import { type ErrorCode, type ErrorDetails, TriremeError, parseJson } from "@trireme/base";
 import { type ClientCommand, commandHeaders } from "@trireme/extensions";
 import type { Send } from "@trireme/history";
 import { logOut, token } from "./session.ts";
@@ -67,8 +67,12 @@ export async function request<T>(path: string, options: RequestOptions = {}): Pr
 }
 
 export function statusError(status: unknown): TriremeError {
-  const { reason = "InternalError", message = reason } = status as { reason?: ErrorCode; message?: string };
-  return new TriremeError(reason, message);
+  const {
+    reason = "InternalError",
+    message = reason,
+    details = {},
+  } = status as { reason?: ErrorCode; message?: string; details?: ErrorDetails };
+  return new TriremeError(reason, message, { details });
 }
 
 export const send: Send = (method, path, body) => request(path, { method, body });

@@ -8,7 +8,7 @@ import {
   podTemplateOf,
   resourceForKind,
 } from "@trireme/api";
-import { TriremeError, errorFrom, ignoring } from "@trireme/base";
+import { TriremeError, errorFrom, ignoring, reasonOf } from "@trireme/base";
 import { type StoredSecret, memberSelector, storedSecretsOf } from "@trireme/compose";
 import { COMPOSE_MANAGER, SECRET_LABEL } from "@trireme/extensions";
 import {
@@ -166,9 +166,9 @@ async function podRejection(object: KubeObject): Promise<string | undefined> {
     await request(pathOf(PODS, object.metadata.namespace), { method: "POST", query: { dryRun: "All" }, body });
     return undefined;
   } catch (thrown) {
-    const { code, message } = errorFrom(thrown);
+    const { code, details } = errorFrom(thrown);
     // Other rejections, such as that of a full quota, may end when the old pods do.
     if (!["Forbidden", "Invalid", "AlreadyExists", "NotFound"].includes(code)) throw thrown;
-    return /violates PodSecurity .*/s.exec(message)?.[0];
+    return reasonOf(thrown) === "ViolatesPodSecurity" ? details.causes![0]!.message : undefined;
   }
 }

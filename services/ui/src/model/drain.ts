@@ -24,8 +24,7 @@ export function previewDrain(objects: ClusterObjects, node: Node): Move[] {
     const { nodeName: _, ...spec } = pod.spec;
     const replacement: Pod = { metadata: pod.metadata, spec };
     const result = schedule(cluster, replacement, prng);
-    if (result.kind === "unschedulable")
-      return { pod, note: `Stays pending: ${result.message.split(" preemption:")[0]}`, isLost: true };
+    if (result.kind === "unschedulable") return { pod, note: `Stays pending: ${result.summary}`, isLost: true };
     cluster.assume(replacement, result.node);
     return { pod, to: result.node, isLost: false };
   });

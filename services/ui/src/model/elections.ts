@@ -2,14 +2,10 @@ import type { ServerStatus } from "@trireme/extensions";
 import { counted, listed } from "./format.ts";
 import type { Status } from "./status.ts";
 
-/** Whether a server has responded, but its store has taken too long. */
-export const isSlow = ({ version, problem = "" }: ServerStatus): boolean =>
-  version !== undefined && problem.includes("no response within");
-
 /** Returns how many more servers may fail before the store loses its quorum, as a sentence. */
 export function quorumOf(servers: readonly ServerStatus[]): Status {
   const voters = servers.filter(({ isLearner }) => !isLearner);
-  const slow = voters.filter(isSlow).map(({ name }) => name);
+  const slow = voters.filter(({ isSlow }) => isSlow).map(({ name }) => name);
   const up = voters.filter(({ raft }) => raft !== undefined).length + slow.length;
   const needed = Math.floor(voters.length / 2) + 1;
   if (up < needed) {

@@ -85,7 +85,7 @@ describe("servers", () => {
     [servers("leader", "follower", undefined), "The cluster cannot lose another server."],
     [servers("candidate", "candidate", undefined), "Electing a leader."],
     [servers("candidate", undefined, undefined), "No quorum: 1 of 3 servers respond, and 2 are needed."],
-    [[{ ...servers(undefined)[0]!, version: "1", problem: "store: no response within 500 ms" }], "s1 is slow."],
+    [[{ ...servers(undefined)[0]!, version: "1", isSlow: true }], "s1 is slow."],
   ])("states the quorum", (all, label) => expect(quorumOf(all).label).toBe(label));
 
   it("reports an election that has happened between two observations", () => {

@@ -32,6 +32,7 @@ export const ProjectCloneStatus = trireme("ProjectCloneStatus", {
   revision: int64(6).safe(),
   volumes: list(7, ProjectCloneVolume),
   namespaceUID: str(8),
+  fix: str(9),
 });
 export interface ProjectCloneStatus extends Infer<typeof ProjectCloneStatus> {}
 

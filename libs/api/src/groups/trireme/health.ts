@@ -30,6 +30,7 @@ export const ApplicationHealth = trireme("ApplicationHealth", {
   reason: str(4),
   services: list(5, ServiceHealth),
   fix: str(6),
+  symptom: str(7),
 });
 export interface ApplicationHealth extends Infer<typeof ApplicationHealth> {}
 

@@ -18,6 +18,7 @@ export const NotificationChannelStatus = trireme("NotificationChannelStatus", {
   error: str(3),
   testID: str(4),
   sent: anything(5),
+  type: str(6),
 });
 export interface NotificationChannelStatus extends Infer<typeof NotificationChannelStatus> {}
 

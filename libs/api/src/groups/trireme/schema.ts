@@ -94,6 +94,7 @@ export const ProjectStatus = trireme("ProjectStatus", {
   gatedServices: list(11, "string"),
   release: anything(12),
   folders: list(13, ProjectFolder),
+  rollbackRevision: int64(14).safe(),
 });
 export interface ProjectStatus extends Infer<typeof ProjectStatus> {}
 

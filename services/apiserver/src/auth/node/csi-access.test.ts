@@ -6,7 +6,7 @@ import {
   PERSISTENTVOLUMECLAIMS,
   type Resource,
   mayRebind,
-  rebindingText,
+  rebindingCondition,
 } from "@trireme/api";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";
@@ -72,15 +72,17 @@ it("a node reports only the expansion of its own claims", async () => {
 });
 
 it("a node neither reports a restore nor lets a claim change its volume", async () => {
-  const message = `r: ${rebindingText("other", "fast")}`;
-  const statusOf = (type: string) => ({ conditions: [{ type, status: "False", reason: "Switching", message }] });
+  const { message } = rebindingCondition("other", "fast");
+  const statusOf = (...types: string[]) => ({
+    conditions: types.map((type) => ({ type, status: "False", reason: "Switching", message })),
+  });
   const report = (type: string) => patchStatus(caller("n1"), PERSISTENTVOLUMECLAIMS, { status: statusOf(type) });
-  for (const type of ["Replaced", "BackedUp"]) await expect(report(type)).rejects.toThrow("only report the expansion");
+  for (const type of ["Replaced", "Rebinding", "BackedUp"])
+    await expect(report(type)).rejects.toThrow("only report the expansion");
   await report("NodeResizeError");
-  expect(["Replaced", "NodeResizeError"].map((type) => mayRebind(statusOf(type), "other", "fast"))).toEqual([
-    true,
-    false,
-  ]);
+  expect(
+    ["Rebinding", "NodeResizeError"].map((type) => mayRebind(statusOf("Replaced", type), "other", "fast")),
+  ).toEqual([true, false]);
 });
 
 it("a node cannot declare a volume attached", async () => {

@@ -1,6 +1,6 @@
 /** Tests ServiceAccount tokens, including forged tokens (attack A6). */
 import { createHmac, generateKeyPairSync } from "node:crypto";
-import { ManualClock } from "@trireme/base";
+import { ManualClock, reasonOf } from "@trireme/base";
 import {
   CONFIGMAPS,
   type KubeObject,
@@ -295,6 +295,7 @@ describe("a new pod", () => {
     await expect(make({ serviceAccountName: "none" })).rejects.toThrow(
       /pods "p.*" is forbidden: error looking up service account default\/none: serviceaccount "none" not found/,
     );
+    expect(await make({ serviceAccountName: "none" }).catch(reasonOf)).toBe("NoServiceAccount");
   });
 
   it("works in a new namespace", async () => {

@@ -10,7 +10,7 @@ import {
   findCondition,
 } from "@trireme/api";
 import { resourcesInList } from "@trireme/api-machinery";
-import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, hasCode, reasonOf } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { deepEqual } from "../../registry/equality.ts";
@@ -175,7 +175,7 @@ function problemOf(thrown: unknown): Problem {
   const { message, cause } = errorFrom(thrown);
   const reason = hasCode(cause, "NotFound")
     ? "ServiceNotFound"
-    : message.includes("no endpoints available")
+    : reasonOf(cause) === "NoEndpoints"
       ? "MissingEndpoints"
       : "FailedDiscoveryCheck";
   return { reason, message };

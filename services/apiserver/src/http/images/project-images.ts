@@ -12,6 +12,7 @@ import {
   isNodeReady,
 } from "@trireme/api";
 import { type Clock, TriremeError, hasCode } from "@trireme/base";
+import { runtimeFailure } from "@trireme/diagnosis";
 import {
   IMAGES_PATH,
   type InspectRequest,
@@ -169,7 +170,7 @@ export class ProjectImages {
     let result: Verified | undefined;
     for (const same of Map.groupBy(this.readyNodes(architecture), architectureOf).values()) {
       ({ result } = await this.first(same, pullOn));
-      if (result.status !== "missing" || !result.message.includes("no match for platform")) break;
+      if (result.status !== "missing" || runtimeFailure(result.message) !== "WrongArchitecture") break;
     }
     return result!;
   }

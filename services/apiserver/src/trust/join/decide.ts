@@ -36,7 +36,9 @@ export function checkToken(
   nowMs: number,
 ): Grants {
   const refuse = (reason: string): never => {
-    throw new TriremeError("Unauthorized", `token "${id}" ${reason}; create a new one with ./tri token create`);
+    throw new TriremeError("Unauthorized", `token "${id}" ${reason}; create a new one with ./tri token create`, {
+      reason: "InvalidJoinToken",
+    });
   };
   if (data === undefined) return refuse("does not exist: it was revoked, or belongs to another cluster");
   if (data["token-secret-hash"] !== joinSecretHash(secret)) return refuse("has an invalid secret");
@@ -83,7 +85,9 @@ export function checkHost(joiner: Joiner, grants: Grants, hosts: readonly HostRe
     );
   }
   if (role === "node" && (grants.replace ?? name) !== name) {
-    throw new TriremeError("Forbidden", `the token is for replacing node "${grants.replace}", not for "${name}"`);
+    throw new TriremeError("Forbidden", `the token is for replacing node "${grants.replace}", not for "${name}"`, {
+      reason: "InvalidJoinToken",
+    });
   }
   const known = hosts.find((host) => host.name === name);
   if (known !== undefined && known.hostId !== hostId && (grants.replace !== name || grants.isUsed === true)) {

@@ -8,6 +8,7 @@ import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
 import { currentProject } from "../../compose/read.ts";
 import { requireRootFor } from "../../doctor/root.ts";
+import { cliError } from "../../errors/problem.ts";
 import { ImageApi } from "../../images/image-api.ts";
 import {
   defaultTarget,
@@ -156,7 +157,8 @@ function loadCommand(): Command {
   return withCluster(load).action(async (files: string[], options: LoadOptions) => {
     requireRootFor("loading images");
     const missing = files.filter((file) => !existsSync(file));
-    if (missing.length > 0) throw new TriremeError("NotFound", `no such file: ${missing.join(", ")}`);
+    if (missing.length > 0)
+      throw cliError("file-not-found", `no such file: ${missing.join(", ")}`, { place: missing[0] });
     const nodes = nodesOnMachine(options, load.getOptionValueSource("cluster") === "cli");
     const progress = createProgress();
     for (const file of files) {

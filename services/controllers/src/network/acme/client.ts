@@ -136,7 +136,7 @@ export class AcmeClient {
       if (typeof nonce === "string") this.nonce = nonce;
       if (response.status < 300) return response;
       if (attempt < MAX_ATTEMPTS && response.body.includes("urn:ietf:params:acme:error:badNonce")) continue;
-      throw new TriremeError("BadRequest", `${new URL(url).host}: ${detailOf(response)}`);
+      throw new TriremeError("BadRequest", `${new URL(url).host}: ${detailOf(response)}`, { reason: "IssuerFailed" });
     }
   }
 
@@ -166,7 +166,12 @@ export class AcmeClient {
       });
       sent.on("timeout", () => sent.destroy(new Error("no response")));
       const fail = (cause: Error): void =>
-        reject(new TriremeError("ServiceUnavailable", `${new URL(url).host}: ${cause.message}`, { cause }));
+        reject(
+          new TriremeError("ServiceUnavailable", `${new URL(url).host}: ${cause.message}`, {
+            cause,
+            reason: "IssuerFailed",
+          }),
+        );
       sent.on("error", fail).end(body);
     });
   }

@@ -1,8 +1,9 @@
 import { X509Certificate } from "node:crypto";
 import { request } from "node:http";
 import { INGRESSES, INGRESS_PORTS, type Ingress, SECRETS, type Secret, internalIpv4, isNodeReady } from "@trireme/api";
-import { backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
-import { ACME_ISSUED, isSettingsConfigMap, managedIngresses, planIngresses } from "@trireme/extensions";
+import { backoffDelay, errorFrom, ignoring, reasonOf, sleep } from "@trireme/base";
+import { ACME_ISSUED, EVENT_ACTIONS, isSettingsConfigMap, managedIngresses, planIngresses } from "@trireme/extensions";
+import { type EventDetails } from "@trireme/controller";
 import type { Certificate } from "@trireme/health";
 import { createRequest, createSigningKey, servingPair } from "@trireme/pki";
 import {
@@ -146,7 +147,14 @@ export class AcmeController implements ReconcilerSpec {
       const error = errorFrom(thrown).message;
       this.failures.set(key, { count, retryAt: clock.now() + retryMs, error });
       const message = `failed to obtain a certificate for Secret ${wanted.secret}: ${error}`;
-      this.report(wanted, "warning", "CertificateFailed", `${message}; next attempt in ${retryMs / 60_000} minutes`);
+      const details = reasonOf(thrown) === "IssuerFailed" ? { action: EVENT_ACTIONS.callIssuer } : {};
+      this.report(
+        wanted,
+        "warning",
+        "CertificateFailed",
+        `${message}; next attempt in ${retryMs / 60_000} minutes`,
+        details,
+      );
       return { requeueAfterMs: retryMs };
     }
   }
@@ -207,9 +215,16 @@ export class AcmeController implements ReconcilerSpec {
     await (present === undefined ? secrets.create(secret) : secrets.update(withKind(SECRETS, secret)));
   }
 
-  private report(wanted: WantedCertificate, type: "normal" | "warning", reason: string, message: string): void {
+  private report(
+    wanted: WantedCertificate,
+    type: "normal" | "warning",
+    reason: string,
+    message: string,
+    details?: EventDetails,
+  ): void {
+    const related = { apiVersion: "v1", kind: "Secret", namespace: wanted.namespace, name: wanted.secret };
     for (const ingress of this.usersOf(wanted))
-      this.context.events[type](withKind(INGRESSES, ingress), reason, message);
+      this.context.events[type](withKind(INGRESSES, ingress), reason, message, { ...details, related });
   }
 
   private usersOf({ namespace, secret }: Omit<WantedCertificate, "hosts">): Ingress[] {

@@ -1,5 +1,6 @@
 /** The transitions between the phases of a replacement. Pure. */
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, VOLUME_REPLACEMENT, parseTime } from "@trireme/api";
+import { parseReason } from "@trireme/base";
 import {
   LOCAL_PATH_ROOT,
   REPLACEMENT_PHASES,
@@ -18,7 +19,16 @@ import {
 } from "@trireme/extensions";
 import { boundVolumesOf } from "@trireme/scheduling";
 import { type ClaimAction, type ClaimObserved, affinityTo, withAnnotations } from "./claim-decision.ts";
-import { isAvailable, nodeOf, nodeProblem, podProblem, usersOf } from "./start-replacement.ts";
+import {
+  type Refusal,
+  isAvailable,
+  nodeOf,
+  nodeProblem,
+  podProblem,
+  refusal,
+  unavailable,
+  usersOf,
+} from "./start-replacement.ts";
 import { rebind } from "./class-move.ts";
 import { isRestoredBetween } from "./restore-gap.ts";
 
@@ -30,7 +40,11 @@ const STOP_TIMEOUT_MS = 15 * 60_000;
 const CLOCK_MARGIN_MS = 2000;
 
 const isSame = (a: Replacement | undefined, b: Replacement): boolean => a?.id === b.id && a.volumes[0] === b.volumes[0];
-const failed = (current: Replacement, message: string): Replacement => ({ ...current, phase: "Failed", message });
+const failed = (current: Replacement, why: Refusal | string): Replacement => ({
+  ...current,
+  phase: "Failed",
+  ...(typeof why === "string" ? { message: why } : why),
+});
 
 /** Returns the next actions for a volume's replacement, or undefined if it has ended on all of its volumes. */
 export function advanceReplacement(
@@ -93,7 +107,7 @@ function nextPhase(
 ): Replacement | undefined {
   const { id, node, phase, since, source } = current;
   const report = phaseReportOf(members[0]!);
-  if (report?.hasFailed) return failed(current, String(report.message));
+  if (report?.hasFailed) return failed(current, refusal(String(report.message), parseReason(report.reason)));
   const order = Object.keys(REPLACEMENT_PHASES) as ReplacementPhase[];
   // An unknown phase comes from a newer version of Trireme, whose controller continues the replacement.
   if (!order.includes(phase)) return undefined;
@@ -104,7 +118,7 @@ function nextPhase(
     if (report !== undefined && observed.node(node) !== undefined) return next;
     // A switch in place has to finish, since only its node has the data.
     const isAwaited = request && observed.node(node) && !members.every((one) => isPinnedElsewhere(one, node));
-    return isAwaited || isAvailable(observed, node) ? undefined : failed(current, `node "${node}" is not available`);
+    return isAwaited || isAvailable(observed, node) ? undefined : failed(current, unavailable(node));
   }
   if (request === undefined) return failed(current, "the request was withdrawn");
   if (isRestoredBetween(current.revision, Number(members[0]!.metadata.resourceVersion)))

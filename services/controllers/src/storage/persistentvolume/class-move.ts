@@ -34,7 +34,7 @@ import {
   withAnnotations,
   withProvisioner,
 } from "./claim-decision.ts";
-import { claimOf, startReplacement } from "./start-replacement.ts";
+import { type Refusal, claimOf, isRefusal, refusal, startReplacement } from "./start-replacement.ts";
 
 const PREFIX = "tri-move-";
 const PROVISION_TIMEOUT_MS = 5 * 60_000;
@@ -64,18 +64,18 @@ export function startClassMove(
   observed: ClaimObserved,
   volume: PersistentVolume,
   { id, ref = "" }: ReplaceRequest,
-): Replacement | ClaimAction[] | string {
+): Replacement | ClaimAction[] | Refusal {
   const { claim, classes, now = 0 } = observed;
   const storageClass = classes.find(({ metadata }) => metadata.name === ref);
-  if (storageClass === undefined) return `the cluster has no StorageClass "${ref}"`;
+  if (storageClass === undefined) return refusal(`the cluster has no StorageClass "${ref}"`, "UnknownClass");
   const alone = startReplacement(observed, volume, { id, source: "class", ref });
-  if (typeof alone === "string") return alone;
+  if (isRefusal(alone)) return alone;
   if (volume.spec.storageClassName === ref) return { ...alone, phase: "Done", message: `already of the class ${ref}` };
   const { accessModes = [], resources = {} } = claim.spec;
   if (storageClass.provisioner === LOCAL_PATH_PROVISIONER && isMultiNode(accessModes))
-    return `volume ${claimOf(volume)} is shared between nodes, which the class ${ref} does not support`;
+    return refusal(`volume ${claimOf(volume)} is shared between nodes, which the class ${ref} does not support`);
   if (!canProvisionOn(storageClass, observed.node(alone.node)!))
-    return `the class ${ref} cannot create a volume on node ${alone.node}`;
+    return refusal(`the class ${ref} cannot create a volume on node ${alone.node}`);
   const name = targetClaimOf(claim)!;
   const target = observed.sibling?.(name)?.claim;
   if (target === undefined) {
@@ -84,12 +84,14 @@ export function startClassMove(
     return [{ type: "create", object: { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec } }];
   }
   // A tenant can create a claim of that name, and quotas charge only the moved claim afterwards.
-  if (sizeOf(target) !== sizeOf(claim)) return `the size of claim ${name} differs from that of ${claimOf(volume)}`;
+  if (sizeOf(target) !== sizeOf(claim))
+    return refusal(`the size of claim ${name} differs from that of ${claimOf(volume)}`);
   // The cache of volumes can lag behind that of claims.
   if (isBound(target) && observed.volumes.some(({ spec }) => spec.claimRef?.uid === target.metadata.uid))
     return startReplacement(observed, volume, { id, source: "class", ref, others: [name] });
   const isLate = now - (parseTime(target.metadata.creationTimestamp ?? "") ?? now) > PROVISION_TIMEOUT_MS;
-  return isLate ? `the class ${ref} has not created a volume: see \`tri events -n ${claim.metadata.namespace}\`` : [];
+  if (!isLate) return [];
+  return refusal(`the class ${ref} has not created a volume: see \`tri events -n ${claim.metadata.namespace}\``);
 }
 
 /** Returns the next write of the switch, or the reason why the claim stays on its volume. */

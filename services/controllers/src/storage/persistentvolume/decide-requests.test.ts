@@ -148,7 +148,10 @@ describe("a replacement", () => {
     (phase) => {
       const world = new World().request(MOVE).run(phase);
       world.nodes.delete("n2");
-      expect([world.run().outcome(), world.paths]).toEqual(['Failed node "n2" is not available', AT_HOME]);
+      expect([world.run().outcome(), world.paths]).toEqual([
+        'Failed node "n2" is not available NodeUnavailable',
+        AT_HOME,
+      ]);
     },
   );
 
@@ -174,6 +177,18 @@ describe("a replacement", () => {
     expect(world.run().pods).toHaveLength(1);
     expect([world.request({ node: "n2" }).run().paths, world.pods]).toEqual([MOVED, []]);
     expect(x.replacementOf(world.volumes["b"]!)?.movedAt).toBe(0);
+  });
+
+  it.each([
+    ["VolumeNotEmpty", "VolumeNotEmpty"],
+    ["OfLaterRelease", undefined],
+  ])("shows the reason of an agent's failure if it is known: %s", (reason, shown) => {
+    const world = new World()
+      .request({})
+      .run("Checking")
+      .report({ hasFailed: true, reason: reason as never })
+      .run();
+    expect(x.progressOf(world.claims["a"]!, "r")?.reason).toBe(shown);
   });
 
   it("ends after a malformed report", () => {

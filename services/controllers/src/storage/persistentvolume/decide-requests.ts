@@ -1,11 +1,17 @@
-import { type PersistentVolume, type PersistentVolumeClaim, rebindingText } from "@trireme/api";
+import {
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  REBINDING_CONDITION,
+  REPLACED_CONDITION,
+  rebindingCondition,
+} from "@trireme/api";
 import {
   BACKED_UP_CONDITION,
   BACKUP_REQUEST,
   IMPORT_FINGERPRINT,
   IMPORT_READ_ONLY,
   IMPORT_STATE,
-  REPLACED_CONDITION,
+  REPLACE_FAILED_CONDITION,
   REPLACE_REQUEST,
   type ReplaceRequest,
   type Replacement,
@@ -14,6 +20,7 @@ import {
   VOLUME_TASK,
   VOLUME_TASK_DONE,
   backupNodeOf,
+  backupTask,
   isBackedUpKind,
   isSavedDriverVolume,
   isVolumeTaskDone,
@@ -24,7 +31,7 @@ import {
 } from "@trireme/extensions";
 import { advanceReplacement, record } from "./advance-replacement.ts";
 import { type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
-import { isAvailable, startReplacement } from "./start-replacement.ts";
+import { isAvailable, isRefusal, startReplacement } from "./start-replacement.ts";
 import { startClassMove } from "./class-move.ts";
 
 type Changes = Readonly<Record<string, string | undefined>>;
@@ -34,6 +41,7 @@ interface Step extends Partial<ClaimDecision> {
   readonly progress?: (Pick<Replacement, "id" | "phase"> & Partial<Replacement>) | undefined;
 }
 
+const PROGRESS_CONDITIONS = new Set([REPLACED_CONDITION, REPLACE_FAILED_CONDITION, REBINDING_CONDITION]);
 const NO_TASK = { [VOLUME_TASK]: undefined, [VOLUME_TASK_DONE]: undefined };
 
 /**
@@ -46,20 +54,26 @@ export function decideRequests(observed: ClaimObserved, volume: PersistentVolume
   const snapshots = volume.metadata.annotations?.[SNAPSHOTS];
   const { conditions: present = [], ...status } = bound.status ?? {};
   const conditions = [
-    ...present.filter(({ type }) => type !== BACKED_UP_CONDITION && type !== REPLACED_CONDITION),
+    ...present.filter(({ type }) => type !== BACKED_UP_CONDITION && !PROGRESS_CONDITIONS.has(type)),
     ...(snapshots ? [{ type: BACKED_UP_CONDITION, status: "True", message: snapshots }] : []),
     ...(progress
-      ? [conditionOf(progress)]
-      : (claim.status?.conditions?.filter(({ type }) => type === REPLACED_CONDITION) ?? [])),
+      ? conditionsOf(progress)
+      : (claim.status?.conditions?.filter(({ type }) => PROGRESS_CONDITIONS.has(type)) ?? [])),
   ];
   return { ...bound, ...step, status: { ...status, ...(conditions.length > 0 && { conditions }) } };
 }
 
-function conditionOf({ id, phase, message, source, ref, volumes }: NonNullable<Step["progress"]>) {
-  const step = source === "class" && phase === "Switching" ? rebindingText(volumes?.[1], ref) : phaseRule(phase).text;
+function conditionsOf({ id, phase, message, reason, source, ref, volumes }: NonNullable<Step["progress"]>) {
+  const isRebinding = source === "class" && phase === "Switching";
+  // During an upgrade, a server of 0.3.0 needs this wording to permit the switch, and to keep the new volume.
+  const step = isRebinding ? `switching to volume ${volumes?.[1]} of the class ${ref}` : phaseRule(phase).text;
   const text = phase === "Done" || phase === "Failed" ? message : step;
   const status = phase === "Done" ? "True" : "False";
-  return { type: REPLACED_CONDITION, status, reason: phase, message: `${id}: ${text}` };
+  return [
+    { type: REPLACED_CONDITION, status, reason: phase, message: `${id}: ${text}` },
+    ...(isRebinding ? [rebindingCondition(volumes?.[1], ref)] : []),
+    ...(reason ? [{ type: REPLACE_FAILED_CONDITION, status: "True", reason, message: id }] : []),
+  ];
 }
 
 function replace(observed: ClaimObserved, volume: PersistentVolume): Step | undefined {
@@ -85,7 +99,7 @@ function replace(observed: ClaimObserved, volume: PersistentVolume): Step | unde
   // Report no progress until the temporary claim exists, so that the client withdraws a request that is stuck.
   if (Array.isArray(started))
     return { actions: started, isWaiting: true, progress: started.length > 0 ? undefined : { id, phase: "Checking" } };
-  if (typeof started === "string") return { progress: { id, phase: "Failed", message: started } };
+  if (isRefusal(started)) return { progress: { ...started, id, phase: "Failed" } };
   return started.phase === "Done" ? { progress: started } : { actions: [record(observed, volume, started)] };
 }
 
@@ -106,7 +120,7 @@ function end(
   const receivers = pods.filter(({ metadata }) => isImported && metadata.uid === request.id);
   return {
     actions: [...receivers.map((pod) => ({ type: "stopPod", pod }) as const), ...actions],
-    ...(isDone ? { event: { type: "Normal", reason: "VolumeRestored", message } } : warning(message)),
+    ...(isDone ? { event: { type: "Normal", reason: "VolumeRestored", message } } : warning(message, "replace")),
   };
 }
 
@@ -121,15 +135,17 @@ function backUp(observed: ClaimObserved, volume: PersistentVolume): Step {
   const request = claim.metadata.annotations?.[BACKUP_REQUEST];
   const task = volume.metadata.annotations?.[VOLUME_TASK];
   if (request === undefined) return task === undefined ? {} : annotateVolume(volume, NO_TASK);
+  const wanted = backupTask(request);
   if (isSavedDriverVolume(volume) && !isAvailable(observed, backupNodeOf(volume) ?? ""))
-    return warning("the volume is not mounted on a ready node");
-  if (!isBackedUpKind(volume)) return warning("the volume is excluded from backups, or of a kind that they omit");
-  if (task !== `backup ${request}`) return annotateVolume(volume, { ...NO_TASK, [VOLUME_TASK]: `backup ${request}` });
+    return warning("the volume is not mounted on a ready node", wanted);
+  if (!isBackedUpKind(volume))
+    return warning("the volume is excluded from backups, or of a kind that they omit", wanted);
+  if (task !== wanted) return annotateVolume(volume, { ...NO_TASK, [VOLUME_TASK]: wanted });
   return isVolumeTaskDone(volume) ? annotateClaim(claim, { [BACKUP_REQUEST]: undefined }) : {};
 }
 
-function warning(message: string): Step {
-  return { event: { type: "Warning", reason: "VolumeRequestFailed", message } };
+function warning(message: string, action: string): Step {
+  return { event: { type: "Warning", reason: "VolumeRequestFailed", message, details: { action } } };
 }
 
 function annotateVolume(volume: PersistentVolume, changes: Changes): Step {

@@ -6,7 +6,6 @@ import {
   VOLUME_REPLACEMENT,
   controllerOf,
   formatTime,
-  mayRebind,
   parseTime,
 } from "@trireme/api";
 import {
@@ -21,6 +20,7 @@ import {
   isDiscarded,
   keptPhaseOf,
   namespaceIdentity,
+  progressOf,
   replacementOf,
 } from "@trireme/extensions";
 import type { EventSpec } from "../../shared/context.ts";
@@ -89,8 +89,10 @@ export function decideVolume(observed: VolumeObserved): VolumeDecision {
   if (!isOwn) return keepForUndo(observed) ?? reclaim(volume);
   // The claim is about to be bound to the volume.
   if (!claim.spec.volumeName) return {};
-  if (replacementOf(volume)?.source !== "class") return releaseReservation(volume);
-  return mayRebind(claim.status, volume.metadata.name, volume.spec.storageClassName) ? {} : releaseMoved(observed);
+  const move = replacementOf(volume);
+  if (move?.source !== "class") return releaseReservation(volume);
+  // The target of a move is marked as done one write before the claim switches to it.
+  return move.phase === "Done" && progressOf(claim, move.id)?.phase === "Switching" ? {} : releaseMoved(observed);
 }
 
 /** Releases the old volume of a move to another class, as if its claim had been deleted. */

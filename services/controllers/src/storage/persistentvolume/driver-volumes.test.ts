@@ -216,6 +216,23 @@ describe("a move to another class", () => {
     }
   });
 
+  it("keeps the target of a switch that release 0.3.0 has begun, and completes that switch", () => {
+    const world = new World().request(MOVE).run(40, "Switching");
+    const target = (): PersistentVolume => world.volumes.get("pvc-new")!;
+    while (target().spec.claimRef?.uid !== "c") world.run(1);
+    const { status } = world.claim;
+    const conditions = status!.conditions!.filter(({ type }) => type !== "Rebinding");
+    world.claims.set("db", { ...world.claim, status: { ...status, conditions } });
+    expect(decideVolume({ volume: target(), claim: world.claim, namespace, hasNode: true })).toEqual({});
+    expect(world.run().claim.spec.volumeName).toBe("pvc-new");
+    expect(mayRebind(world.claim.status, "pvc-new", "local")).toBe(false);
+  });
+
+  it("reports the reason of a refusal", () => {
+    const { claim } = new World().request({ ...MOVE, ref: "none" }).run();
+    expect(x.progressOf(claim, "r")).toMatchObject({ phase: "Failed", reason: "UnknownClass" });
+  });
+
   it("does not switch to a volume that is being deleted", () => {
     const world = new World().request(MOVE);
     while (x.replacementOf(world.disk)?.phase !== "Switching") world.run(1);

@@ -10,6 +10,7 @@ import {
   isPodTerminal,
   uniqueVolumeName,
 } from "@trireme/api";
+import type { ErrorReason } from "@trireme/base";
 import {
   AGENT_LEVEL,
   COPY_LABEL,
@@ -45,31 +46,44 @@ function hasOldAgent({ node }: ClaimObserved, name: string): boolean {
   return Number(node(name)?.metadata.annotations?.[AGENT_LEVEL] ?? 0) < REQUIRED_LEVEL;
 }
 
+/** Why a request cannot start or continue. */
+export interface Refusal {
+  readonly message: string;
+  readonly reason?: ErrorReason | undefined;
+}
+
+export const refusal = (message: string, reason?: ErrorReason): Refusal => ({ message, reason });
+export const isRefusal = (started: Replacement | Refusal): started is Refusal => !("phase" in started);
+export const unavailable = (node: string): Refusal => refusal(`node "${node}" is not available`, "NodeUnavailable");
+
 /** Returns the first phase of a request, or the reason for refusing it. `first` is the volume of the request's claim. */
 export function startReplacement(
   observed: ClaimObserved,
   first: PersistentVolume,
   request: ReplaceRequest,
-): Replacement | string {
+): Replacement | Refusal {
   const { id, source, ref, others = [] } = request;
   let members = [first];
   for (const name of new Set(others.filter((one) => one !== claimOf(first)))) {
     const claim = observed.sibling?.(name)?.claim;
     const volume = observed.volumes.find(({ metadata }) => metadata.name === claim?.spec.volumeName);
     // A tenant can name any volume in a claim, so only the volume proves the binding.
-    if (volume === undefined || volume.spec.claimRef?.uid !== claim?.metadata.uid) return `claim ${name} has no volume`;
+    if (volume === undefined || volume.spec.claimRef?.uid !== claim?.metadata.uid)
+      return refusal(`claim ${name} has no volume`);
     members.push(volume);
   }
-  if (source === "upload" && members.length > 1) return "an import has one volume";
+  if (source === "upload" && members.length > 1) return refusal("an import has one volume");
   const node = targetOf(observed, members, request);
-  if (node === request.node && observed.node(node) === undefined) return `the cluster has no node "${node}"`;
-  if (node === "" && isDriverVolume(first)) return `no ready node can mount volume ${claimOf(first)}`;
+  if (node === request.node && observed.node(node) === undefined)
+    return refusal(`the cluster has no node "${node}"`, "UnknownNode");
+  if (node === "" && isDriverVolume(first)) return refusal(`no ready node can mount volume ${claimOf(first)}`);
   const drivers = members.filter(isDriverVolume);
   const far = observed.node(node) && drivers.find((one) => !canMount(one, observed.node(node)!));
-  if (far) return `node ${node} cannot mount volume ${claimOf(far)}`;
+  if (far) return refusal(`node ${node} cannot mount volume ${claimOf(far)}`);
   const left = new Set(members.filter((one) => isPinnedElsewhere(one, node)).map(nodeOf));
   const [from, second] = [...left].filter((name) => source === "move" || isAvailable(observed, name));
-  if (second !== undefined) return `the volumes are on different nodes, ${from} and ${second}: name one at a time`;
+  if (second !== undefined)
+    return refusal(`the volumes are on different nodes, ${from} and ${second}: name one at a time`);
   // A move leaves out the volumes that the target already reaches.
   if (source === "move") members = members.filter((one) => isPinnedElsewhere(one, node));
   const replacement: Replacement = {
@@ -79,19 +93,21 @@ export function startReplacement(
     revision: Number(observed.claim.metadata.resourceVersion ?? 0),
     since: observed.now ?? 0,
   };
+  const ofNode = nodeProblem(observed, replacement);
+  if (ofNode !== undefined) return ofNode;
   const problem =
-    nodeProblem(observed, replacement) ??
     members.map((one) => volumeProblem(observed, one, replacement)).find(Boolean) ??
     podProblem(observed, members) ??
     placementProblem(observed, members, node);
-  if (problem !== undefined) return problem;
+  if (problem !== undefined) return refusal(problem);
   if (members[0] === first) return replacement;
   if (members.length === 0 && nodeOf(first) === node)
     return { ...replacement, phase: "Done", message: `already on node ${node}` };
-  if (isDriverVolume(first)) return `volume ${claimOf(first)} follows its pods, and needs no move to a node`;
+  if (isDriverVolume(first))
+    return refusal(`volume ${claimOf(first)} follows its pods, and needs no move to a node`, "NoMoveNeeded");
   if (first.spec.nodeAffinity === undefined)
-    return `volume ${claimOf(first)} is a folder that all nodes share, and needs no move`;
-  return `node ${node} already has volume ${claimOf(first)}: name a volume that is on another node`;
+    return refusal(`volume ${claimOf(first)} is a folder that all nodes share, and needs no move`, "NoMoveNeeded");
+  return refusal(`node ${node} already has volume ${claimOf(first)}: name a volume that is on another node`);
 }
 
 function canMount(volume: PersistentVolume, node: Node): boolean {
@@ -124,10 +140,10 @@ function targetOf(observed: ClaimObserved, members: readonly PersistentVolume[],
 }
 
 /** Returns why a node of the replacement cannot do its part. */
-export function nodeProblem(observed: ClaimObserved, { node, from = node }: Replacement): string | undefined {
+export function nodeProblem(observed: ClaimObserved, { node, from = node }: Replacement): Refusal | undefined {
   for (const name of [node, from]) {
-    if (!isAvailable(observed, name)) return `node "${name}" is not available`;
-    if (hasOldAgent(observed, name)) return `node "${name}" runs an older release: run \`tri upgrade\``;
+    if (!isAvailable(observed, name)) return unavailable(name);
+    if (hasOldAgent(observed, name)) return refusal(`node "${name}" runs an older release: run \`tri upgrade\``);
   }
   return undefined;
 }

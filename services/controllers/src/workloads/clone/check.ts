@@ -2,6 +2,7 @@
 import { type KubeObject, PODS, type Pod, type Status, claimsOf, containersOf, podTemplateOf } from "@trireme/api";
 import { type ApiClient, type StreamingClient, errorFromResponse, objectPath } from "@trireme/client";
 import { BACKUP_HOOKS, NAME_LABEL, hookCommand } from "@trireme/extensions";
+import type { Problem } from "./plan.ts";
 
 /** What initdb and the images of MySQL and MariaDB print when they find no database. */
 const INITIALIZED =
@@ -17,7 +18,7 @@ export async function checkCopy(
   copy: string,
   workloads: readonly KubeObject[],
   signal: AbortSignal,
-): Promise<string | undefined> {
+): Promise<Problem | undefined> {
   const serviceOf = ({ metadata }: Pod): string => metadata.labels?.[NAME_LABEL] ?? metadata.name;
   // A stale cache could lack the pod with the check.
   const { items } = await client.resource<Pod>(PODS, copy).list();
@@ -26,20 +27,24 @@ export async function checkCopy(
     const [line] = INITIALIZED.exec(await logsOf(client, pod, signal)) ?? [];
     if (line === undefined) continue;
     const fix = "check that the database keeps its files in a volume, and back it up again";
-    return `${serviceOf(pod)} found no database in the backup, and created an empty one\nlog line: ${line}\nfix: ${fix}`;
+    const message = `${serviceOf(pod)} found no database in the backup, and created an empty one\nlog line: ${line}`;
+    return { message, fix };
   }
   const checked = live.filter(({ metadata }) => metadata.annotations?.[BACKUP_HOOKS.check] !== undefined);
   for (const workload of workloads) {
     const { annotations, labels } = podTemplateOf(workload)?.metadata ?? {};
     const service = labels?.[NAME_LABEL] ?? workload.metadata.name;
     if (annotations?.[BACKUP_HOOKS.check] !== undefined && !checked.some((pod) => serviceOf(pod) === service))
-      return `the check of ${service} did not run: it has no pod\nfix: move it to a service that keeps running`;
+      return {
+        message: `the check of ${service} did not run: it has no pod`,
+        fix: "move it to a service that keeps running",
+      };
   }
   for (const pod of checked) {
     const { status, output } = await runCheck(client, pod, AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]));
     if (status.status === "Success") continue;
     const lines = output.split("\n").flatMap((one) => (one.trim() ? `  ${one.replaceAll(/\p{Cc}/gu, " ")}` : []));
-    return [`the check of ${serviceOf(pod)} failed: ${status.message}`, ...lines].join("\n");
+    return { message: [`the check of ${serviceOf(pod)} failed: ${status.message}`, ...lines].join("\n") };
   }
   return undefined;
 }

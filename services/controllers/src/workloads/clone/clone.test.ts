@@ -64,7 +64,8 @@ describe("the plan", () => {
     const objects = [{ kind: "StatefulSet", metadata: { name: "db" }, spec: { template } }];
     const state = { objects, claims: new Map(Object.entries(claims)), nodes, hasBackups: true, now: NOW };
     const result = planCopy({ clone: cloneOf(spec), ...state });
-    return "phase" in result ? `${result.phase}: ${result.message}` : result.volumes.map(({ snapshot }) => snapshot);
+    if (!("phase" in result)) return result.volumes.map(({ snapshot }) => snapshot);
+    return [`${result.phase}: ${result.message}`, result.fix ?? []].flat().join("\n");
   }
 
   it("takes the newest instant that all volumes of a service have, before `at`", () => {

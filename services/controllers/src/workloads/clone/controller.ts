@@ -24,6 +24,7 @@ import { REJECTIONS } from "../project/members.ts";
 import { checkCopy } from "./check.ts";
 import { Copier, boundClaims } from "./copier.ts";
 import { type Action, decideClone, inPhase } from "./decide.ts";
+import type { Problem } from "./plan.ts";
 
 /** Indexes volumes by the key of their ProjectClone. */
 const BY_CLONE = "clone";
@@ -34,7 +35,7 @@ const MAX_REQUEUE_MS = 3_600_000;
 
 interface Check {
   readonly stop: AbortController;
-  result?: { readonly problem: string | undefined };
+  result?: { readonly problem: Problem | undefined };
 }
 
 function cloneKeys(object: KubeObject | undefined): string[] {
@@ -161,7 +162,7 @@ export class CloneController implements ReconcilerSpec {
     const kinds = [caches.deployments, caches.statefulSets, caches.daemonSets, caches.cronJobs];
     const workloads = kinds.flatMap((informer): readonly KubeObject[] => informer.list(name));
     void checkCopy(client, name, workloads, check.stop.signal)
-      .catch((thrown: unknown) => `the copy could not be checked: ${errorFrom(thrown).message}`)
+      .catch((thrown: unknown) => ({ message: `the copy could not be checked: ${errorFrom(thrown).message}` }))
       .then((problem) => {
         check.result = { problem };
         if (!check.stop.signal.aborted) this.enqueue(key);

@@ -90,12 +90,13 @@ export class Copier {
     await this.context.catchUp([{ resource: PERSISTENTVOLUMES, informer: caches.volumes }]);
     const revision = lastGoodRevision(await this.revisions());
     const version = await this.read(revision);
-    if (typeof version === "string") return inPhase(clone, "Refused", version, now);
+    if (typeof version === "string")
+      return inPhase(clone, "Refused", { message: version, fix: "deploy it with `tri apply`" }, now);
     // A claim that no pod has used has no data.
     const claims = new Map([...boundClaims(caches, mark.source)].filter(([, { claim }]) => claim.spec.volumeName));
     const cluster = { nodes: caches.nodes.list(), hasBackups: hasBackups(settingsIn(caches)) };
     const plan = planCopy({ clone, objects: version.objects, claims, now, ...cluster });
-    if ("phase" in plan) return inPhase(clone, plan.phase, plan.message, now);
+    if ("phase" in plan) return inPhase(clone, plan.phase, plan, now);
     return {
       ...inPhase(clone, "Restoring", "", now),
       ...plan,
@@ -207,7 +208,7 @@ export class Copier {
   /** Returns the version of one of the project's revisions, or why it cannot be read. */
   private async read(revision: ProjectRevision | undefined): Promise<ProjectVersion | string> {
     const { source } = this.mark;
-    if (revision === undefined) return `${source} has no release that has succeeded\nfix: deploy it with \`tri apply\``;
+    if (revision === undefined) return `${source} has no release that has succeeded`;
     const store = projectStore(this.context.client, source);
     return decodeVersion(store, await listVersionSecrets(store), revision);
   }

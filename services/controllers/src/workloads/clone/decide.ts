@@ -20,7 +20,7 @@ import {
   isFinishedVerification,
   progressOf,
 } from "@trireme/extensions";
-import type { Bound } from "./plan.ts";
+import type { Bound, Problem } from "./plan.ts";
 
 export interface Observed {
   /** The project and the name of the copy. */
@@ -115,7 +115,12 @@ function nextStep(observed: Observed, clone: ProjectClone): Decision {
   if (isConditionTrue(clone.status, "Restored")) return follow(observed, clone);
   if (namespace !== undefined && !isOwn) {
     if (namespace.metadata.deletionTimestamp) return { actions: [] };
-    return enter(clone, "Refused", `the namespace ${clone.metadata.name} exists\nfix: choose another name`, now);
+    return enter(
+      clone,
+      "Refused",
+      { message: `the namespace ${clone.metadata.name} exists`, fix: "choose another name" },
+      now,
+    );
   }
   if (phase === "Pending") return admit(observed, clone);
   if (namespace === undefined) return { actions: [{ type: "createNamespace" }] };
@@ -146,7 +151,7 @@ function admit({ copies, maxCopies, now, siblings, source }: Observed, clone: Pr
   if (clone.spec.verify) return enter(clone, "Pending", "waiting for another verification", now);
   const fix = "remove one with `tri down -p NAME`, or raise the cluster setting clones.max-per-project";
   const names = others.map(({ metadata }) => metadata.name).join(", ");
-  return enter(clone, "Refused", `${source} may have ${maxCopies} copies, and has: ${names}\nfix: ${fix}`, now);
+  return enter(clone, "Refused", { message: `${source} may have ${maxCopies} copies, and has: ${names}`, fix }, now);
 }
 
 /** A volume can read the project's backups only while no user has a role in the copy. */
@@ -186,12 +191,18 @@ function follow({ now, project }: Observed, clone: ProjectClone): Decision {
   return clone.spec.verify ? { actions: [{ type: "check" }] } : { ...enter(clone, "Ready", "", now), actions };
 }
 
-function enter(clone: ProjectClone, phase: string, message: string, now: number): Decision {
-  return { actions: [], status: inPhase(clone, phase, message, now) };
+function enter(clone: ProjectClone, phase: string, why: Problem | string, now: number): Decision {
+  return { actions: [], status: inPhase(clone, phase, why, now) };
 }
 
-export function inPhase({ status }: ProjectClone, phase: string, text: string, now: number): ProjectCloneStatus {
-  const { completionTime = formatTime(now), message: _, ...kept } = status ?? {};
+export function inPhase(
+  { status }: ProjectClone,
+  phase: string,
+  why: Problem | string,
+  now: number,
+): ProjectCloneStatus {
+  const { message: text, fix } = typeof why === "string" ? { message: why, fix: undefined } : why;
+  const { completionTime = formatTime(now), message: _, fix: __, ...kept } = status ?? {};
   const values = {
     Restored: phase === "Starting" || isConditionTrue(status, "Restored"),
     Ready: phase === "Ready" || phase === "Verified",
@@ -203,5 +214,12 @@ export function inPhase({ status }: ProjectClone, phase: string, text: string, n
   });
   const isComplete = ["Ready", "Verified", "Failed", "Refused"].includes(phase);
   const message = text.slice(0, MAX_MESSAGE_LENGTH).toWellFormed();
-  return { ...kept, phase, conditions, ...(message && { message }), ...(isComplete && { completionTime }) };
+  return {
+    ...kept,
+    phase,
+    conditions,
+    ...(message && { message }),
+    ...(fix && { fix }),
+    ...(isComplete && { completionTime }),
+  };
 }

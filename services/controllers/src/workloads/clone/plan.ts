@@ -42,9 +42,13 @@ export interface Planning {
   readonly now: number;
 }
 
-export type Plan =
-  | { readonly volumes: ProjectCloneVolume[] }
-  | { readonly phase: "Refused" | "Failed"; readonly message: string };
+/** Why a copy is refused, or has failed. */
+export interface Problem {
+  readonly message: string;
+  readonly fix?: string;
+}
+
+export type Plan = { readonly volumes: ProjectCloneVolume[] } | ({ readonly phase: "Refused" | "Failed" } & Problem);
 
 /** A volume that uses this much has more than empty folders. */
 const DATA_BYTES = 1024 * 1024;
@@ -66,14 +70,15 @@ export function planCopy(planning: Planning): Plan {
     volumes.push(...shared.map((name) => ({ name })));
     if (own.length === 0) continue;
     const set = snapshotsFor(planning, own);
-    if (typeof set === "string") return refused(set);
+    if (!Array.isArray(set)) return { phase: "Refused", ...set };
     const node = nodeFor(planning, group);
     if (node === undefined) return refused("no node is ready");
     const empty = own.find((name, i) => set[i]!.bytes === 0 && usedBytesOf(claims.get(name)!.volume!)! >= DATA_BYTES);
     if (empty !== undefined && clone.spec.verify)
       return {
         phase: "Failed",
-        message: `volume ${empty} has data, but its backup is empty${backUp(planning, empty)}`,
+        message: `volume ${empty} has data, but its backup is empty`,
+        fix: backUp(planning, empty),
       };
     hasData ||= set.some(({ bytes }) => bytes !== 0);
     volumes.push(...own.map((name, i) => ({ name, snapshot: set[i]!.id, time: formatTime(set[i]!.at), node })));
@@ -83,29 +88,31 @@ export function planCopy(planning: Planning): Plan {
     : { volumes };
 }
 
-/** A message ends with its fix, on a line that begins with `fix: `. */
 function backUp({ clone, hasBackups }: Planning, claim: string): string {
-  return `\nfix: run \`${hasBackups ? `tri volume backup ${claim} -n ${clone.metadata.namespace}` : "tri backup enable"}\``;
+  return `run \`${hasBackups ? `tri volume backup ${claim} -n ${clone.metadata.namespace}` : "tri backup enable"}\``;
 }
 
 /** Returns the newest snapshots of one instant, or why there are none. */
-function snapshotsFor(planning: Planning, names: readonly string[]): VolumeSnapshot[] | string {
+function snapshotsFor(planning: Planning, names: readonly string[]): VolumeSnapshot[] | Problem {
   const { claims, clone, hasBackups, now } = planning;
   const { at } = clone.spec;
   const lists: VolumeSnapshot[][] = [];
   for (const name of names) {
     const { volume } = claims.get(name)!;
-    if (volume === undefined) return `claim ${name} has lost its volume`;
+    if (volume === undefined) return { message: `claim ${name} has lost its volume` };
     const all = pastSnapshots(snapshotsOf(volume), now);
-    if (all.length === 0 && hasBackups && !isBackedUpKind(volume)) return `volume ${name} is excluded from backups`;
-    if (all.length === 0 || !hasBackups) return `volume ${name} has no backup${backUp(planning, name)}`;
+    if (all.length === 0 && hasBackups && !isBackedUpKind(volume))
+      return { message: `volume ${name} is excluded from backups` };
+    if (all.length === 0 || !hasBackups)
+      return { message: `volume ${name} has no backup`, fix: backUp(planning, name) };
     lists.push(all.filter((one) => at === undefined || one.at <= parseTime(at)!));
     if (lists.at(-1)!.length === 0)
-      return `volume ${name} has no backup from before ${at}; its oldest is of ${formatTime(all.at(-1)!.at)}`;
+      return {
+        message: `volume ${name} has no backup from before ${at}; its oldest is of ${formatTime(all.at(-1)!.at)}`,
+      };
   }
-  return (
-    snapshotSet(lists) ?? `volumes ${names.join(", ")} have no backup of one instant${backUp(planning, names[0]!)}`
-  );
+  const message = `volumes ${names.join(", ")} have no backup of one instant`;
+  return snapshotSet(lists) ?? { message, fix: backUp(planning, names[0]!) };
 }
 
 /** Prefers the node of the original volumes, which satisfies the placement of their pods. */

@@ -21,6 +21,14 @@ it.each([
   expect(result(fail(releasing([], change, spec), []))).toBe(expected),
 );
 
+it("names the revision for a rollback only after the release that was left in place", () => {
+  const state = releasing([], {}, { onFailure: "Keep" });
+  const { status } = fail(state, []);
+  expect(status?.rollbackRevision).toBe(1);
+  const next = decideUnreadable({ ...state, project: { ...state.project, status: status! }, reason: "" });
+  expect(next.status).not.toHaveProperty("rollbackRevision");
+});
+
 it("an unreadable version rolls back only a release that is under way", () => {
   const after = (step: "Verify" | "Done") => result(decideUnreadable({ ...releasing([], { step }), reason: "" }));
   expect([after("Verify"), after("Done")]).toEqual(["Return failed", "Failed"]);

@@ -52,7 +52,7 @@ export function leaveInPlace(failing: Failing, state: string, change: ProjectSta
     );
   const good = fallback(failing);
   const advice = good ? `; \`tri rollback ${name} --to-revision ${good.revision}\` restores the last good version` : "";
-  return finish(failing, "Failed", state + advice, change);
+  return finish(failing, "Failed", state + advice, { ...change, ...(good && { rollbackRevision: good.revision }) });
 }
 
 /** Ends a release whose version cannot be read, and rolls back an unfinished release that it supersedes. */

@@ -131,7 +131,8 @@ type FinalPhase = "Succeeded" | "RolledBack" | "Failed" | "Interrupted" | "Suspe
 
 /** Returns the final status. After a failure, the next release inherits the baseline. */
 export function finish(moment: Moment, phase: FinalPhase, message: string, change: ProjectStatus = {}): ProjectStatus {
-  const { release: _release, gatedServices: _gated, ...status } = { ...moment.project.status, ...change };
+  const { rollbackRevision: _stale, ...before } = moment.project.status ?? {};
+  const { release: _release, gatedServices: _gated, ...status } = { ...before, ...change };
   const unsettled = phase === "Failed" || phase === "Interrupted" ? releaseIn(moment.project) : undefined;
   const kept = unsettled && { release: { ...unsettled, step: "Done" } };
   return withConditions(moment, true, { ...status, phase, message, ...kept });

@@ -1,13 +1,13 @@
 import type { Pod, Secret } from "@trireme/api";
 import { type Clock, type TriremeError, backoffDelay, errorFrom, hasCode, untilAborted } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { isImageName, projectImageName, projectOfImage } from "@trireme/extensions";
+import { EVENT_ACTIONS, isImageName, projectImageName, projectOfImage } from "@trireme/extensions";
 import { Shares } from "@trireme/overload";
 import type { ContainerFact, ImageFact } from "../../model/facts.ts";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import type { StepOf } from "../../model/step.ts";
 import type { Credentials, PullCredential } from "./keyring.ts";
-import { pullAdvice } from "./pull-advice.ts";
+import { pullAction, pullAdvice } from "./pull-advice.ts";
 import { reportProgress } from "./pull-progress.ts";
 import type { PullRecords } from "./pull-records.ts";
 import type { PushedImages } from "./pushed-images.ts";
@@ -21,7 +21,7 @@ const MAX_PULLS = { total: 8, perGroup: 3, waiting: 1000 };
 const CANCEL_MS = 10_000;
 
 type FailedImage = Extract<ImageFact, { state: "failed" }>;
-type Failure = Pick<FailedImage, "reason" | "message">;
+type Failure = Pick<FailedImage, "reason" | "message"> & { readonly action?: string };
 
 /** A completed pull. `startedAt` is the monotonic time at which it left the queue. */
 interface Pulled {
@@ -94,16 +94,16 @@ export class ImagePuller {
     const found = await this.find(pod, step, containers, { events, secrets, signal });
     if (signal?.aborted) return undefined;
     if (typeof found === "string") return { state: "present", ref: found };
-    const { reason, message } = found;
-    const isPull = reason === "ErrImagePull";
-    events.warning(pod, FAILURE_EVENTS[reason], isPull ? `Failed to pull image "${step.image}": ${message}` : message);
+    const { reason, message, action = EVENT_ACTIONS.pullImage } = found;
+    const text = reason === "ErrImagePull" ? `Failed to pull image "${step.image}": ${message}` : message;
+    events.warning(pod, FAILURE_EVENTS[reason], text, { action });
     events.warning(pod, "Failed", `Error: ${reason}`);
     const failedAt = clock.now();
     // Retry without backoff: the runtime is probably restarting, which takes less than a second.
     if (reason === "ImageInspectError")
-      return { ...found, state: "failed", failures, failedAt, retryAt: failedAt + 1000 };
+      return { reason, message, state: "failed", failures, failedAt, retryAt: failedAt + 1000 };
     const retryAt = failedAt + backoffDelay(PULL_BACKOFF, failures);
-    return { ...found, state: "failed", failures: failures + 1, failedAt, retryAt };
+    return { reason, message, state: "failed", failures: failures + 1, failedAt, retryAt };
   }
 
   /** Returns the ID of the image that a new pod of a namespace with these pull secrets would get. Emits no events. */
@@ -170,7 +170,7 @@ export class ImagePuller {
       events.normal(pod, "Pulled", `Successfully pulled image "${image}" in ${took}. Image size: ${size} bytes.`);
       return id;
     } catch (error) {
-      return { reason: "ErrImagePull", message: await this.messageOf(pod, image, error, credentials) };
+      return this.pullFailure(pod, image, error, credentials);
     }
   }
 
@@ -298,19 +298,24 @@ export class ImagePuller {
     }
   }
 
-  private async messageOf(
+  private async pullFailure(
     pod: Pod,
     image: string,
     thrown: unknown,
     credentials: readonly PullCredential[],
-  ): Promise<string> {
+  ): Promise<Failure> {
     const error = errorFrom(thrown);
     const local = await this.options.cri.imageStatus(image).catch(() => undefined);
     const isLocal = local !== undefined && this.isAccessible(local.id, image, credentials);
     const used = [...new Set(credentials.map(({ secret }) => secret.name))];
     const given = (pod.spec.imagePullSecrets ?? []).flatMap(({ name }) => (name ? [name] : []));
     const usedNode = this.options.nodeCredentials(image).length > 0;
-    return `${error.message}. ${pullAdvice({ image, error, isLocal, used, usedNode, given })}.`;
+    const failure = { image, error, isLocal, used, usedNode, given };
+    return {
+      reason: "ErrImagePull",
+      message: `${error.message}. ${pullAdvice(failure)}.`,
+      action: pullAction(failure),
+    };
   }
 }
 

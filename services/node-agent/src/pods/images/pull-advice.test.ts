@@ -1,10 +1,11 @@
 import { TriremeError } from "@trireme/base";
 import { describe, expect, it } from "vitest";
-import { type PullFailure, pullAdvice } from "./pull-advice.ts";
+import { type PullFailure, pullAction, pullAdvice } from "./pull-advice.ts";
 
 const denied = new TriremeError("InternalError", "unexpected status: 401 Unauthorized");
 const missing = new TriremeError("NotFound", "not found");
 const unreachable = new TriremeError("InternalError", "dial tcp: i/o timeout");
+const base = { image: "app:1", error: missing, isLocal: false, used: [], given: [] };
 
 describe("pullAdvice", () => {
   it.each<[expected: string, failure: Partial<PullFailure>]>([
@@ -15,7 +16,15 @@ describe("pullAdvice", () => {
     ["Check the name and the tag", { error: missing, used: ["a"] }],
     ["Check the name and that the registry can be reached", { error: unreachable }],
   ])("%s", (expected, failure) => {
-    const base = { image: "app:1", error: missing, isLocal: false, used: [], given: [] };
     expect(pullAdvice({ ...base, ...failure })).toContain(expected);
   });
+});
+
+it.each<[action: string, failure: Partial<PullFailure>]>([
+  ["Authenticate", { error: denied }],
+  ["Authenticate", { error: denied, used: ["a"], isLocal: true }],
+  ["RefreshImage", { error: denied, isLocal: true }],
+  ["PullImage", { used: ["a"] }],
+])("the action of a failed pull is %s", (action, failure) => {
+  expect(pullAction({ ...base, ...failure })).toBe(action);
 });

@@ -1,5 +1,5 @@
 import { type TriremeError, hasCode } from "@trireme/base";
-import { registryOf } from "@trireme/extensions";
+import { EVENT_ACTIONS, registryOf } from "@trireme/extensions";
 
 /** A failed pull. */
 export interface PullFailure {
@@ -17,6 +17,12 @@ export interface PullFailure {
 
 /** Matches containerd's registry authentication errors. */
 export const REJECTED = /\b40[13]\b|unauthorized|forbidden|authorization failed|failed to authorize|access denied/i;
+
+/** Returns the action for the event of a failed pull. */
+export function pullAction({ error, isLocal, used }: PullFailure): string {
+  if (REJECTED.test(error.message) && (used.length > 0 || !isLocal)) return EVENT_ACTIONS.authenticate;
+  return isLocal ? EVENT_ACTIONS.refreshImage : EVENT_ACTIONS.pullImage;
+}
 
 /** Returns a message with the likely cause of a failed pull and how to fix it. */
 export function pullAdvice({ image, error, isLocal, used, usedNode, given }: PullFailure): string {

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { PersistentVolume, Pod } from "@trireme/api";
-import { systemClock } from "@trireme/base";
+import { ManualClock, systemClock } from "@trireme/base";
 import { clusterSettings } from "@trireme/extensions";
 import { Repository } from "@trireme/machine";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
@@ -141,4 +141,20 @@ it("starts the backup of another namespace while those of one hang, and reuses t
   await expect.poll(() => [...started.keys()].toSorted()).toEqual([NAME, "pvc-2", "pvc-5"]);
   started.get(NAME)!(new Error("failed"));
   await expect.poll(() => started.has("pvc-3")).toBe(true);
+});
+
+it("reports a failure for the request that began the attempt, and starts a later request without backoff", async () => {
+  const attempts: ((error: Error) => void)[] = [];
+  const acquire = () => new Promise((_, reject) => attempts.push(reject));
+  const warning = (...[, , , details]: unknown[]): void => void events.push((details as { action: string }).action);
+  const clock = new ManualClock(0);
+  const changes = { clock, events: { warning }, staging: { acquire, async discard() {} } };
+  const { volume, volumes } = start("n1", "backup first", changes);
+  const countAttempts = (): number => (clock.advance(0), attempts.length);
+  await expect.poll(countAttempts).toBe(1);
+  const annotations = { ...volume.metadata.annotations, "trireme.dev/volume-task": "backup second" };
+  volumes[0] = { ...volume, metadata: { ...volume.metadata, annotations } };
+  attempts[0]!(new Error("failed"));
+  await expect.poll(countAttempts).toBe(2);
+  expect(events).toEqual(["backup first"]);
 });

@@ -9,17 +9,19 @@ import {
   isMultiNode,
   parseCronSchedule,
 } from "@trireme/api";
-import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode } from "@trireme/base";
+import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode, reasonOf } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import type { EventRecorder, Informer } from "@trireme/controller";
+import type { EventDetails, EventRecorder, Informer } from "@trireme/controller";
 import {
   BACKUP_FAILURE,
   BACKUP_PROBLEM,
+  BACKUP_REASON,
   type ClusterSettings,
   SNAPSHOTS,
   VOLUME_TASK,
   VOLUME_TASK_DONE,
   type VolumeSnapshot,
+  backupTask,
   formatSnapshots,
   hasBackups,
   hasHadData,
@@ -235,7 +237,10 @@ export class VolumeBackups {
 
   private async save(group: readonly PersistentVolume[], instant: Instant, outer: AbortSignal): Promise<void> {
     const { drivers, events, hooks, settings } = this.options;
-    if (!hasBackups(settings())) throw new TriremeError("Invalid", "the cluster setting backup.repository is not set");
+    if (!hasBackups(settings()))
+      throw new TriremeError("Invalid", "the cluster setting backup.repository is not set", {
+        reason: "BackupsDisabled",
+      });
     const warn = ({ message }: Error): void => events.warning(claimOf(group[0]!), "BackupHookFailed", message);
     const handles: FileHandle[] = [];
     const snapshots = new Map<PersistentVolume, SavedSnapshot>();
@@ -299,38 +304,46 @@ export class VolumeBackups {
     const message = `saved the volume to ${places.join(" and ")}, with a pause of ${Math.ceil(pausedMs)} ms${scope}: snapshot ${id}`;
     const hadFailed = this.retries.delete(name);
     if (problem !== undefined)
-      events.warning(claimOf(volume), "VolumeCopyFailed", `${message}. The second copy failed: ${problem}`);
-    else if (hadFailed || isNews) events.normal(claimOf(volume), "VolumeBackedUp", message);
+      events.warning(
+        claimOf(volume),
+        "VolumeCopyFailed",
+        `${message}. The second copy failed: ${problem.message}`,
+        detailsOf(volume),
+      );
+    else if (hadFailed || isNews) events.normal(claimOf(volume), "VolumeBackedUp", message, detailsOf(volume));
   }
 
   private fail(volume: PersistentVolume, error: Error, pausedMs: number): void {
-    const { clock, events, log } = this.options;
+    const { clock, events, informer, log } = this.options;
     const { name } = volume.metadata;
     const failures = (this.retries.get(name)?.failures ?? 0) + 1;
     // Conflict: a paused pod was deleted. Forbidden: the apiserver has not observed the new volume yet and denies
     // access to the backup credentials.
     const isEarly = (hasCode(error, "Conflict") || hasCode(error, "Forbidden")) && failures < CHECKS_BEFORE_EVENT;
     const backoff = Math.max(backoffDelay(RETRY_BACKOFF, failures - 1), pausedMs * RETRY_PER_PAUSE);
-    this.retries.set(name, { failures, notBefore: clock.monotonic() + (isEarly ? START_CHECK_MS : backoff) });
+    const latest = informer.list().find(({ metadata }) => metadata.name === name) ?? volume;
+    // A request that has arrived during the attempt has no backoff.
+    if (!isRequested(latest) || detailsOf(latest).action === detailsOf(volume).action)
+      this.retries.set(name, { failures, notBefore: clock.monotonic() + (isEarly ? START_CHECK_MS : backoff) });
     if (isEarly) return;
     log.warn("failed to back up volume", { volume: name, err: error });
-    events.warning(claimOf(volume), "VolumeBackupFailed", error.message);
+    const reason = reasonOf(error);
+    const eventReason = reason === "BackupsDisabled" ? reason : "VolumeBackupFailed";
+    events.warning(claimOf(volume), eventReason, error.message, detailsOf(volume));
     const failure = error.message.slice(0, MAX_FAILURE_LENGTH);
-    if (volume.metadata.annotations?.[BACKUP_FAILURE] === failure) return;
-    this.annotate(volume, { [BACKUP_FAILURE]: failure }).catch((err: unknown) =>
+    const { annotations = {} } = volume.metadata;
+    if (annotations[BACKUP_FAILURE] === failure && annotations[BACKUP_REASON] === reason) return;
+    this.annotate(volume, { [BACKUP_FAILURE]: failure, [BACKUP_REASON]: reason ?? null }).catch((err: unknown) =>
       log.warn("failed to record backup failure", { volume: name, err }),
     );
   }
 
   /** Records the snapshots and marks the task as done. */
-  private async report(
-    volume: PersistentVolume,
-    snapshots: readonly VolumeSnapshot[],
-    problem?: string,
-  ): Promise<void> {
+  private async report(volume: PersistentVolume, snapshots: readonly VolumeSnapshot[], problem?: Error): Promise<void> {
     await this.annotate(volume, {
       [SNAPSHOTS]: formatSnapshots(snapshots.slice(0, MAX_LISTED)),
-      [BACKUP_PROBLEM]: problem ?? null,
+      [BACKUP_PROBLEM]: problem?.message ?? null,
+      [BACKUP_REASON]: (problem && reasonOf(problem)) ?? null,
       [BACKUP_FAILURE]: null,
       ...(isRequested(volume) && { [VOLUME_TASK_DONE]: volume.metadata.annotations?.[VOLUME_TASK] }),
     });
@@ -345,6 +358,11 @@ export class VolumeBackups {
       if (!hasCode(error, "NotFound")) throw error;
     }
   }
+}
+
+/** Returns the details of the events about an attempt. `volume` is the volume at the start of that attempt. */
+function detailsOf(volume: PersistentVolume): EventDetails {
+  return { action: isRequested(volume) ? volume.metadata.annotations![VOLUME_TASK]! : backupTask() };
 }
 
 /** Returns a stub of the volume's claim, for use as the `involvedObject` of events. */

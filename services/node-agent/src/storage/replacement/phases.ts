@@ -3,7 +3,7 @@
 import { mkdir, readdir, realpath, rename } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { type PersistentVolume, type Pod, formatTime, isPodTerminal, parseQuantity } from "@trireme/api";
-import { type Clock, TriremeError } from "@trireme/base";
+import { type Clock, type ErrorReason, TriremeError } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import {
   IMPORT_STAGING,
@@ -142,7 +142,7 @@ export class Phase {
       await setAside(this.options, volume, clock.now());
       const workspace = await createWorkspace(root, volume.metadata.name, id, live);
       if (source === "kept" && !(await find(member.fresh)))
-        throw invalid(`node ${node} keeps no data of volume ${nameOf(volume)} from before that change`);
+        throw invalid(`node ${node} keeps no data of volume ${nameOf(volume)} from before that change`, "NoKeptData");
       await this.checkFolder(member);
       if (source !== "upload") continue;
       await mkdir(join(workspace, UPLOAD), { recursive: true });
@@ -163,7 +163,7 @@ export class Phase {
     const { live, volume } = member;
     if (live instanceof VolumeFiles) {
       if (!this.replacement.ifEmpty || !(await this.canCheck(member)) || (await live.isEmpty())) return;
-      throw invalid(`volume ${nameOf(volume)} is not empty`);
+      throw invalid(`volume ${nameOf(volume)} is not empty`, "VolumeNotEmpty");
     }
     const { path } = live;
     if (isInside(await realpath(this.options.localPathRoot), path))
@@ -173,7 +173,7 @@ export class Phase {
     if (mount !== undefined) throw invalid(`${path} contains the mount point ${mount}: unmount it first`);
     const isData = (name: string): boolean => name !== "lost+found" && name !== IMPORT_STAGING;
     if (this.replacement.ifEmpty && found && (!found.isDirectory() || (await readdir(path)).some(isData)))
-      throw invalid(`volume ${nameOf(volume)} is not empty`);
+      throw invalid(`volume ${nameOf(volume)} is not empty`, "VolumeNotEmpty");
     const users = await this.options.volumes.usersOf(path);
     const willStop = (pod: Pod): boolean =>
       pod.metadata.namespace === volume.spec.claimRef?.namespace &&
@@ -294,4 +294,5 @@ async function checkPresent({ live, volume }: { live: Folder; volume: Persistent
 
 const isFolder = (member: Member): member is Member & { live: Folder } => !(member.live instanceof VolumeFiles);
 const nameOf = ({ spec }: PersistentVolume): string => spec.claimRef?.name ?? "";
-const invalid = (message: string): TriremeError => new TriremeError("Invalid", message);
+const invalid = (message: string, reason?: ErrorReason): TriremeError =>
+  new TriremeError("Invalid", message, { reason });

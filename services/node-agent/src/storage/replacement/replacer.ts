@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
-import { errorFrom, sleep } from "@trireme/base";
+import { errorFrom, reasonOf, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import {
@@ -140,7 +140,7 @@ export class Replacer {
           phase === "Switching" ? err.code !== "NotFound" : ["Conflict", "Forbidden"].includes(err.code);
         if (!isTransient || signal.aborted || clock.monotonic() > deadline) {
           log.warn("replacement phase failed", { volume: volumes[0], id, phase, err });
-          return { id, phase, hasFailed: true, message: err.message.slice(0, MAX_MESSAGE) };
+          return { id, phase, hasFailed: true, message: err.message.slice(0, MAX_MESSAGE), reason: reasonOf(err) };
         }
       }
       await sleep(RETRY_MS);

@@ -1,5 +1,5 @@
 import { type PersistentVolume, formatTime, parseTime } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { type ErrorReason, TriremeError } from "@trireme/base";
 import {
   RESTORE_SOURCE,
   type Replacement,
@@ -11,7 +11,8 @@ import {
 } from "@trireme/extensions";
 import { grantAdvice } from "../repositories/snapshot-store.ts";
 
-const invalid = (message: string): TriremeError => new TriremeError("Invalid", message);
+const invalid = (message: string, reason?: ErrorReason): TriremeError =>
+  new TriremeError("Invalid", message, { reason });
 const option = ({ id, at }: VolumeSnapshot): string => `--snapshot ${id} (${formatTime(at)})`;
 
 /**
@@ -29,8 +30,11 @@ export function selectSnapshots(
   if (snapshots === undefined) {
     const which = ref === undefined ? "" : ` "${ref}"`;
     const subject = volumes.map(({ spec }) => spec.claimRef?.name).join(", ");
-    if (lists.length > 1) throw invalid(`${subject} have no snapshot${which} of one instant`);
-    throw invalid(`${subject} has no snapshot${which}${listed.length === 0 ? `. ${grantAdvice(volume)}` : ""}`);
+    if (lists.length > 1) throw invalid(`${subject} have no snapshot${which} of one instant`, "NoCommonSnapshot");
+    throw invalid(
+      `${subject} has no snapshot${which}${listed.length === 0 ? `. ${grantAdvice(volume)}` : ""}`,
+      "NoSnapshot",
+    );
   }
   if (ref !== undefined) return snapshots;
 
@@ -38,15 +42,21 @@ export function selectSnapshots(
   const advice = `run \`tri volume restore\` with ${option(chosen)}`;
   const [newest] = snapshotSet(volumes.map(snapshotsOf)) ?? [];
   if (newest !== undefined && newest.at > chosen.at)
-    throw invalid(`the newest snapshot ${newest.id} cannot be read: start the node that holds it, or ${advice}`);
+    throw invalid(
+      `the newest snapshot ${newest.id} cannot be read: start the node that holds it, or ${advice}`,
+      "NoSnapshot",
+    );
   const [past] = pastSnapshots(listed, now);
   if (past !== undefined && past.at < chosen.at)
-    throw invalid(`the newest snapshot is dated in the future: ${advice} or ${option(past)}`);
+    throw invalid(`the newest snapshot is dated in the future: ${advice} or ${option(past)}`, "NoSnapshot");
   // A new volume may have been saved, still empty, before the grant. A leftover grant must not stop a recovery.
   const isGranted = volume.metadata.annotations?.[RESTORE_SOURCE] !== undefined && !isPinnedElsewhere(volume, node);
   const createdAt = parseTime(volume.metadata.creationTimestamp ?? "") ?? 0;
   const earlier = listed.find(({ at }) => at < createdAt);
   if (isGranted && earlier !== undefined && chosen.at >= createdAt)
-    throw invalid(`the volume has granted snapshots and newer ones of its own: ${advice} or ${option(earlier)}`);
+    throw invalid(
+      `the volume has granted snapshots and newer ones of its own: ${advice} or ${option(earlier)}`,
+      "NoSnapshot",
+    );
   return snapshots;
 }

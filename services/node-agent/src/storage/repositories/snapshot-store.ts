@@ -2,7 +2,7 @@ import { hash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import type { PersistentVolume } from "@trireme/api";
-import { Semaphore, TriremeError, assert, errorFrom, hasCode, sleep } from "@trireme/base";
+import { Semaphore, TriremeError, assert, errorFrom, hasCode, reasonOf, sleep } from "@trireme/base";
 import {
   BACKUP_SECRET,
   type BackupOwner,
@@ -86,7 +86,7 @@ export interface SavedSnapshot extends VolumeSnapshot {
   /** The destinations that have it. */
   readonly places: readonly string[];
   /** Why one of two destinations lacks the snapshot. */
-  readonly problem: string | undefined;
+  readonly problem: TriremeError | undefined;
 }
 
 /** A snapshot in one repository. */
@@ -202,7 +202,9 @@ export class SnapshotStore {
       await rm(target, { recursive: true, force: true });
     }
     if (failures.all.length > 0) throw failures.error();
-    throw new TriremeError("NotFound", `claim ${search.owner.claim} has no snapshot "${id}". ${grantAdvice(volume)}`);
+    throw new TriremeError("NotFound", `claim ${search.owner.claim} has no snapshot "${id}". ${grantAdvice(volume)}`, {
+      reason: "NoSnapshot",
+    });
   }
 
   /** Empties restic's caches, except for the files that a running one may be writing. */
@@ -214,7 +216,10 @@ export class SnapshotStore {
 
   private ownerOf(volume: PersistentVolume): BackupOwner {
     const { namespace, settings } = this.options;
-    if (!hasBackups(settings())) throw new TriremeError("Invalid", "the cluster setting backup.repository is not set");
+    if (!hasBackups(settings()))
+      throw new TriremeError("Invalid", "the cluster setting backup.repository is not set", {
+        reason: "BackupsDisabled",
+      });
     const owner = backupOwnerOf(volume, namespace);
     if (owner === undefined)
       throw new TriremeError("Forbidden", `volume ${volume.metadata.name} belongs to no project`);
@@ -329,7 +334,7 @@ class Failures {
           performance.now() - start >=
           (code === "Forbidden" ? CACHE_LAG_MS : code === "Conflict" ? pruneWaitMs : 0)
         ) {
-          this.all.push(new TriremeError(code, `${place}: ${message}`, { cause }));
+          this.all.push(new TriremeError(code, `${place}: ${message}`, { cause, reason: reasonOf(cause) }));
           return undefined;
         }
       }
@@ -342,13 +347,14 @@ class Failures {
     if (uploads.length === 0) throw this.error();
     return {
       places: uploads.map(({ place }) => place),
-      problem: this.all.length > 0 ? this.error().message : undefined,
+      problem: this.all.length > 0 ? this.error() : undefined,
     };
   }
 
   error(): TriremeError {
     return new TriremeError("ServiceUnavailable", this.all.map(({ message }) => message).join("; "), {
       cause: this.all[0],
+      reason: this.all.map(reasonOf).find(Boolean),
     });
   }
 }

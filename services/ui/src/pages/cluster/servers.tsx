@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from "react";
 import { useList } from "../../api/lists.ts";
 import { Age, Card, Empty, Facts } from "../../components/page.tsx";
 import { Shape, StatusLabel } from "../../components/status.tsx";
-import { isSlow, quorumOf, transitionsOf } from "../../model/elections.ts";
+import { quorumOf, transitionsOf } from "../../model/elections.ts";
 import { formatBytes } from "../../model/format.ts";
 import { LEASES } from "../../model/kinds.ts";
 import type { Status } from "../../model/status.ts";
@@ -101,7 +101,7 @@ const STATES = {
 
 function Server({ server, runs }: { server: ServerStatus; runs: readonly string[] }) {
   const { name, address, version, raft, problem } = server;
-  const state = raft?.role ?? (isSlow(server) ? "slow" : "down");
+  const state = raft?.role ?? (server.isSlow ? "slow" : "down");
   const figures = { Term: raft?.term, Committed: raft?.commitIndex, Applied: raft?.appliedIndex };
   return (
     <section className={`card server ${state}`} aria-label={name}>

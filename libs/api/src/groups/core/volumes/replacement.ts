@@ -1,3 +1,4 @@
+import { findCondition } from "../../../objects/conditions.ts";
 import type { PersistentVolumeClaim } from "./schema.ts";
 
 /** The conditions of a claim that belong to its expansion. A node can write no others. */
@@ -8,14 +9,19 @@ export const RESIZE_CONDITIONS: ReadonlySet<string> = new Set([
   "NodeResizeError",
 ]);
 
-/** Returns the progress that a claim shows in the last step of a move to another class. */
-export const rebindingText = (volume = "", className = ""): string =>
-  `switching to volume ${volume} of the class ${className}`;
+/** Claim condition. The reason is the phase of the last restore, import or move, and the message is `ID: TEXT`. */
+export const REPLACED_CONDITION = "Replaced";
+/** Claim condition in the last step of a move to another class. The message is `VOLUME CLASS`. */
+export const REBINDING_CONDITION = "Rebinding";
 
-/** Whether a claim may change to this volume and class. Neither tenants nor nodes can write that condition. */
+export function rebindingCondition(volume = "", className = "") {
+  return { type: REBINDING_CONDITION, status: "True", message: `${volume} ${className}` };
+}
+
+/** Whether a claim may change to this volume and class. Neither tenants nor nodes can write these conditions. */
 export function mayRebind(status: PersistentVolumeClaim["status"], volume?: string, className?: string): boolean {
-  const text = `: ${rebindingText(volume, className)}`;
-  return (status?.conditions ?? []).some(
-    ({ type, reason, message }) => !RESIZE_CONDITIONS.has(type) && reason === "Switching" && message?.endsWith(text),
+  return (
+    findCondition(status, REPLACED_CONDITION)?.reason === "Switching" &&
+    findCondition(status, REBINDING_CONDITION)?.message === rebindingCondition(volume, className).message
   );
 }

@@ -12,6 +12,7 @@ import {
   defaultClassOf,
   tableFor,
 } from "../../../index.ts";
+import { rebindingCondition } from "./replacement.ts";
 
 function ready<T extends KubeObject>(resource: Resource<T>, body: object): T {
   const metadata = { name: "a", ...(resource.namespaced ? { namespace: "ns" } : {}) };
@@ -119,9 +120,8 @@ describe("a PersistentVolumeClaim", () => {
   });
 
   it("changes to another volume and class only as its stored status says", () => {
-    const message = "id: switching to volume w of the class d";
     const problems = (reason: string, volumeName: string, storageClassName: string): number => {
-      const status = { conditions: [{ type: "Replaced", status: "False", reason, message }] };
+      const status = { conditions: [{ type: "Replaced", status: "False", reason }, rebindingCondition("w", "d")] };
       const before = { ...claim({ volumeName: "v", storageClassName: "c" }), status };
       return updated(PERSISTENTVOLUMECLAIMS, before, claim({ volumeName, storageClassName })).length;
     };

@@ -1,0 +1,10 @@
+/** Values of an Event's `action`: the step that has failed, where the reason of the Event covers several. */
+export const EVENT_ACTIONS = {
+  pullImage: "PullImage",
+  /** The registry has rejected a pull. */
+  authenticate: "Authenticate",
+  /** The node already has the image of a failed pull. */
+  refreshImage: "RefreshImage",
+  /** A request to the issuer of certificates has failed, as opposed to a challenge. */
+  callIssuer: "CallIssuer",
+} as const;
