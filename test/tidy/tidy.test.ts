@@ -12,6 +12,7 @@ import { checkFolderLayers, checkSizes, findCycles, findMutualFolders } from "./
 import { checkLinks, checkName, checkReasons, checkTopLevel, checkVersions, dependenciesOf } from "./house.ts";
 import { LABELS_PATH, checkLabels, definedLabels } from "./labels.ts";
 import { checkLayers, importsOf } from "./layers.ts";
+import { READERS, checkMessages } from "./messages.ts";
 import { ROOT, type Violation, readRepo } from "./repo.ts";
 
 const files = readRepo();
@@ -237,5 +238,23 @@ describe("labels", () => {
       "S77",
     ]);
     expect(checkLabels({ path: "a.md", text: "See B99." }, defined)).toHaveLength(1);
+  });
+});
+
+describe("messages", () => {
+  it("are searched only where foreign text enters", () => {
+    const found = sources.flatMap(checkMessages);
+    expect(describeAll(found.filter(({ path }) => !(path in READERS)))).toEqual([]);
+    expect(Object.keys(READERS).filter((path) => !found.some((one) => one.path === path))).toEqual([]);
+  });
+
+  it.each([
+    `if (error.message.includes("is not empty")) retry();`,
+    `const isLost = message?.endsWith("was lost");`,
+    `const isFull = /no space/.test(errorFrom(thrown).message);`,
+    `const [, name] = NAME.exec(status.message ?? "") ?? [];`,
+  ])("detect a planted violation: %s", (text) => {
+    expect(checkMessages({ path: "libs/health/src/x.ts", text })).toHaveLength(1);
+    expect(checkMessages({ path: "libs/health/src/x.test.ts", text })).toEqual([]);
   });
 });
