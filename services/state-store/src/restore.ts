@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 // oxlint-disable-next-line no-restricted-imports -- renames a folder
 import { readdir, rename, rm, stat, writeFile } from "node:fs/promises";
+import path from "node:path";
 import { TriremeError, assert } from "@trireme/base";
 import { type MvccStore, SnapshotReader } from "@trireme/mvcc";
 import { bootstrapState } from "@trireme/raft";
@@ -11,6 +12,7 @@ import { hex } from "./peers/cluster.ts";
 import { replayLog, writeNewCluster } from "./recover.ts";
 import { createBackup } from "./snapshot/backup.ts";
 import { SnapshotParser, filePieces } from "./snapshot/snapshot-file.ts";
+import { syncDirectory } from "./wal/wal.ts";
 
 /** Length of the hash at the end of a backup, as in etcd. */
 const DIGEST_BYTES = 32;
@@ -36,6 +38,7 @@ export async function restoreStore(options: {
   await rm(temporary, { recursive: true, force: true });
   const store = await writeNewCluster({ ...config, dataDir: temporary }, old, omitKeys);
   await rename(temporary, dataDir);
+  await syncDirectory(path.dirname(dataDir));
   log.info("restored backup", {
     revision: old.revision,
     bumpedTo: store.revision,
