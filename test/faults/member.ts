@@ -111,7 +111,10 @@ export class Member {
     const programs = { node: process.execPath, bundles: start.bundles ?? BUNDLES };
     const store = childrenOf(file, machine, programs).find(({ name }) => name === "store");
     if (store === undefined) throw new Error("supervisor spec has no store process");
-    const command = [...store.command, ...this.flags, ...(start.flags ?? [])];
+    // These members found their cluster at their first start, as those of etcd do.
+    const state = `--initial-cluster-state=${this.initialCluster.state}`;
+    const own = store.command.map((word) => (word.startsWith("--initial-cluster-state=") ? state : word));
+    const command = [...own, ...this.flags, ...(start.flags ?? [])];
     const log = openSync(store.logFile, "a");
     this.child = spawn("nsenter", [`--net=/run/netns/${this.host.netns}`, ...command], {
       cwd: "/",

@@ -11,7 +11,7 @@ groups:
           description: Without a leader all writes fail. Running pods continue, but nothing is created, moved or repaired.
           runbook: >-
             Two of three members must run and reach each other on port 2380: check `tri status`, then run `tri host start NAME` or fix
-            the network between the servers. If a majority is lost permanently, restore a backup.
+            the network between the servers. If a majority is lost permanently, run `tri server recover` on a survivor.
       - alert: TriremeStoreMemberDown
         expr: up{job="etcd"} == 0
         for: 2m

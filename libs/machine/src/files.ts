@@ -1,13 +1,20 @@
-import { existsSync, mkdirSync, readFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, readdirSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 import { type ServerAddress, createSigningKey, mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import { signalProcess } from "./cgroups.ts";
-import type { HostFile } from "./host-file.ts";
+import { type HostFile, hasHadStore } from "./host-file.ts";
 import { type Machine, isNode } from "./machine.ts";
 import { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 import { withDropIns } from "./processes/containerd-drop-ins.ts";
 import { readLivePid } from "./processes/process-id.ts";
-import { type Programs, childrenBeforeJoin, childrenOf, dutiesOf, serversFileOf } from "./processes/processes.ts";
+import {
+  type Programs,
+  childrenBeforeJoin,
+  childrenOf,
+  dutiesOf,
+  serversFileOf,
+  walDirOf,
+} from "./processes/processes.ts";
 import { withUsableSandboxes } from "./processes/sandbox.ts";
 import type { SupervisorSpec } from "./processes/supervisor-spec.ts";
 import { writeUsernsRuntime } from "./processes/userns-runtime.ts";
@@ -21,6 +28,18 @@ export function readHostFile(dir: string): HostFile | undefined {
   } catch (cause) {
     throw new TriremeError("Invalid", `${path} is not valid JSON: ${String(cause)}`, { cause });
   }
+}
+
+/** Whether the store of the server with this data directory has a WAL. */
+export function hasLog(dir: string): boolean {
+  const wal = walDirOf({ dir });
+  return existsSync(wal) && readdirSync(wal).some((name) => name.endsWith(".wal"));
+}
+
+/** Whether a server has lost its store, and with it the votes and entries that its member has acknowledged. */
+export function hasLostStore(dir: string): boolean {
+  const file = readHostFile(dir);
+  return file !== undefined && hasHadStore(file) && !hasLog(dir);
 }
 
 /** Returns the last known server list, falling back to the list from the join response. */

@@ -1,10 +1,11 @@
 import type { ClusterFacts, HostRole, ServerAddress } from "@trireme/pki";
 import { DEFAULT_RANGES, type ExternalNames, type Machine, PORTS } from "./machine.ts";
 
-/** How a server's store is initialized at its first start, as with etcd's flags. */
+/** How a server's store became a member. */
 export interface StoreBootstrap {
   /** Initial members, as `NAME=HOST:PORT,...`. */
   readonly initialCluster: string;
+  /** `new` for a founding member. It is not passed to the store, which never founds a cluster when it starts. */
   readonly initialState: "new" | "existing";
 }
 
@@ -36,6 +37,14 @@ export function initialStore(...members: readonly ServerAddress[]): StoreBootstr
 /** Whether a server's store has been a voting member since the cluster was created. */
 export function isFounder(file: HostFile): boolean {
   return file.store?.initialState === "new";
+}
+
+/**
+ * Whether the server has had a store. Its host file is the record: it is written after the store was founded or
+ * restored, and becomes `joined` after the store was promoted.
+ */
+export function hasHadStore(file: HostFile): boolean {
+  return file.role === "server" && (file.phase === "joined" || isFounder(file));
 }
 
 /** Returns the host file of a cluster's first server. */

@@ -21,6 +21,7 @@ export {
   thawGroup,
 } from "./cgroups.ts";
 export {
+  hasLostStore,
   knownServers,
   readHostFile,
   readSupervisorSpec,
@@ -38,7 +39,7 @@ export { kubeconfigOf } from "./identities/kubeconfig.ts";
 export { createServerIdentities, ensureCertificate } from "./identities/server-identities.ts";
 export { type JoinOptions, joinCluster, reconnectNode } from "./join/admission.ts";
 export { changeAddress } from "./join/change-address.ts";
-export { createCluster, initServer } from "./join/create-cluster.ts";
+export { createCluster, initServer, storeFounder } from "./join/create-cluster.ts";
 export type { Members } from "./join/members.ts";
 export { becomeMember, openMembers } from "./join/membership.ts";
 export {

@@ -17,6 +17,7 @@ import { Raft } from "@trireme/raft";
 import { type Logger, type Registry, createRegistry } from "@trireme/telemetry";
 import { type Bootstrapped, bootstrap } from "./bootstrap.ts";
 import type { StoreConfig } from "./config.ts";
+import { REPLACE_MEMBER } from "./errors.ts";
 import { clusterService } from "./grpc/cluster-service.ts";
 import { countBytes } from "./grpc/count-bytes.ts";
 import { healthService } from "./grpc/health.ts";
@@ -200,9 +201,7 @@ function createMember(
   return { replica, transport, leases, compactor, corruption, membership, requests, reserve };
 }
 
-const CORRUPT_TEXT =
-  "the data of this member differs from the majority, so it is not served. Keep the files, move the data directory away, and " +
-  "let the member rejoin the cluster";
+const CORRUPT_TEXT = `the data of this member differs from the majority, so it is not served. ${REPLACE_MEMBER}`;
 
 /** Creates the gRPC server for clients, with etcd's services and the session service. */
 function createClientServer(member: Member, metrics: StoreMetrics, electionMs: number): Server {

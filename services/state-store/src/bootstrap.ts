@@ -4,8 +4,9 @@ import { type MemberInfo, MvccStore, takeSnapshot } from "@trireme/mvcc";
 import { type InitialState, type SnapshotMeta, bootstrapState, joiningState } from "@trireme/raft";
 import type { Logger } from "@trireme/telemetry";
 import type { StoreConfig } from "./config.ts";
+import { REPLACE_MEMBER } from "./errors.ts";
 import { type InitialCluster, deriveInitialCluster } from "./membership/initial-cluster.ts";
-import { checkNotBootstrapped, findSelf, hasMember, listRunningClusters } from "./membership/join.ts";
+import { checkNotBootstrapped, findSelf, hasNewMember, listRunningClusters } from "./membership/join.ts";
 import { Cluster, hex } from "./peers/cluster.ts";
 import { loadNewest, openSnapshotDir } from "./snapshot/snapshot-dir.ts";
 import { writeSnapshotFile } from "./snapshot/snapshot-file.ts";
@@ -113,8 +114,8 @@ async function findCluster({ config, tls, log, clock }: BootstrapOptions): Promi
   const until = clock.monotonic() + FIND_CLUSTER_MS;
   for (;;) {
     const running = await listRunningClusters(others, tls.peer, log);
-    // The member may be started before it is added to the cluster.
-    if (hasMember(running, own) || clock.monotonic() > until) return findSelf(running, own);
+    // The member may be started before it is added to the cluster, and before its predecessor is removed.
+    if (hasNewMember(running, own) || clock.monotonic() > until) return findSelf(running, own);
     await sleep(FIND_RETRY_MS);
   }
 }
@@ -159,7 +160,8 @@ function initialState({ meta, founding }: Recovered, contents: LogContents, trai
   if (entries[0] !== undefined && entries[0].index > meta.index + 1) {
     throw new TriremeError(
       "InternalError",
-      `the WAL starts at entry ${entries[0].index}, but the newest readable snapshot ends at ${meta.index}`,
+      `the WAL starts at entry ${entries[0].index}, but the newest readable snapshot ends at ${meta.index}. ` +
+        REPLACE_MEMBER,
     );
   }
   const last = entries.at(-1)?.index ?? 0;

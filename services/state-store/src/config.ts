@@ -51,9 +51,13 @@ export const storeFlags = {
 
 export type StoreConfig = ConfigOf<typeof storeFlags>;
 
-/** All command line flags: the member flags plus the restore flags. */
+/** All command line flags: the member flags plus those of the operations on files. */
 export const programFlags = {
   ...storeFlags,
+  found: flag.boolean({
+    help: "Creates the data directory of a founding member of --initial-cluster, and exits.",
+    default: false,
+  }),
   restoreFrom: flag.string({
     help: "Creates the data directory of a new single-member cluster from this backup file, and exits.",
     optional: true,

@@ -4,6 +4,7 @@ import { parseConfigOrExit } from "@trireme/config";
 import { createLogger, serveProfiles } from "@trireme/telemetry";
 import { StoreApp } from "./app.ts";
 import { programFlags } from "./config.ts";
+import { foundMember } from "./recover.ts";
 import { exportStore, restoreStore } from "./restore.ts";
 import { readStoreTls } from "./tls.ts";
 
@@ -21,6 +22,11 @@ try {
 function exitWith(error: unknown): never {
   process.stderr.write(`${errorFrom(error).message}\n`);
   process.exit(1);
+}
+
+if (config.found) {
+  await foundMember(config).catch(exitWith);
+  process.exit(0);
 }
 
 if (config.restoreFrom !== undefined) {

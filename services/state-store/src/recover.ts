@@ -1,15 +1,15 @@
 import path from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
-import { type MvccStore, restoreToNewCluster } from "@trireme/mvcc";
-import { bootstrapState } from "@trireme/raft";
+import { MvccStore, restoreToNewCluster } from "@trireme/mvcc";
+import { type SnapshotMeta, bootstrapState } from "@trireme/raft";
 import type { Logger } from "@trireme/telemetry";
 import { decodeCommand } from "./apply/command.ts";
 import { writeInitialSnapshot } from "./bootstrap.ts";
 import type { StoreConfig } from "./config.ts";
 import { deriveInitialCluster } from "./membership/initial-cluster.ts";
 import { loadNewest, openSnapshotDir } from "./snapshot/snapshot-dir.ts";
-import { readLog } from "./wal/read.ts";
-import { Wal } from "./wal/wal.ts";
+import { readIdentity, readLog } from "./wal/read.ts";
+import { Wal, syncDirectory } from "./wal/wal.ts";
 
 /** The state of a member after the last entry of its log. */
 export interface ReplayedLog {
@@ -47,7 +47,7 @@ export async function writeNewCluster(
   old: MvccStore,
   omitKeys: readonly string[],
 ): Promise<MvccStore> {
-  const { clusterId, members } = deriveInitialCluster(config);
+  const { members } = deriveInitialCluster(config);
   const [member] = members;
   if (member === undefined || members.length !== 1) {
     throw new TriremeError(
@@ -61,20 +61,39 @@ export async function writeNewCluster(
     appliedIndex: snapshot.index,
     omitKeys: expandMembers(omitKeys, old),
   });
-  const snapshotDir = path.join(config.dataDir, "snap");
+  await writeFirstState(config, snapshot, store);
+  return store;
+}
+
+/** Writes the data directory of a founding member of an empty cluster. Idempotent: an existing state is kept. */
+export async function foundMember(config: StoreConfig): Promise<void> {
+  const { members } = deriveInitialCluster(config);
+  const { snapshot } = bootstrapState(members.map(({ id }) => id));
+  await writeFirstState(config, snapshot, MvccStore.empty(snapshot.index, members));
+  await syncDirectory(path.dirname(config.dataDir));
+}
+
+async function writeFirstState(config: StoreConfig, snapshot: SnapshotMeta, store: MvccStore): Promise<void> {
+  const { clusterId, self: memberId } = deriveInitialCluster(config);
+  const [dir, snapshotDir] = [path.join(config.dataDir, "wal"), path.join(config.dataDir, "snap")];
+  const existing = await readIdentity(dir);
+  if (existing !== undefined && existing.memberId !== memberId) {
+    const fix = "use its name and address, or move it away";
+    throw new TriremeError("AlreadyExists", `${config.dataDir} has the data of another member: ${fix}`);
+  }
   await openSnapshotDir(snapshotDir);
-  const { wal } = await Wal.open({
-    dir: path.join(config.dataDir, "wal"),
-    identity: { clusterId, memberId: member.id },
+  const { wal, contents } = await Wal.open({
+    dir,
+    identity: { clusterId, memberId },
     segmentBytes: config.walSegmentBytes,
     onSync: () => undefined,
     onFatal: (error) => {
       throw errorFrom(error);
     },
   });
-  await writeInitialSnapshot(wal, snapshotDir, snapshot, store);
+  if (contents.snapshots.length === 0) await writeInitialSnapshot(wal, snapshotDir, snapshot, store);
   await wal.close();
-  return store;
+  await syncDirectory(config.dataDir);
 }
 
 function expandMembers(patterns: readonly string[], { members }: MvccStore): string[] {

@@ -1,4 +1,11 @@
-import { addressToFollow, isLocalAddress, readHostFile, removedReason, replacementOf } from "@trireme/machine";
+import {
+  addressToFollow,
+  hasLostStore,
+  isLocalAddress,
+  readHostFile,
+  removedReason,
+  replacementOf,
+} from "@trireme/machine";
 import type { Log } from "./supervisor.ts";
 
 /** Node has no event for addresses, so they are polled. */
@@ -15,8 +22,8 @@ export function watchMachine(dir: string, log: Log, restart: () => void): void {
     // Twice in a row, because an interface that is being configured gets its addresses one by one.
     const hasMoved = (isReplaced && wasReplaced) || (await addressToFollow(dir)) !== undefined;
     wasReplaced = isReplaced;
-    if (!hasMoved && removedReason({ dir }) === undefined) return;
-    log(hasMoved ? "address changed, restarting" : "server was removed, restarting", {});
+    if (!hasMoved && removedReason({ dir }) === undefined && !hasLostStore(dir)) return;
+    log(hasMoved ? "address changed, restarting" : "server was removed or has lost its store, restarting", {});
     restart();
   };
   setInterval(() => check().catch((thrown) => log("failed to check machine", { err: String(thrown) })), POLL_MS);

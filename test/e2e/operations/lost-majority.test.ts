@@ -3,7 +3,7 @@
  * keeps its container and its volume, watches must list again, and the old servers stop when they return. Method: hosts
  * that share only the network; the commands are read from the page.
  */
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { removedReason } from "@trireme/machine";
@@ -85,6 +85,16 @@ describe("a cluster that loses its majority", { timeout: 400_000 }, () => {
     const done = await type("server1", "tri server recover", " --yes");
     expect(done.stderr).toContain("needs no recovery");
     expect(done.code).not.toBe(0);
+  });
+
+  it("does not start the first server without its store", async () => {
+    await machines.tri("host", "kill", "server1");
+    renameSync(`${DIR}/server1/store`, `${DIR}/server1/away`);
+    await machines.tri("host", "start", "server1");
+    const done = await machines.type({ host: "server1", command: "./tri server" });
+    expect([done.code, done.stderr]).toEqual([6, expect.stringContaining("--replace server1")]);
+    renameSync(`${DIR}/server1/away`, `${DIR}/server1/store`);
+    expect((await start("server1")).stdout).toContain("serves at");
   });
 
   it("is diagnosed and backed up on the survivor", async () => {

@@ -98,7 +98,7 @@ async function flip(trial: Trial): Promise<void> {
     code === 1 && /damaged/.test(text),
     `flipped a bit at ${offset} of the WAL of ${follower!.name}; it exited with ${code}`,
   );
-  trial.expect(/damaged.*rejoin/.test(text), `the error does not name the fix: ${text.slice(0, 300)}`);
+  trial.expect(/damaged.*must be replaced/.test(text), `the error does not name the fix: ${text.slice(0, 300)}`);
   await trial.writes(40);
   // Recover as the error message instructs: remove the member and its data, then rejoin.
   await cluster.removeMember(follower!);

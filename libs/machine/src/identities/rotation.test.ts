@@ -30,7 +30,7 @@ function newHost() {
 
 async function newServer() {
   const host = newHost();
-  const file = await createCluster(host, "test");
+  const file = await createCluster(host, "test", async () => {});
   const pki = `${host.dir}/pki`;
   const start = (rotation: Rotation): Promise<void> => {
     writePrivateFile(rotationFileOf(pki), JSON.stringify(rotation));

@@ -10,7 +10,7 @@ it("reissues only those NATS credentials whose permissions are outdated", async 
   const dir = mkdtempSync(`${tmpdir()}/identities-`);
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const host = { name: "server1", role: "server", address: "192.0.2.1", dir, cgroup: "/test" } as const;
-  const file = await createCluster(host, "test");
+  const file = await createCluster(host, "test", async () => {});
   const path = (name: string): string => `${dir}/pki/nats-creds/${name}.json`;
   const read = (name: string): string => readFileSync(path(name), "utf8");
   const [relay, scheduler] = [read("relay"), read("scheduler")];
@@ -31,7 +31,7 @@ it.each([
   const dir = mkdtempSync(`${tmpdir()}/identities-`);
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const host = { name: "server1", role: "server", withNode: true, address: "192.0.2.1", dir, cgroup: "/test" } as const;
-  const file = await createCluster(host, "test");
+  const file = await createCluster(host, "test", async () => {});
   const read = (): string[] => [
     atob(/"client-certificate-data": "(.*)"/.exec(readFileSync(`${dir}/admin.kubeconfig`, "utf8"))![1]!),
     ...globSync(`${dir}/pki/*.crt`).map((path) => readFileSync(path, "utf8")),

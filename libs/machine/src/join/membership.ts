@@ -1,7 +1,6 @@
-import { existsSync, readdirSync } from "node:fs";
 import { TriremeError, errorFrom, sleep } from "@trireme/base";
 import type { ServerAddress } from "@trireme/pki";
-import { knownServers } from "../files.ts";
+import { hasLog, knownServers } from "../files.ts";
 import type { HostFile } from "../host-file.ts";
 import { type Machine, PORTS } from "../machine.ts";
 import { type JoiningMember, decideMember } from "./decide-member.ts";
@@ -45,7 +44,7 @@ export async function becomeMember(
   const self = (): JoiningMember => ({
     name: host.name,
     peerUrl: `https://${host.address}:${PORTS.storePeer}`,
-    hasLog: hasLog(host),
+    hasLog: hasLog(host.dir),
     replace: file.replace,
   });
   const deadline = performance.now() + TIMEOUT_MS;
@@ -88,9 +87,4 @@ export async function becomeMember(
   } finally {
     members.close();
   }
-}
-
-function hasLog(host: Machine): boolean {
-  const wal = `${host.dir}/store/wal`;
-  return existsSync(wal) && readdirSync(wal).length > 0;
 }

@@ -30,6 +30,21 @@ describe("processes", () => {
     expect(names(node1)).toEqual(["containerd", "agent", "dns", "ingress", "relay", "udp-relay"]);
   });
 
+  it("never lets a store found a cluster, and starts only that of a joining server without a log", () => {
+    const founder = firstServerFile(server1, "local");
+    const wal = `${server1.dir}/store/wal`;
+    for (const [file, needsFile] of [
+      [founder, wal],
+      [{ ...founder, phase: "admitted" }, wal],
+      [fileOf(server1), wal],
+      [admittedFile(server1, founder), undefined],
+    ] as const) {
+      const [, store, control = store] = childrenOf(file, server1, programs);
+      expect(store!.command).toContain("--initial-cluster-state=existing");
+      expect([store!.needsFile, control!.needsFile]).toEqual([needsFile, needsFile]);
+    }
+  });
+
   it("lists a server's own address first and spreads nodes over servers", () => {
     expect(endpointsFor(servers, server2, 1)).toBe("172.30.7.12:1,172.30.7.13:1,172.30.7.11:1");
     expect(endpointsFor(servers, node1, 1)).toMatch(/^172\.30\.7\.11:1,/);

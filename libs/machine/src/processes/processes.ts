@@ -2,7 +2,7 @@ import { availableParallelism, totalmem } from "node:os";
 import { EXIT_REMOVED } from "@trireme/base";
 import { natsMonitorHost } from "@trireme/bus";
 import { CLIENT_AUTHORITIES_FILE, type ServerAddress } from "@trireme/pki";
-import { type HostFile, initialStore } from "../host-file.ts";
+import { type HostFile, hasHadStore, initialStore } from "../host-file.ts";
 import { type Machine, PORTS, isNode } from "../machine.ts";
 import { removedFileOf } from "./removed.ts";
 import { USERS } from "./sandbox.ts";
@@ -145,18 +145,28 @@ export function childrenBeforeJoin(host: Machine): ChildSpec[] {
   return isNode(host) ? [containerd(host)] : [];
 }
 
-function serverChildren(file: HostFile, host: Machine, programs: Programs): ChildSpec[] {
-  const common = [`--name=${host.name}`, `--address=${host.address}`, `--pki-dir=${host.dir}/pki`];
-  const { initialCluster, initialState } = file.store ?? initialStore(host);
-  const store = [
-    ...common,
+export function walDirOf(host: Pick<Machine, "dir">): string {
+  return `${host.dir}/store/wal`;
+}
+
+function serverFlags(host: Machine): string[] {
+  return [`--name=${host.name}`, `--address=${host.address}`, `--pki-dir=${host.dir}/pki`];
+}
+
+export function storeFlags(file: HostFile, host: Machine): string[] {
+  return [
+    ...serverFlags(host),
     `--data-dir=${host.dir}/store`,
-    `--initial-cluster=${initialCluster}`,
-    `--initial-cluster-state=${initialState}`,
+    `--initial-cluster=${(file.store ?? initialStore(host)).initialCluster}`,
+    // With "new", a store that has lost its files would found the cluster a second time.
+    "--initial-cluster-state=existing",
     `--cluster-token=${file.cluster}`,
   ];
+}
+
+function serverChildren(file: HostFile, host: Machine, programs: Programs): ChildSpec[] {
   const control = [
-    ...common,
+    ...serverFlags(host),
     `--store-endpoints=${endpointsFor(file.servers, host, PORTS.storeClient)}`,
     `--api-servers=${endpointsFor(file.servers, host, PORTS.https)}`,
     ...(programs.withoutNats ? [] : [`--nats-urls=${endpointsFor(file.servers, host, PORTS.natsClient)}`]),
@@ -173,6 +183,8 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
   ];
   // The certificates of a removed server stay valid, so its processes would still use the other servers' stores.
   const stopFile = removedFileOf(host);
+  // A server that has lost its store does not start until it has joined again.
+  const needsLog = hasHadStore(file) && { needsFile: walDirOf(host) };
   const nats = {
     ...child(host, "nats", ["nats-server", "-c", `${host.dir}/nats/nats.conf`]),
     // Reload when the control plane renews the NATS certificate. Routes and clients stay connected.
@@ -182,7 +194,8 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
   return [
     ...(programs.withoutNats ? [] : [nats]),
     {
-      ...bundle(host, programs, "store", "state-store", store, STORE_NODE_FLAGS),
+      ...bundle(host, programs, "store", "state-store", storeFlags(file, host), STORE_NODE_FLAGS),
+      ...needsLog,
       env: STORE_ENVIRONMENT,
       nice: STORE_NICE,
       final: { code: EXIT_REMOVED, file: stopFile },
@@ -192,6 +205,7 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
       ? [
           {
             ...bundle(host, programs, "control", "control", control, CONTROL_NODE_FLAGS),
+            ...needsLog,
             env: CONTROL_ENVIRONMENT,
             nice: CONTROL_NICE,
             stopFile,

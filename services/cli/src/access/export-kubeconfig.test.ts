@@ -10,7 +10,7 @@ async function newServer() {
   const dir = mkdtempSync(`${tmpdir()}/trireme-export-`);
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const host: Machine = { name: "a", role: "server", withNode: true, address: "10.0.0.1", dir, cgroup: "" };
-  const file = await createCluster(host, "test", [], { serviceCidr: "172.29.4.0/24" });
+  const file = await createCluster(host, "test", async () => {}, [], { serviceCidr: "172.29.4.0/24" });
   const read = (name: string): string => readFileSync(`${dir}/${name}`, "utf8");
   return { dir, host, file, read };
 }

@@ -1,14 +1,6 @@
 // oxlint-disable-next-line no-restricted-imports -- renames folders
 import { existsSync, renameSync, rmSync } from "node:fs";
-import {
-  type Machine,
-  PORTS,
-  type Programs,
-  initServer,
-  readHostFile,
-  serversFileOf,
-  writeHostFile,
-} from "@trireme/machine";
+import { type Machine, type Programs, initServer, readHostFile, serversFileOf } from "@trireme/machine";
 import { type ServerAddress, writePrivateFile } from "@trireme/pki";
 import { syncDirectory } from "@trireme/system";
 import type { MemberFact } from "../doctor/quorum.ts";
@@ -67,16 +59,13 @@ export function isRecovered(dir: string, { members }: StoreFiles): boolean {
  * {@link finishRecovery} completes the recovery.
  */
 export async function recoverServer(host: Machine, programs: Programs): Promise<string> {
-  const { dir, name, address } = host;
+  const { dir } = host;
   const file = readHostFile(dir)!;
   const to = `${dir}/${RECOVERED}`;
   rmSync(to, { recursive: true, force: true });
   await withStoreFiles(host, programs, (_, snapshot) =>
     restoreStore(host, { cluster: file.cluster, file: snapshot, to }, programs),
   );
-  // With "new", a store that starts without its files would create an empty cluster, and nodes would stop all pods.
-  const store = { initialCluster: `${name}=${address}:${PORTS.storePeer}`, initialState: "existing" } as const;
-  writeHostFile(dir, { ...file, store });
   rmSync(`${dir}/${PREVIOUS}`, { recursive: true, force: true });
   renameSync(`${dir}/store`, `${dir}/${PREVIOUS}`);
   await finishRecovery(host);

@@ -7,7 +7,7 @@ import {
   isOlder,
   versionOf,
 } from "@trireme/machine";
-import { rejoinCommands } from "../addresses/move.ts";
+import { lostStoreFix, rejoinCommands } from "../addresses/move.ts";
 import type { Route } from "../addresses/ranges.ts";
 import { checkFencing } from "./fencing.ts";
 import { checkInstallation, checkRanges, dataDirFlag, isUp, leftovers, restartCommand } from "./installation-checks.ts";
@@ -72,6 +72,7 @@ export interface Facts {
   readonly network?: NetworkFact | undefined;
   /** Set on a server that was removed from its cluster. */
   readonly removed?: { readonly reason: string; readonly remedy: string } | undefined;
+  readonly isStoreLost?: boolean;
 }
 
 /** The oldest kernel with the required cgroup and nftables features, and the oldest tested one. */
@@ -96,8 +97,9 @@ const EXPIRY_WARN_DAYS = 30;
 export function checkFacts(facts: Facts): CheckResult[] {
   const { installation } = facts;
   // Servers do not respond to a machine that is down, and the fix for that is another one.
-  const servers =
-    facts.removed === undefined && (installation === undefined || isUp(installation)) ? facts.servers : [];
+  const isDown =
+    facts.removed !== undefined || facts.isStoreLost || (installation !== undefined && !isUp(installation));
+  const servers = isDown ? [] : facts.servers;
   const quorum = checkQuorum(facts.members ?? [], `tri server recover${dataDirFlag(facts.dir)}`);
   return [
     checkRoot(facts),
@@ -119,12 +121,16 @@ export function checkFacts(facts: Facts): CheckResult[] {
   ];
 }
 
-function checkState({ dir, hasRules, installation, removed, servers, takenPorts }: Facts): CheckResult[] {
+function checkState({ dir, hasRules, installation, isStoreLost, removed, servers, takenPorts }: Facts): CheckResult[] {
+  const file = installation?.file;
+  const others = servers.filter(({ name }) => name !== file?.name);
+  const via = others.find(({ readyStatus }) => readyStatus === 200);
   if (removed !== undefined) {
-    const file = installation?.file;
-    const via = servers.find(({ name, readyStatus }) => readyStatus === 200 && name !== file?.name);
     const remedy = file && `join it again:\n${rejoinCommands({ dir, address: file.address }, file, via)}`;
     return [fail("membership", `${removed.reason}, or left out of its recovery`, remedy ?? removed.remedy)];
+  }
+  if (isStoreLost && file !== undefined) {
+    return [fail("membership", `${dir}/store is missing or empty`, lostStoreFix(dir, file, via ?? others[0]))];
   }
   if (installation !== undefined) return checkInstallation(installation, hasRules);
   const isOtherNode = takenPorts.some(({ listener }) => listener?.name === "node-agent" && !listener.isOwn);

@@ -21,6 +21,7 @@ import {
   findProgram,
   inspectKernel,
   inspectPrograms,
+  hasLostStore,
   knownServers,
   readHostFile,
   removedReason,
@@ -91,7 +92,8 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
   const servers = file === undefined ? [] : knownServers(dir, file);
   const installation = file && (await readInstallation(dir, file, servers, options.defaultAddress));
   const removed = removedReason({ dir });
-  const isRunning = installation !== undefined && isUp(installation) && removed === undefined;
+  const isStoreLost = hasLostStore(dir);
+  const isRunning = installation !== undefined && isUp(installation) && removed === undefined && !isStoreLost;
   const hasStarted = isRunning || installation?.hasPods === true;
   const programs = inspectPrograms(role);
   const ranges = file ?? options.ranges;
@@ -117,6 +119,7 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     members: isRunning && isMember(dir) ? await probeMembers(servers, `${dir}/pki`) : undefined,
     certificates: readCertificates(`${dir}/pki`),
     removed,
+    isStoreLost,
     network: isRunning && role !== "server" ? await ownNetwork(installation, options.hasOutside) : undefined,
   };
 }

@@ -19,6 +19,6 @@ export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   3: "--strict rejected a compose file with ignored keys",
   4: "no server of the cluster is reachable",
   5: "the address of this machine has changed",
-  6: "this server was removed from its cluster",
+  6: "this server was removed from its cluster, or has lost its store",
   141: "the reader of the output closed the pipe",
 };

@@ -89,6 +89,15 @@ export const MACHINE_ERRORS = {
       "`tri server remove` has removed it, or `tri server recover` has continued without it. Its store is " +
       "outdated, so its control plane does not start. The volumes of its node are kept.",
   },
+  "store-lost": {
+    code: "Conflict",
+    exit: EXIT.serverRemoved,
+    title: "this server has lost its store",
+    fix: "join it again, or restore a backup; `tri doctor` prints the commands",
+    details:
+      "The folder `store` of its data directory is missing or empty. An empty store has lost its votes and " +
+      "acknowledged writes, so it does not start as the same member, and never founds the cluster again.",
+  },
   "range-overlap": {
     code: "Conflict",
     title: "a range of the cluster overlaps a network of this machine",

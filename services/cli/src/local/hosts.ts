@@ -1,8 +1,10 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { TriremeError, pollUntil } from "@trireme/base";
-import { criSocketOf, killGroup, signalGroup, signalProcess, unmountBelow, unmountKubeletDir } from "@trireme/machine";
+import { criSocketOf, hasLostStore, killGroup, signalGroup, signalProcess, unmountBelow, unmountKubeletDir } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { tryProgram } from "@trireme/system";
+import { lostStoreSteps } from "../addresses/move.ts";
+import { cliError } from "../errors/problem.ts";
 import { cancelShutdown } from "../machine/shutdown.ts";
 import { runScript } from "../shell.ts";
 import { type ClusterPlan, type HostPlan, isIsolated } from "./cluster-plan.ts";
@@ -73,6 +75,24 @@ export async function startHost(plan: ClusterPlan, host: HostPlan): Promise<void
   signalProcess(keeper.pid, "SIGHUP");
   const message = `${host.name} did not start in time; see ${host.dir}/log/supervisor.log`;
   await pollUntil(() => hostPid(host, "supervisor"), { intervalMs: POLL_MS, timeoutMs: START_MS, message });
+}
+
+/** Throws if one of these hosts is a server that has lost its store. Its supervisor does not start the store. */
+export function requireStores(plan: ClusterPlan, hosts: readonly HostPlan[]): void {
+  const lost = hosts.find(({ dir, isBare }) => isBare !== true && hasLostStore(dir));
+  if (lost === undefined) return;
+  const cluster = `--cluster ${plan.name}`;
+  const rejoin = [
+    `tri host kill ${lost.name} ${cluster}`,
+    `(cd ${lost.dir} && rm -rf host.json store pki admin.kubeconfig)`,
+    `tri up ${cluster}`,
+  ];
+  const fix = lostStoreSteps({
+    rejoin: plan.servers.length > 1 ? rejoin.join("\n") : undefined,
+    recover: `tri server recover ${cluster}`,
+    restoreOptions: cluster,
+  });
+  throw cliError("store-lost", `${lost.dir}/store is missing or empty`, { place: lost.name, fix });
 }
 
 async function resetNamespace(plan: ClusterPlan, host: HostPlan): Promise<void> {

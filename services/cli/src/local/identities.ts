@@ -9,6 +9,7 @@ import {
   ensureCertificate,
   kubeconfigOf,
   readHostFile,
+  storeFounder,
 } from "@trireme/machine";
 import {
   type Ca,
@@ -22,6 +23,7 @@ import {
   validityOf,
   writePrivateFile,
 } from "@trireme/pki";
+import { findPrograms } from "../machine/programs.ts";
 import { type ClusterPlan, type HostPlan, kubeconfigPath } from "./cluster-plan.ts";
 
 /**
@@ -70,7 +72,7 @@ async function createNew(plan: ClusterPlan): Promise<HostPlan> {
         `cluster with ./tri down --purge --cluster ${plan.name}`,
     );
   }
-  await createCluster(first, plan.name, others);
+  await createCluster(first, plan.name, storeFounder(findPrograms()), others);
   return first;
 }
 

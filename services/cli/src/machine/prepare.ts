@@ -9,6 +9,7 @@ import {
   createCluster,
   createServerIdentities,
   defaultRouteAddress,
+  hasLostStore,
   isLocalAddress,
   joinCluster,
   killGroup,
@@ -22,15 +23,17 @@ import {
   serversFileOf,
   specFileOf,
   stopProcesses,
+  storeFounder,
   terminateGroups,
   writeHostFile,
 } from "@trireme/machine";
-import { canMove, moveCommands, rejoinCommands } from "../addresses/move.ts";
+import { canMove, lostStoreFix, moveCommands, rejoinCommands } from "../addresses/move.ts";
 import { checkNewRanges, checkUnchanged, newRanges, overlapsOf, readRoutes } from "../addresses/ranges.ts";
 import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
 import { checkNewNode, defaultAddress } from "./defaults.ts";
 import { stopSupervisor } from "./install.ts";
+import { findPrograms } from "./programs.ts";
 import { recordMove } from "./record-move.ts";
 import { announceRestart } from "./upgrade-host.ts";
 
@@ -62,6 +65,11 @@ export async function prepareMachine(host: Machine, request: StartRequest, progr
     throw cliError("server-removed", `server "${host.name}" was ${removed.reason}`, { fix });
   }
   if (found === undefined) return firstStart(host, request, progress);
+  if (hasLostStore(host.dir)) {
+    const via = knownServers(host.dir, found).find(({ name }) => name !== found.name);
+    const fix = lostStoreFix(host.dir, found, via);
+    throw cliError("store-lost", `${host.dir}/store is missing or empty`, { fix });
+  }
   checkIdentity(host, found, request.cluster);
   checkUnchanged(request.ranges, found);
   const { withNode, externalAddress, tlsSans } = host;
@@ -86,7 +94,14 @@ async function firstStart(host: Machine, request: StartRequest, progress: Progre
   }
   const ranges = newRanges(request.ranges);
   checkNewRanges(ranges, await readRoutes());
-  const file = await withRoute(await createCluster(host, request.cluster ?? DEFAULT_CLUSTER, [], ranges), host.address);
+  const created = await createCluster(
+    host,
+    request.cluster ?? DEFAULT_CLUSTER,
+    storeFounder(findPrograms()),
+    [],
+    ranges,
+  );
+  const file = await withRoute(created, host.address);
   writeHostFile(host.dir, file);
   return file;
 }

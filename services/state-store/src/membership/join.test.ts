@@ -2,7 +2,7 @@ import { type MemberInfo, MvccStore } from "@trireme/mvcc";
 import { describe, expect, it } from "vitest";
 import { Cluster } from "../peers/cluster.ts";
 import { deriveInitialCluster, newMemberId } from "./initial-cluster.ts";
-import { checkNotBootstrapped, findSelf } from "./join.ts";
+import { checkNotBootstrapped, findSelf, hasNewMember } from "./join.ts";
 
 const member = (id: bigint, name = `m${id}`): MemberInfo => ({
   id,
@@ -80,6 +80,15 @@ describe("the first start", () => {
     expect(() => checkNotBootstrapped(founding, running([], [self]))).toThrow("permanently removed");
     const another = running(["https://x:2379"]).map((each) => ({ ...each, clusterId: 1n }));
     expect(() => checkNotBootstrapped(founding, another)).not.toThrow();
+  });
+
+  it("does not join under an ID that any peer reports as started or removed", () => {
+    const [old, added] = [member(1n), { ...member(1n), id: 2n }];
+    const lagging = { clusterId: 9n, members: [old], removed: [] };
+    const started = { ...lagging, members: [{ ...old, clientUrls: ["https://m1:2379"] }] };
+    expect(() => findSelf([lagging, started], "m1:2380")).toThrow("must not use its old ID");
+    expect(hasNewMember([lagging, started], "m1:2380")).toBe(false);
+    expect(findSelf([lagging, { ...lagging, members: [added], removed: [1n] }], "m1:2380").self).toBe(2n);
   });
 
   it("finds the ID of a joining member by its peer address", () => {

@@ -3,6 +3,7 @@ import type { MemberInfo } from "@trireme/mvcc";
 import { type MemberTable, PeerServiceClient } from "@trireme/proto/trireme/raft/v1/raft";
 import type { Logger } from "@trireme/telemetry";
 import { toMemberInfo } from "../apply/convert.ts";
+import { REPLACE_MEMBER } from "../errors.ts";
 import { hex } from "../peers/cluster.ts";
 import { sendPeerRequest } from "../peers/requests.ts";
 import { PEER_CHANNEL_OPTIONS, REMOVED_TEXT } from "../peers/link.ts";
@@ -50,13 +51,30 @@ function toRunning(table: MemberTable): RunningCluster {
   return { clusterId: table.clusterId, members: table.members.map(toMemberInfo), removed: table.removed };
 }
 
-export function hasMember(running: readonly RunningCluster[], peerAddress: string): boolean {
-  return running.some(({ members }) => members.some(({ peerUrls }) => peerUrls.includes(`https://${peerAddress}`)));
+/** Returns the members with this peer address, once for each peer that lists them. */
+function membersAt(running: readonly RunningCluster[], peerAddress: string) {
+  return running.flatMap(({ clusterId, members }) =>
+    members
+      .filter(({ peerUrls }) => peerUrls.includes(`https://${peerAddress}`))
+      .map(({ id }) => ({ clusterId, self: id, members })),
+  );
+}
+
+/** Whether any peer reports that this ID was in use. A member publishes its client URLs when it starts. */
+function isUsed(running: readonly RunningCluster[], id: bigint): boolean {
+  return running.some(
+    ({ members, removed }) => removed.includes(id) || members.some((one) => one.id === id && one.clientUrls.length > 0),
+  );
+}
+
+/** Whether a member that has never started has this peer address. */
+export function hasNewMember(running: readonly RunningCluster[], peerAddress: string): boolean {
+  return membersAt(running, peerAddress).some(({ self }) => !isUsed(running, self));
 }
 
 /**
- * Looks up a joining member's identity by the peer address it was added with. Throws if no peer responded or none lists
- * that address.
+ * Looks up a joining member's identity by the peer address it was added with. Throws if no peer responded, none lists
+ * that address, or its member has run before.
  */
 export function findSelf(
   running: readonly RunningCluster[],
@@ -68,34 +86,29 @@ export function findSelf(
       "no member of the existing cluster is reachable: --initial-cluster must list its members with their peer addresses",
     );
   }
+  const listed = membersAt(running, peerAddress);
+  const unused = listed.find(({ self }) => !isUsed(running, self));
+  if (unused !== undefined) return unused;
+  if (listed[0] !== undefined) throw lostData(listed[0].self);
   const url = `https://${peerAddress}`;
-  for (const { clusterId, members } of running) {
-    const self = members.find((member) => member.peerUrls.includes(url));
-    if (self !== undefined) return { clusterId, self: self.id, members };
-  }
   throw new TriremeError(
     "NotFound",
     `the existing cluster has no member with peer URL ${url}: add it first, with \`etcdctl member add NAME --peer-urls=${url} --learner\``,
   );
 }
 
-/**
- * Throws if this member has already been bootstrapped in a running cluster. It has then lost its data: with an empty
- * log and its old ID it could vote twice in a term and lose acknowledged entries.
- */
-export function checkNotBootstrapped(founding: InitialCluster, running: readonly RunningCluster[]): void {
-  const id = hex(founding.self);
-  for (const { clusterId, members, removed } of running) {
-    if (clusterId !== founding.clusterId) continue;
-    if (removed.includes(founding.self)) throw new TriremeError("Gone", `${id}: ${REMOVED_TEXT}`);
-    const known = members.find((member) => member.id === founding.self);
-    // A member publishes its client URLs when it starts.
-    if (known === undefined || known.clientUrls.length === 0) continue;
-    throw new TriremeError(
-      "Conflict",
-      `member ${id} has already been bootstrapped, but its data directory is empty. It must not restart with its old ID: ` +
-        `remove it with \`etcdctl member remove ${id}\`, add it again with \`etcdctl member add\`, and start it with ` +
-        "--initial-cluster-state=existing",
-    );
-  }
+/** Throws if this member has already been bootstrapped in a running cluster. */
+export function checkNotBootstrapped({ clusterId, self }: InitialCluster, running: readonly RunningCluster[]): void {
+  const own = running.filter((cluster) => cluster.clusterId === clusterId);
+  if (own.some(({ removed }) => removed.includes(self)))
+    throw new TriremeError("Gone", `${hex(self)}: ${REMOVED_TEXT}`);
+  if (isUsed(own, self)) throw lostData(self);
+}
+
+/** With an empty log and its old ID, a member could vote twice in a term and lose acknowledged entries. */
+function lostData(id: bigint): TriremeError {
+  return new TriremeError(
+    "Conflict",
+    `member ${hex(id)} has already been bootstrapped, but has no log, so it must not use its old ID. ${REPLACE_MEMBER}`,
+  );
 }

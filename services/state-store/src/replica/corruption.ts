@@ -47,7 +47,7 @@ export interface CorruptionOptions {
   readonly raiseAlarm: (member: bigint) => Promise<unknown>;
   /** Resolves when this member has caught up with the leader. */
   readonly ready: () => Promise<void>;
-  /** Called when this member's data differs from the majority's. The member must stop and rejoin. */
+  /** Called when this member's data differs from the majority's. The member must stop and be replaced. */
   readonly onSelfCorrupt: () => void;
 }
 

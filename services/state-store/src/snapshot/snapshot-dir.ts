@@ -5,6 +5,7 @@ import type { MvccStore } from "@trireme/mvcc";
 import { SnapshotReader } from "@trireme/mvcc";
 import type { SnapshotMeta } from "@trireme/raft";
 import type { Logger } from "@trireme/telemetry";
+import { REPLACE_MEMBER } from "../errors.ts";
 import { readSnapshotFile, snapshotName } from "./snapshot-file.ts";
 
 /** Number of snapshots to retain: the newest, plus a fallback in case it is unreadable. */
@@ -34,8 +35,7 @@ export async function loadNewest(
   if (records.length === 0) return undefined;
   throw new TriremeError(
     "InternalError",
-    `none of the ${records.length} snapshots recorded in the WAL is readable in ${dir}. Move the data directory away and let ` +
-      "this member rejoin the cluster",
+    `none of the ${records.length} snapshots recorded in the WAL is readable in ${dir}. ${REPLACE_MEMBER}`,
   );
 }
 

@@ -2,6 +2,7 @@ import { type FileHandle, open, readFile, readdir, writeFile } from "node:fs/pro
 import path from "node:path";
 import { TriremeError } from "@trireme/base";
 import type { Entry, HardState, SnapshotMeta } from "@trireme/raft";
+import { REPLACE_MEMBER } from "../errors.ts";
 import { FRAME, FRAME_HEADER_BYTES, frameBytes, readFrame } from "./frame.ts";
 import {
   type LogIdentity,
@@ -75,8 +76,7 @@ export async function readLog(dir: string, { readOnly = false } = {}): Promise<L
 function damaged(file: string, what: string): TriremeError {
   return new TriremeError(
     "InternalError",
-    `the WAL is damaged: ${file}: ${what}. Acknowledged entries may be lost. Keep the files, move the data directory away, ` +
-      "and let this member rejoin the cluster",
+    `the WAL is damaged: ${file}: ${what}. Acknowledged entries may be lost. ${REPLACE_MEMBER}`,
   );
 }
 

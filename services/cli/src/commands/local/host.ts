@@ -3,7 +3,7 @@ import { addHost } from "../../local/choose-plan.ts";
 import { type ClusterPlan, type HostPlan, hostOf } from "../../local/cluster-plan.ts";
 import { requireControl, requireNamespaces, withClusterLock } from "../../local/guards.ts";
 import { execOn } from "../../local/host-exec.ts";
-import { freezeHost, killHost, setLink, startHost } from "../../local/hosts.ts";
+import { freezeHost, killHost, requireStores, setLink, startHost } from "../../local/hosts.ts";
 import { readCluster } from "../../local/state.ts";
 import { SHUTDOWN_SECONDS, shutDownPods } from "../../machine/shutdown.ts";
 import { type ClusterOption, withCluster } from "../options/cluster-option.ts";
@@ -64,6 +64,7 @@ export function hostCommand(): Command {
       const plan = readCluster(options.cluster);
       const hosts = names.map((host) => hostOf(plan, host));
       await Promise.all(hosts.map((host) => verb.act(plan, host)));
+      if (name === "start") requireStores(plan, hosts);
       for (const host of hosts) process.stdout.write(`${host.name} ${verb.done}\n`);
     });
     command.addCommand(sub);

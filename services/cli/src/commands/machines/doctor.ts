@@ -20,6 +20,7 @@ import { localClusterOf } from "../../local/api.ts";
 import { isOffline } from "../../local/choose-plan.ts";
 import { checkDrivers } from "../../local/drivers/checks.ts";
 import { PROBES } from "../../local/drivers/probes.ts";
+import { requireStores } from "../../local/hosts.ts";
 import { keeperPid } from "../../local/keeper.ts";
 import { findCluster } from "../../local/state.ts";
 import { defaultAddress } from "../../machine/defaults.ts";
@@ -114,6 +115,7 @@ async function checkCluster(options: DoctorOptions): Promise<void> {
   const plan =
     (options.context ?? options.kubeconfig) === undefined ? findCluster(options.cluster ?? "local") : undefined;
   if (plan !== undefined && keeperPid(plan) !== undefined) {
+    requireStores(plan, plan.servers);
     const members = await probeMembers(
       plan.servers.filter(({ dir }) => isMember(dir)),
       `${plan.dir}/pki`,
