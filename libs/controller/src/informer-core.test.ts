@@ -12,7 +12,11 @@ function event(seq: number, revision: number, object: ApiObject | undefined, nam
   return object === undefined ? base : { ...base, object: object as unknown as Readonly<Record<string, unknown>> };
 }
 
-function bookmark(seq: number, revision: number, more: { atRevision?: number; epoch?: string } = {}): StreamMessage {
+function bookmark(
+  seq: number,
+  revision: number,
+  more: { atRevision?: number; epoch?: string; through?: number } = {},
+): StreamMessage {
   return { v: 1, kind: "bookmark", epoch: "7", seq, revision, ...more };
 }
 
@@ -67,6 +71,17 @@ describe("InformerCore", () => {
     const core = streaming();
     expect(types(core.onStream(bookmark(0, 10, { epoch: "8" })).commands)).not.toContain("watch");
     expect(core.onStream({ ...event(1, 11, pod("a", 11)), epoch: "8" }).changes).toMatchObject([{ key: "ns/a" }]);
+  });
+
+  it("lists again, once, when the store's revision goes back", () => {
+    const core = streaming([pod("lost", 10)]);
+    core.onStream(bookmark(0, 10, { through: 12 }));
+    const rolledBack = bookmark(0, 4, { epoch: "8", through: 5 });
+    core.onStream(rolledBack);
+    expect(core.onStream(rolledBack).commands).toMatchObject([{ type: "list", session: 4 }]);
+    expect(core.onListed(4, [], 5).changes).toMatchObject([{ type: "deleted", key: "ns/lost" }]);
+    core.onStream(rolledBack);
+    expect([core.onStream(rolledBack).commands, core.mode]).toEqual([[], "stream"]);
   });
 
   it("switches to the stream although the watch lags behind it", () => {

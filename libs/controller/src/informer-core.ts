@@ -61,6 +61,8 @@ export class InformerCore<T extends ApiObject> {
   private seenCount = 0;
   private position: StreamPosition = { epoch: "", seq: 0 };
   private silentTicks = 0;
+  /** The store revision in the relay's last periodic bookmark since the last list. */
+  private through = 0;
   /** The latest stream messages, without a gap, that the watch has not reached yet. */
   private backlog: StreamMessage[] = [];
   /**
@@ -100,6 +102,7 @@ export class InformerCore<T extends ApiObject> {
     this.failures = 0;
     this.listed = true;
     this.complete = revision;
+    this.through = 0;
     return { changes: this.store.replace(objects), commands: [this.toWatch(0)] };
   }
 
@@ -147,7 +150,11 @@ export class InformerCore<T extends ApiObject> {
         return this.complete >= message.revision ? this.followStream(message) : this.leaveStream(relation);
       case "current":
         this.silentTicks = 0;
-        if (message.kind === "bookmark") this.advance(Math.max(message.revision, message.through ?? 0));
+        if (message.kind !== "bookmark") return NO_OUTPUT;
+        // The store's revision has gone back, so the cache may hold changes that the store has lost.
+        if ((message.through ?? Infinity) < this.through) return this.relist();
+        this.through = message.through ?? this.through;
+        this.advance(Math.max(message.revision, message.through ?? 0));
         return NO_OUTPUT;
       case "next":
         this.silentTicks = 0;

@@ -1,4 +1,5 @@
 import { RunningClock, TriremeError, errorFrom, sleep, systemClock } from "@trireme/base";
+import type { ResponseHeader } from "@trireme/proto/etcdserverpb/rpc";
 import type { SessionRequest, SessionResponse } from "@trireme/proto/trireme/store/v1/session";
 import { Connection, type Connections } from "./connection.ts";
 import { Placement, type Preference } from "./placement.ts";
@@ -58,6 +59,8 @@ class Client implements StoreClient, Connections {
   /** Connection attempts since the last successful one. */
   private dials = 0;
   private endpoints: readonly string[];
+  /** The header with the highest revision of the store's current history. */
+  private newest: ResponseHeader | undefined;
 
   constructor(options: StoreClientOptions) {
     this.options = options;
@@ -146,6 +149,17 @@ class Client implements StoreClient, Connections {
     if (this.current === connection) this.current = undefined;
   }
 
+  /** `floor` is a revision that existed before a linearizable request was sent, so its response cannot be older. */
+  observe(header: ResponseHeader | undefined, floor = 0n): void {
+    if (header === undefined) return;
+    const { newest = header } = this;
+    const isLost = header.clusterId !== newest.clusterId || header.revision < floor;
+    this.newest = isLost || header.revision > newest.revision ? header : newest;
+    if (!isLost) return;
+    const message = `the store has lost its history up to revision ${newest.revision}, and is at ${header.revision}`;
+    for (const watch of [...this.watches]) watch.end({ code: "Expired", message });
+  }
+
   private usable(): Connection | undefined {
     if (this.closing.signal.aborted) throw errorFrom(this.closing.signal.reason);
     return this.current?.broken === false ? this.current : undefined;
@@ -226,7 +240,9 @@ class Client implements StoreClient, Connections {
       if (this.clock.monotonic() >= deadline)
         throw new TriremeError("ServiceUnavailable", "timed out connecting to the store");
       try {
+        const floor = request.$case === "range" && request.value.serializable ? 0n : this.newest?.revision;
         const response = await connection.send(request, write, deadline);
+        this.observe(headerOf(response), floor);
         this.completed(connection, write);
         return response;
       } catch (thrown) {
@@ -245,6 +261,11 @@ class Client implements StoreClient, Connections {
       }
     }
   }
+}
+
+function headerOf(response: Response): ResponseHeader | undefined {
+  if (response.$case === "error") return undefined;
+  return response.$case === "readRevision" ? response.value : response.value.header;
 }
 
 type ResponseOf<C extends Response["$case"]> = Extract<Response, { readonly $case: C }>;

@@ -1,7 +1,13 @@
 import { promisify } from "node:util";
 import { type ClientDuplexStream, Metadata, connectivityState, credentials } from "@grpc/grpc-js";
 import { type Clock, Keepalive, TriremeError, afterIterations, systemClock } from "@trireme/base";
-import { MaintenanceClient, WatchClient, type WatchRequest, type WatchResponse } from "@trireme/proto/etcdserverpb/rpc";
+import {
+  MaintenanceClient,
+  type ResponseHeader,
+  WatchClient,
+  type WatchRequest,
+  type WatchResponse,
+} from "@trireme/proto/etcdserverpb/rpc";
 import {
   type OpenRequest,
   type OpenResponse,
@@ -284,6 +290,9 @@ export interface Connections {
   connect(signal: AbortSignal): Promise<Connection>;
   /** Stops using a connection. The next `connect` uses another member. */
   abandon(connection: Connection): void;
+  /** Records the header of a response. Ends all watches if it shows that the store has lost their history. */
+  observe(header: ResponseHeader | undefined): void;
+  readRevision(): Promise<number>;
 }
 
 /** Returns the error for a request that was never sent, and so can safely be retried on another member. */

@@ -129,9 +129,9 @@ export interface WatchHandlers {
   /** All events up to `revision` have been delivered. */
   onProgress?(revision: number): void;
   /**
-   * The watch ended and will not resume: `Expired` when the start revision is compacted (list again), `Forbidden`,
-   * `BadRequest`, or `ServiceUnavailable` when a layer above cannot decode events. Connection errors do not end a
-   * watch.
+   * The watch ended and will not resume: `Expired` when the start revision is compacted or the store has lost its
+   * history (list again), `Forbidden`, `BadRequest`, or `ServiceUnavailable` when a layer above cannot decode events.
+   * Connection errors do not end a watch.
    */
   onEnd(error: StoreWatchEnd): void;
 }

@@ -49,6 +49,8 @@ export class ResumingWatch implements Watch {
     while (!signal.aborted) {
       let connection: Connection | undefined;
       try {
+        // A member accepts a watch at any future revision. A linearizable read detects that the revision went back.
+        if (this.stream !== undefined) await this.connections.readRevision();
         connection = await this.connections.connect(signal);
         if (signal.aborted) return;
         await this.runStream(connection);
@@ -91,6 +93,7 @@ export class ResumingWatch implements Watch {
     if (this.progressRequested) stream.write({ requestUnion: { $case: "progressRequest", value: {} } });
     await new Promise<void>((resolve, reject) => {
       stream.on("data", (response: rpc.WatchResponse) => {
+        this.connections.observe(response.header);
         if (!this.closing.signal.aborted) this.receive(response);
       });
       stream.on("error", (error) => reject(fromServiceError(error)));
@@ -127,7 +130,7 @@ export class ResumingWatch implements Watch {
     this.handlers.onEvents(response.events.map(fromEvent), revision);
   }
 
-  private end(reason: StoreWatchEnd): void {
+  end(reason: StoreWatchEnd): void {
     this.close();
     this.handlers.onEnd(reason);
   }

@@ -2,7 +2,7 @@ import { setImmediate } from "node:timers/promises";
 import { ManualClock } from "@trireme/base";
 import { CONFIGMAPS, type KubeObject, PODS, type Resource, statusOf } from "@trireme/api";
 import { type KeyValue, createMemoryStore } from "@trireme/store-client";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { ADMIN, type Fixture, podNamed, startPipeline } from "../../testing/fixture.ts";
 import type { ListOptions, WatchOptions } from "../request/request.ts";
 import { encodeObject } from "../storage/codec.ts";
@@ -120,6 +120,11 @@ describe("a watch", () => {
     await one.stop();
   });
 
+  it("rejects a version that the store has not reached, since it is from a lost history", async () => {
+    const resourceVersion = String(fixture.cache.revision + 100);
+    await expect(watch({ resourceVersion })).rejects.toMatchObject({ code: "Expired" });
+  });
+
   it("resumes at a restarted server", async () => {
     const { resourceVersion } = (await fixture.create(podNamed("a"))).metadata;
     await fixture.create(podNamed("b"));
@@ -221,7 +226,9 @@ describe("a watch", () => {
     ],
   ])("resumes at a server that has not reached the revision that changed %j", async (changed, expected) => {
     for (const name of ["a", "b", "c"]) await fixture.create(podNamed(name));
-    const session = await watch({ resourceVersion: String(fixture.cache.revision + 1) });
+    const revision = fixture.cache.revision + 1;
+    vi.spyOn(fixture.store, "readRevision").mockResolvedValueOnce(revision);
+    const session = await watch({ resourceVersion: String(revision) });
     apply(await Promise.all(changed.map((name) => stored(name))));
     apply([await stored("c")]);
     session.close();

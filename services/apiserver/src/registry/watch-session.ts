@@ -84,6 +84,8 @@ export class WatchSession {
     if (!resumes) {
       if (revision > 0) await reads.notOlderThan(revision);
       else if (requested === "" && !(await reads.fresh())) throw cacheLagging();
+    } else if (revision > cache.revision && revision > (await reads.revision())) {
+      throw expired(`resource version ${revision} is from a history that the store has lost`);
     }
     if (!cache.synced) throw cacheLagging();
     const session = new WatchSession(cache, clock, scope);

@@ -339,7 +339,7 @@ export class WatchCache {
         onEvents: (events, revision) => this.apply(events, revision),
         onProgress: (revision) => this.advance(revision),
         onEnd: (end) => {
-          this.log.warn("watch closed, refilling watch cache", { err: end });
+          this.log.warn("watch closed, refilling watch cache", { reason: end.message });
           this.isSynced = false;
           void this.start().catch((thrown: unknown) => this.log.error("watch cache failed", { err: thrown }));
         },
