@@ -76,6 +76,32 @@ describe("a node's containerd", () => {
     expect(statSync(file).uid).toBe(0);
   });
 
+  it.each([
+    ["own", {}, "0 0 2147483647"],
+    [
+      "chosen",
+      { securityContext: { sysctls: [{ name: "net.ipv4.ip_unprivileged_port_start", value: "90" }] } },
+      "90 0 2147483647",
+    ],
+    ["host", { hostNetwork: true }, "1024 1 0"],
+  ])(
+    "lets any user ping and listen on low ports only by default, in a pod's network: %s",
+    async (name, spec, expected) => {
+      const container = {
+        command: [
+          "sh",
+          "-c",
+          `cd /proc/sys/net/ipv4; echo $(cat ip_unprivileged_port_start ping_group_range) >/out/${name}`,
+        ],
+        volumeMounts: [{ name: "out", mountPath: "/out" }],
+      };
+      const volumes = [{ name: "out", hostPath: { path: `${host.dir}/out`, type: "DirectoryOrCreate" } }];
+      agent.send({ op: "put", pod: podOf(name, container, { ...spec, restartPolicy: "Never", volumes }) });
+      await expect.poll(() => agent.statuses.get(name)?.phase).toBe("Succeeded");
+      expect(readFileSync(`${host.dir}/out/${name}`, "utf8").trim()).toBe(expected);
+    },
+  );
+
   it("is terminated for a restart if it has the configuration of an older release", async () => {
     const { address, containerd, dir } = host;
     const machine = { name: "n", role: "node", address, dir, cgroup: host.cgroupParent } as const;

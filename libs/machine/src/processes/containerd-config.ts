@@ -106,11 +106,14 @@ ${runtimeSettings(host, runtime, isFirst ? `bin_dir = "${cniFolder}"` : `bin_dir
 
 /**
  * Renders the settings of a table that both versions share. `restrict_oom_score_adj` removes the need for
- * CAP_SYS_RESOURCE. Network namespaces are mounted under the state directory to keep nodes separate.
+ * CAP_SYS_RESOURCE. Network namespaces are mounted under the state directory to keep nodes separate. As under
+ * Docker, any user may ping and listen on low ports in a pod's own network namespace, unless the pod sets these sysctls.
  */
 function runtimeSettings({ dir }: Machine, table: string, cniPlugins: string): string {
   return `  restrict_oom_score_adj = true
   netns_mounts_under_state_dir = true
+  enable_unprivileged_ports = true
+  enable_unprivileged_icmp = true
   [${table}.containerd.runtimes.runc]
     runtime_type = "io.containerd.runc.v2"
     [${table}.containerd.runtimes.runc.options]
