@@ -32,6 +32,9 @@ function apply(keys: string): Promise<string> {
   return run("tri apply --detach");
 }
 
+const grant = (grants: string) =>
+  client.resource(NAMESPACES).patch(name, { type: "merge", body: { metadata: { annotations: { [GRANTS]: grants } } } });
+
 async function loopbackPorts(): Promise<number[]> {
   const { items } = await client.resource<Service>(SERVICES, name).list();
   return items.flatMap(loopbackPortsOf).map(({ port }) => port);
@@ -40,15 +43,16 @@ async function loopbackPorts(): Promise<number[]> {
 it("keeps the ports of an administrator, and adds others on loopback only with a grant", async () => {
   const ports = "ports: [127.0.0.1:5001:80, 5002:80";
   await apply(`${ports}]`);
-  expect(await addUser()).toContain("127.0.0.1:5001/TCP, 127.0.0.1:5002/TCP");
+  expect(await addUser()).toContain("127.0.0.1:5001/TCP, 5002/TCP, 127.0.0.1:5002/TCP");
+  await expect(apply(`${ports}, 5003:80]`)).rejects.toThrow("no grant for 5003/TCP");
+  await grant("127.0.0.1:5001/TCP,5003/TCP");
   await client.resource(SERVICES, name).delete("web-loopback");
   await apply(`${ports}, 5003:80]`);
   expect(await loopbackPorts()).toEqual([5001, 5002]);
   expect(await run("tri plan")).toContain("No changes.");
   await expect(apply(`${ports}, 127.0.0.1:5004:80]`)).rejects.toThrow("no grant for 127.0.0.1:5004/TCP");
 
-  const metadata = { annotations: { [GRANTS]: "127.0.0.1:5003/TCP,127.0.0.1:5004/TCP" } };
-  await client.resource(NAMESPACES).patch(name, { type: "merge", body: { metadata } });
+  await grant("127.0.0.1:5003/TCP,127.0.0.1:5004/TCP");
   await addUser("bob");
   await apply(`${ports}, 5003:80, 127.0.0.1:5004:80]`);
   expect(await loopbackPorts()).toEqual([5001, 5004, 5002, 5003]);
@@ -56,10 +60,11 @@ it("keeps the ports of an administrator, and adds others on loopback only with a
 
 it("lists the granted ports in each Service that a node relays over IPv6", async () => {
   await addUser();
+  await grant("5005/TCP");
   const metadata = { name: "a", annotations: { [LOOPBACK_PORTS]: "127.0.0.1:5005/TCP" } };
   const service = { metadata, spec: { type: "LoadBalancer", ports: [{ port: 5005 }] } };
   const created = await client.resource<KubeObject>(SERVICES, name).create(service);
-  expect(created.metadata.annotations).toEqual({ [LOOPBACK_PORTS]: "" });
+  expect(created.metadata.annotations).toEqual({ [LOOPBACK_PORTS]: "5005/TCP" });
 });
 
 it("lists a user as revoked whose token has ended with its requester", async () => {
@@ -85,9 +90,10 @@ const critical = {
 
 it.each([
   [
-    "192.0.2.9:80/TCP",
-    { apiVersion: "v1", kind: "Service", spec: { externalIPs: ["192.0.2.9"], ports: [{ port: 80 }] } },
+    "192.0.2.9:81/TCP",
+    { apiVersion: "v1", kind: "Service", spec: { externalIPs: ["192.0.2.9"], ports: [{ port: 81 }] } },
   ],
+  ["5006/TCP", { apiVersion: "v1", kind: "Service", spec: { type: "LoadBalancer", ports: [{ port: 5006 }] } }],
   ["system-node-critical", { apiVersion: "batch/v1", kind: "Job", spec: { template: { spec: critical } } }],
 ])("releases no object with %s", async (grant, object) => {
   await addUser();

@@ -345,8 +345,8 @@ export const INHERITED_LABEL = label("trireme.dev/inherited", "RoleBinding", "co
 // Tenants and users
 
 /**
- * If it is present, the namespace may use only the listed ports of loopback and external addresses, and only the listed
- * system PriorityClasses, such as `127.0.0.1:5432/TCP,system-node-critical`.
+ * If it is present, the namespace may publish only the listed ports besides node ports, and use only the listed system
+ * PriorityClasses, such as `8080/TCP,127.0.0.1:5432/TCP,system-node-critical`.
  */
 export const GRANTS = annotation("trireme.dev/grants", "Namespace", ["user", "client"], "list", COPIED);
 /** The space that the objects of the namespace may use in the store, in place of the default. */

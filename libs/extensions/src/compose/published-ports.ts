@@ -5,6 +5,7 @@ import {
   LOOPBACK_PORTS,
   type Node,
   type Service,
+  type ServicePort,
   includesPort,
   isClusterPort,
   parseIpv4,
@@ -74,6 +75,15 @@ export function boundPortsOf({ metadata, spec }: Service): (BoundPort & { readon
   });
 }
 
+/**
+ * Whether a load balancer may serve a port. The controller lists the ports that it has allocated on the nodes in the
+ * status. A status from a pool, another controller or release 0.3.0 lists none, and covers all ports of the spec.
+ */
+export function isAllocated({ status }: Service, { port, protocol = "TCP" }: ServicePort): boolean {
+  const listed = status?.loadBalancer?.ingress?.[0]?.ports ?? [];
+  return listed.length === 0 || listed.some((one) => one.port === port && one.protocol === protocol);
+}
+
 /** Returns the ports that a Service with {@link HOST_IP} requests on loopback. As in Docker, 0.0.0.0 includes 127.0.0.1. */
 export function loopbackPortsOf(service: Service): ReturnType<typeof boundPortsOf> {
   if (!service.metadata.annotations?.[HOST_IP]) return [];
@@ -103,7 +113,15 @@ export function formatBoundPort({ address, port, protocol }: BoundPort): string 
 export function hostSocketsOf({ metadata }: Node): HostSockets | undefined {
   try {
     const { addresses, listeners } = JSON.parse(metadata.annotations?.[HOST_SOCKETS] ?? "") as HostSockets;
-    return { addresses: addresses.map(String), listeners: listeners.map((one) => ({ ...one })) };
+    return {
+      addresses: addresses.map(String),
+      listeners: listeners.map(({ address, port, program, protocol }) => ({
+        address: String(address),
+        port: Number(port),
+        program,
+        protocol: String(protocol),
+      })),
+    };
   } catch {
     return undefined;
   }

@@ -1,9 +1,18 @@
-import { NAMESPACES, type Resource, type Service } from "@trireme/api";
-import { GRANTS, HOST_IP, LOOPBACK_PORTS, grantsOf, neededGrants } from "@trireme/extensions";
-import type { AdmissionRequest } from "../registry/admission.ts";
+import { type KubeObject, NAMESPACES, NODES, type Node, type Resource, type Service } from "@trireme/api";
+import {
+  GRANTS,
+  HOST_IP,
+  LOOPBACK_PORTS,
+  addressesOfNode,
+  grantsOf,
+  isReservedGrant,
+  neededGrants,
+} from "@trireme/extensions";
+import type { AdmissionRequest, ClusterReads } from "../registry/admission.ts";
 import { forbidden } from "../registry/errors.ts";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";
 import { hasTemplate } from "./pod-templates.ts";
+import { settingsOf } from "./settings.ts";
 
 /**
  * Enforces {@link GRANTS}. Like Pod Security it ignores the caller, since releases, controllers and an administrator's
@@ -25,12 +34,17 @@ export const tenantGrants: AdmissionPlugin = {
   },
   validate(request) {
     const { object, resource } = request;
-    const needed = neededGrants(resource.kind, object);
+    const needed = neededFor(request, object);
     const allowed = needed.length === 0 ? undefined : allowedFor(request);
     if (allowed === undefined) return [];
     const missing = needed.filter((one) => !allowed.includes(one));
     if (missing.length === 0) return [];
     const { name, namespace } = object.metadata;
+    const reserved = missing.find(isReservedGrant);
+    if (reserved !== undefined) {
+      const reason = `port ${reserved} is reserved for the cluster and its Ingress, and cannot be granted`;
+      throw forbidden(resource, name, `${reason}; publish another port, or use a host name`);
+    }
     const fix = `kubectl annotate --overwrite namespace ${namespace} '${GRANTS}=${[...allowed, ...missing].join()}'`;
     const reason = `the namespace ${namespace} has no grant for ${missing.join(", ")}`;
     throw forbidden(resource, name, `${reason}; remove it, or have an administrator run: ${fix}`);
@@ -42,7 +56,25 @@ function isPublished({ metadata, spec }: Service): boolean {
 }
 
 /** Returns undefined if everything is allowed. */
-function allowedFor({ cluster, object, old, resource }: AdmissionRequest): string[] | undefined {
+function allowedFor(request: AdmissionRequest): string[] | undefined {
+  const { cluster, object, old } = request;
   const grants = grantsOf(cluster.get(NAMESPACES as Resource, undefined, object.metadata.namespace ?? ""));
-  return grants && [...new Set([...grants, ...(old ? neededGrants(resource.kind, old) : [])])];
+  return grants && [...new Set([...grants, ...(old ? neededFor(request, old) : [])])];
+}
+
+function neededFor({ cluster, resource }: AdmissionRequest, object: KubeObject): string[] {
+  return neededGrants(resource.kind, isCore(resource, "services") ? onNodes(object as Service, cluster) : object);
+}
+
+/**
+ * Returns a Service as the nodes publish it. A load balancer with an address of its own has only its node ports there.
+ * One whose status has the address of a node has all its ports there, whatever its class and the setting are now.
+ */
+export function onNodes(service: Service, cluster: ClusterReads): Service {
+  const { loadBalancerClass, ...spec } = service.spec ?? {};
+  if (spec.type !== "LoadBalancer") return service;
+  if (!loadBalancerClass && settingsOf(cluster)["services.load-balancer"] === "nodes") return service;
+  const addresses = ([...cluster.list(NODES as Resource)] as Node[]).flatMap(addressesOfNode);
+  const hasNodeAddress = service.status?.loadBalancer?.ingress?.some(({ ip = "" }) => addresses.includes(ip));
+  return { ...service, spec: hasNodeAddress ? spec : { ...spec, type: "NodePort" } };
 }

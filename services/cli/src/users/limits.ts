@@ -61,5 +61,5 @@ export async function limitProject(client: ApiClient, project: string): Promise<
   await namespaces.patch(project, { type: "merge", body: { metadata: { annotations } } });
   printNote(`Project ${project} now has the quota ${QUOTA_NAME}, with ${hard["pods"]} pods.`);
   const kept = grants.size === 0 ? "" : `, except those that it has: ${[...grants].join(", ")}`;
-  printNote(`It may use no loopback ports, external addresses or system priorities${kept}.`);
+  printNote(`It may use no fixed ports of the nodes, external addresses or system priorities${kept}.`);
 }

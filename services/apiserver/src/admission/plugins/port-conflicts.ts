@@ -4,6 +4,7 @@ import {
   type Ingress,
   type IngressClass,
   type KubeObject,
+  NAMESPACES,
   NODES,
   type Node,
   type Resource,
@@ -21,53 +22,70 @@ import {
   addressesOfNode,
   boundPortsOf,
   formatBoundPort,
+  grantsOf,
   hostSocketsOf,
   listenerOn,
   managedIngresses,
   overlaps,
 } from "@trireme/extensions";
 import type { AdmissionRequest } from "../../registry/admission.ts";
+import { forbidden } from "../../registry/errors.ts";
+import { onNodes } from "../grants.ts";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";
 import { settingsOf } from "../settings.ts";
 
 /**
- * Warns if a Service or an Ingress newly requests a port of the nodes that is in use outside its namespace. A dry run
- * thus shows the conflict to a user who cannot list nodes or other namespaces. The warning does not name the holder.
+ * Finds the ports of the nodes that a Service or an Ingress newly requests, and that are in use outside its namespace.
+ * Rejects them in a namespace with grants. Otherwise, and in a dry run, returns a warning for each, so that a user who
+ * cannot list nodes or other namespaces sees all conflicts. The message does not name the holder.
  */
 export const portConflicts: AdmissionPlugin = {
   name: "PortConflicts",
-  appliesTo: ({ object, resource, subresource }) =>
+  appliesTo: ({ resource, subresource }) =>
     subresource === undefined &&
-    ((isCore(resource, "services") && object.metadata.annotations?.[HOST_IP] !== undefined) ||
-      groupResource(resource) === "ingresses.networking.k8s.io"),
-  validate({ cluster, object, old, resource }: AdmissionRequest) {
-    if (settingsOf(cluster)["services.load-balancer"] !== "nodes") return [];
-    const list = <T>(of: unknown): T[] => [...cluster.list(of as Resource)] as T[];
+    (isCore(resource, "services") || groupResource(resource) === "ingresses.networking.k8s.io"),
+  validate({ cluster, dryRun, object, old, resource }: AdmissionRequest) {
+    const { annotations, name, namespace = "" } = object.metadata;
     const isService = isCore(resource, "services");
-    const managed = (all: Ingress[]): Ingress[] => managedIngresses(all, list<IngressClass>(INGRESSCLASSES));
-    const portsOf = (one: KubeObject): readonly BoundPort[] =>
-      isService ? boundPortsOf(one as Service) : managed([one as Ingress]).flatMap(() => INGRESS_BINDINGS);
-    const added = portsOf(object).filter((port) => !old || !portsOf(old).some((one) => overlaps(one, port)));
+    const isTenant = grantsOf(cluster.get(NAMESPACES as Resource, undefined, namespace)) !== undefined;
+    if (isService && !isTenant && annotations?.[HOST_IP] === undefined) return [];
+    const list = <T>(of: unknown): T[] => [...cluster.list(of as Resource)] as T[];
+    const servicePorts = (service: Service): BoundPort[] => boundPortsOf(onNodes(service, cluster));
+    const ingressPorts = (all: Ingress[]): readonly BoundPort[] =>
+      settingsOf(cluster)["services.load-balancer"] === "nodes" &&
+      managedIngresses(all, list<IngressClass>(INGRESSCLASSES)).length > 0
+        ? INGRESS_BINDINGS
+        : [];
+    const portsOf = (one: KubeObject) => (isService ? servicePorts(one as Service) : ingressPorts([one as Ingress]));
+    const kept = new Set(old && portsOf(old).map(formatBoundPort));
+    const added = portsOf(object).filter((port) => !kept.has(formatBoundPort(port)));
     if (added.length === 0) return [];
 
-    const isForeign = ({ metadata }: KubeObject): boolean => metadata.namespace !== object.metadata.namespace;
+    const isForeign = ({ metadata }: KubeObject): boolean => metadata.namespace !== namespace;
+    const isProxy = (service: Service): boolean => keyOf(service) === keyOf({ metadata: INGRESS_SERVICE });
     const services = list<Service>(SERVICES);
     const held = [
-      ...services
-        .filter((one) => isForeign(one) && keyOf(one) !== keyOf({ metadata: INGRESS_SERVICE }))
-        .flatMap(boundPortsOf),
-      ...(isService && managed(list<Ingress>(INGRESSES)).some(isForeign) ? INGRESS_BINDINGS : []),
+      ...services.filter((one) => isForeign(one) && !isProxy(one)).flatMap(servicePorts),
+      ...(isService ? ingressPorts(list<Ingress>(INGRESSES).filter(isForeign)) : []),
     ];
-    // A port that is published already takes nothing more from a program.
-    const published = services.flatMap(boundPortsOf);
+    // A port that is published already takes nothing more from a program. A tenant's own request proves nothing.
+    const published = services.filter((one) => !isTenant || isProxy(one)).flatMap(servicePorts);
+    const machines = list<Node>(NODES).map((node) => {
+      const { addresses = [], listeners = [] } = hostSocketsOf(node) ?? {};
+      // A node port occupies all addresses of a machine.
+      return { listeners, addresses: [...addressesOfNode(node), ...(isTenant && isService ? addresses : [])] };
+    });
     const hasListener = (port: BoundPort): boolean =>
       !published.some((one) => overlaps(one, port)) &&
-      list<Node>(NODES).some((node) => listenerOn(port, hostSocketsOf(node)?.listeners ?? [], addressesOfNode(node)));
-    return added.flatMap((port) => {
+      machines.some(({ addresses, listeners }) => listenerOn(port, listeners, addresses));
+    const conflicts = added.flatMap((port) => {
       const isHeld = held.some((one) => overlaps(one, port));
       if (!isHeld && !hasListener(port)) return [];
       const holder = isHeld ? "published by another namespace" : "in use by a program on a node";
-      return `${PORT_CONFLICT}port ${formatBoundPort(port)} is already ${holder}`;
+      return `port ${formatBoundPort(port)} is already ${holder}`;
     });
+    if (conflicts.length === 0 || !isTenant || dryRun) return conflicts.map((text) => PORT_CONFLICT + text);
+    const fix = isService ? "publish another port" : "an Ingress needs ports 80 and 443";
+    throw forbidden(resource, name, `${conflicts[0]}; ${fix}`);
   },
 };

@@ -203,27 +203,13 @@ describe("allocation", () => {
     await fixture.create(service("own", { externalIPs: ["192.0.2.21"], ports: [{ port: 80 }] }));
   });
 
-  it("rejects a new port of a load balancer that is in use on any node", async () => {
-    await fixture.create({ apiVersion: "v1", kind: "Namespace", metadata: { name: "b" } });
-    for (const [name, address, port] of [
-      ["older", "192.0.2.21", 81],
-      ["newer", "192.0.2.22", 82],
-    ] as const) {
-      const addresses = [{ type: "InternalIP", address }];
-      await fixture.create({ apiVersion: "v1", kind: "Node", metadata: { name }, status: { addresses } } as KubeObject);
-      await fixture.create(service(name, { type: "LoadBalancer", ports: [{ port }] }));
-      const status = { loadBalancer: { ingress: [{ ip: address }] } };
-      await patch({ ...at(SERVICES, name), subresource: "status" }, { status });
-    }
-    const spec = {
-      nodeName: "older",
-      containers: [{ name: "c", image: "i", ports: [{ containerPort: 80, hostPort: 83 }] }],
-    };
-    await fixture.create({ ...podNamed("p"), metadata: { name: "p", namespace: "b" }, spec } as KubeObject);
-    const use = (port: number) => patch(at(SERVICES, "older"), { spec: { ports: [{ port }] } });
-    await expect.soft(use(82)).rejects.toThrow("TCP port 82 of this address is already allocated to a Service");
-    await expect(use(83)).rejects.toThrow("TCP port 83 is in use as a pod's host port");
-    await use(84);
+  it("drops the addresses of a load balancer that changes its type", async () => {
+    await fixture.create(service("a", { type: "LoadBalancer", ports: [{ port: 80 }] }));
+    const status = { loadBalancer: { ingress: [{ ip: "192.0.2.21" }] } };
+    await patch({ ...at(SERVICES, "a"), subresource: "status" }, { status });
+    await patch(at(SERVICES, "a"), { spec: { type: "ClusterIP" } });
+    const { object } = await patch(at(SERVICES, "a"), { spec: { type: "LoadBalancer", loadBalancerClass: "x" } });
+    expect((object as Service).status?.loadBalancer).toEqual({});
   });
 
   it("limits the allocations of a Service", async () => {

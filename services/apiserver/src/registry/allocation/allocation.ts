@@ -19,7 +19,6 @@ import {
   externalPortKey,
   externalPorts,
   invalidAddress,
-  machinePortKeys,
 } from "./external-addresses.ts";
 import { deepEqual } from "../equality.ts";
 import { formatBlock, parseAddress } from "./ipv4.ts";
@@ -217,7 +216,9 @@ function keepAllocated(next: Service, current: Service | undefined): Service {
     return { ...port, nodePort: previous.nodePort };
   });
   if (ports !== undefined) spec.ports = ports;
-  return { ...next, spec };
+  // As in Kubernetes. Otherwise a Service that returns to this type with a class would keep its addresses for ever.
+  const dropsStatus = old?.type === "LoadBalancer" && spec.type !== "LoadBalancer";
+  return { ...next, spec, ...(dropsStatus && { status: { ...next.status, loadBalancer: {} } }) };
 }
 
 /** Clears fields that do not apply to the Service's new type, unless the update changed them. As in Kubernetes. */
@@ -304,17 +305,14 @@ function externalErrors(
     hostPorts ??= ranges.hostPorts();
     return (hostPorts.get(key) ?? service.metadata.namespace) !== service.metadata.namespace;
   };
-  const isOfOtherService = (value: string): boolean =>
-    !claims.isFree({ kind: "externalports", value }) && !before.some((one) => one.value === value);
   for (const port of externalPorts(service)) {
     const wanted: Claim = { kind: "externalports", value: externalPortKey(port) };
     if (before.some((one) => sameClaim(one, wanted))) continue;
     const error = reservedError(port, service, ranges);
-    const keys = machinePortKeys(port, current, ranges);
     if (error !== undefined) errors.push(error);
-    else if (keys.some(isHostPort)) {
+    else if (isHostPort(wanted.value)) {
       errors.push(invalidAddress(port, `${port.protocol} port ${port.port} is in use as a pod's host port`));
-    } else if (claims.isTaken(wanted) || keys.some((key) => key !== wanted.value && isOfOtherService(key))) {
+    } else if (claims.isTaken(wanted)) {
       errors.push(
         invalidAddress(port, `${port.protocol} port ${port.port} of this address is already allocated to a Service`),
       );

@@ -112,25 +112,6 @@ export function externalPortKey({ address, protocol, port }: Omit<ExternalPort, 
   return `${address}:${protocol.toLowerCase()}:${port}`;
 }
 
-/**
- * Returns the keys of the host ports that must be free before a Service can add an external port. A load balancer can
- * move between nodes, so a port added to one must be free on every machine. Newly assigned load balancer addresses are
- * skipped, because the controller checks them.
- */
-export function machinePortKeys(
-  wanted: ExternalPort,
-  current: Service | undefined,
-  cluster: ClusterAddresses,
-): string[] {
-  const machines = cluster.machines();
-  if (!machines.has(wanted.address)) return [];
-  if (wanted.field.startsWith("spec.")) return [externalPortKey(wanted)];
-  if (!current?.status?.loadBalancer?.ingress?.some(({ ip }) => ip === wanted.address)) return [];
-  return [...machines]
-    .flatMap((text) => parseIpv4(text) ?? [])
-    .map((address) => externalPortKey({ ...wanted, address }));
-}
-
 /** Returns an error if the address or port is reserved for the cluster's own use. */
 export function reservedError(
   wanted: ExternalPort,

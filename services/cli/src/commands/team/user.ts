@@ -44,7 +44,7 @@ Roles:
   admin   also grants access to the project, with RoleBindings
 
 The kubeconfig is printed once and not stored. With edit and admin, the project's pods lose access to
-their nodes (Pod Security "baseline"). The project gets a quota, and no further loopback ports,
+their nodes (Pod Security "baseline"). The project gets a quota, and no further fixed ports,
 external addresses or system priorities.
 
 Example:

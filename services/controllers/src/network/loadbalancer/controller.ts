@@ -1,6 +1,6 @@
-import { SERVICES, type Service, formatTime, keyOf } from "@trireme/api";
+import { SERVICES, type Pod, type Service, containersOf, formatTime, isPodTerminal, keyOf } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
-import { ANNOUNCED, SETTINGS_CONFIGMAP, announcedBy } from "@trireme/extensions";
+import { ANNOUNCED, SETTINGS_CONFIGMAP, announcedBy, grantsOf } from "@trireme/extensions";
 import {
   BY_SERVICE,
   type ControllerContext,
@@ -17,7 +17,7 @@ const KEY = "all";
 /** Retry interval for pending Services: not every change that frees a port is watched. */
 const RETRY_MS = 30_000;
 
-/** Assigns the nodes' addresses to Services of type LoadBalancer. */
+/** Allocates ports of the nodes, or addresses of a pool, to Services of type LoadBalancer. */
 export class LoadBalancerController implements ReconcilerSpec {
   readonly name = "loadbalancer";
   readonly workers = 1;
@@ -52,12 +52,18 @@ export class LoadBalancerController implements ReconcilerSpec {
 
   async reconcile(): Promise<Outcome | void> {
     const { caches, client, clock } = this.context;
+    let hostPorts: ReadonlyMap<string, readonly Pod[]> | undefined;
     const { updates, waiting } = decideLoadBalancers({
       services: caches.services.list(),
       nodes: caches.nodes.list(),
       setting: settingsIn(caches)["services.load-balancer"],
       endpointNodes: (service) => this.endpointNodes(service),
-      hostPortOwner: (service) => this.hostPortOwner(service),
+      hostPortOwner: ({ metadata }, port) => {
+        hostPorts ??= podsByHostPort(caches.pods.list());
+        const pod = hostPorts.get(port)?.find((one) => one.metadata.namespace !== metadata.namespace);
+        return pod && keyOf(pod);
+      },
+      grants: ({ metadata }) => grantsOf(caches.namespaces.get("", metadata.namespace ?? "")),
     });
     const reasons = new Map(waiting.map(({ reason, service }) => [service, reason]));
     let conflict: unknown;
@@ -68,7 +74,10 @@ export class LoadBalancerController implements ReconcilerSpec {
         const message = announcedBy(node);
         conditions.push({ type: ANNOUNCED, status: "True", reason: "NodeSelected", message, lastTransitionTime });
       }
-      const loadBalancer = { ingress: addresses.map((ip) => ({ ip, ipMode: "VIP" })) };
+      const ports = (service.spec.ports ?? []).map(({ port, protocol = "TCP" }) => ({ port, protocol }));
+      const loadBalancer = {
+        ingress: addresses.map((ip) => ({ ip, ipMode: "VIP", ...(node === undefined && { ports }) })),
+      };
       const status = { ...service.status, conditions, loadBalancer };
       const api = client.resource<Service>(SERVICES, service.metadata.namespace);
       try {
@@ -104,16 +113,16 @@ export class LoadBalancerController implements ReconcilerSpec {
     );
     return new Set(ready.flatMap(({ nodeName }) => nodeName ?? []));
   }
+}
 
-  /** Finds a pod in another namespace with a conflicting hostPort. The Service must not hijack that pod's traffic. */
-  private hostPortOwner({ metadata, spec }: Service): string | undefined {
-    const ports = new Set((spec.ports ?? []).map(({ port, protocol = "TCP" }) => `${port}/${protocol}`));
-    const owner = this.context.caches.pods.list().find(({ metadata: { namespace }, spec: { containers }, status }) => {
-      if (namespace === metadata.namespace || status?.phase === "Succeeded" || status?.phase === "Failed") return false;
-      return containers.some((container) =>
-        container.ports?.some(({ hostPort, protocol = "TCP" }) => hostPort && ports.has(`${hostPort}/${protocol}`)),
-      );
-    });
-    return owner === undefined ? undefined : keyOf(owner);
+/** Groups the pods that are not terminal by their host ports, such as `80/TCP`. */
+function podsByHostPort(pods: readonly Pod[]): Map<string, Pod[]> {
+  const groups = new Map<string, Pod[]>();
+  for (const pod of pods.filter((one) => !isPodTerminal(one))) {
+    for (const { hostPort, protocol = "TCP" } of containersOf(pod).flatMap(({ ports = [] }) => ports)) {
+      const port = `${hostPort}/${protocol}`;
+      if (hostPort) groups.set(port, [...(groups.get(port) ?? []), pod]);
+    }
   }
+  return groups;
 }

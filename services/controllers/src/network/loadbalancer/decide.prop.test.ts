@@ -21,11 +21,13 @@ it.each(["nodes", "192.0.2.1-192.0.2.3"])("%s: never assigns an address and port
           setting,
           endpointNodes: () => new Set<string>(),
           hostPortOwner: () => undefined,
+          grants: () => undefined,
         };
         for (const { service, addresses, node } of decideLoadBalancers(state).updates) {
           const announced = { type: ANNOUNCED, status: "True", reason: "", lastTransitionTime: "" };
           const conditions = node === undefined ? [] : [{ ...announced, message: announcedBy(node) }];
-          service.status = { loadBalancer: { ingress: addresses.map((ip) => ({ ip })) }, conditions };
+          const ports = node === undefined ? [{ port: service.spec.ports![0]!.port, protocol: "TCP" }] : [];
+          service.status = { loadBalancer: { ingress: addresses.map((ip) => ({ ip, ports })) }, conditions };
           const used = services.flatMap(socketsOf);
           expect(used).toEqual([...new Set(used)]);
         }

@@ -1,5 +1,5 @@
 import type { Node, Service } from "@trireme/api";
-import { ANNOUNCED, announcedBy } from "@trireme/extensions";
+import { ANNOUNCED, HOST_SOCKETS, announcedBy } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { type LoadBalancerState, decideLoadBalancers } from "./decide.ts";
 
@@ -11,12 +11,21 @@ const node = (name: string, address: string, status = "True", labels: Record<str
 interface Given extends Partial<Service["spec"]> {
   readonly has?: readonly string[];
   readonly port?: number;
+  /** The allocated TCP ports. */
+  readonly listed?: readonly number[];
 }
 
-const service = (name: string, { has = [], port = 80, ...spec }: Given = {}): Service => ({
+const service = (name: string, { has = [], port = 80, listed = [port], ...spec }: Given = {}): Service => ({
   metadata: { name, namespace: "default", creationTimestamp: "2026-01-01T00:00:00Z" },
   spec: { type: "LoadBalancer", ports: [{ port }], ...spec },
-  status: { loadBalancer: { ingress: has.map((ip) => ({ ip })) } },
+  status: {
+    loadBalancer: { ingress: has.map((ip) => ({ ip, ports: listed.map((one) => ({ port: one, protocol: "TCP" })) })) },
+  },
+});
+
+const deleted = (of: Service): Service => ({
+  ...of,
+  metadata: { ...of.metadata, deletionTimestamp: "2026-01-02T00:00:00Z" },
 });
 
 const nodes = [
@@ -35,6 +44,7 @@ function decide(services: readonly Service[], more: Partial<LoadBalancerState> =
     setting: "nodes",
     endpointNodes: () => new Set(),
     hostPortOwner: () => undefined,
+    grants: () => undefined,
     ...more,
   });
   return Object.fromEntries([
@@ -45,6 +55,15 @@ function decide(services: readonly Service[], more: Partial<LoadBalancerState> =
 
 const local = service("a", { externalTrafficPolicy: "Local" });
 const inUse = "port 80/TCP on the nodes is already in use by Service default/b";
+const removed = ["192.0.2.99"];
+const listening = (address: unknown): Partial<LoadBalancerState> => {
+  const annotations = {
+    [HOST_SOCKETS]: JSON.stringify({ addresses: [], listeners: [{ protocol: "tcp", address, port: 80 }] }),
+  };
+  return { nodes: [...nodes, { metadata: { name: "n5", annotations } }] };
+};
+const program = "port 80/TCP on the nodes is already in use by a program";
+const tenant = { grants: () => [] };
 const TABLE: readonly [name: string, services: Service[], expected: object, more?: Partial<LoadBalancerState>][] = [
   ["assigns the addresses of Ready nodes", [service("a")], { a: both }],
   ["changes nothing without need", [service("a", { has: both })], {}],
@@ -73,7 +92,7 @@ const TABLE: readonly [name: string, services: Service[], expected: object, more
   [
     "host ports of other namespaces are taken",
     [service("a")],
-    { "a waits": "a port of the Service conflicts with a host port of pod x/y" },
+    { "a waits": "port 80/TCP on the nodes is already in use by pod x/y" },
     { hostPortOwner: () => "x/y" },
   ],
   [
@@ -83,6 +102,63 @@ const TABLE: readonly [name: string, services: Service[], expected: object, more
     { endpointNodes: () => new Set(["n2", "n3"]) },
   ],
   ["Local without endpoints uses all nodes", [local], { a: both }],
+  ["a Service in deletion loses its ports", [deleted(service("a", { has: removed }))], { a: [] }],
+  [
+    "an older Service cannot move to an allocated port",
+    [service("a", { has: removed, listed: [81] }), service("b", { has: both })],
+    { a: [], "a waits": inUse },
+  ],
+  [
+    "a port stays allocated until it has left the status",
+    [
+      service("a"),
+      service("b", { has: both, port: 81, listed: [80] }),
+      deleted(service("c", { has: both, port: 82 })),
+      service("d", { port: 82 }),
+    ],
+    { "a waits": inUse, b: both, c: [], "d waits": "port 82/TCP on the nodes is already in use by Service default/c" },
+  ],
+  [
+    "a conflict of an added port leaves the other ports open",
+    [service("a", { has: both, listed: [81], ports: [{ port: 80 }, { port: 81 }] }), service("b", { has: both })],
+    { "a waits": inUse },
+  ],
+  ["a tenant's Service of 0.3.0 keeps its port", [service("a", { has: both, listed: [] })], { a: both }, tenant],
+  [
+    "the older of two Services of 0.3.0 keeps a port, unless it is in deletion or on no node",
+    [
+      service("c", { has: ["192.0.2.21"], listed: [] }),
+      service("b", { has: ["192.0.2.22"], listed: [] }),
+      service("a", { has: removed, listed: [] }),
+      deleted(service("0", { has: ["192.0.2.23"], listed: [] })),
+    ],
+    { 0: [], a: [], "a waits": inUse, b: both, c: [], "c waits": inUse },
+  ],
+  [
+    "a tenant needs a grant, also after it had an address of its own",
+    [service("a", { has: ["198.51.100.1"], listed: [] }), service("b", { port: 81 })],
+    { a: [], "a waits": "the namespace has no grant for 80/TCP", b: both },
+    { grants: () => ["81/TCP"] },
+  ],
+  [
+    "a tenant loses its port to a program",
+    [service("a", { has: both })],
+    { a: [], "a waits": program },
+    { ...tenant, ...listening("0.0.0.0") },
+  ],
+  ["a program on loopback takes no port", [service("a", { has: both })], {}, { ...tenant, ...listening("127.0.0.1") }],
+  [
+    "others keep their port beside a program, also of a malformed report",
+    [service("a", { has: both })],
+    {},
+    listening(7),
+  ],
+  [
+    "a tenant loses its port to a host port",
+    [service("a", { has: both })],
+    { a: [], "a waits": "port 80/TCP on the nodes is already in use by pod x/y" },
+    { ...tenant, hostPortOwner: () => "x/y" },
+  ],
 ];
 
 const pooled = (name: string, ip: string, by: string, spec: Given = {}): Service => ({
@@ -98,7 +174,7 @@ const pooled = (name: string, ip: string, by: string, spec: Given = {}): Service
 it("assigns addresses of a pool, each to one node until that fails", () => {
   const pool = (...services: Service[]): unknown => {
     const state = { services, nodes, setting: "198.51.100.1-198.51.100.3", endpointNodes: () => new Set<string>() };
-    const { updates, waiting } = decideLoadBalancers({ ...state, hostPortOwner: () => undefined });
+    const { updates, waiting } = decideLoadBalancers({ ...state, hostPortOwner: () => undefined, grants: () => [] });
     return [
       ...updates.map(({ addresses, node: by, service: { metadata } }) => [metadata.name, ...addresses, by].join(" ")),
       ...waiting.map(({ service: { metadata } }) => `${metadata.name} waits`),

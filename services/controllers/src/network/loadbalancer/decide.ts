@@ -8,7 +8,14 @@ import {
   keyOf,
   publishedIpv4,
 } from "@trireme/api";
-import { ANNOUNCED, announcedBy } from "@trireme/extensions";
+import {
+  ANNOUNCED,
+  addressesOfNode,
+  announcedBy,
+  hostSocketsOf,
+  isLoopback,
+  isShareablePort,
+} from "@trireme/extensions";
 import { allocateAddresses, portsOf } from "./pool.ts";
 
 /** Maximum number of address/port pairs per Service. The apiserver limits how many it allocates in one write. */
@@ -22,14 +29,16 @@ export interface LoadBalancerState {
   readonly setting: string;
   /** Returns the names of the nodes on which a Service has ready endpoints. */
   readonly endpointNodes: (service: Service) => ReadonlySet<string>;
-  /** Returns the key of a pod in another namespace whose hostPort conflicts with one of the Service's ports. */
-  readonly hostPortOwner: (service: Service) => string | undefined;
+  /** Returns the key of a pod in another namespace that has a port, such as `80/TCP`, as a hostPort. */
+  readonly hostPortOwner: (service: Service, port: string) => string | undefined;
+  /** Returns the grants of a Service's namespace, or undefined if it needs none. */
+  readonly grants: (service: Service) => readonly string[] | undefined;
 }
 
 interface Update {
   readonly service: Service;
   readonly addresses: readonly string[];
-  /** The node that announces the address. Set only for addresses from the pool. */
+  /** The node that announces the address. Set only for addresses from the pool; others allocate ports. */
   readonly node?: string;
 }
 
@@ -42,30 +51,62 @@ export interface LoadBalancerDecision {
 
 /** Assigns addresses to Services of type LoadBalancer. Pure. */
 export function decideLoadBalancers(state: LoadBalancerState): LoadBalancerDecision {
-  const released = state.services.filter((one) => one.spec.type !== "LoadBalancer" && addressesOf(one).length > 0);
-  const removals = released.map((service): Update => ({ service, addresses: [] }));
-  if (state.setting === "none") return { updates: removals, waiting: [] };
-  const services = state.services.filter(isManaged).toSorted(byPrecedence);
-  const { updates, waiting } = state.setting === "nodes" ? useNodes(services, state) : usePool(services, state);
-  return { updates: [...removals, ...updates], waiting };
+  const removals = (all: readonly Service[]): Update[] =>
+    all.filter((one) => addressesOf(one).length > 0).map((service) => ({ service, addresses: [] }));
+  const released = removals(state.services.filter(({ spec }) => spec.type !== "LoadBalancer"));
+  if (state.setting === "none") return { updates: released, waiting: [] };
+  const managed = state.services.filter(isManaged).toSorted(byPrecedence);
+  const services = managed.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
+  const deleted = managed.filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
+  const { updates, waiting } =
+    state.setting === "nodes"
+      ? useNodes(services, portOwners([...services, ...deleted], state), state)
+      : usePool(services, state);
+  return { updates: [...released, ...removals(deleted), ...updates], waiting };
 }
 
 /**
- * Assigns the addresses of Ready nodes. On a port conflict, a Service that already has addresses wins; otherwise the
- * older Service wins.
+ * Maps each allocated port of the nodes to its Service. A port stays allocated until it has left the status, whatever
+ * the spec says. Release 0.3.0 listed no ports there. Of two Services with the same port, the first one owns it.
  */
-function useNodes(services: readonly Service[], state: LoadBalancerState): LoadBalancerDecision {
+function portOwners(services: readonly Service[], { nodes }: LoadBalancerState): Map<string, Service> {
+  const addresses = new Set(nodes.flatMap(addressesOfNode));
+  const owners = new Map<string, Service>();
+  for (const service of services.toReversed()) {
+    const listed = listedPorts(service);
+    const isUnlisted = listed.length === 0 && addressesOf(service).some((one) => addresses.has(one));
+    for (const port of isUnlisted ? portsOf(service) : listed) owners.set(port, service);
+  }
+  return owners;
+}
+
+/** Allocates to each Service all of its new ports on the nodes or none, and assigns the addresses of Ready nodes. */
+function useNodes(
+  services: readonly Service[],
+  owners: Map<string, Service>,
+  state: LoadBalancerState,
+): LoadBalancerDecision {
   const updates: Update[] = [];
   const waiting: { service: Service; reason: string }[] = [];
-  const owners = new Map<string, string>();
+  const programs = programPorts(state.nodes);
   for (const service of services) {
-    const reason = conflictOf(service, owners, state);
+    const [ports, listed] = [portsOf(service), listedPorts(service)];
+    const conflicts = (port: string) => conflictOf(service, port, owners.get(port), programs, state) ?? [];
+    const [reason] = ports.flatMap(conflicts);
+    // A conflict of an added port does not close the other ports.
+    if (reason !== undefined && ports.some((port) => listed.includes(port)) && listed.flatMap(conflicts).length === 0) {
+      waiting.push({ service, reason });
+      continue;
+    }
     const addresses = reason === undefined ? nodeAddresses(service, state) : [];
-    if (reason === undefined) for (const port of portsOf(service)) owners.set(port, keyOf(service));
+    if (reason === undefined) for (const port of ports) owners.set(port, service);
     if (addresses.length === 0) waiting.push({ service, reason: reason ?? "no node is Ready" });
     // If no node is Ready, keep the previous addresses: nodes can still serve traffic without the control plane.
     const isKept = reason === undefined && addresses.length === 0;
-    const isCurrent = isEqual(addresses, addressesOf(service)) && announcerOf(service) === undefined;
+    const isCurrent =
+      isEqual(addresses, addressesOf(service)) &&
+      isEqual(reason === undefined ? ports : [], listed) &&
+      announcerOf(service) === undefined;
     if (!isKept && !isCurrent) updates.push({ service, addresses });
   }
   return { updates, waiting };
@@ -102,22 +143,39 @@ function usePool(services: readonly Service[], state: LoadBalancerState): LoadBa
 /** Returns the message of the {@link ANNOUNCED} condition, which identifies the announcing node. */
 const announcerOf = ({ status }: Service): string | undefined => findCondition(status, ANNOUNCED)?.message;
 
-/** Describes the Service's port conflict on the nodes, or returns undefined if there is none. */
+/**
+ * Returns why a Service cannot have a port of the nodes. A tenant needs a grant to get the port, and loses it to a
+ * program or a host port that appears later.
+ */
 function conflictOf(
   service: Service,
-  owners: ReadonlyMap<string, string>,
-  { hostPortOwner }: LoadBalancerState,
+  port: string,
+  owner: Service | undefined,
+  programs: ReadonlySet<string>,
+  state: LoadBalancerState,
 ): string | undefined {
-  const taken = portsOf(service).find((port) => owners.has(port));
-  if (taken !== undefined) return `port ${taken} on the nodes is already in use by Service ${owners.get(taken)}`;
-  const pod = addressesOf(service).length === 0 ? hostPortOwner(service) : undefined;
-  return pod === undefined ? undefined : `a port of the Service conflicts with a host port of pod ${pod}`;
+  const inUse = `port ${port} on the nodes is already in use by`;
+  if (owner !== undefined && owner !== service) return `${inUse} Service ${keyOf(owner)}`;
+  const grants = state.grants(service);
+  if (owner === undefined && grants?.includes(port) === false) return `the namespace has no grant for ${port}`;
+  if (grants !== undefined && programs.has(port)) return `${inUse} a program`;
+  const pod = owner === undefined || grants !== undefined ? state.hostPortOwner(service, port) : undefined;
+  return pod === undefined ? undefined : `${inUse} pod ${pod}`;
+}
+
+/** Returns the ports of the programs whose traffic a load balancer would take. Agents protect the shareable ports. */
+function programPorts(nodes: readonly Node[]): Set<string> {
+  const listeners = nodes
+    .flatMap((node) => hostSocketsOf(node)?.listeners ?? [])
+    .filter(({ address, port, protocol }) => !isLoopback(address) && !isShareablePort(protocol, port));
+  return new Set(listeners.map(({ port, protocol }) => `${port}/${protocol.toUpperCase()}`));
 }
 
 /** Whether this controller manages the Service. Setting `loadBalancerClass` selects a different implementation. */
-function isManaged({ metadata, spec }: Service): boolean {
-  return spec.type === "LoadBalancer" && !spec.loadBalancerClass && metadata.deletionTimestamp === undefined;
-}
+const isManaged = ({ spec }: Service): boolean => spec.type === "LoadBalancer" && !spec.loadBalancerClass;
+
+const listedPorts = ({ status }: Service): string[] =>
+  (status?.loadBalancer?.ingress?.[0]?.ports ?? []).map(({ port, protocol }) => `${port}/${protocol}`);
 
 const addressesOf = ({ status }: Service): string[] =>
   (status?.loadBalancer?.ingress ?? []).map(({ hostname, ip }) => ip ?? hostname ?? "");

@@ -2,6 +2,7 @@ import type { EndpointSlice, Ipv4, Ipv4Cidr, Service } from "@trireme/api";
 import { HOST_IP } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { foreignListeners, freePorts } from "../network/host-sockets.ts";
+import { relayedPorts } from "./ipv6-ports.ts";
 import { loopbackRoutes } from "./loopback-ports.ts";
 import { serviceTable } from "./render.ts";
 import { portRules } from "./service-rules.ts";
@@ -53,4 +54,23 @@ it("listens on loopback, but never on the ports of sshd and the cluster", () => 
     "127.0.0.1:80",
     "127.0.0.2:81",
   ]);
+});
+
+it("serves only the allocated ports of a load balancer, also if its status names a removed node", () => {
+  const frozen = service(80);
+  frozen.spec.ports = [{ port: 80 }, { port: 81 }, { port: 81, protocol: "UDP" }];
+  frozen.status = { loadBalancer: { ingress: [{ ip: "172.30.0.99", ports: [{ port: 81, protocol: "TCP" }] }] } };
+  const rules = portRules([frozen], [], "n1", { ...network, loadBalancer: "nodes" });
+  const served = rules.filter(({ loadBalancerIPs }) => loadBalancerIPs.includes(OWN));
+  expect(served).toMatchObject([{ port: 81, protocol: "tcp" }]);
+  expect(loopbackRoutes([frozen])).toMatchObject([{ port: 81, protocol: "tcp" }]);
+  expect([...relayedPorts([frozen], [], []).keys()]).toEqual([81]);
+});
+
+it.each([
+  [OTHER, [OTHER, OWN]],
+  ["172.30.0.99", ["172.30.0.99"]],
+])("serves a status with %s and without ports on all nodes only if it names a node", (ip, expected) => {
+  const old = { ...service(80), status: { loadBalancer: { ingress: [{ ip }] } } };
+  expect(portRules([old], [], "n1", { ...network, loadBalancer: "nodes" })[0]!.loadBalancerIPs).toEqual(expected);
 });

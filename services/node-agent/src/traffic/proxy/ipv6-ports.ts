@@ -7,22 +7,23 @@ import {
   isClusterPort,
   isPodTerminal,
 } from "@trireme/api";
-import { ANNOUNCED, INGRESS_SERVICE } from "@trireme/extensions";
+import { ANNOUNCED, INGRESS_SERVICE, isAllocated } from "@trireme/extensions";
 import { sourceRangesOf } from "./service-rules.ts";
 
 const isIngress = ({ metadata }: Service): boolean =>
   metadata.namespace === INGRESS_SERVICE.namespace && metadata.name === INGRESS_SERVICE.name;
 
-/** Whether a load balancer has the nodes' own addresses, and accepts all clients. */
-export function isOnNodes(service: Service): boolean {
+/** Whether a load balancer has a port on the nodes' own addresses, and accepts all clients. */
+export function isOnNodes(service: Service, port: ServicePort): boolean {
   const { spec, status } = service;
   if (spec.type !== "LoadBalancer" || spec.loadBalancerClass || sourceRangesOf(service) !== undefined) return false;
-  return (status?.loadBalancer?.ingress ?? []).length > 0 && findCondition(status, ANNOUNCED) === undefined;
+  if (findCondition(status, ANNOUNCED) !== undefined) return false;
+  return (status?.loadBalancer?.ingress ?? []).length > 0 && isAllocated(service, port);
 }
 
 /** Returns the ports on which the ingress proxy accepts IPv6 clients. Pure. */
 export function ingressIpv6Ports(service: Service | undefined): number[] {
-  return service !== undefined && isOnNodes(service) ? (service.spec.ports ?? []).map(({ port }) => port) : [];
+  return service?.spec.ports?.filter((port) => isOnNodes(service, port)).map(({ port }) => port) ?? [];
 }
 
 /**
@@ -40,7 +41,7 @@ export function relayedPorts(
     if (isIngress(service) || (service.spec.type !== "NodePort" && service.spec.type !== "LoadBalancer")) continue;
     for (const port of service.spec.ports ?? []) {
       if ((port.protocol ?? "TCP") !== "TCP" || !isOpenToAll(service, port, policies)) continue;
-      for (const number of [port.nodePort, isOnNodes(service) ? port.port : undefined]) {
+      for (const number of [port.nodePort, isOnNodes(service, port) ? port.port : undefined]) {
         if (number && !isClusterPort("tcp", number)) ports.set(number, service);
       }
     }

@@ -18,11 +18,13 @@ export function loopbackRoutes(services: readonly Service[]): Route[] {
   return byAge(services.filter((service) => loopbackPortsOf(service).length > 0)).flatMap((service) => {
     const { spec } = service;
     const host = parseIpv4(spec.clusterIP);
-    if (host === undefined || (spec.type === "LoadBalancer" && !isOnNodes(service))) return [];
-    return loopbackPortsOf(service).map(({ index, ...bound }) => ({
-      ...bound,
-      namespace: service.metadata.namespace ?? "",
-      target: { host, port: spec.ports![index]!.port },
-    }));
+    if (host === undefined) return [];
+    return loopbackPortsOf(service)
+      .filter(({ index }) => spec.type !== "LoadBalancer" || isOnNodes(service, spec.ports![index]!))
+      .map(({ index, ...bound }) => ({
+        ...bound,
+        namespace: service.metadata.namespace ?? "",
+        target: { host, port: spec.ports![index]!.port },
+      }));
   });
 }

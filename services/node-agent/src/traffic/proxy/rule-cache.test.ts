@@ -87,7 +87,7 @@ function randomSlice(id: number, random: (limit: number) => number): EndpointSli
 
 it("serves a load balancer at the node's own address if that is behind the external one, or the node is not Ready", () => {
   const spec = { type: "LoadBalancer", clusterIP: "10.96.0.9", ports: [{ port: 80 }] };
-  const status = { loadBalancer: { ingress: [{ ip: "203.0.113.7" }] } };
+  const status = { loadBalancer: { ingress: [{ ip: "203.0.113.7", ports: [{ port: 80, protocol: "TCP" }] }] } };
   const service = { metadata: { namespace: "default", name: "web" }, spec, status } as Service;
   const cache = new RuleCache();
   const addressesWith = (more: object): unknown =>

@@ -10,7 +10,7 @@ import {
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { ALL_PORTS, HOST_IP, isShareablePort } from "@trireme/extensions";
+import { ALL_PORTS, HOST_IP, isAllocated, isShareablePort } from "@trireme/extensions";
 import type { Target } from "./endpoints.ts";
 import { endpointsOf, podAddressesOf, preferredEndpoints } from "./endpoints.ts";
 import type { Report } from "./fault.ts";
@@ -112,7 +112,9 @@ export function portRules(
         port: number,
         ...(nodePort === undefined ? {} : { nodePort }),
         externalIPs: externalIPs.filter((ip) => claims.takeExternalPort(service, ip, protocol, number)),
-        loadBalancerIPs: loadBalancerIPs.filter((ip) => claims.takeExternalPort(service, ip, protocol, number)),
+        loadBalancerIPs: loadBalancerIPs.filter(
+          (ip) => isAllocated(service, port) && claims.takeExternalPort(service, ip, protocol, number),
+        ),
         ...(poolIPs.length === 0 ? {} : { poolIPs }),
         ...(sourceRanges === undefined ? {} : { sourceRanges }),
         affinitySeconds: affinityOf(service),
@@ -147,15 +149,18 @@ export function outsideAddresses(service: Service, network: NodeNetwork): string
 
 /**
  * Returns the load balancer ingress IPs, except those with `ipMode: Proxy`. The node's own address is added if packets
- * for its external address arrive with it, and if the port is open on all nodes. The status lists only Ready nodes, but
- * a node whose agent is slow must keep serving.
+ * for its external address arrive with it, and if the Service has ports on all nodes. The status lists only Ready nodes,
+ * but a node whose agent is slow must keep serving.
  */
 function loadBalancerAddresses({ spec, status }: Service, network: NodeNetwork, canServe = true): string[] {
-  const { address, externalAddress, isExcluded, loadBalancer } = network;
+  const { address, externalAddress, isExcluded, loadBalancer, nodes } = network;
   if (spec.type !== "LoadBalancer") return [];
-  const ips = (status?.loadBalancer?.ingress ?? []).flatMap(({ ip, ipMode }) => (ip && ipMode !== "Proxy" ? [ip] : []));
+  const ingress = status?.loadBalancer?.ingress ?? [];
+  const ips = ingress.flatMap(({ ip, ipMode }) => (ip && ipMode !== "Proxy" ? [ip] : []));
   if (address === undefined || ips.length === 0 || ips.includes(address)) return ips;
-  const isOnAllNodes = loadBalancer === "nodes" && !spec.loadBalancerClass;
+  // Release 0.3.0 listed no allocated ports.
+  const hasPorts = ingress.some(({ ip, ports }) => ports?.length || nodes.some((one) => one === ip));
+  const isOnAllNodes = hasPorts && loadBalancer === "nodes" && !spec.loadBalancerClass;
   return (isOnAllNodes && canServe && !isExcluded) || ips.includes(externalAddress ?? "") ? [...ips, address] : ips;
 }
 
