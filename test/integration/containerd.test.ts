@@ -2,6 +2,7 @@
 // containerd with a node's configuration, and an image whose labels address the restart monitor.
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { sleep } from "@trireme/base";
+import { PART_OF_LABEL, POD_FQDN } from "@trireme/extensions";
 import { inspectPrograms, isOlder, processIdOf, writePidFile, writeRunFiles } from "@trireme/machine";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Agent, podOf } from "./agent-process.ts";
@@ -101,6 +102,20 @@ describe("a node's containerd", () => {
       expect(readFileSync(`${host.dir}/out/${name}`, "utf8").trim()).toBe(expected);
     },
   );
+
+  it("gives a compose service its domain and Docker's marker file", async () => {
+    const container = {
+      command: ["sh", "-c", "echo $(hostname -f) $(ls /.dockerenv) >/out/compose"],
+      volumeMounts: [{ name: "out", mountPath: "/out" }],
+    };
+    const volumes = [{ name: "out", hostPath: { path: `${host.dir}/out`, type: "DirectoryOrCreate" } }];
+    const pod = podOf("mail", container, { enableServiceLinks: false, restartPolicy: "Never", volumes });
+    pod.metadata.labels = { [PART_OF_LABEL]: "default" };
+    pod.metadata.annotations = { [POD_FQDN]: "mail.shop.test" };
+    agent.send({ op: "put", pod });
+    await expect.poll(() => agent.statuses.get("mail")?.phase).toBe("Succeeded");
+    expect(readFileSync(`${host.dir}/out/compose`, "utf8")).toBe("mail.shop.test /.dockerenv\n");
+  });
 
   it("is terminated for a restart if it has the configuration of an older release", async () => {
     const { address, containerd, dir } = host;

@@ -1,5 +1,5 @@
 import type { PodSpec } from "@trireme/api";
-import { ALL_PORTS, DNS_ALIASES, POD_ADDRESSES } from "@trireme/extensions";
+import { ALL_PORTS, DNS_ALIASES, POD_ADDRESSES, POD_FQDN } from "@trireme/extensions";
 import { MAX_PORTS } from "../load/short-syntax.ts";
 import { dnsLabel, serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
@@ -104,7 +104,7 @@ function mentionedPorts({ project }: Context, names: ReadonlyMap<string, string>
 }
 
 /** Converts the keys that configure the pod's own network and resolver. */
-export function convertResolver({ target }: Context, service: Service): void {
+export function convertResolver({ isPortable, target }: Context, service: Service): void {
   const { note, pod, source } = service;
   const mode = source.given("network_mode")?.text ?? "bridge";
   if (mode === "host") {
@@ -118,6 +118,7 @@ export function convertResolver({ target }: Context, service: Service): void {
   }
   const hostname = source.given("hostname")?.text;
   if (hostname !== undefined) pod.spec.hostname = dnsLabel(hostname.split(".")[0]!);
+  if (hostname?.includes(".") && !isPortable) pod.annotations[POD_FQDN] = hostname;
   if (hostname !== undefined && hostname !== pod.spec.hostname)
     note("hostname", "adapted", `the host name is ${pod.spec.hostname}`);
 

@@ -1,6 +1,6 @@
 import { type Node, type Pod, type Service, internalIpv4, isNodeReady, parseIpv4 } from "@trireme/api";
 import { fqdnOf, hostnameOf } from "../model/spec/cri-config.ts";
-import { ALL_PORTS, DNS_ALIASES, NAME_LABEL, ONE_OFF, WARM_UP_SECONDS } from "@trireme/extensions";
+import { ALL_PORTS, DNS_ALIASES, NAME_LABEL, ONE_OFF, POD_FQDN, WARM_UP_SECONDS } from "@trireme/extensions";
 import { isComposePod } from "../model/spec/run-as.ts";
 
 /** Renders a pod's /etc/hosts as kubelet does. `nodeHosts` is the node's own file, used for host-network pods. */
@@ -23,7 +23,8 @@ export function hostsFile(
         "fe00::2\tip6-allrouters",
       ];
   const name = hostnameOf(pod);
-  const full = fqdnOf(pod, clusterDomain);
+  const requested = pod.metadata.annotations?.[POD_FQDN] ?? "";
+  const full = isWord(requested) ? requested : fqdnOf(pod, clusterDomain);
   if (ip !== "" && !pod.spec.hostNetwork)
     lines.push(`${ip}\t${[...(full === undefined ? [] : [full]), name].join(" ")}`);
   // The name of a compose service resolves to its Service elsewhere, but a server cannot listen on that address.

@@ -131,6 +131,18 @@ describe("named volumes", () => {
     expect(refusal(() => applied({ db: "volumes: [a:/d]" }, { volumes }))).toContain(text);
   });
 
+  it("keeps a tmpfs in memory, unless pods share it or it has a claim", () => {
+    const volumes = "a: {driver_opts: {type: tmpfs, device: tmpfs, o: 'size=8m,uid=1'}}";
+    const db = "volumes: [a:/d]";
+    const alone = applied({ db }, { volumes });
+    expect(namesIn(alone)).toEqual([]);
+    expect(templateOf(alone).spec?.volumes).toContainEqual(
+      expect.objectContaining({ emptyDir: { medium: "Memory", sizeLimit: "8Mi" } }),
+    );
+    for (const web of [db, "volumes_from: [db]"]) expect(namesIn(applied({ db, web }, { volumes }))).toEqual(["a"]);
+    expect(namesIn(applied({ db }, { volumes, after: applied({ db }) }))).toEqual(["a"]);
+  });
+
   it("binds the folder that driver_opts names", () => {
     const volumes = "a: {driver_opts: {type: none, o: bind, device: /mnt/a}}";
     expect(applied({ db: "volumes: [a:/d]" }, { volumes, machine: HERE }).volumes).toMatchObject([
@@ -385,6 +397,11 @@ describe("a folder that the project has been given", () => {
     // On another machine, the path comes from the claim.
     expect(changes(applied(writer, { files: ROWS, after: written }), true)).toEqual([]);
   });
+});
+
+it("keeps the domain of a hostname", () => {
+  const { metadata } = templateOf(applied({ db: "hostname: mail.shop.test" }));
+  expect(metadata?.annotations).toMatchObject({ "trireme.dev/fqdn": "mail.shop.test" });
 });
 
 it("keeps the hostname of replicas with anonymous volumes", () => {

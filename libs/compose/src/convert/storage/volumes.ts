@@ -159,7 +159,9 @@ function volumeOf(context: Context, service: Service, item: Listed, hasNested: b
   const subPath = mount.given("volume.subpath")?.text;
   const seed = mount.isTrue("volume.nocopy") || subPath ? undefined : { imagePath: target };
   const reference = mount.given("source");
-  const volume = reference ? namedClaim(context, service, reference) : anonymousVolume(context, service, item);
+  const volume = reference
+    ? (memoryVolume(context, service, reference) ?? namedClaim(context, service, reference))
+    : anonymousVolume(context, service, item);
   return { volume: volume ?? addVolume(pod, unnamed, { emptyDir: {} }), subPath, seed };
 }
 
@@ -232,6 +234,24 @@ export function volumeIdentity(composeName: string, key: string, definition: Val
     ? `volume:${dockerVolume.slice(composeName.length + 1)}`
     : `docker:${dockerVolume}`;
   return { dockerVolume, source };
+}
+
+/** Adds a named volume of the type tmpfs, unless it has a claim already or several pods may share it. */
+function memoryVolume(context: Context, { note, pod, source }: Service, reference: Value): string | undefined {
+  const key = reference.text;
+  const definition = definitionOf(context.project.root, "volumes", reference);
+  if (definition.given("driver_opts.type")?.text !== "tmpfs" || isReplicated(source)) return undefined;
+  const identity = volumeIdentity(context.project.composeName, key, definition).source;
+  const mayMount = (other: Value): boolean =>
+    other.list("volumes_from").length > 0 || other.list("volumes").some((mount) => mount.get("source")?.text === key);
+  const isShared = [...context.services.values()].some((one) => one.pod !== pod && mayMount(one.source));
+  if (isShared || context.existing.some(({ sources }) => sources[0] === identity)) return undefined;
+  const options = definition.given("driver_opts.o");
+  const size = /(?:^|,)size=(\w+)(?:,|$)/.exec(options?.text ?? "")?.[1];
+  context.report.noteFor(`volumes.${key}`, definition)("driver_opts", "adapted", "only the option size applies");
+  note("volumes", "adapted", `${key}: in memory, and lost with the pod`, reference);
+  const emptyDir = { medium: "Memory", ...(size && { sizeLimit: quantityOf(options!.with(size)) }) };
+  return addVolume(pod, dnsLabel(`${key}-${checksum(key)}`), { emptyDir });
 }
 
 function namedClaim(context: Context, service: Service, reference: Value): Claim {

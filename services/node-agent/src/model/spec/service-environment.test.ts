@@ -1,4 +1,5 @@
 import type { Pod, Service } from "@trireme/api";
+import { PART_OF_LABEL } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { serviceEnvironment } from "./service-environment.ts";
 
@@ -43,6 +44,14 @@ describe("serviceEnvironment", () => {
       MY_DB_PORT_53_UDP_PORT: "53",
       MY_DB_PORT_53_UDP_ADDR: "10.96.0.9",
     });
+  });
+
+  it("is empty for a compose service, unless it has a token", () => {
+    const metadata = { name: "p", namespace: "shop", labels: { [PART_OF_LABEL]: "shop" } };
+    const sizeWith = (automountServiceAccountToken: boolean): number =>
+      serviceEnvironment({ ...pod({ enableServiceLinks: false, automountServiceAccountToken }), metadata }, services)
+        .size;
+    expect([sizeWith(false), sizeWith(true)]).toEqual([0, 8]);
   });
 
   it("contains only the API without service links, unless the namespace has a Service `kubernetes`", () => {

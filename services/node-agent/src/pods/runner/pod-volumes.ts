@@ -6,6 +6,7 @@ import type { DeepPartial, Mount } from "@trireme/cri";
 import { EMPTY_TMPFS } from "@trireme/extensions";
 import { mountTmpfs, unmountAll } from "../../storage/volumes/mounts.ts";
 import { mountsOf } from "../../model/spec/cri-config.ts";
+import { isComposePod } from "../../model/spec/run-as.ts";
 import type { BlockDevice } from "../../model/spec/devices.ts";
 import type { RuntimePod } from "../../model/facts.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
@@ -55,6 +56,8 @@ export class PodVolumes {
     const uid = pod.metadata.uid ?? "";
     const files = {
       "/etc/hosts": await this.writeHosts(pod, podIP),
+      // Programs detect a container by this file of Docker.
+      ...(isComposePod(pod) && { "/.dockerenv": await volumes.writeFile(uid, "dockerenv", "") }),
       [container.terminationMessagePath ?? TERMINATION_PATH]: await volumes.writeFile(
         uid,
         terminationFile(container.name, attempt),
