@@ -56,7 +56,7 @@ it("listens on loopback, but never on the ports of sshd and the cluster", () => 
   ]);
 });
 
-it("serves only the allocated ports of a load balancer, also if its status names a removed node", () => {
+it("serves only the allocated ports of a load balancer, even if its status names a removed node", () => {
   const frozen = service(80);
   frozen.spec.ports = [{ port: 80 }, { port: 81 }, { port: 81, protocol: "UDP" }];
   frozen.status = { loadBalancer: { ingress: [{ ip: "172.30.0.99", ports: [{ port: 81, protocol: "TCP" }] }] } };
