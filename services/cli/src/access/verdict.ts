@@ -8,10 +8,18 @@ const MAX_PROBLEMS = 20;
 const TOO_OLD = "this cluster is too old to report its health; `tri why -A` checks its services";
 
 /** Returns the cluster's verdict on one namespace, or on all. */
-export async function readVerdict(client: ApiClient, namespace: string | undefined): Promise<Verdict> {
+export function readVerdict(client: ApiClient, namespace: string | undefined): Promise<Verdict> {
+  const request = client.resource<HealthReport>(HEALTHREPORTS, namespace).list();
+  return verdictFrom(
+    client,
+    request.then(({ items }) => items),
+  );
+}
+
+async function verdictFrom(client: ApiClient, reports: Promise<readonly HealthReport[]>): Promise<Verdict> {
   try {
-    const [{ items }, controllers] = await Promise.all([
-      client.resource<HealthReport>(HEALTHREPORTS, namespace).list(),
+    const [items, controllers] = await Promise.all([
+      reports,
       ignoring("Forbidden", client.resource<ComponentStatus>(COMPONENTSTATUSES).get("controller-manager")),
     ]);
     return controllers?.conditions?.[0]?.status === "False" ? unknownVerdict(NO_LEADER) : verdictOf(items);
@@ -33,11 +41,11 @@ export function formatVerdict({ state, summary, problems }: Verdict, paint: Pain
 /** Returns the lines that `ps` and `why` add to their output, without the fixes that start with `command`. */
 export async function readProblems(
   client: ApiClient,
-  namespace: string | undefined,
+  reports: Promise<readonly HealthReport[]>,
   paint: Paint,
   command?: string,
 ): Promise<string[]> {
-  const verdict = await readVerdict(client, namespace);
+  const verdict = await verdictFrom(client, reports);
   if (verdict.summary === NO_LEADER) return formatVerdict(verdict, paint);
   const problems = verdict.problems.map((one) => (command && one.fix?.startsWith(command) ? { ...one, fix: "" } : one));
   return formatProblems(problems, paint);

@@ -30,10 +30,25 @@ interface Projects {
   readonly current?: string;
 }
 
+/** Returns the namespace that `-n` names, or else the context. A context with `default` names none. */
+export function namedNamespace(access: Access, { namespace }: Selection): string | undefined {
+  return namespace ?? (access.namespace === "default" ? undefined : access.namespace);
+}
+
+/** Returns the {@link namedNamespace}, or else the project of the working directory, or else `default`. */
+export async function selectedNamespace(access: Access, selection: Selection): Promise<string> {
+  return namedNamespace(access, selection) ?? (await folderProject()) ?? "default";
+}
+
+/** Loads the compose library on demand, because most commands do not need it. */
+async function folderProject(): Promise<string | undefined> {
+  return (await import("../compose/read.ts")).currentProject();
+}
+
 export function createScope(access: Access, selection: Selection): Scope {
   const { namespace, allNamespaces = false, selector, fieldSelector } = selection;
-  const isOfContext = !allNamespaces && namespace === undefined && access.namespace !== "default";
-  const isSelected = allNamespaces || namespace !== undefined || isOfContext;
+  const isSelected = allNamespaces || namedNamespace(access, selection) !== undefined;
+  const isOfContext = isSelected && !allNamespaces && namespace === undefined;
   let found: Promise<Projects> | undefined;
   const lookUp = async (): Promise<Projects> => (isSelected ? { names: [] } : (found ??= findProjects(access)));
   return {
@@ -48,7 +63,7 @@ export function createScope(access: Access, selection: Selection): Scope {
 
 /** Returns the project of the working directory if the context selects its namespace. */
 async function ownProject({ namespace }: Access): Promise<string | undefined> {
-  return (await import("../compose/read.ts")).currentProject() === namespace ? namespace : undefined;
+  return (await folderProject()) === namespace ? namespace : undefined;
 }
 
 /** Returns the compose projects of the cluster, or undefined if the caller may not list namespaces. */
@@ -74,7 +89,7 @@ function isLabelled({ metadata: { name, namespace = name, labels } }: KubeObject
 
 async function findProjects(access: Access): Promise<Projects> {
   const names = await listProjects(access);
-  const current = names?.length === 0 ? undefined : (await import("../compose/read.ts")).currentProject();
+  const current = names?.length === 0 ? undefined : await folderProject();
   if (current === undefined) return { names: names ?? [] };
   if (names === undefined || names.includes(current)) return { names: [current], current };
   // Do not fall back to a service of the same name in another project.

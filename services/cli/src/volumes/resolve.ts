@@ -14,7 +14,7 @@ import { type Access, ignoreNotFound } from "../access/access.ts";
 import { convertProject, currentProject, readProject } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
 import { listWorkloads } from "../objects/resolve.ts";
-import { createScope, ignoreForbidden } from "../objects/scope.ts";
+import { createScope, ignoreForbidden, selectedNamespace } from "../objects/scope.ts";
 import type { ClaimRef } from "./copy-pod.ts";
 import { claimsOf, mountsOf, podSpecOf, serviceOf } from "./mounts.ts";
 
@@ -76,11 +76,6 @@ function claimsNamed(word: string, claims: readonly string[], objects: readonly 
   return [claim, ...others];
 }
 
-/** Returns the namespace that the context selects, or else the project of the working directory. */
-export function defaultNamespace({ namespace }: Access): string {
-  return namespace === "default" ? (currentProject() ?? namespace) : namespace;
-}
-
 /**
  * Finds a claim in the given namespace or the default one. With `mayBeNew` it
  * need not exist, and the compose file also counts if it has not been applied yet.
@@ -91,7 +86,7 @@ export async function findVolume(
   options: { readonly namespace?: string | undefined; readonly mayBeNew?: boolean; readonly mayBeSeveral?: boolean },
 ): Promise<FoundVolume> {
   const { client } = access;
-  const namespace = options.namespace ?? defaultNamespace(access);
+  const namespace = await selectedNamespace(access, options);
   const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
   const existing = items.map(({ metadata }) => metadata.name);
   const live = await listWorkloads(createScope(access, { namespace }));

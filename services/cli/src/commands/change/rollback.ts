@@ -3,6 +3,7 @@ import type { Access } from "../../access/access.ts";
 import { isCompose } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
 import { printLine } from "../../objects/output.ts";
+import { namedNamespace } from "../../objects/scope.ts";
 import { createProgress } from "../../progress.ts";
 import { deploy, planDeploy } from "../../project/deploy.ts";
 import {
@@ -66,8 +67,8 @@ export function rollbackCommand(): Command {
   });
 }
 
-function projectOf({ namespace }: Access, { file = isCompose(".") ? ["."] : [] }: RollbackOptions): string {
-  const name = readSource(file, {}).projectName ?? (namespace === "default" ? undefined : namespace);
+function projectOf(access: Access, { file = isCompose(".") ? ["."] : [] }: RollbackOptions): string {
+  const name = readSource(file, {}).projectName ?? namedNamespace(access, {});
   if (name !== undefined) return name;
   throw cliError("usage", "no project is named", { fix: "name one, or a compose file with -f" });
 }

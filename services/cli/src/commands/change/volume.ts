@@ -2,11 +2,11 @@ import { backUpClaims, moveClaims, moveToClass, planRestore, restoreClaims, save
 import { Command } from "commander";
 import { cliError } from "../../errors/problem.ts";
 import { printLine, printNote, printable } from "../../objects/output.ts";
-import { ignoreForbidden } from "../../objects/scope.ts";
+import { ignoreForbidden, selectedNamespace } from "../../objects/scope.ts";
 import { createProgress, formatBytes } from "../../progress.ts";
 import { openDestination, openSource } from "../../volumes/endpoints.ts";
 import { describeVolumes, listVolumes } from "../../volumes/list.ts";
-import { createClaim, defaultNamespace, findVolume } from "../../volumes/resolve.ts";
+import { createClaim, findVolume } from "../../volumes/resolve.ts";
 import { describeSnapshots, movedClaims } from "../../volumes/restore.ts";
 import { exportVolume, importVolume } from "../../volumes/transfer.ts";
 import { withClient } from "../options/access-options.ts";
@@ -47,7 +47,7 @@ export function volumeCommand(): Command {
         const { client } = access;
         const volumes =
           (await ignoreForbidden(listVolumes(client, options.namespace))) ??
-          (await listVolumes(client, options.namespace ?? defaultNamespace(access)));
+          (await listVolumes(client, await selectedNamespace(access, options)));
         process.stdout.write(describeVolumes(volumes, Date.now()));
       }),
     ),

@@ -5,6 +5,7 @@ import { verificationOf, verificationText } from "@trireme/extensions";
 import { Command } from "commander";
 import { CliError, type Problem, cliError } from "../../errors/problem.ts";
 import { printLine } from "../../objects/output.ts";
+import { namedNamespace } from "../../objects/scope.ts";
 import { createProgress } from "../../progress.ts";
 import { reportingInterrupt } from "../../project/release.ts";
 import { withClient } from "../options/access-options.ts";
@@ -18,8 +19,9 @@ export function verifyCommand(): Command {
     .argument("[project]", "the project (default: that of -n or of the kubeconfig, or else all with volumes)");
   return withScope(command).action((given: string | undefined) => {
     const options = command.optsWithGlobals<ScopeOptions>();
-    return withClient(options, async ({ client, namespace }) => {
-      const project = given ?? options.namespace ?? (namespace === "default" ? undefined : namespace);
+    return withClient(options, async (access) => {
+      const { client } = access;
+      const project = given ?? namedNamespace(access, options);
       await verifyBackups(client, project === undefined ? await projectsWithData(client) : [project]);
     });
   });

@@ -6,7 +6,6 @@ import { isImageName, projectImageName, projectOfImage } from "@trireme/extensio
 import { type Machine, isNode, readHostFile } from "@trireme/machine";
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
-import { currentProject } from "../../compose/read.ts";
 import { requireRootFor } from "../../doctor/root.ts";
 import { cliError } from "../../errors/problem.ts";
 import { ImageApi } from "../../images/image-api.ts";
@@ -24,6 +23,7 @@ import { buildImages, imageFolders } from "../../local/folder-images.ts";
 import { holdFileOf } from "../../local/processes.ts";
 import { readCluster } from "../../local/state.ts";
 import { importImages } from "../../machine/images.ts";
+import { selectedNamespace } from "../../objects/scope.ts";
 import { type Progress, createProgress, formatBytes } from "../../progress.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ClusterOption, dataDirOption, withCluster } from "../options/cluster-option.ts";
@@ -70,7 +70,7 @@ function pushCommand(): Command {
       const { client } = access;
       const progress = createProgress();
       const target = await (namespace === undefined
-        ? defaultTarget(client, () => projectOf(access), progress)
+        ? defaultTarget(client, () => selectedNamespace(access, options), progress)
         : projectTarget(client, namespace, progress));
       const pushed: string[] = [];
       const push = (source: Source): Promise<void> =>
@@ -88,15 +88,10 @@ function pushCommand(): Command {
   });
 }
 
-/** Returns the project of a user without administrator rights. */
-function projectOf({ namespace }: Access): string {
-  return namespace === "default" ? (currentProject() ?? namespace) : namespace;
-}
-
 /** Returns the images of the selected project, or undefined if an administrator selects none. */
 async function projectImages(access: Access, { namespace }: ScopeOptions): Promise<ImageApi | undefined> {
   if (namespace === undefined && (await isImageAdministrator(access.client))) return undefined;
-  return new ImageApi(access.client, namespace ?? projectOf(access));
+  return new ImageApi(access.client, await selectedNamespace(access, { namespace }));
 }
 
 /** Names the projects whose own images take precedence over those that were just pushed. */

@@ -19,6 +19,7 @@ import { currentProject, readProject, requireProjectFiles, selectServices } from
 import { cliError } from "../../errors/problem.ts";
 import { type Change, applyChanges } from "../../manifests/apply.ts";
 import type { Target } from "../../objects/resolve.ts";
+import { namedNamespace } from "../../objects/scope.ts";
 import { createProgress } from "../../progress.ts";
 import { planDeploy, provideVolumes } from "../../project/deploy.ts";
 import { planFills } from "../../project/fill.ts";
@@ -54,7 +55,7 @@ export async function planOneOff(
 ): Promise<OneOff | undefined> {
   const { client } = access;
   const current = given.file === undefined ? currentProject() : undefined;
-  const selected = given.namespace ?? (access.namespace === "default" ? current : access.namespace);
+  const selected = namedNamespace(access, given) ?? current;
   if (given.file === undefined && (current === undefined || current !== selected)) return undefined;
   const files = given.file ?? requireProjectFiles();
   const progress = createProgress();

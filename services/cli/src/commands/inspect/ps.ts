@@ -1,4 +1,4 @@
-import { type KubeObject, PODS, type Pod, scheduleOf } from "@trireme/api";
+import { HEALTHREPORTS, type HealthReport, type KubeObject, PODS, type Pod, scheduleOf } from "@trireme/api";
 import { Command } from "commander";
 import { readProblems } from "../../access/verdict.ts";
 import { painter } from "../../colour.ts";
@@ -13,7 +13,7 @@ import {
   printNote,
 } from "../../objects/output.ts";
 import { listWorkloads, selectPods } from "../../objects/resolve.ts";
-import { type Scope, needsNamespaceColumn } from "../../objects/scope.ts";
+import { type Scope, listIn, needsNamespaceColumn } from "../../objects/scope.ts";
 import { rowsOf } from "../../objects/tables.ts";
 import { isRunning } from "../../pods/containers.ts";
 import { isStopped } from "../../project/stop.ts";
@@ -65,8 +65,9 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
         ? "All pods have completed; -a lists them."
         : `No pods found${scope.namespace ? "; -A includes all namespaces" : ""}.`,
     );
-  if (isListing)
-    for (const line of await readProblems(scope.client, scope.namespace, painter(process.stderr))) printNote(line);
+  if (!isListing) return;
+  const reports = listIn<HealthReport>(scope, HEALTHREPORTS, {});
+  for (const line of await readProblems(scope.client, reports, painter(process.stderr))) printNote(line);
 }
 
 async function tableOf(

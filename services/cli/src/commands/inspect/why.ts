@@ -1,4 +1,4 @@
-import { type KubeObject, SECRETS } from "@trireme/api";
+import { HEALTHREPORTS, type HealthReport, type KubeObject, SECRETS } from "@trireme/api";
 import { Semaphore, errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type Diagnosis, type Fix, diagnose, gatherFacts, nodesToCheck, withNetwork } from "@trireme/diagnosis";
@@ -10,6 +10,7 @@ import { type Paint, painter, plainLine } from "../../colour.ts";
 import { checkNodeNetwork } from "../../doctor/network.ts";
 import { formatYaml, printNote } from "../../objects/output.ts";
 import { type Target, listWorkloads } from "../../objects/resolve.ts";
+import { listIn } from "../../objects/scope.ts";
 import { type MissingName, podQueryOf, resolvePresentAndPast } from "../../pods/past-pods.ts";
 import { type Failure, formatFailure, latestFailure } from "../../pods/post-mortems.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
@@ -61,7 +62,8 @@ export function whyCommand(): Command {
         else {
           // Ready pods can serve errors. The problems of other services are only a note beside named objects.
           const stream = words.length > 0 ? process.stderr : process.stdout;
-          const problems = await readProblems(scope.client, scope.namespace, painter(stream), "tri why ");
+          const reports = listIn<HealthReport>(scope, HEALTHREPORTS, {});
+          const problems = await readProblems(scope.client, reports, painter(stream), "tri why ");
           if (problems.length > 0) stream.write(`${problems.join("\n")}\n\n`);
           process.stdout.write(diagnoses.map((one) => render(one, painter(process.stdout))).join("\n"));
         }

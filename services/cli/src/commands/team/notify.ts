@@ -25,6 +25,7 @@ import { parseDuration } from "../../access/duration.ts";
 import { plainLine } from "../../colour.ts";
 import { CliError, type Problem, cliError } from "../../errors/problem.ts";
 import { formatRows, printLine, printNote } from "../../objects/output.ts";
+import { namedNamespace } from "../../objects/scope.ts";
 import { promptHidden, readInput } from "../../stdin.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
@@ -90,7 +91,7 @@ interface Channels {
 }
 
 function channelsOf(access: Access, options: NotifyOptions): Channels {
-  const namespace = options.namespace ?? (access.namespace === "default" ? CLUSTER_CHANNELS : access.namespace);
+  const namespace = namedNamespace(access, options) ?? CLUSTER_CHANNELS;
   const channels = access.client.resource<NotificationChannel>(NOTIFICATIONCHANNELS, namespace);
   const secrets = access.client.resource<Secret>(SECRETS, namespace);
   const owner = namespace === CLUSTER_CHANNELS ? "the cluster" : `project ${namespace}`;

@@ -6,6 +6,7 @@ import { type Access, ignoreNotFound } from "../../access/access.ts";
 import { currentProject } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
 import { formatRows, printLine, printNote } from "../../objects/output.ts";
+import { namedNamespace } from "../../objects/scope.ts";
 import { listManagedSecrets } from "../../project/secrets.ts";
 import { promptHidden, readInput } from "../../stdin.ts";
 import { createNamespace } from "../../users/accounts.ts";
@@ -64,8 +65,9 @@ function secretName(text: string): string {
   throw new InvalidArgumentError('must consist of letters, digits, "_", "." and "-"');
 }
 
+/** The compose file takes precedence over the context, as in the `tri apply` that reads the secret. */
 function projectOf(access: Access, { namespace }: SecretOptions): string {
-  const project = namespace ?? currentProject() ?? (access.namespace === "default" ? undefined : access.namespace);
+  const project = namespace ?? currentProject() ?? namedNamespace(access, {});
   if (project !== undefined) return project;
   throw cliError("usage", "there is no compose file in this folder", { fix: "name the project with -p" });
 }
