@@ -1,4 +1,4 @@
-import { HOSTNAME_LABEL, type PersistentVolume, VOLUME_REPLACEMENT } from "@trireme/api";
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod, VOLUME_REPLACEMENT } from "@trireme/api";
 import { SNAPSHOTS } from "@trireme/extensions";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { expect, it } from "vitest";
@@ -74,6 +74,20 @@ it("counts the pods of earlier sets, and fails without a node unless one is sele
   expect(() => placed(facts)).toThrow("no ready node can run the pods of shop/b");
   expect(placed(facts, "small")).toEqual(["a on small", "b on small"]);
   expect(() => placed(facts, "lost")).toThrow("has no ready node");
+});
+
+it("counts a terminating pod only if its replacement does not exist yet", () => {
+  const beside = (kind: string): string[] => {
+    const { metadata, spec } = pod("2", "a") as Pod;
+    const ending = {
+      uid: "old",
+      deletionTimestamp: "1970-01-01T00:00:00Z",
+      ownerReferences: [{ kind, controller: true }],
+    };
+    return placed(factsOf([volume("a")], [{ metadata: { ...metadata, ...ending }, spec }, pod("1500m", "a")]));
+  };
+  expect(beside("ReplicaSet")).toEqual(["a on large"]);
+  expect(() => beside("StatefulSet")).toThrow("no ready node");
 });
 
 it("continues on the node of an interrupted command", () => {

@@ -1,5 +1,14 @@
 /** Decides which volumes a recovery restores, and where. Pure. */
-import { HOSTNAME_LABEL, type Node, type PersistentVolume, type Pod, humanDuration, isNodeReady } from "@trireme/api";
+import {
+  HOSTNAME_LABEL,
+  type Node,
+  type PersistentVolume,
+  type Pod,
+  controllerOf,
+  humanDuration,
+  isNodeReady,
+  isPodTerminal,
+} from "@trireme/api";
 import { createPrng } from "@trireme/base";
 import { activeReplacementOf, claimKeyOf, snapshotsOf } from "@trireme/extensions";
 import { type ClusterObjects, claimNamesOf, clusterOf, schedule } from "@trireme/scheduling";
@@ -49,6 +58,10 @@ const keysOf = (pod: Pod): string[] => claimNamesOf(pod).map((name) => `${pod.me
 const uses = (pod: Pod, volumes: readonly PersistentVolume[]): boolean =>
   volumes.some((volume) => keysOf(pod).includes(claimKeyOf(volume)));
 
+/** A terminating pod counts only for a StatefulSet. Other controllers have already created the replacement. */
+const needsRoom = (pod: Pod): boolean =>
+  !isPodTerminal(pod) && (pod.metadata.deletionTimestamp === undefined || controllerOf(pod)?.kind === "StatefulSet");
+
 /** Groups volumes that are connected through the pods that mount them. */
 export function groupVolumes(volumes: readonly PersistentVolume[], facts: RecoveryFacts): PersistentVolume[][] {
   let groups = volumes.map((volume) => [volume]);
@@ -77,7 +90,7 @@ export function placeVolumes(volumes: readonly PersistentVolume[], facts: Recove
   const clusterWith = (candidates: readonly Node[], pods: readonly Pod[]) =>
     clusterOf({ ...facts, nodes: candidates, volumes: untied, pods: [...running, ...pods] });
   return groupVolumes(volumes, facts).map((group) => {
-    const active = facts.pods.filter((pod) => uses(pod, group) && !/Succeeded|Failed/.test(pod.status?.phase ?? ""));
+    const active = facts.pods.filter((pod) => uses(pod, group) && needsRoom(pod));
     const users = active.length > 0 ? active : facts.templates.filter((pod) => uses(pod, group));
     const podsOn = (nodeName: string): Pod[] =>
       users.map(({ metadata, spec }) => ({ metadata, spec: { ...spec, nodeName } }));

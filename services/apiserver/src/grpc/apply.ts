@@ -1,6 +1,7 @@
 import { errorFrom } from "@trireme/base";
 import type { ApplyRequest, ApplyResult } from "@trireme/proto/trireme/api/v1/manifest";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
+import { sameObject } from "../registry/equality.ts";
 import { versionsOf } from "../request/request.ts";
 import { type ManifestObject, readManifest } from "./manifest.ts";
 import { encodeServed, errorStatusOf } from "./rendering.ts";
@@ -46,7 +47,8 @@ async function applyOne(
       throw thrown;
     });
     const written = await pipeline.patch(caller, of, { ...options, body });
-    const isSame = before?.object.metadata.resourceVersion === written.object.metadata.resourceVersion;
+    // A dry run keeps the resourceVersion of a changed object.
+    const isSame = before !== undefined && sameObject(before.object, written.object);
     const outcome = written.created ? "created" : isSame ? "unchanged" : "configured";
     const { json, object: applied } = encodeServed(of, written.object, readable);
     return { object, outcome, json, applied, error: undefined, warnings: [...written.warnings] };

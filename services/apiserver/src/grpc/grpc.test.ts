@@ -75,7 +75,23 @@ const apply = (manifest: string, more: { dryRun?: boolean } = {}) =>
 const outcomes = ({ results }: ApplyResponse): string[] => results.map((one) => one.outcome);
 const web = { resource: DEPLOYMENTS, namespace: "default", name: "web" };
 
+const configMap = (metadata: object, data = {}): string =>
+  JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata, data });
+
 describe("ManifestService", () => {
+  it("applies an object with an empty namespace to that of the request", async () => {
+    const { results } = await apply(configMap({ name: "placed", namespace: "" }));
+    expect(results).toMatchObject([{ outcome: "created", object: { namespace: "default" } }]);
+  });
+
+  it("reports in a dry run whether an object would change", async () => {
+    const outcomeOf = async (value: string, dryRun: boolean) =>
+      outcomes(await apply(configMap({ name: "tried" }, { value }), { dryRun }));
+    await outcomeOf("1", false);
+    expect(await outcomeOf("2", true)).toEqual(["configured"]);
+    expect(await outcomeOf("1", true)).toEqual(["unchanged"]);
+  });
+
   it("applies, watches, gets, lists, patches, scales and deletes", async () => {
     const client = clientOf("admin");
     const events: string[] = [];

@@ -81,7 +81,7 @@ async function check(
     if (found === undefined) throw unknown();
     return found;
   };
-  const placed = { resource, namespace: (namespace as string | undefined) ?? defaultNamespace, name };
+  const placed = { resource, namespace: (namespace as string | undefined) || defaultNamespace, name };
   if (known === undefined) return { ...placed, body: value };
   try {
     return { ...placed, body: decodeStrict(known, value, "Strict").object };

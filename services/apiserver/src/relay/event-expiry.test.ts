@@ -1,9 +1,12 @@
+import { setImmediate } from "node:timers/promises";
 import { ManualClock, sleep } from "@trireme/base";
 import { EVENTS, type KubeObject, type Resource } from "@trireme/api";
 import { silentLogger } from "@trireme/telemetry";
 import { createMemoryStore } from "@trireme/store-client";
 import { expect, it, vi } from "vitest";
 import { ADMIN, startPipeline } from "../../testing/fixture.ts";
+import type { RequestPipeline } from "../pipeline/pipeline.ts";
+import type { WatchCache } from "../storage/watch-cache.ts";
 import { EventExpiry } from "./event-expiry.ts";
 
 const MINUTE = 60_000;
@@ -41,4 +44,32 @@ it("deletes Events one hour after their last write, whatever times they contain"
     expiry.stop();
     await fixture.stop();
   }
+});
+
+it.each([
+  { trait: "are terminating", metadata: { deletionTimestamp: "2026-11-22T10:00:00Z" }, fails: false, attempts: 0 },
+  { trait: "are many", metadata: {}, fails: false, attempts: 499 },
+  { trait: "cannot be deleted", metadata: {}, fails: true, attempts: 499 },
+])("deletes the Event of a namespace although those of another $trait", async ({ metadata, fails, attempts }) => {
+  const states = [...Array.from({ length: 600 }, () => "blog"), "shop"].map((namespace, i) => ({
+    path: `${namespace}/${i}`,
+    revision: 1,
+    object: { metadata: { namespace, name: String(i), ...(namespace === "blog" && metadata) } },
+  }));
+  const deleted: string[] = [];
+  const pipeline = {
+    async delete(_: unknown, { namespace }: { namespace: string }) {
+      deleted.push(namespace);
+      if (fails && namespace === "blog") throw new Error("denied");
+    },
+  } as unknown as RequestPipeline;
+  const clock = new ManualClock();
+  const cache = { of: () => ({ range: () => states }) } as unknown as WatchCache;
+  new EventExpiry(pipeline, cache, clock, silentLogger).start();
+  for (let minute = 0; minute <= 60; minute++) {
+    clock.advance(MINUTE);
+    await setImmediate();
+  }
+  expect(deleted).toContain("shop");
+  expect(deleted).toHaveLength(attempts + 1);
 });

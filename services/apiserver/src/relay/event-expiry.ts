@@ -1,5 +1,5 @@
-import { type Clock, hasCode } from "@trireme/base";
-import { EVENTS, type KubeObject, type Resource } from "@trireme/api";
+import { type Clock, ignoring } from "@trireme/base";
+import { EVENTS, type ObjectMeta, type Resource } from "@trireme/api";
 import type { Logger } from "@trireme/telemetry";
 import { APISERVER } from "../request/user.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
@@ -10,7 +10,7 @@ const EVENT_LIFE_MS = 60 * 60 * 1000;
 
 const SWEEP_EVERY_MS = 60_000;
 
-/** Maximum number of deletions per sweep, which bounds the load on the store. */
+/** Maximum number of deletions per sweep, which bounds the load on the store. Namespaces take turns. */
 const MAX_PER_SWEEP = 500;
 
 /** Maps a revision to a time: all Events at or below `revision` were written before `at`. */
@@ -59,22 +59,33 @@ export class EventExpiry {
     const resource = EVENTS as Resource;
     const now = this.clock.now();
     const expired = this.samples.findLast(({ at }) => at <= now - EVENT_LIFE_MS);
-    const old: KubeObject[] = [];
+    const old = new Map<string, ObjectMeta[]>();
     let newest = 0;
     for (const state of this.cache.of(resource).range("")) {
-      const { revision } = state;
+      const { path, revision } = state;
       newest = Math.max(newest, revision);
-      if (expired !== undefined && revision <= expired.revision && old.length < MAX_PER_SWEEP) old.push(state.object);
+      if (expired === undefined || revision > expired.revision) continue;
+      const namespace = path.slice(0, path.indexOf("/"));
+      const own = old.get(namespace) ?? [];
+      old.set(namespace, own);
+      if (own.length === MAX_PER_SWEEP) continue;
+      // A terminating Event waits for its finalizers, so another deletion would change nothing.
+      if (state.object.metadata.deletionTimestamp === undefined) own.push(state.object.metadata);
     }
     const kept = this.samples.filter(({ at }) => at >= (expired?.at ?? 0));
     this.samples = [...kept, { revision: newest, at: now }];
-    for (const { metadata } of old) {
-      const target = { resource, namespace: metadata.namespace, name: metadata.name! };
-      try {
-        await this.pipeline.delete({ user: APISERVER }, target, { uid: metadata.uid });
-      } catch (thrown) {
-        if (!hasCode(thrown, "NotFound") && !hasCode(thrown, "Conflict")) throw thrown;
-      }
+    const errors: unknown[] = [];
+    for (const { namespace, name, uid } of interleave([...old.values()]).slice(0, MAX_PER_SWEEP)) {
+      if (this.stopped) return;
+      const deletion = this.pipeline.delete({ user: APISERVER }, { resource, namespace, name }, { uid });
+      await ignoring(["NotFound", "Conflict"], deletion).catch((thrown: unknown) => errors.push(thrown));
     }
+    if (errors.length > 0) throw errors[0];
   }
+}
+
+/** Returns the first item of each list, then the second of each, and so on. */
+function interleave<T>(lists: readonly (readonly T[])[]): T[] {
+  const ranked = lists.flatMap((list) => list.map((item, rank) => ({ item, rank })));
+  return ranked.toSorted((a, b) => a.rank - b.rank).map(({ item }) => item);
 }

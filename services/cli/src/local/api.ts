@@ -3,15 +3,14 @@ import { errorFrom, parseJson, reasonOf } from "@trireme/base";
 import { type ApiClient, type RawResponse, errorFromResponse } from "@trireme/client";
 import { type Access, createAccess } from "../access/access.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
-import { clusterNames, readCluster } from "./state.ts";
+import { clusterNames, readCluster, readShape } from "./state.ts";
 
 /** Returns the local cluster whose API is at `host:port`, if any. */
 export function localClusterAt(address: string): ClusterPlan | undefined {
   const port = /^(?:127\.0\.0\.1|localhost):(\d+)$/.exec(address)?.[1];
   if (port === undefined) return undefined;
-  return clusterNames()
-    .map(readCluster)
-    .find(({ shape }) => shape.httpsPort === Number(port));
+  const name = clusterNames().find((one) => readShape(one).httpsPort === Number(port));
+  return name === undefined ? undefined : readCluster(name);
 }
 
 /** Returns the local cluster that a client is connected to, if any. */

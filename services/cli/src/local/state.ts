@@ -26,11 +26,14 @@ export function clusterFile(name: string): string {
   return `${STATE_ROOT}/${name}/cluster.json`;
 }
 
+/** Returns the shape of an existing cluster. Unlike its plan, the shape does not depend on the files of its hosts. */
+export function readShape(name: string): ClusterShape {
+  return JSON.parse(readFileSync(clusterFile(name), "utf8")) as ClusterShape;
+}
+
 /** Returns the plan of an existing cluster. */
 export function findCluster(name: string): ClusterPlan | undefined {
-  if (!existsSync(clusterFile(name))) return undefined;
-  const shape = JSON.parse(readFileSync(clusterFile(name), "utf8")) as ClusterShape;
-  return planCluster(shape, STATE_ROOT, readHostFile);
+  return existsSync(clusterFile(name)) ? planCluster(readShape(name), STATE_ROOT, readHostFile) : undefined;
 }
 
 /** Returns the plan of an existing cluster. Throws NotFound. */
@@ -78,7 +81,7 @@ export async function createShape(
   name: string,
   size: Pick<ClusterShape, "driver" | "servers" | "nodes" | "small" | "offline">,
 ): Promise<ClusterShape> {
-  const others = clusterNames().map((other) => readCluster(other).shape);
+  const others = clusterNames().map(readShape);
   const taken = new Set(others.map(({ index }) => index));
   // With the driver docker, the subnet is chosen again in the container.
   const routes = (size.driver ?? "native") === "native" ? await readRoutes() : [];

@@ -72,7 +72,10 @@ export class Collection {
     while (!signal.aborted) {
       try {
         if (this.version === "") {
-          if (!(await this.isAllowed())) return this.listed.set({ items: [], state: "forbidden" });
+          if (!(await this.isAllowed())) {
+            this.listed.set({ items: [], state: "forbidden" });
+            break;
+          }
           await this.list(signal);
         }
         await this.follow(signal);

@@ -20,7 +20,7 @@ import { cliError } from "../../errors/problem.ts";
 import { requireControl, withClusterLock } from "../../local/guards.ts";
 import { killHost, startHost } from "../../local/hosts.ts";
 import { hostPid, prepareHosts } from "../../local/keeper.ts";
-import { STATE_ROOT, clusterNames, findCluster, readCluster } from "../../local/state.ts";
+import { STATE_ROOT, clusterNames, readCluster } from "../../local/state.ts";
 import { installedUnit, runningUnit } from "../../machine/install.ts";
 import { rejectOldCluster } from "../../machine/old-cluster.ts";
 import { findPrograms } from "../../machine/programs.ts";
@@ -62,7 +62,9 @@ export function recoverCommand(): Command {
 async function recoverMachine({ dataDir, cgroup, yes }: RecoverOptions, progress: Progress): Promise<void> {
   const dir = resolve(dataDir);
   requireReadableDataDir(dir);
-  const local = clusterNames().find((name) => findCluster(name)?.managed.some((host) => host.dir === dir));
+  const local = clusterNames().find(
+    (name) => dir.startsWith(`${STATE_ROOT}/${name}/`) && readCluster(name).managed.some((host) => host.dir === dir),
+  );
   if (local !== undefined) {
     throw cliError("usage", `${dir} belongs to the local cluster "${local}"`, {
       fix: `run this outside of its hosts: tri server recover --cluster ${local}`,

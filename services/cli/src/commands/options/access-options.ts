@@ -12,7 +12,7 @@ import { requireReadableDataDir } from "../../doctor/root.ts";
 import { problemsOf } from "../../errors/classify.ts";
 import { CliError, cliError } from "../../errors/problem.ts";
 import { adminAccess, localClusterAt } from "../../local/api.ts";
-import { findCluster, readCluster, requireReadable } from "../../local/state.ts";
+import { clusterFile, readCluster, requireReadable } from "../../local/state.ts";
 import { defaultDataDir } from "../../service-settings.ts";
 import { type DataDirOption, dataDirOption, hasCustomDataDir } from "./cluster-option.ts";
 
@@ -90,7 +90,7 @@ async function defaultAccess(dataDir: string, isAdministrative: boolean): Promis
     });
   }
   const { address, context } = describeContext(config);
-  const own = isServer(dataDir) ? "server" : findCluster("local") && "local";
+  const own = isServer(dataDir) ? "server" : existsSync(clusterFile("local")) ? "local" : undefined;
   const chosen = chooseCluster({ own, context }, isAdministrative);
   if (chosen === "context") return contextAccess(config);
   if (chosen === undefined) {

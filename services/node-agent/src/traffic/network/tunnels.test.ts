@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseIpv4, parseIpv4Cidr, parseWireguardKey } from "@trireme/api";
@@ -108,6 +108,14 @@ describe("WireGuard", () => {
     expect(wireguardKey(file)).toBe(key);
     expect(readFileSync(file, "utf8")).not.toContain(key);
     expect(statSync(file).mode & 0o777).toBe(0o600);
+    rmSync(dir, { recursive: true });
+  });
+
+  it.each(["", "\0".repeat(45)])("replaces a key that a power failure has destroyed: %j", (content) => {
+    const dir = mkdtempSync(join(tmpdir(), "trireme-wireguard-"));
+    const file = join(dir, "key");
+    writeFileSync(file, content);
+    expect(wireguardKey(file)).toBe(wireguardKey(file));
     rmSync(dir, { recursive: true });
   });
 });

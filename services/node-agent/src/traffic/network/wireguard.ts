@@ -1,24 +1,25 @@
 import { createPrivateKey, createPublicKey, randomBytes } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
+import { existsSync, readFileSync } from "node:fs";
 import { type Ipv4, WIREGUARD_PORT, type WireguardKey, parseWireguardKey } from "@trireme/api";
+import { writePrivateFile } from "@trireme/pki";
 import { WIREGUARD } from "./interfaces.ts";
 import type { Peer } from "./paths.ts";
 
 /** ASN.1 header of an X25519 private key (RFC 8410). */
 const PKCS8_HEADER = Buffer.from("302e020100300506032b656e04220420", "hex");
+const KEY_BYTES = 32;
 
 /**
- * Returns the node's public key, first generating a private key in `wg genkey` format if the file does not exist. The
- * private key never leaves the machine.
+ * Returns the node's public key, first generating a private key in `wg genkey` format if the file has none. A power
+ * failure can have left it empty. The private key never leaves the machine.
  */
 export function wireguardKey(path: string): WireguardKey {
-  if (!existsSync(path)) {
-    mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(`${path}.new`, `${randomBytes(32).toString("base64")}\n`, { mode: 0o600 });
-    renameSync(`${path}.new`, path);
+  let secret = Buffer.from(existsSync(path) ? readFileSync(path, "utf8") : "", "base64");
+  if (secret.length !== KEY_BYTES) {
+    secret = randomBytes(KEY_BYTES);
+    writePrivateFile(path, `${secret.toString("base64")}\n`);
   }
-  const key = Buffer.concat([PKCS8_HEADER, Buffer.from(readFileSync(path, "utf8"), "base64")]);
+  const key = Buffer.concat([PKCS8_HEADER, secret]);
   const { x = "" } = createPublicKey(createPrivateKey({ key, format: "der", type: "pkcs8" })).export({ format: "jwk" });
   return parseWireguardKey(Buffer.from(x, "base64url").toString("base64"))!;
 }
