@@ -40,12 +40,17 @@ export class ExternalCalls {
     this.deadline = clock.monotonic() + MAX_WAIT_MS;
   }
 
+  /** Whether the write has taken longer than the request timeout. */
+  isOverdue(): boolean {
+    return this.clock.monotonic() >= this.deadline;
+  }
+
   /** Performs calls concurrently and returns their results in order. Throws Timeout. */
   async all<T>(calls: readonly ExternalCall<T>[]): Promise<T[]> {
     const keyed = calls.map(({ key, run }) => ({ hash: hashJson(key), run }));
     const missing = keyed.filter(({ hash }) => !this.results.has(hash));
     if (missing.length > 0) {
-      if (this.clock.monotonic() >= this.deadline) {
+      if (this.isOverdue()) {
         throw new TriremeError("Timeout", `admission did not complete within ${MAX_WAIT_MS / 1000} s`);
       }
       const settled = Promise.allSettled(missing.map(({ hash, run }) => this.results.set(hash, run()).get(hash)!));

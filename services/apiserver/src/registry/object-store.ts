@@ -20,11 +20,7 @@ import { fenceKey, keyOfObject, pathOf } from "../storage/keys.ts";
 import { StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
-/**
- * Attempts per write under contention. Each failed attempt means that another write has succeeded. Three servers that
- * create objects under the same quota conflict on two out of three attempts, so 32 consecutive conflicts have a
- * probability of 1 in 400,000.
- */
+/** Attempts per write. A race for a shared key, such as a pod CIDR or a quota, uses none until the write is overdue. */
 const MAX_ATTEMPTS = 32;
 
 const SMALLER_FORMATS = new Map<unknown, number>([
@@ -75,6 +71,8 @@ export interface WriteGuard {
   readonly kind?: WriteKind | undefined;
   /** Objects prefetched from the store for the first attempt. */
   readonly observed?: Observed;
+  /** Whether the request's deadline has passed. Without it, every conflict uses an attempt. */
+  readonly isOverdue?: () => boolean;
 }
 
 /** The object before and after a write. `after` is undefined if it was deleted. */
@@ -164,6 +162,7 @@ export class ObjectStore {
       if (!writes) return { before: current, after: toDryRunResult(at, change.next, current), changed: true };
       const result = await this.commit(at, current, guard, change);
       if ("after" in result) return { before: current, after: result.after, changed: true };
+      if (isLostRace(result, current, observed) && guard.isOverdue?.() === false) attempt--;
       current = toStored(at, result.object);
       observed = new Map([...observed, ...result.others]);
       isFresh = true;
@@ -244,6 +243,15 @@ function toDryRunResult(
 interface Found {
   readonly object: KeyValue | undefined;
   readonly others: ReadonlyMap<string, KeyValue | undefined>;
+}
+
+/**
+ * Whether a transaction has failed only because another write has changed a shared key. A failure on values that the
+ * decision had already observed is no race: it would repeat forever.
+ */
+function isLostRace({ object, others }: Found, current: StoredObject | undefined, observed: Observed): boolean {
+  if (object?.modRevision !== current?.revision) return false;
+  return [...others].some(([key, kv]) => !observed.has(key) || observed.get(key)?.modRevision !== kv?.modRevision);
 }
 
 /** Parses the results from the failure branch of a write transaction. Throws Fenced. */

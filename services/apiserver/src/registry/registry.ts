@@ -23,6 +23,7 @@ import type { StoredObject } from "../request/stored-object.ts";
 import type { Conversions } from "../storage/conversions.ts";
 import { type Admission, ClusterReads } from "./admission.ts";
 import type { AllocationRanges } from "./allocation/allocation.ts";
+import { CreateQueue } from "./create-queue.ts";
 import { decideDeletion, deletionWarnings, isReadyToRemove } from "./deletion.ts";
 import { sameObject } from "./equality.ts";
 import { permitEviction } from "./eviction.ts";
@@ -39,7 +40,6 @@ import {
 } from "./object-store.ts";
 import { patched } from "./patching.ts";
 import { prepareForCreate, stampUpdate, withEffects } from "./preparation.ts";
-import { QuotaQueue } from "./quota-queue.ts";
 import {
   NAME_REQUIRED,
   VERSION_REQUIRED,
@@ -72,13 +72,13 @@ export class Registry {
   private readonly parts: RegistryParts;
   private readonly objects: ObjectStore;
   private readonly admission: Admission;
-  private readonly quotas: QuotaQueue;
+  private readonly creates: CreateQueue;
 
   constructor(parts: RegistryParts) {
     this.parts = parts;
     this.objects = parts.objects;
     this.admission = parts.admission;
-    this.quotas = new QuotaQueue(parts.objects);
+    this.creates = new CreateQueue(parts.objects);
   }
 
   async create(caller: Caller, target: Target, body: unknown, options: WriteOptions): Promise<Written> {
@@ -119,7 +119,7 @@ export class Registry {
       mustNotExist(at, current);
       return insertion;
     };
-    const outcome = await this.quotas.run(write, () => this.objects.write(at, guard, decide));
+    const outcome = await this.creates.run(write, () => this.objects.write(at, guard, decide));
     return { object: outcome.after!.object, stored: outcome.after, warnings: write.admissionWarnings };
   }
 
@@ -201,7 +201,7 @@ export class Registry {
       return this.insertion(write, await this.newObject(write, merged, observed, undefined), observed);
     };
     const run = (): Promise<Result> => this.change(write, decide, known);
-    const result = await (this.objects.cached(at) === undefined ? this.quotas.run(write, run) : run());
+    const result = await (this.objects.cached(at) === undefined ? this.creates.run(write, run) : run());
     return { ...result, created, warnings: [...warnings, ...write.admissionWarnings] };
   }
 

@@ -145,3 +145,21 @@ it("moves a node only to a free address from which it connects, and one of sever
   expect(outcomes.toSorted()).toEqual(["Conflict", "Conflict", "moved"]);
   expect(await move(outcomes.indexOf("moved"), "10.0.9.9")).toBe("moved");
 });
+
+it("admits a machine that loses many races to the joins at another server", async () => {
+  const signed = { certificates: {}, bus: {}, nodeAuthority: true };
+  const join = async (server: number, n: number, sign = async () => signed) => {
+    const [name, address] = [`racer${n}`, `10.0.99.${n}`];
+    return admissions[server]!.admit(
+      await token(),
+      { role: "node", name, address, source: address, hostId: name },
+      sign,
+    );
+  };
+  let losses = 0;
+  await join(0, 100, async () => {
+    if (losses < 20) await join(1, ++losses);
+    return signed;
+  });
+  expect(losses).toBe(20);
+});

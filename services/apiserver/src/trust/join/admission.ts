@@ -28,8 +28,8 @@ import { type Grants, type Joiner, checkHost, checkMove, checkToken } from "./de
 import { type HostRecord, JOIN_NAMESPACE, freshHosts, hostObject } from "../../auth/node/host-records.ts";
 import type { Reserved } from "./reserved.ts";
 
-/** Maximum attempts per join. Each server serializes its joins, so conflicts come only from other servers. */
-const MAX_ATTEMPTS = 12;
+/** How long a join repeats races that it loses to the joins at other servers. Equal to the request timeout. */
+const MAX_RACE_MS = 60_000;
 
 export interface JoinAdmissionParts {
   readonly store: Pick<StoreClient, "range">;
@@ -118,7 +118,8 @@ export class JoinAdmission {
 
   private async admitInTurn(token: string, joiner: Joiner, sign: Sign): Promise<Admitted> {
     const { cache, clock, reads, reserved, store } = this.parts;
-    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+    const deadline = clock.monotonic() + MAX_RACE_MS;
+    while (clock.monotonic() < deadline) {
       // Read this revision first, so that any join that commits afterwards fails the transaction.
       const joins = (await store.range({ key: JOINS_KEY })).kvs[0]?.modRevision ?? 0;
       const read = await this.read(token);
