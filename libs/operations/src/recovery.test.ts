@@ -30,6 +30,7 @@ function setUp() {
     [`secrets type=${TOKEN_SECRET_TYPE}`]: [token("own", "lost"), token("foreign", "other")],
   };
   const writes: string[] = [];
+  const patches: unknown[] = [];
   const resource = ({ resource: kind }: { resource: string }) => ({
     async get(name: string) {
       const found = objects[kind]?.find(({ metadata }) => metadata.name === name);
@@ -38,13 +39,14 @@ function setUp() {
     list: async ({ fieldSelector = "" } = {}) => ({
       items: structuredClone(objects[`${kind} ${fieldSelector}`.trim()] ?? []),
     }),
-    async patch(name: string) {
+    async patch(name: string, { body }: { body: unknown }) {
+      patches.push(body);
       writes.push(`patch ${kind}/${name}`);
       if (kind === "secrets") objects[`secrets type=${TOKEN_SECRET_TYPE}`]!.shift();
     },
     delete: async (name: string) => writes.push(`delete ${kind}/${name}`),
   });
-  return { api: { resource } as unknown as Api, objects, volume, writes };
+  return { api: { resource } as unknown as Api, objects, volume, writes, patches };
 }
 
 it("changes nothing if the node has returned since the plan", async () => {
@@ -68,6 +70,12 @@ it("deletes the record and spends the tokens of the machine, by the names that a
   await removeLostMachine(api, "lost", "node", () => {});
   const record = `delete configmaps/${hostRecordName("lost")}`;
   expect(writes).toEqual(["patch nodes/lost", record, "patch secrets/own", record, "delete nodes/lost"]);
+});
+
+it("cordons a lost node first, so that no pod is placed there during its removal", async () => {
+  const { api, writes, patches } = setUp();
+  await removeLostMachine(api, "lost", "node", () => {});
+  expect([writes[0], patches[0]]).toEqual(["patch nodes/lost", { spec: { unschedulable: true } }]);
 });
 
 it("marks the lost volumes before it removes the node, and fails if one is not restored", async () => {

@@ -1,7 +1,7 @@
 import type { KubeObject, Pod } from "@trireme/api";
-import { DEPENDS_ON, STOPPED } from "@trireme/extensions";
+import { DEPENDS_ON, ON_SUCCESS, STOPPED } from "@trireme/extensions";
 import { expect, it } from "vitest";
-import { type WorkloadClient, delaysStop, startWorkloads, stopWorkloads } from "./stop.ts";
+import { type WorkloadClient, delaysStop, restartEnded, startWorkloads, stopWorkloads } from "./stop.ts";
 
 function workload(name: string, { needs = "", isStopped = false, kind = "Deployment" } = {}) {
   const annotations = needs ? { [DEPENDS_ON]: `${needs}=started` } : {};
@@ -37,6 +37,17 @@ it("starts the dependencies of a service first, and no other", async () => {
   ];
   await startWorkloads(client, all.slice(0, 1), all);
   expect(calls).toEqual(["patch db", "patch web"]);
+});
+
+it("replaces the pods that have ended, and no running one", async () => {
+  const { calls, client } = recorder();
+  const pod = (name: string, state: object): unknown => ({
+    metadata: { name, annotations: { [`${ON_SUCCESS}c`]: "stop" }, ownerReferences: [{ controller: true }] },
+    status: { containerStatuses: [{ name: "c", state }] },
+  });
+  const pods = [pod("running", { running: {} }), pod("ended", { terminated: { exitCode: 0 } })] as Pod[];
+  await restartEnded({ ...client, listPods: async () => pods }, "shop", ["web"]);
+  expect(calls).toEqual(["delete Pod ended"]);
 });
 
 it("waits only for the unfinished pods of a controller", () => {
