@@ -93,7 +93,7 @@ function isService(pod: Pod): boolean {
 
 function workloadName(pod: Pod): string {
   const { name } = api.controllerOf(pod) ?? pod.metadata;
-  return name.replace(`-${pod.metadata.labels?.["pod-template-hash"]}`, "");
+  return name.replace(`-${pod.metadata.labels?.[api.POD_TEMPLATE_HASH]}`, "");
 }
 
 /** Leaves out configuration, which the project's folder can provide again. */

@@ -1,4 +1,4 @@
-import { type Pod, findCondition } from "@trireme/api";
+import { POD_TEMPLATE_HASH, type Pod, findCondition } from "@trireme/api";
 import {
   type NodeExplanation,
   type Remedy,
@@ -88,7 +88,7 @@ function tooManyReplicas(facts: Facts, pod: Pod, best: NodeExplanation): Fix[] |
   const isSibling = (remedy: Remedy): boolean =>
     remedy.type === "separate" && remedy.pods.every((key) => keys.has(key));
   if (!remediesOf(best).every(isSibling)) return undefined;
-  const hashOf = ({ metadata }: Pod): string | undefined => metadata.labels?.["pod-template-hash"];
+  const hashOf = ({ metadata }: Pod): string | undefined => metadata.labels?.[POD_TEMPLATE_HASH];
   if (running.some((other) => hashOf(other) !== hashOf(pod))) {
     const patch = { spec: { strategy: { rollingUpdate: { maxUnavailable: 1 } } } };
     const description = "The replicas exclude each other, so let the rollout stop an old pod first";

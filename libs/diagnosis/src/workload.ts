@@ -6,6 +6,7 @@ import {
   type StatefulSet,
   findCondition,
   isConditionTrue,
+  templatesEqual,
 } from "@trireme/api";
 import { isPodCompleted, isReleased } from "@trireme/extensions";
 import { type Diagnosis, healthy, problem, referenceTo } from "./diagnosis.ts";
@@ -13,8 +14,6 @@ import { type Facts, lastWarning, ownedBy } from "./facts.ts";
 import { complete, fixIn, fixesForFailure, sh } from "./fixes.ts";
 import { creationFailure } from "./foreign-text.ts";
 import { diagnosePods } from "./pod.ts";
-
-const REVISION = "deployment.kubernetes.io/revision";
 
 interface Counts {
   readonly wanted: number;
@@ -31,12 +30,18 @@ export function diagnoseDeployment(facts: Facts, deployment: Deployment): Diagno
     const fixes = [complete(fixIn(deployment, "Resume it", sh`tri rollout resume ${referenceTo(deployment)}`))];
     return problem(deployment, `is paused, with ${updated} of ${counts.wanted} pods up to date`, { fixes });
   }
-  const revision = metadata.annotations?.[REVISION];
   const sets = ownedBy(facts.replicaSets, deployment);
-  const newest = sets.find((set) => set.metadata.annotations?.[REVISION] === revision);
+  // Not by revision: with the strategy Recreate, the old set has the highest one until its pods are gone.
+  const newest = sets.find((set) => templatesEqual(set.spec.template, spec.template));
   const diagnosis = diagnoseReplicas(facts, deployment, newest ?? deployment, counts);
-  const isOldServing = sets.some((set) => set !== newest && (set.status?.readyReplicas ?? 0) > 0);
-  if (!isOldServing || diagnosis.causes.length === 0) return diagnosis;
+  if (diagnosis.healthy) return diagnosis;
+  const old = sets.filter((set) => set !== newest);
+  if (diagnosis.causes.length === 0) {
+    // Recreate starts no pod until the old ones have terminated.
+    const leaving = old.flatMap((set) => ownedBy(facts.pods, set)).filter((pod) => pod.metadata.deletionTimestamp);
+    return { ...diagnosis, causes: diagnosePods(facts, leaving) };
+  }
+  if (!old.some((set) => (set.status?.readyReplicas ?? 0) > 0)) return diagnosis;
   const description = "Or return to the previous version";
   const undo = isReleased(deployment)
     ? { description, command: sh`tri rollback ${metadata.namespace!}` }

@@ -1,4 +1,4 @@
-import { type Job, type KubeObject, type Pod, controllerOf } from "@trireme/api";
+import { type Job, type KubeObject, POD_TEMPLATE_HASH, type Pod, controllerOf } from "@trireme/api";
 import { PART_OF_LABEL } from "@trireme/extensions";
 
 /** A Deployment, StatefulSet, DaemonSet, CronJob or Job, or a pod without one of them. */
@@ -62,7 +62,7 @@ function nameOf({ object }: Workload): string {
 /** Returns the controller of an object. The Deployment of a pod follows from its ReplicaSet's name. */
 function ownerOf(object: KubeObject): { kind: string; name: string } | undefined {
   const owner = controllerOf(object);
-  const suffix = `-${object.metadata.labels?.["pod-template-hash"]}`;
+  const suffix = `-${object.metadata.labels?.[POD_TEMPLATE_HASH]}`;
   const isDeployed = owner?.kind === "ReplicaSet" && owner.name.endsWith(suffix);
   return isDeployed ? { kind: "Deployment", name: owner.name.slice(0, -suffix.length) } : owner;
 }

@@ -1,9 +1,10 @@
+import { POD_TEMPLATE_HASH } from "@trireme/api";
 import type { PostMortem } from "./node-records.ts";
 
 /** Returns a pod's controller, and the Deployment or CronJob above it. Derived from names, since both may be deleted. */
 export function workloadsOf({ labels, owner }: Pick<PostMortem, "labels" | "owner">): { kind: string; name: string }[] {
   if (owner === undefined) return [];
-  const suffix = `-${labels["pod-template-hash"]}`;
+  const suffix = `-${labels[POD_TEMPLATE_HASH]}`;
   if (owner.kind === "ReplicaSet" && owner.name.endsWith(suffix)) {
     return [owner, { kind: "Deployment", name: owner.name.slice(0, -suffix.length) }];
   }

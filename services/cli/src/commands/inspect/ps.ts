@@ -1,4 +1,12 @@
-import { HEALTHREPORTS, type HealthReport, type KubeObject, PODS, type Pod, scheduleOf } from "@trireme/api";
+import {
+  HEALTHREPORTS,
+  type HealthReport,
+  type KubeObject,
+  PODS,
+  POD_TEMPLATE_HASH,
+  type Pod,
+  scheduleOf,
+} from "@trireme/api";
 import { Command } from "commander";
 import { readProblems } from "../../access/verdict.ts";
 import { painter } from "../../colour.ts";
@@ -110,5 +118,5 @@ async function tableOf(
 function serviceOf({ metadata: { name, labels = {}, ownerReferences } }: Pod): string {
   const owner = ownerReferences?.find(({ controller }) => controller);
   if (owner === undefined) return name;
-  return owner.name.replace(owner.kind === "Job" ? /-\d{8,}$/ : `-${labels["pod-template-hash"]}`, "");
+  return owner.name.replace(owner.kind === "Job" ? /-\d{8,}$/ : `-${labels[POD_TEMPLATE_HASH]}`, "");
 }

@@ -1,0 +1,39 @@
+import type { Deployment } from "@trireme/api";
+import { expect, it } from "vitest";
+import type { Facts } from "./facts.ts";
+import { diagnoseDeployment } from "./workload.ts";
+
+const REVISION = "deployment.kubernetes.io/revision";
+
+function object(kind: string, name: string, owner: string, revision: string, spec: object) {
+  const ownerReferences = [{ uid: owner, controller: true }];
+  return {
+    kind,
+    metadata: { name, namespace: "shop", uid: name, ownerReferences, annotations: { [REVISION]: revision } },
+    spec,
+  };
+}
+
+const specOf = (image: string) => ({ containers: [{ name: "app", image }] });
+const runs = (image: string) => ({ template: { spec: specOf(image) } });
+const podOf = (set: string) => object("Pod", `${set}-pod`, set, "", specOf(set));
+
+/** Returns the causes during a rollback with the strategy Recreate: the old set still has the Deployment's revision. */
+function causesWith(...pods: object[]): string[] {
+  const deployment = object("Deployment", "web", "", "2", runs("wanted")) as Deployment;
+  const replicaSets = [
+    object("ReplicaSet", "old", "web", "2", runs("old")),
+    object("ReplicaSet", "wanted", "web", "1", runs("wanted")),
+  ];
+  return diagnoseDeployment({ now: 0, replicaSets, pods } as Facts, deployment).causes.map((cause) => cause.object);
+}
+
+it("explains a Deployment by the pods of its template", () => {
+  expect(causesWith(podOf("old"), podOf("wanted"))).toEqual(["pod/wanted-pod"]);
+});
+
+it("names the old pod that delays the new ones", () => {
+  const pod = podOf("old");
+  const metadata = { ...pod.metadata, deletionTimestamp: "1970-01-01T00:00:00Z" };
+  expect(causesWith({ ...pod, metadata })).toEqual(["pod/old-pod"]);
+});
