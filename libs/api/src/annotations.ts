@@ -69,6 +69,8 @@ export const FENCING = annotation("trireme.dev/fencing", "Pod", "user", "boolean
 export const HEALTH_PROBE = annotation("trireme.dev/health-probe", "Pod", "user", "boolean");
 /** A DNS label that containers get in place of `spec.hostname`, which a StatefulSet overwrites. */
 export const POD_HOSTNAME = annotation("trireme.dev/hostname", "Pod", "client", "name");
+/** The name with a domain that `hostname -f` prints. */
+export const POD_FQDN = annotation("trireme.dev/fqdn", "Pod", "client", "name");
 /** Marks a pod of `tri run`. No controller sets its readiness gate of the same name, so Services send it nothing. */
 export const ONE_OFF = label("trireme.dev/one-off", "Pod", "client", "name");
 /** The volumes that no second pod of the service may mount. */
@@ -319,15 +321,7 @@ export const BACKUP_HOOKS = {
   container: annotation("backup.trireme.dev/container", "Pod", ["user", "client"], "name"),
 } as const;
 /** On the settings: when the cluster's state was last saved in the repository. */
-export const CLUSTER_SAVED = annotation(
-  "backup.trireme.dev/cluster-saved",
-  "ConfigMap",
-  ["client", "controller"],
-  "time",
-  {
-    history: "omits",
-  },
-);
+export const CLUSTER_SAVED = annotation("backup.trireme.dev/cluster-saved", "ConfigMap", ["client", "controller"], "time", UNRECORDED);
 /** On the settings: why the last deletion of expired backups failed. */
 export const PRUNE_PROBLEM = annotation("backup.trireme.dev/prune-problem", "ConfigMap", "apiserver", "text");
 

@@ -1,9 +1,6 @@
 /** Containers that stay ended after they exit, as under docker compose. */
 import { type ContainerStatus, ON_FAILURE, ON_SUCCESS, type Pod } from "@trireme/api";
 
-/** Pod annotation: the name with a domain that `hostname -f` prints. */
-export const POD_FQDN = "trireme.dev/fqdn";
-
 /** Whether a container that has exited by itself with this code is neither restarted nor ready. */
 export function stopsAfter(pod: Pod, container: string, exitCode: number | undefined, restarts = 0): boolean {
   if (exitCode === undefined || exitCode < 0 || exitCode > 127 || (exitCode > 0 && restarts > 0)) return false;
