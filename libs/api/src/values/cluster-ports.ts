@@ -1,6 +1,6 @@
 /**
  * Ports on which the cluster's own processes listen. Services and host ports cannot use them.
- * `services/node-agent/DESIGN.md` lists their purposes.
+ * `services/node-agent/src/traffic/DESIGN.md` lists their purposes.
  */
 import { type Ipv4, type Port, isUnicastIpv4 } from "./address.ts";
 
