@@ -321,7 +321,13 @@ export const BACKUP_HOOKS = {
   container: annotation("backup.trireme.dev/container", "Pod", ["user", "client"], "name"),
 } as const;
 /** On the settings: when the cluster's state was last saved in the repository. */
-export const CLUSTER_SAVED = annotation("backup.trireme.dev/cluster-saved", "ConfigMap", ["client", "controller"], "time", UNRECORDED);
+export const CLUSTER_SAVED = annotation(
+  "backup.trireme.dev/cluster-saved",
+  "ConfigMap",
+  ["client", "controller"],
+  "time",
+  UNRECORDED,
+);
 /** On the settings: why the last deletion of expired backups failed. */
 export const PRUNE_PROBLEM = annotation("backup.trireme.dev/prune-problem", "ConfigMap", "apiserver", "text");
 
