@@ -9,7 +9,6 @@ import {
   stringifyObject,
 } from "@trireme/api";
 import { isRecord } from "@trireme/base";
-import { BACKUP_REASON } from "@trireme/extensions";
 import type { Change, EventEntry, HistoryEntry } from "@trireme/history";
 import { deepEqual } from "../registry/equality.ts";
 import type { StoredEvent, StoredObject } from "../request/stored-object.ts";
