@@ -20,12 +20,14 @@ const podOf = (set: string) => object("Pod", `${set}-pod`, set, "", specOf(set))
 
 /** Returns the causes during a rollback with the strategy Recreate: the old set still has the Deployment's revision. */
 function causesWith(...pods: object[]): string[] {
-  const deployment = object("Deployment", "web", "", "2", runs("wanted")) as Deployment;
+  const deployment = object("Deployment", "web", "", "2", runs("wanted")) as unknown as Deployment;
   const replicaSets = [
     object("ReplicaSet", "old", "web", "2", runs("old")),
     object("ReplicaSet", "wanted", "web", "1", runs("wanted")),
   ];
-  return diagnoseDeployment({ now: 0, replicaSets, pods } as Facts, deployment).causes.map((cause) => cause.object);
+  return diagnoseDeployment({ now: 0, replicaSets, pods } as unknown as Facts, deployment).causes.map(
+    (cause) => cause.object,
+  );
 }
 
 it("explains a Deployment by the pods of its template", () => {

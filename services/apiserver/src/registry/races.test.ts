@@ -1,4 +1,4 @@
-/** Goal: no create fails because it loses races for shared keys. Method: a rival server wins before each transaction. */
+/** Goal: no create fails because of lost races for shared keys. Method: a rival server wins before each transaction. */
 import { type KubeObject, type Node, RESOURCEQUOTAS, type Resource, type Service } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
 import { type StoreClient, createMemoryStore } from "@trireme/store-client";
