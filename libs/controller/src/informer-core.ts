@@ -36,6 +36,8 @@ const RETRY_BACKOFF = { baseMs: 50, maxMs: 5000 };
 /** Maximum number of concurrent GETs. Above this, falling back to a watch is cheaper. */
 const MAX_FETCHES = 32;
 
+type Bookmark = Extract<StreamMessage, { kind: "bookmark" }>;
+
 const NO_OUTPUT = { changes: [], commands: [] } as const;
 
 /**
@@ -61,8 +63,8 @@ export class InformerCore<T extends ApiObject> {
   private seenCount = 0;
   private position: StreamPosition = { epoch: "", seq: 0 };
   private silentTicks = 0;
-  /** The store revision in the relay's last periodic bookmark since the last list. */
-  private through = 0;
+  /** The relay's last periodic bookmark since the last list. */
+  private lastBookmark: Bookmark | undefined;
   /** The latest stream messages, without a gap, that the watch has not reached yet. */
   private backlog: StreamMessage[] = [];
   /**
@@ -102,7 +104,7 @@ export class InformerCore<T extends ApiObject> {
     this.failures = 0;
     this.listed = true;
     this.complete = revision;
-    this.through = 0;
+    this.lastBookmark = undefined;
     return { changes: this.store.replace(objects), commands: [this.toWatch(0)] };
   }
 
@@ -150,12 +152,7 @@ export class InformerCore<T extends ApiObject> {
         return this.complete >= message.revision ? this.followStream(message) : this.leaveStream(relation);
       case "current":
         this.silentTicks = 0;
-        if (message.kind !== "bookmark") return NO_OUTPUT;
-        // The store's revision has gone back, so the cache may hold changes that the store has lost.
-        if ((message.through ?? Infinity) < this.through) return this.relist();
-        this.through = message.through ?? this.through;
-        this.advance(Math.max(message.revision, message.through ?? 0));
-        return NO_OUTPUT;
+        return message.kind === "bookmark" ? this.applyBookmark(message) : NO_OUTPUT;
       case "next":
         this.silentTicks = 0;
         this.position = { epoch: message.epoch, seq: message.seq };
@@ -229,6 +226,15 @@ export class InformerCore<T extends ApiObject> {
     this.silentTicks = 0;
     if (message.kind === "bookmark") this.advance(message.revision);
     return { changes: [], commands: [{ type: "closeWatch" }] };
+  }
+
+  private applyBookmark(message: Bookmark): InformerOutput<T> {
+    const { lastBookmark: last = message } = this;
+    // The cache may hold changes that the store has lost. Within an epoch, a lower revision is only a late message.
+    if (message.epoch !== last.epoch && (message.through ?? 0) < (last.through ?? 0)) return this.relist();
+    this.lastBookmark = message;
+    this.advance(Math.max(message.revision, message.through ?? 0));
+    return NO_OUTPUT;
   }
 
   private applyEvent(message: Extract<StreamMessage, { kind: "event" }>): InformerOutput<T> {
