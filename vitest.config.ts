@@ -3,21 +3,19 @@ import { availableParallelism } from "node:os";
 import { join, relative } from "node:path";
 import { type Plugin, defineConfig } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
-import { PURGE, ROOT, testFiles, testPatterns } from "./test/runner/files.ts";
+import { PURGE, SIDE_BY_SIDE } from "./test/e2e/schedule.ts";
+import { ownState } from "./test/own-state.ts";
+import { ROOT, testFiles } from "./test/runner/files.ts";
 import { findObstacle } from "./test/runner/needs.ts";
 
 // No test sends a packet beyond this machine. Workers and the programs that they start inherit the variable.
 process.env.TRIREME_OFFLINE = "1";
+process.env.NODE_COMPILE_CACHE ??= join(ROOT, ".build/compile-cache");
 
-/**
- * Runs files in the order of their names. Any order is correct, but this one is the fastest: `operations` has clusters of
- * its own and runs before the shared one starts, which `purge` removes. Projects are not interleaved, since a worker is
- * reused only if the next file belongs to its project.
- */
+/** Runs files in the order of their projects and names, since a worker is reused only within its project. */
 class ByName extends BaseSequencer {
   override sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = (path: string): number => (path.includes("/e2e/operations/") ? 0 : path.endsWith(PURGE) ? 2 : 1);
-    const key = ({ moduleId, project }: TestSpecification): string => `${project.name} ${rank(moduleId)} ${moduleId}`;
+    const key = ({ moduleId, project }: TestSpecification): string => `${project.name} ${moduleId}`;
     return Promise.resolve(files.toSorted((a, b) => (key(a) < key(b) ? -1 : 1)));
   }
 }
@@ -31,7 +29,9 @@ const namedSuites = ["integration", "e2e", "chaos", "machines"].filter((suite) =
 );
 
 /** The files that cannot run on this machine. */
-const leftOut = ["unit", "tidy", ...namedSuites].flatMap(testFiles).filter((file) => findObstacle(file) !== undefined);
+const leftOut = ["component", "tidy", ...namedSuites]
+  .flatMap(testFiles)
+  .filter((file) => findObstacle(file) !== undefined);
 
 /** Replaces each of these files by one skipped test, and prints the reason. */
 const skipWithReason: Plugin = {
@@ -46,15 +46,14 @@ const skipWithReason: Plugin = {
 };
 
 /**
- * A unit test that changes or measures its process gets a new one, as does one whose comment says "needs a new process".
- * The others share processes and loaded modules.
+ * A file that changes or measures its process gets a new one, as does one whose comment says "needs a new process". The
+ * others share processes and loaded modules.
  */
-const USES_PROCESS =
-  /\bvi\s*\.(mock|doMock|spyOn|stub|useFakeTimers)|\bprocess\.(chdir|env|memoryUsage|on|set)|needs a new process/;
-const isolated = testFiles("unit").filter((file) => USES_PROCESS.test(readFileSync(join(ROOT, file), "utf8")));
+const USES_PROCESS = /\bprocess\.(chdir|env|memoryUsage|on|set)|needs a new process/;
+const MOCKS_MODULE = /\bvi\s*\.(mock|doMock|resetModules)\b/;
 
 /** Node loads the modules itself, which takes a third of the CPU time of Vite's transformation. */
-const shared = { isolate: false, experimental: { viteModuleRunner: false, nodeLoader: false } };
+const native = { experimental: { viteModuleRunner: false, nodeLoader: false } };
 
 /** Length at which assertion messages truncate values. The CI summary shows messages but no diffs. */
 const chaiConfig = { truncateThreshold: 400 };
@@ -62,10 +61,7 @@ const chaiConfig = { truncateThreshold: 400 };
 /** Generous timeouts, to tolerate slow or stalled machines. They only prolong tests that fail. */
 const common = { chaiConfig, testTimeout: 120_000, hookTimeout: 120_000, expect: { poll: { timeout: 30_000 } } };
 
-const unit = { ...common, setupFiles: ["test/property-seed.ts"] };
-
 const slow = {
-  ...common,
   testTimeout: 300_000,
   hookTimeout: 300_000,
   fileParallelism: false,
@@ -75,22 +71,59 @@ const slow = {
 /** The first hook downloads Debian, and a virtual machine is emulated. */
 const machines = { testTimeout: 900_000, hookTimeout: 1_800_000 };
 
-function suiteProject(name: string, except: readonly string[] = []) {
-  return { name, include: testPatterns(name), exclude: [...leftOut, ...except, "**/node_modules/**"] };
+function project(name: string, files: readonly string[], options: object = {}) {
+  return { test: { name, include: files.filter((file) => !leftOut.includes(file)), ...common, ...options } };
+}
+
+const env = ownState();
+
+/** Returns the projects of `unit` or `component`. */
+function besideCode(suite: string, ...setupFiles: string[]) {
+  const options = { env, setupFiles: ["test/shared-process.ts", ...setupFiles] };
+  const {
+    shared = [],
+    isolated = [],
+    mocking = [],
+  } = Object.groupBy(testFiles(suite), (file) => {
+    const text = readFileSync(join(ROOT, file), "utf8");
+    return MOCKS_MODULE.test(text) ? "mocking" : USES_PROCESS.test(text) ? "isolated" : "shared";
+  });
+  return [
+    project(suite, shared, { ...options, ...native, isolate: false }),
+    project(`${suite}-isolated`, isolated, { ...options, ...native }),
+    project(`${suite}-mocking`, mocking, options),
+  ];
+}
+
+/** The groups of `e2e`, in order. `operations` has clusters of its own, and runs before the shared one starts. */
+function e2eProjects() {
+  const groups = Object.groupBy(testFiles("e2e"), (file) => {
+    if (file.startsWith("test/e2e/operations/")) return "operations";
+    return file === PURGE ? "purge" : SIDE_BY_SIDE.includes(file) ? "side-by-side" : "alone";
+  });
+  return (["operations", "side-by-side", "alone", "purge"] as const).map((group, index) =>
+    project(`e2e-${group}`, groups[group] ?? [], {
+      ...slow,
+      ...(group === "side-by-side" && { fileParallelism: true, maxWorkers: 3 }),
+      sequence: { groupOrder: index + 1 },
+    }),
+  );
 }
 
 export default defineConfig({
   test: {
     sequence: isShuffled ? {} : { sequencer: ByName },
-    // Unit tests spend about half of their time waiting, so two workers keep a core busy.
-    maxWorkers: 2 * availableParallelism(),
+    // Component tests spend about half of their time waiting, so two workers keep a core busy.
+    maxWorkers: (process.argv.includes("component") ? 2 : 1) * availableParallelism(),
     projects: [
-      { test: { ...suiteProject("unit", isolated), ...unit, ...shared } },
-      { test: { name: "unit-isolated", include: isolated, exclude: leftOut, ...unit } },
-      { test: { ...suiteProject("tidy"), ...common } },
-      ...namedSuites.map((name) => ({
-        test: { ...suiteProject(name), ...slow, ...(name === "machines" && machines) },
-      })),
+      ...besideCode("unit", "test/sandbox.ts"),
+      ...besideCode("component"),
+      project("tidy", testFiles("tidy"), { ...native, isolate: false }),
+      ...namedSuites.flatMap((name) =>
+        name === "e2e"
+          ? e2eProjects()
+          : project(name, testFiles(name), { ...slow, ...(name === "machines" && machines) }),
+      ),
       { test: { name: "left-out", include: leftOut, fsModuleCache: false }, plugins: [skipWithReason] },
     ],
   },

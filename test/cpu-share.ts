@@ -20,6 +20,8 @@ export function setup(): () => void {
   // Each line is `id:controllers:path`. The controller list is empty for cgroup v2. See cgroups(7).
   const line = legacy.length > 0 ? /^\d+:[^:]*\bcpu\b[^:]*:(.*)$/m : /^0::(.*)$/m;
   const path = line.exec(readFileSync("/proc/self/cgroup", "utf8"))![1]!;
+  // Each project of a suite calls this.
+  if (path.endsWith(GROUP)) return () => undefined;
   // A container without a cgroup namespace has its own group mounted as the root.
   const previous = roots.every((root) => existsSync(join(root, path))) ? path : "/";
   createCgroup(GROUP, roots, WEIGHT_IN_PROCESSES);

@@ -1,16 +1,17 @@
+import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { type Any, apiRequest } from "./api-request.ts";
 import { fetchText } from "./http.ts";
 import { objectPaths } from "./object-paths.ts";
-import { type Finished, type RunOptions, eventually, expectThat, must, run } from "./process.ts";
+import { type Finished, type RunOptions, eventually, expectThat, must, run, within } from "./process.ts";
+import { CLUSTER, SUSPECT } from "./schedule.ts";
 
-export type { Any };
+export { type Any, CLUSTER };
 
 export const ROOT = join(import.meta.dirname, "../..");
-/** Name of the e2e test cluster. It differs from the default so that tests leave the developer's cluster alone. */
-export const CLUSTER = process.env["TRIREME_E2E_CLUSTER"] ?? "e2e";
 export const HELLO = join(ROOT, "deploy/examples/hello.yaml");
 const SNAPSHOT_BEFORE = `/tmp/trireme-${CLUSTER}-before.txt`;
 
@@ -85,17 +86,33 @@ export async function nodePortResponds(port: number): Promise<void> {
 
 /**
  * Starts the cluster and the example app unless both are already ready. Most test files leave them ready, and the check
- * takes a third of the time of a no-op `up`. Records the state of the machine before the first start.
+ * takes a third of the time of a no-op `up`. Replaces a cluster that is suspect, or that `up` cannot repair. Records the
+ * state of the machine before each first start.
  */
-export async function ensureCluster(): Promise<ClusterStatus> {
-  if (!existsSync(`/var/lib/trireme/${CLUSTER}`)) {
+export function ensureCluster(): Promise<ClusterStatus> {
+  return inTurn("cluster", async () => {
+    if (existsSync(`/var/lib/trireme/${CLUSTER}`)) {
+      if (!existsSync(SUSPECT)) {
+        cached = await status();
+        if (await isWhole(cached)) return cached;
+        const { code, stderr } = await tri(["up", "-f", HELLO]);
+        if (code === 0) return (cached = await status());
+        console.warn(`replacing the cluster, since tri up failed: ${stderr}`);
+      }
+      await triOk("down", "--purge");
+    }
+    rmSync(SUSPECT, { force: true });
     writeFileSync(SNAPSHOT_BEFORE, await must("bash", [join(ROOT, "test/e2e/machine-snapshot.sh")]));
-  } else {
-    cached = await status();
-    if (await isWhole(cached)) return cached;
-  }
-  await triOk("up", "-f", HELLO);
-  return (cached = await status());
+    await triOk("up", "-f", HELLO);
+    return (cached = await status());
+  });
+}
+
+/** Runs `work` in one test file at a time. The lock is an abstract socket, which the kernel releases after a crash. */
+async function inTurn<T>(lock: string, work: () => Promise<T>): Promise<T> {
+  const holder = createServer();
+  await within(280_000, `the lock ${lock} is free`, () => once(holder.listen(`\0tri-${CLUSTER}-${lock}`), "listening"));
+  return work().finally(() => holder.close());
 }
 
 /** Returns whether everything that `up` waits for is ready: processes, APIs, nodes and the example. */
@@ -168,7 +185,7 @@ const kubectls = new Map<KubectlVersion, Promise<string>>();
 
 /** Returns the path of a real kubectl release, which is downloaded once. `helm` is in the same directory. */
 export function kubectlPath(version: KubectlVersion = "1.35"): Promise<string> {
-  const path = kubectls.get(version) ?? fetchKubectl(version);
+  const path = kubectls.get(version) ?? inTurn(`kubectl-${version}`, () => fetchKubectl(version));
   kubectls.set(version, path);
   return path;
 }

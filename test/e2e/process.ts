@@ -1,4 +1,5 @@
 import { spawn } from "node:child_process";
+import { Violation } from "../guarantees/violation.ts";
 
 // Benchmarks and campaigns start their clusters with this module, outside of vitest. They too must be offline.
 process.env.TRIREME_OFFLINE = "1";
@@ -75,7 +76,7 @@ export async function within<T>(timeoutMs: number, what: string, probe: () => Pr
   }
 }
 
-/** Throws unless the condition holds; used inside {@link within}. */
+/** Throws a {@link Violation} unless the condition holds. Inside {@link within}, the condition is checked again. */
 export function expectThat(condition: boolean, message: string): asserts condition {
-  if (!condition) throw new Error(message);
+  if (!condition) throw new Violation(message);
 }

@@ -1,54 +1,54 @@
 # Source file, advised command, and the test that takes it from the output and runs it. No test does so for `null`.
 # The commands of backups, restores and recoveries are not listed.
 libs/compose/src/convert/storage/binds.ts:
-  --switch-volumes: test/guards/commands.test.ts
+  --switch-volumes: test/guards/commands.component.test.ts
 libs/compose/src/convert/storage/claims.ts:
-  tri delete pvc: test/guards/commands.test.ts
+  tri delete pvc: test/guards/commands.component.test.ts
 libs/compose/src/convert/storage/classes.ts:
   tri volume move: null
 libs/compose/src/convert/storage/volumes.ts:
   --switch-volumes: null
 libs/compose/src/convert/storage/data-checks.ts:
-  --reuse-volume: test/guards/commands.test.ts
-  --switch-volumes: test/guards/commands.test.ts
+  --reuse-volume: test/guards/commands.component.test.ts
+  --switch-volumes: test/guards/commands.component.test.ts
   tri volume import: test/e2e/compose/transfer.test.ts
   tri volume export: test/e2e/compose/transfer.test.ts
   tri exec: test/e2e/compose/transfer.test.ts
   tar -x: null
 libs/diagnosis/src/claim.ts:
-  tri apply: test/guards/commands.test.ts
+  tri apply: test/guards/commands.component.test.ts
   kubectl replace: test/e2e/observability/why.test.ts
 libs/diagnosis/src/remedies.ts:
   tri volume move: test/e2e/storage/backups.test.ts
 libs/diagnosis/src/unscheduled.ts:
   kubectl create: test/e2e/observability/why.test.ts
 libs/release/src/rollback-data.ts:
-  tri rollback: test/guards/commands.test.ts
+  tri rollback: test/guards/commands.component.test.ts
 services/cli/src/commands/inspect/history.ts:
   tri undo: null
 services/cli/src/commands/team/secret.ts:
-  --force: test/guards/commands.test.ts
+  --force: test/guards/commands.component.test.ts
 services/cli/src/history/select.ts:
-  tri undo: test/guards/commands.test.ts
+  tri undo: test/guards/commands.component.test.ts
 services/cli/src/pods/post-mortems.ts:
   tri undo: null
 libs/operations/src/recovery.ts:
   tri delete pvc: test/e2e/operations/lost-data.test.ts
 services/cli/src/project/deploy.ts:
-  --volumes: test/guards/commands.test.ts
+  --volumes: test/guards/commands.component.test.ts
 services/cli/src/project/fill.ts:
   tri volume import: test/e2e/compose/transfer.test.ts
   tar -c: test/e2e/compose/transfer.test.ts
 services/cli/src/project/origin.ts:
-  add -p: test/guards/releases.test.ts
+  add -p: test/guards/releases.component.test.ts
 services/cli/src/project/remove.ts:
-  tri undo: test/guards/undo.test.ts
-  --volumes: test/guards/commands.test.ts
+  tri undo: test/guards/undo.component.test.ts
+  --volumes: test/guards/commands.component.test.ts
 services/cli/src/project/storage.ts:
-  --volumes: test/guards/commands.test.ts
-  --reuse-volume: test/guards/commands.test.ts
+  --volumes: test/guards/commands.component.test.ts
+  --reuse-volume: test/guards/commands.component.test.ts
 services/cli/src/uninstall/files.ts:
-  umount: test/guards/machine.test.ts
+  umount: test/guards/machine.component.test.ts
 libs/operations/src/backup.ts:
   tri volume export: test/e2e/storage/backups.test.ts
 services/cli/src/volumes/transfer.ts:

@@ -3,6 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, syml
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestCase, createVitest } from "vitest/node";
+import { ownState } from "../own-state.ts";
 import { ROOT } from "../runner/files.ts";
 import { type Guard, PLACES, type Place } from "./list.ts";
 
@@ -35,7 +36,8 @@ const vitest = await createVitest({
   watch: false,
   cache: false,
   reporters: [{}],
-  setupFiles: ["test/property-seed.ts"],
+  env: ownState(),
+  setupFiles: ["test/shared-process.ts"],
   testTimeout: TIMEOUT_MS,
   hookTimeout: TIMEOUT_MS,
   expect: { poll: { timeout: 30_000 } },

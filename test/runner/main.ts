@@ -5,12 +5,9 @@ import { type Show, runStages } from "./lanes.ts";
 import { findObstacle } from "./needs.ts";
 import { prepare } from "./prepare.ts";
 import { TestRecord } from "./record.ts";
-import { EMPTY, type Result, type SuiteResult, hasFailed, strictly, summary } from "./results.ts";
+import { EMPTY, type Result, hasFailed, markFlaky, outcomeOf, strictly, summary } from "./results.ts";
 import { secondsSince } from "./suites.ts";
-import { HELP, type Selection, type Step, resume, select } from "./tiers.ts";
-
-/** Hashing the sources after each of hundreds of unit test files would take longer than their tests. */
-const REHASH_SECONDS = 10;
+import { HELP, type Selection, type Step, repeatsOf, resume, select } from "./tiers.ts";
 
 function selectOrExit(words: readonly string[]): Selection {
   if (words.some((word) => word === "--help" || word === "-h")) {
@@ -27,49 +24,61 @@ function selectOrExit(words: readonly string[]): Selection {
 
 const { stages, isStrict, resumes } = selectOrExit(process.argv.slice(2));
 const record = new TestRecord(ROOT);
-const earlier = record.read();
-const remainder = (step: Step) => resume(step, resumes ? earlier : []);
-const prepared = prepare(stages.flat(2).flatMap((step) => remainder(step).items));
-let hashed = { at: performance.now(), isCurrent: true };
+const remainder = (step: Step) => resume(step, (item) => (resumes ? outcomeOf(record.runsOf(step, item)) : undefined));
+const remaining = stages.map((lanes) => lanes.map((steps) => steps.map(remainder)));
+const prepared = prepare(remaining.flat(2).flatMap(({ items }) => items));
+const print: Show = (text) => void process.stdout.write(text);
 
-function save(result: Result): void {
-  if (hashed.isCurrent && secondsSince(hashed.at) > REHASH_SECONDS) {
-    hashed = { at: performance.now(), isCurrent: record.isCurrent() };
-    if (!hashed.isCurrent) console.error("warning: the sources have changed, so further results are not recorded");
-  }
-  if (hashed.isCurrent) record.add(result);
-}
-
-async function runStep(step: Step, show: Show): Promise<SuiteResult> {
-  const { suite, items, args, isRecorded, kept } = remainder(step);
-  const start = performance.now();
-  const byItem = new Map(kept.map((result) => [result.item, result]));
+/** Runs the items of a step, and returns their results. */
+async function runItems(step: Step, show: Show): Promise<Map<string, Result>> {
+  const { suite, items, args } = step;
+  const results = new Map<string, Result>();
   const report = (result: Result): void => {
-    byItem.set(result.item, result);
-    if (isRecorded) save(result);
+    results.set(result.item, markFlaky(result, record.runsOf(step, result.item)));
+    if (!record.add(step, result)) show(`warning: an input of ${result.item} has changed; its result is not kept\n`);
   };
-  show(`\n== ${suite.name}: ${suite.help}\n`);
-  if (kept.length > 0) show(`passed in an earlier run: ${kept.length} of ${step.items.length}\n`);
   try {
     for (const item of items) {
       await prepared(item);
       const leftOut = findObstacle(item)?.reason;
-      if (leftOut !== undefined) byItem.set(item, { ...EMPTY, item, leftOut });
+      if (leftOut !== undefined) results.set(item, { ...EMPTY, item, leftOut });
     }
-    const runnable = items.filter((item) => !byItem.has(item));
+    const runnable = items.filter((item) => !results.has(item));
     if (runnable.length > 0) await suite.run({ items: runnable, args, show, report });
   } catch (thrown) {
-    byItem.set(suite.name, { ...EMPTY, item: suite.name, failures: [errorFrom(thrown).message] });
+    results.set(suite.name, { ...EMPTY, item: suite.name, failures: [errorFrom(thrown).message] });
   }
-  const results = [...byItem.values()].map((result) => (isStrict ? strictly(result) : result));
-  // A tier may leave out a whole suite, but a suite that the user named must run.
-  if (stages.flat(2).length === 1 && !results.some((result) => result.passed > 0 || hasFailed(result))) {
-    results.push({ ...EMPTY, item: suite.name, failures: ["no test ran"] });
-  }
-  return { suite: suite.name, results, seconds: kept.reduce((sum, one) => sum + one.seconds, secondsSince(start)) };
+  return results;
 }
 
-console.log(`sources: ${record.hash}`);
-const suites = await runStages(stages, runStep, (text) => void process.stdout.write(text));
-process.stdout.write(`\n${summary(suites, earlier, secondsSince(0))}`);
+async function runStep(step: ReturnType<typeof remainder>, show: Show) {
+  const { suite, kept } = step;
+  const start = performance.now();
+  show(`\n== ${suite.name}: ${suite.help}\n`);
+  if (kept.length > 0) show(`results of earlier runs with the same inputs: ${kept.length}\n`);
+  const results = new Map([...kept.map((result) => [result.item, result] as const), ...(await runItems(step, show))]);
+  return { step, results, seconds: secondsSince(start) };
+}
+
+const done = await runStages(remaining, runStep, print);
+for (const run of done) {
+  const start = performance.now();
+  for (const step of repeatsOf(run.step, [...run.results.values()])) {
+    print(`\n== repeating ${step.items[0]} alone\n`);
+    for (const [item, result] of await runItems(step, print)) {
+      run.results.set(item, outcomeOf([...[run.results.get(item) ?? []].flat(), result])!);
+    }
+  }
+  run.seconds += secondsSince(start);
+}
+
+const suites = done.map(({ step: { suite }, results: byItem, seconds }) => {
+  const results = [...byItem.values()].map((result) => (isStrict ? strictly(result) : result));
+  // A tier may leave out a whole suite, but a suite that the user named must run.
+  if (done.length === 1 && !results.some((result) => result.passed > 0 || hasFailed(result))) {
+    results.push({ ...EMPTY, item: suite.name, failures: ["no test ran"] });
+  }
+  return { suite: suite.name, results, seconds };
+});
+print(`\n${summary(suites, secondsSince(0))}`);
 if (suites.some(({ results }) => results.some(hasFailed))) process.exitCode = 1;

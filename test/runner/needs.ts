@@ -1,8 +1,9 @@
 import { existsSync } from "node:fs";
+import { userInfo } from "node:os";
 import { CEPH_PROGRAMS, CLUSTER_PROGRAMS, type ProgramName, containerObstacle, missingPrograms } from "@trireme/cli";
 
-/** A program, the user root, or the privileges to create namespaces, cgroups and mounts. */
-export type Need = ProgramName | "root" | "containers";
+/** A program, an account for the user ID, the user root, or the privileges to create namespaces, cgroups and mounts. */
+export type Need = ProgramName | "account" | "root" | "containers";
 
 const CLUSTER: readonly Need[] = ["containers", ...CLUSTER_PROGRAMS];
 /** A cluster with the programs of the helpers in test/e2e. kubectl is downloaded as a zip file. */
@@ -10,6 +11,8 @@ const E2E: readonly Need[] = [...CLUSTER, "curl", "etcdctl", "openssl", "ps", "s
 const STORES: readonly Need[] = ["containers", "etcdctl", "ip", "nft", "strace"];
 const BROWSER: readonly Need[] = ["chromium", "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf"];
 const LAB: readonly Need[] = [...E2E, "debootstrap", "git", "pebble", "rclone", "restic", "rsync", "ssh"];
+/** OpenSSH refuses to run without an account, as under `docker run --user`. */
+const SSH: readonly Need[] = ["account", "ssh"];
 const AIOSMTPD = "/usr/lib/python3/dist-packages/aiosmtpd";
 const hasEngine = process.env.DOCKER_HOST !== undefined || existsSync("/var/run/docker.sock");
 
@@ -18,35 +21,45 @@ const hasEngine = process.env.DOCKER_HOST !== undefined || existsSync("/var/run/
  * suite that is one script. Only the longest matching key applies.
  */
 export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
-  "deploy/release/install.test.ts": ["ssh"],
-  "services/cli/src/cluster/cluster.test.ts": ["ssh"],
-  "libs/bus/src/bus.test.ts": ["nats-server"],
-  "libs/bus/src/permissions.test.ts": ["nats-server"],
-  "libs/cri/src/descriptor.test.ts": ["containerd"],
-  "libs/machine/src/confinement.test.ts": ["containers", "mount"],
+  "deploy/release/install.component.test.ts": SSH,
+  "services/cli/src/cluster/cluster.component.test.ts": SSH,
+  "libs/bus/src/bus.component.test.ts": ["nats-server"],
+  "libs/bus/src/permissions.component.test.ts": ["nats-server"],
+  "libs/cri/src/descriptor.component.test.ts": ["containerd"],
+  "libs/machine/src/confinement.component.test.ts": ["containers", "mount"],
   "libs/machine/src/mounts/": ["containers", "mount"],
-  "libs/pki/src/request.test.ts": ["openssl"],
-  "services/cli/src/backup/backup.test.ts": ["age"],
-  "services/controllers/src/network/acme/client.test.ts": ["pebble"],
-  "libs/machine/src/unchanged-files.test.ts": ["restic"],
-  "services/node-agent/src/storage/replacement/phases.test.ts": ["containers", "mount"],
-  "services/node-agent/src/storage/replacement/driver-volumes.test.ts": ["containers", "mount", "rsync"],
-  "services/node-agent/src/runtime/pod-pauses.test.ts": ["containers"],
-  "services/node-agent/src/runtime/usage/sampler.test.ts": ["containers"],
-  "services/node-agent/src/storage/backups/copier.test.ts": ["containers", "/usr/bin/python3", "mount", "rsync"],
-  "services/node-agent/src/storage/backups/instant.test.ts": ["containers", "mount", "rsync"],
-  "services/node-agent/src/storage/backups/volume-backups.test.ts": ["containers", "mount", "restic", "rsync"],
-  "services/node-agent/src/storage/volumes/files.test.ts": ["root"],
-  "services/node-agent/src/storage/csi/csi-plugin.test.ts": ["containers", "mount"],
-  "services/node-agent/src/storage/mounted/nfs-plugin.test.ts": ["containers", "mount"],
-  "services/node-agent/src/storage/repositories/held-repositories.test.ts": ["rclone"],
-  "services/node-agent/src/storage/volumes/volumes.test.ts": ["containers", "mount"],
-  "services/node-agent/src/traffic/ingress/haproxy.test.ts": ["haproxy", "root"],
-  "services/node-agent/src/traffic/ingress/traffic-reader.test.ts": ["haproxy", "root"],
-  "libs/telemetry/src/profiling.test.ts": ["root"],
-  "services/supervisor/src/view.test.ts": ["containers", "mount"],
-  "services/node-agent/src/traffic/relay/port-relay.test.ts": ["haproxy", "ip", "root"],
-  "test/guards/machine.test.ts": ["containers", "mount"],
+  "libs/pki/src/request.component.test.ts": ["openssl"],
+  "services/cli/src/backup/backup.component.test.ts": ["age"],
+  "services/controllers/src/network/acme/client.component.test.ts": ["pebble"],
+  "libs/machine/src/unchanged-files.component.test.ts": ["restic"],
+  "services/node-agent/src/storage/replacement/phases.component.test.ts": ["containers", "mount"],
+  "services/node-agent/src/storage/replacement/driver-volumes.component.test.ts": ["containers", "mount", "rsync"],
+  "services/node-agent/src/runtime/pod-pauses.component.test.ts": ["containers"],
+  "services/node-agent/src/runtime/usage/sampler.component.test.ts": ["containers"],
+  "services/node-agent/src/storage/backups/copier.component.test.ts": [
+    "containers",
+    "/usr/bin/python3",
+    "mount",
+    "rsync",
+  ],
+  "services/node-agent/src/storage/backups/instant.component.test.ts": ["containers", "mount", "rsync"],
+  "services/node-agent/src/storage/backups/volume-backups.component.test.ts": [
+    "containers",
+    "mount",
+    "restic",
+    "rsync",
+  ],
+  "services/node-agent/src/storage/volumes/files.component.test.ts": ["root"],
+  "services/node-agent/src/storage/csi/csi-plugin.component.test.ts": ["containers", "mount"],
+  "services/node-agent/src/storage/mounted/nfs-plugin.component.test.ts": ["containers", "mount"],
+  "services/node-agent/src/storage/repositories/held-repositories.component.test.ts": ["rclone"],
+  "services/node-agent/src/storage/volumes/volumes.component.test.ts": ["containers", "mount"],
+  "services/node-agent/src/traffic/ingress/haproxy.component.test.ts": ["haproxy", "root"],
+  "services/node-agent/src/traffic/ingress/traffic-reader.component.test.ts": ["haproxy", "root"],
+  "libs/telemetry/src/profiling.component.test.ts": ["root"],
+  "services/supervisor/src/view.component.test.ts": ["containers", "mount"],
+  "services/node-agent/src/traffic/relay/port-relay.component.test.ts": ["haproxy", "ip", "root"],
+  "test/guards/machine.component.test.ts": ["containers", "mount"],
   "test/tidy/shell.test.ts": ["shellcheck"],
   "test/tidy/tidy.test.ts": ["git"],
 
@@ -120,14 +133,24 @@ export function declaredNeeds(item: string): readonly Need[] {
 /** The privileges and programs that tests can use. */
 export interface Host {
   readonly isRoot: boolean;
+  readonly hasAccount: boolean;
   readonly containerObstacle: typeof containerObstacle;
   readonly missingPrograms: typeof missingPrograms;
 }
 
 let probed: { readonly obstacle: ReturnType<typeof containerObstacle> } | undefined;
 
+function hasAccount(): boolean {
+  try {
+    return userInfo().username !== "";
+  } catch {
+    return false;
+  }
+}
+
 export const THIS_HOST: Host = {
   isRoot: process.getuid?.() === 0,
+  hasAccount: hasAccount(),
   containerObstacle: () => (probed ??= { obstacle: containerObstacle() }).obstacle,
   missingPrograms,
 };
@@ -145,6 +168,9 @@ export function findObstacle(item: string, host = THIS_HOST): Obstacle | undefin
   const cause = needs.includes("containers") ? host.containerObstacle()?.cause : undefined;
   if (cause !== undefined) return { reason: `cannot create containers: ${cause}`, programs: [] };
   if (needs.includes("root") && !host.isRoot) return { reason: "needs root", programs: [] };
-  const programs = host.missingPrograms(needs.filter((need) => need !== "root" && need !== "containers"));
+  if (needs.includes("account") && !host.hasAccount) return { reason: "this user ID has no account", programs: [] };
+  const programs = host.missingPrograms(
+    needs.filter((need) => need !== "account" && need !== "root" && need !== "containers"),
+  );
   return programs.length === 0 ? undefined : { reason: `not installed: ${programs.join(", ")}`, programs };
 }

@@ -1,64 +1,69 @@
-import { appendFileSync, globSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { appendFileSync, globSync, utimesSync } from "node:fs";
 import { join } from "node:path";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
+import { checkout } from "./fixture.ts";
 import { TestRecord } from "./record.ts";
-import { EMPTY, type Result } from "./results.ts";
-import { runVitest } from "./suites.ts";
+import { EMPTY } from "./results.ts";
 
-function checkout(files: Record<string, string>): string {
-  const root = realpathSync(mkdtempSync(join(tmpdir(), "trireme-runner-")));
-  onTestFinished(() => rmSync(root, { recursive: true }));
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(root, name), text);
-  return root;
-}
+const FILES = {
+  "package-lock.json": "",
+  "docs/read.md": "",
+  "docs/other.md": "",
+  "libs/a/src/index.ts": 'export * from "./a.ts";',
+  "libs/a/src/a.ts": 'throw new Error("see docs/other.md");',
+  "libs/a/testdata/case.txt": "",
+  "libs/b/src/b.test.ts": 'import { a } from "@trireme/a";',
+  "services/c/src/main.ts": "",
+  "test/e2e/helper.ts": "readFileSync(`${ROOT}/docs/read.md`);",
+  "test/e2e/one.test.ts": 'import { x } from "./helper.ts";',
+  "test/e2e/two.test.ts": "// docs/other.md",
+};
 
-it("keeps the results of concurrent and killed runs, until a source file changes", () => {
-  const root = checkout({ "a.ts": "1" });
+const ITEMS = {
+  b: ["unit", "libs/b/src/b.test.ts"],
+  one: ["e2e", "test/e2e/one.test.ts"],
+  two: ["e2e", "test/e2e/two.test.ts"],
+  check: ["check", "check"],
+};
+
+const invocation = (name: string, ...args: string[]) => ({ suite: { name }, args });
+
+it.each([
+  ["docs/other.md", "check"],
+  ["docs/read.md", "one check"],
+  ["test/e2e/two.test.ts", "two check"],
+  ["test/e2e/helper.ts", "one check"],
+  ["services/c/src/main.ts", "one two check"],
+  ["libs/a/src/a.ts", "b one two check"],
+  ["libs/a/testdata/case.txt", "b one two check"],
+  ["package-lock.json", "b one two check"],
+])("after an edit of %s, discards only the results of: %s", (edited, discarded) => {
+  const root = checkout(FILES);
+  const before = new TestRecord(root);
+  for (const [suite, item] of Object.values(ITEMS)) before.add(invocation(suite!), { ...EMPTY, item: item! });
+  appendFileSync(join(root, edited), "\n");
+  const after = new TestRecord(root);
+  const lost = Object.entries(ITEMS).filter(
+    ([, [suite, item]]) => after.runsOf(invocation(suite!), item!).length === 0,
+  );
+  expect(lost.map(([name]) => name).join(" ")).toBe(discarded);
+});
+
+it("keeps the results of concurrent and killed runs, by their arguments", () => {
+  const root = checkout(FILES);
   const [killed, other] = [new TestRecord(root), new TestRecord(root)];
-  killed.add({ ...EMPTY, item: "a" });
+  killed.add(invocation("sim"), { ...EMPTY, item: "sim" });
   appendFileSync(globSync(`${root}/.build/**/*.jsonl`)[0]!, '{"item":');
-  other.add({ ...EMPTY, item: "b" });
-  expect(new Set(new TestRecord(root).read().map(({ item }) => item))).toEqual(new Set(["a", "b"]));
-  writeFileSync(join(root, "a.ts"), "2");
-  expect(other.isCurrent()).toBe(false);
-  expect(new TestRecord(root).read()).toEqual([]);
+  other.add(invocation("sim"), { ...EMPTY, item: "sim" });
+  expect(new TestRecord(root).runsOf(invocation("sim"), "sim")).toHaveLength(2);
+  expect(new TestRecord(root).runsOf(invocation("sim", "--ci"), "sim")).toEqual([]);
 });
 
-async function resultsFor(files: Record<string, string>): Promise<Record<string, Result>> {
-  const results: Record<string, Result> = {};
-  await runVitest({
-    items: Object.keys(files).filter((name) => name.includes(".test.")),
-    args: ["--root", checkout(files), "--globals"],
-    show: () => undefined,
-    // An interrupted run records only the first result of a file.
-    report: (result) => (results[result.item.split(".")[0]!] ??= result),
-  });
-  return results;
-}
-
-const failure = (text: string) => ({ failures: [expect.stringContaining(text)] });
-
-it("receives each way in which a file can fail from vitest", async () => {
-  const results = await resultsFor({
-    "good.test.js": `it("a", () => {}); it("b", ({ skip }) => skip("why"));`,
-    "test.test.js": `it("a", () => expect(1).toBe(2));`,
-    "load.test.js": `throw new Error("on import");`,
-    "hook.test.js": `describe("d", () => { afterAll(() => { throw new Error("in hook"); }); it("a", () => {}); });`,
-    "late.test.js": `it("a", () => { Promise.reject(new Error("unhandled")); return new Promise(setImmediate); });`,
-    "dead.test.js": `it("a", () => process.kill(process.pid, "SIGKILL"));`,
-  });
-  expect(results).toMatchObject({
-    good: { passed: 1, failures: [], skipped: ["b: why"] },
-    test: failure("expected 1 to be 2"),
-    load: failure("on import"),
-    hook: failure("in hook"),
-    late: failure("unhandled"),
-    dead: failure(""),
-  });
-});
-
-it("fails all files if vitest does not start", async () => {
-  const results = await resultsFor({ "vitest.config.js": "throw 1", "good.test.js": `it("a", () => {});` });
-  expect(results).toMatchObject({ good: failure("no valid result") });
+it("rejects a result whose input was edited during the run", () => {
+  const root = checkout(FILES);
+  const record = new TestRecord(root);
+  const later = new Date(Date.now() + 1000);
+  utimesSync(join(root, "test/e2e/helper.ts"), later, later);
+  expect(record.add(invocation("e2e"), { ...EMPTY, item: "test/e2e/one.test.ts" })).toBe(false);
+  expect(record.add(invocation("e2e"), { ...EMPTY, item: "test/e2e/two.test.ts" })).toBe(true);
 });

@@ -1,58 +1,67 @@
-import { createHash, hash, randomUUID } from "node:crypto";
+import { hash, randomUUID } from "node:crypto";
 import { appendFileSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { Sources } from "./inputs.ts";
 import type { Result } from "./results.ts";
 
-/** Git's own folder, and the entries of .gitignore. */
-const NOT_SOURCE = /^(\.git|\.tools|\.build|\.temp|node_modules|gen|coverage|root\.pem|.*\.tsbuildinfo)$/;
 const KEEP_MS = 14 * 24 * 3600 * 1000;
+/** Checking the sources after each of hundreds of unit test files would take longer than their tests. */
+const RECHECK_MS = 5_000;
 
-/** Returns a hash of the names and contents of all source files. */
-export function hashSources(dir: string): string {
-  const sum = createHash("sha256");
-  for (const entry of readdirSync(dir, { withFileTypes: true }).toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
-    if (NOT_SOURCE.test(entry.name)) continue;
-    const path = join(dir, entry.name);
-    if (entry.isDirectory()) sum.update(`${entry.name}/${hashSources(path)}\n`);
-    else if (entry.isFile()) sum.update(`${entry.name} ${hash("sha256", readFileSync(path))}\n`);
-  }
-  return sum.digest("hex").slice(0, 16);
+/** The suite and the arguments with which an item runs. */
+export interface Invocation {
+  readonly suite: { readonly name: string };
+  readonly args: readonly string[];
 }
 
-/** The results of all runs on one state of the sources. Each run appends to a file of its own, so there is no lock. */
+type Entry = Result & { readonly key: string; readonly at: number };
+
+/** The results of all runs, each keyed by its inputs. Each run appends to a file of its own, so there is no lock. */
 export class TestRecord {
-  readonly hash: string;
-  readonly #root: string;
-  readonly #dir: string;
+  readonly #sources: Sources;
   readonly #file: string;
+  readonly #entries: Map<string, Entry[]>;
+  #changed = { at: -Infinity, files: new Set<string>() };
 
   constructor(root: string) {
-    this.hash = hashSources(root);
-    this.#root = root;
-    this.#dir = join(root, ".build/reports/results");
-    this.#file = join(this.#dir, `${this.hash}-${randomUUID()}.jsonl`);
-    mkdirSync(this.#dir, { recursive: true });
-    for (const path of readdirSync(this.#dir).map((name) => join(this.#dir, name))) {
-      const changedAt = statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
-      if (Date.now() - changedAt > KEEP_MS) rmSync(path, { force: true });
-    }
+    this.#sources = new Sources(root);
+    const dir = join(root, ".build/reports/results");
+    this.#file = join(dir, `${randomUUID()}.jsonl`);
+    mkdirSync(dir, { recursive: true });
+    const entries = readdirSync(dir).flatMap((name) => readUnlessExpired(join(dir, name)));
+    this.#entries = Map.groupBy(
+      entries.toSorted((a, b) => a.at - b.at),
+      ({ key }) => key,
+    );
   }
 
-  /** Whether the sources are still those of the record. */
-  isCurrent(): boolean {
-    return hashSources(this.#root) === this.hash;
+  /** Returns the results that earlier runs had with the present inputs, the oldest first. */
+  runsOf(invocation: Invocation, item: string): readonly Result[] {
+    return this.#entries.get(this.#identify(invocation, item).key) ?? [];
   }
 
-  add(result: Result): void {
-    appendFileSync(this.#file, `${JSON.stringify({ at: Date.now(), ...result })}\n`);
+  /** Adds a result. Returns false instead if one of its inputs has changed since this run started. */
+  add(invocation: Invocation, result: Result): boolean {
+    const at = Date.now();
+    if (at - this.#changed.at > RECHECK_MS) this.#changed = { at, files: this.#sources.changed() };
+    const { key, inputs } = this.#identify(invocation, result.item);
+    if (inputs.some((file) => this.#changed.files.has(file))) return false;
+    appendFileSync(this.#file, `${JSON.stringify({ ...result, key, at })}\n`);
+    return true;
   }
 
-  /** Returns all results, the oldest first. Ignores a last line that is incomplete. */
-  read(): Result[] {
-    return readdirSync(this.#dir)
-      .filter((name) => name.startsWith(this.hash))
-      .flatMap((name) => readFileSync(join(this.#dir, name), "utf8").split("\n").slice(0, -1))
-      .map((line) => JSON.parse(line) as Result & { at: number })
-      .toSorted((a, b) => a.at - b.at);
+  #identify({ suite, args }: Invocation, item: string): { key: string; inputs: readonly string[] } {
+    const inputs = this.#sources.inputsOf(suite.name, item);
+    return { key: hash("sha256", JSON.stringify([item, args, this.#sources.digest(inputs)])), inputs };
   }
+}
+
+/** Ignores a last line that is incomplete. */
+function readUnlessExpired(path: string): Entry[] {
+  if (Date.now() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) > KEEP_MS) {
+    rmSync(path, { force: true });
+    return [];
+  }
+  const lines = readFileSync(path, "utf8").split("\n").slice(0, -1);
+  return lines.map((line) => JSON.parse(line) as Entry);
 }

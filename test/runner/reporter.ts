@@ -7,6 +7,7 @@ import { type Result, shorten } from "./results.ts";
 const RESULTS_FD = 3;
 
 /** Sends each file's {@link Result} to the runner as a line of JSON, as soon as the file ends. */
+// oxlint-disable-next-line import/no-default-export -- vitest loads the default export
 export default class ResultReporter implements Reporter {
   #vitest!: Vitest;
 
@@ -42,9 +43,16 @@ function describeErrors(name: string, errors: readonly SerializedError[] = []): 
   return shorten(`${name}: ${errors.map(({ stack, message }) => stack ?? message).join("\n")}`);
 }
 
+/** Whether an error shows a wrong outcome, rather than a late one. `expect.poll` adds a cause at its deadline. */
+function isViolation({ name, cause }: SerializedError): boolean {
+  const isLate = (cause as SerializedError | undefined)?.message === "Matcher did not succeed in time.";
+  return name === "Violation" || (name === "AssertionError" && !isLate);
+}
+
 function send(file: TestModule, unhandled: readonly SerializedError[]): void {
   const { children, project, moduleId } = file;
-  const failures = [...children.allTests("failed")].map((test) => describeErrors(test.fullName, test.result().errors));
+  const failed = [...children.allTests("failed")];
+  const failures = failed.map((test) => describeErrors(test.fullName, test.result().errors));
   const errors = [...[file, ...children.allSuites()].flatMap((suite) => suite.errors()), ...unhandled];
   if (errors.length > 0) failures.push(describeErrors("outside of a test", errors));
   if (failures.length === 0 && !isFinished(file)) failures.push("did not finish");
@@ -53,12 +61,14 @@ function send(file: TestModule, unhandled: readonly SerializedError[]): void {
     return outcome.state === "skipped" ? [`${test.fullName}: ${outcome.note ?? "no reason given"}`] : [];
   });
   const { collectDuration, duration } = file.diagnostic();
+  const hasViolation = [...errors, ...failed.flatMap((test) => test.result().errors ?? [])].some(isViolation);
   const result: Result = {
     item: relative(project.config.root, moduleId),
     passed: [...children.allTests("passed")].length,
     failures,
     // A failed hook and a filter of names skip tests too.
     skipped: errors.length > 0 || project.globalConfig.testNamePattern !== undefined ? [] : skipped,
+    ...(failures.length > 0 && !hasViolation && { isRepeatable: true }),
     seconds: (collectDuration + duration) / 1000,
   };
   writeSync(RESULTS_FD, `${JSON.stringify(result)}\n`);

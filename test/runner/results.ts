@@ -9,6 +9,10 @@ export interface Result {
   /** The names of skipped tests, with their reasons. */
   readonly skipped: readonly string[];
   readonly seconds: number;
+  /** Set if no failure is a failed assertion or a violated guarantee, so that a busy machine may be the cause. */
+  readonly isRepeatable?: true;
+  /** The failures of an earlier run with the same inputs, if this run has passed. */
+  readonly flaky?: readonly string[];
   /** Why the item did not run. */
   readonly leftOut?: string;
 }
@@ -39,12 +43,29 @@ export function hasFailed({ failures }: Result): boolean {
   return failures.length > 0;
 }
 
+/**
+ * Combines the runs of an item with the same inputs, the oldest first. A failure that is not repeatable is final.
+ * Otherwise the last run counts, and is flaky if it has passed and an earlier run has not.
+ */
+export function outcomeOf(runs: readonly Result[]): Result | undefined {
+  const failed = runs.filter(hasFailed);
+  const counted = failed.findLast(({ isRepeatable }) => isRepeatable !== true) ?? runs.at(-1);
+  return counted === undefined ? undefined : markFlaky(counted, failed);
+}
+
+/** Marks a result as flaky if it has passed and one of the earlier runs has not. */
+export function markFlaky(result: Result, earlier: readonly Result[]): Result {
+  const failed = earlier.findLast(hasFailed);
+  return failed === undefined || hasFailed(result) ? result : { ...result, flaky: failed.failures };
+}
+
 /** Counts `ok NAME` and `not ok NAME` lines. A run that fails without a `not ok` line counts as one failure. */
 export function countLines(item: string, output: string, code: number, seconds: number): Result {
   const passed = output.match(/^ok /gm)?.length ?? 0;
   const failures = [...output.matchAll(/^not ok (.*(?:\n +# .*)*)/gm)].map(([, text]) => shorten(text!));
-  if (failures.length === 0 && (code !== 0 || passed === 0)) failures.push(`exit code ${code} after ${passed} tests`);
-  return { item, passed, failures, skipped: [], seconds };
+  const result = { item, passed, failures, skipped: [], seconds };
+  if (failures.length > 0 || (code === 0 && passed > 0)) return result;
+  return { ...result, failures: [`exit code ${code} after ${passed} tests`], isRepeatable: true };
 }
 
 /** Counts every test that did not run as a failure. */
@@ -59,6 +80,7 @@ function tally(results: readonly Result[]): number[] {
   return [
     sum(results.map(({ passed }) => passed)),
     sum(results.map(({ failures }) => failures.length)),
+    results.filter(({ flaky }) => flaky !== undefined).length,
     sum(results.map(({ skipped }) => skipped.length)),
     results.filter(({ leftOut }) => leftOut !== undefined).length,
   ];
@@ -69,23 +91,21 @@ function row(name: string, cells: readonly (string | number)[]): string {
 }
 
 /**
- * Renders the failures, the tests that did not run, a table of the suites, and a last line `N passed, N failed`.
- * `earlier` are the results of earlier runs on the same sources, and `seconds` is the duration of this run.
+ * Renders the failures, the flaky files, the tests that did not run, a table of the suites, and a last line
+ * `N passed, N failed`. `seconds` is the duration of this run.
  */
-export function summary(suites: readonly SuiteResult[], earlier: readonly Result[], seconds: number): string {
+export function summary(suites: readonly SuiteResult[], seconds: number): string {
   const all = suites.flatMap(({ results }) => results);
   const lines = all.flatMap(({ item, failures }) => failures.map((text) => `FAILED ${item}: ${text}\n`));
+  lines.push(...all.flatMap(({ item, flaky = [] }) => flaky.map((text) => `FLAKY ${item}: ${text}\n`)));
   lines.push(...all.flatMap(({ item, skipped }) => skipped.map((text) => `SKIPPED ${item}: ${text}\n`)));
   for (const [reason, results] of Map.groupBy(all, ({ leftOut }) => leftOut)) {
     if (reason !== undefined) lines.push(`LEFT OUT, ${reason}`, ...results.map(({ item }) => `  ${item}`), "");
   }
-  const failedEarlier = new Set(earlier.filter(hasFailed).map(({ item }) => item));
-  lines.push(row("suite", ["minutes", "passed", "failed", "skipped", "left out"]));
+  lines.push(row("suite", ["minutes", "passed", "failed", "flaky", "skipped", "left out"]));
   for (const [suite, parts] of Map.groupBy(suites, (one) => one.suite)) {
     const results = parts.flatMap((part) => part.results);
     lines.push(row(suite, [(sum(parts.map((part) => part.seconds)) / 60).toFixed(1), ...tally(results)]));
-    const repeated = results.filter((one) => one.passed > 0 && !hasFailed(one) && failedEarlier.has(one.item));
-    lines.push(...repeated.map(({ item }) => `  passed only on a repeat: ${item}`));
   }
   const [passed, failed] = tally(all);
   return [...lines, row("this run", [(seconds / 60).toFixed(1)]), `${passed} passed, ${failed} failed\n`].join("\n");

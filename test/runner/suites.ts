@@ -1,9 +1,11 @@
 import { spawn } from "node:child_process";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { TriremeError } from "@trireme/base";
 import { findProgram } from "@trireme/machine";
+import { SIDE_BY_SIDE, SUSPECT } from "../e2e/schedule.ts";
 import { ROOT } from "./files.ts";
 import type { Show } from "./lanes.ts";
 import { EMPTY, type Result, countLines, hasFailed } from "./results.ts";
@@ -32,9 +34,8 @@ const bin = (path: string): readonly string[] => [process.execPath, `node_module
 /** The steps of `check`; each counts as one test. */
 const CHECKS: readonly { readonly name: string; readonly command: readonly string[] }[] = [
   { name: "proto lint", command: [...bin("@bufbuild/buf/bin/buf"), "lint"] },
-  { name: "types", command: [...bin("typescript/bin/tsc"), "-p", "."] },
-  { name: "types of the web interface", command: [...bin("typescript/bin/tsc"), "-p", "services/ui"] },
-  { name: "lint", command: [...bin("oxlint/bin/oxlint"), "--type-aware"] },
+  // The linter reports the errors of tsc, which would compute all types a second time.
+  { name: "types and lint", command: [...bin("oxlint/bin/oxlint"), "--type-aware", "--type-check"] },
   { name: "format", command: [...bin("oxfmt/bin/oxfmt"), "--check"] },
   { name: "nothing unused", command: [...bin("knip/bin/knip.js"), "--no-progress"] },
 ];
@@ -47,7 +48,8 @@ const node = (path: string): readonly string[] => [process.execPath, join(ROOT, 
 /** The suites, with the fast ones first. */
 export const SUITES: readonly Suite[] = [
   { name: "check", help: "proto lint, types, lint, format, nothing unused", run: runChecks },
-  vitestSuite("unit", "one module at a time"),
+  vitestSuite("unit", "one module at a time, without a socket, a process or root"),
+  vitestSuite("component", "one package with its sockets, programs or mounts"),
   vitestSuite("tidy", "repository rules"),
   scriptSuite("guards", "removes each guard of user data, and requires its test to fail: [WORD...]"),
   scriptSuite("bounds", "memory, disk and delays of three real stores: --full, --only PART, --minutes N"),
@@ -57,7 +59,7 @@ export const SUITES: readonly Suite[] = [
   vitestSuite("chaos", "machines as containers, killed, paused, restarted and cut off: --rounds N, --fault NAME"),
   vitestSuite("machines", "the release on Debian 13 with systemd, in containers and a virtual machine"),
   scriptSuite("differential", "random projects and commands, compared with docker compose: --seed N, --seeds N"),
-  scriptSuite("soak", "writes, rollouts and faults for an hour, to find leaks; in no tier: --minutes N, --seed N"),
+  scriptSuite("soak", "writes, rollouts and faults for an hour, to find leaks: --minutes N, --seed N"),
   scriptSuite("fuzz", "mutated requests, packets and files; in no tier: [TARGET...] [--minutes N]"),
   scriptSuite(
     "conformance",
@@ -85,7 +87,7 @@ export function suiteOf(name: string): Suite {
   const found = SUITES.find((suite) => suite.name === name);
   if (found !== undefined) return found;
   const names = SUITES.map((suite) => suite.name).join(", ");
-  throw new TriremeError("NotFound", `no suite "${name}"; use "full" or one of: ${names}`);
+  throw new TriremeError("NotFound", `no suite "${name}"; use "full", "release" or one of: ${names}`);
 }
 
 async function runChecks({ show, report }: Job): Promise<void> {
@@ -105,8 +107,12 @@ function vitestSuite(name: string, help: string): Suite {
     for (const [option, variable] of Object.entries(name === "chaos" ? CHAOS_OPTIONS : {})) {
       if (args.includes(option)) env[variable] = args.splice(args.indexOf(option), 2)[1] ?? "";
     }
+    const report = (result: Result): void => {
+      if (name === "e2e" && hasFailed(result) && !SIDE_BY_SIDE.includes(result.item)) writeFileSync(SUSPECT, "");
+      job.report(result);
+    };
     // A suite may span several vitest projects, named `<suite>-*`.
-    return runVitest({ ...job, args: ["--project", name, "--project", `${name}-*`, ...args] }, env);
+    return runVitest({ ...job, report, args: ["--project", name, "--project", `${name}-*`, ...args] }, env);
   };
   return { name, help, hasFiles: true, run };
 }
@@ -124,7 +130,7 @@ export async function runVitest({ items, args, show, report }: Job, env = proces
   const missing = items.filter((item) => !results.has(item));
   const isUnexplained = code !== 0 && missing.length === 0 && ![...results.values()].some(hasFailed);
   for (const item of isUnexplained ? items : missing) {
-    report({ ...EMPTY, item, failures: [`no valid result; vitest exited with ${code}`] });
+    report({ ...EMPTY, item, failures: [`no valid result; vitest exited with ${code}`], isRepeatable: true });
   }
 }
 

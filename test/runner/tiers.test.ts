@@ -1,28 +1,29 @@
 import { globSync } from "node:fs";
 import { expect, it } from "vitest";
-import { PURGE, ROOT } from "./files.ts";
-import { type Host, NEEDS, findObstacle } from "./needs.ts";
-import { EMPTY } from "./results.ts";
-import { resume, select, verdictOf } from "./tiers.ts";
+import { PURGE, SIDE_BY_SIDE } from "../e2e/schedule.ts";
+import { ROOT } from "./files.ts";
+import { type Host, NEEDS, declaredNeeds, findObstacle } from "./needs.ts";
+import { EMPTY, type Result } from "./results.ts";
+import { repeatsOf, resume, select, verdictOf } from "./tiers.ts";
 
 const steps = (...words: string[]) => select(words).stages.flat(2);
 const items = (...words: string[]): string[] => steps(...words).flatMap((step) => step.items);
 const full = items("full");
+const release = items("release");
 
-it("runs every test file of the repository but one once in the full tier", () => {
+const passed = (item: string): Result => ({ ...EMPTY, item, passed: 1 });
+const violated = (item: string): Result => ({ ...EMPTY, item, failures: ["lost a write"] });
+const late = (item: string): Result => ({ ...EMPTY, item, failures: ["timeout"], isRepeatable: true });
+
+it("runs every test file of the repository but one once in full or release", () => {
   const files = globSync("**/*.test.ts", { cwd: ROOT, exclude: ["**/node_modules/**"] });
-  const scripts = [
-    "bounds",
-    "check",
-    "differential",
-    "faults",
-    "fresh",
-    "guards",
-    "sim",
-    "sim-control",
-    "sim-projects",
-  ];
-  expect([...full, "test/machines/virtual-laptop.test.ts"].toSorted()).toEqual([...files, ...scripts].toSorted());
+  const inTiers = [...full, ...release].filter((item) => item.endsWith(".test.ts"));
+  expect([...inTiers, "test/machines/virtual-laptop.test.ts"].toSorted()).toEqual([...files, PURGE].toSorted());
+  expect(full).toEqual(expect.arrayContaining([...items(), ...SIDE_BY_SIDE]));
+});
+
+it("runs the campaigns of a release one at a time", () => {
+  expect(select(["release"]).stages.map((lanes) => lanes.length)).toEqual([1]);
 });
 
 it("divides a tier into shards, each of which removes its cluster", () => {
@@ -36,47 +37,62 @@ it.each([
   ["tidy manual nowhere", 'matches "nowhere"'],
 ])("rejects %s", (words, message) => expect(() => select(words.split(" "))).toThrow(message));
 
-it("records only runs that equal those of the full tier", () => {
+it("separates the files of a suite from its arguments", () => {
   const file = "test/tidy/manual.test.ts";
-  expect(steps("tidy", `./${file}`)).toMatchObject([{ items: [file], args: [], isRecorded: true }]);
-  expect(steps("tidy", "-t", "x", "manual")).toMatchObject([{ items: [file], args: ["-t", "x"], isRecorded: false }]);
-  expect(steps().flatMap(({ suite, isRecorded }) => (isRecorded ? [] : suite.name))).toEqual([
-    "chaos",
-    "sim-projects",
-    "sim",
-  ]);
+  expect(steps("tidy", `./${file}`)).toMatchObject([{ items: [file], args: [] }]);
+  expect(steps("tidy", "-t", "x", "manual")).toMatchObject([{ items: [file], args: ["-t", "x"] }]);
 });
 
-it("resumes with the files whose last run did not pass", () => {
-  const step = { ...steps("e2e")[0]!, items: ["new", "repaired", "broken", PURGE] };
-  const passed = (item: string) => ({ ...EMPTY, item, passed: 1 });
-  const failed = (item: string) => ({ ...EMPTY, item, failures: ["x"] });
-  const earlier = [failed("repaired"), passed("broken"), passed(PURGE), passed("repaired"), failed("broken")];
-  expect(resume(step, earlier)).toMatchObject({ items: ["new", "broken", PURGE], kept: [passed("repaired")] });
-  expect(resume(step, step.items.map(passed)).items).toEqual([]);
+it("resumes with the files that have no result or timed out, and never with a violation", () => {
+  const step = { ...steps("e2e")[0]!, items: ["new", "good", "late", "wrong", PURGE] };
+  const earlier = [passed("good"), late("late"), violated("wrong"), passed(PURGE)];
+  expect(resume(step, (name) => earlier.find(({ item }) => item === name))).toMatchObject({
+    items: ["new", "late", PURGE],
+    kept: [passed("good"), violated("wrong")],
+  });
+  expect(resume(step, passed).items).toEqual([]);
+});
+
+it("repeats each file that timed out alone, and then removes the cluster", () => {
+  const step = { ...steps("e2e")[0]!, items: [PURGE, "good", "late", "later", "wrong"] };
+  const repeated = (...results: Result[]) => repeatsOf(step, results).map((one) => one.items);
+  expect(repeated(passed("good"), late("late"), late("later"), violated("wrong"))).toEqual([
+    ["late"],
+    ["later"],
+    [PURGE],
+  ]);
+  expect(repeated(passed("good"), violated("wrong"))).toEqual([]);
+  expect(repeated(late("late"), ...full.slice(0, 8).map(late))).toEqual([]);
+  expect(repeatsOf(steps("sim")[0]!, [late("sim")])).toEqual([]);
+});
+
+it("declares no needs for a unit test", () => {
+  expect(items("unit").filter((item) => declaredNeeds(item).length > 0)).toEqual([]);
 });
 
 it("declares needs only for tests that exist", () => {
-  const all = [...full, "conformance", "fuzz", "soak"];
+  const all = [...full, ...release, "conformance"];
   expect(Object.keys(NEEDS).filter((key) => !all.some((item) => item.startsWith(key)))).toEqual([]);
 });
 
 it("installs no program for a test that lacks its privileges", () => {
   const host: Host = {
     isRoot: true,
+    hasAccount: false,
     containerObstacle: () => ({ cause: "no capabilities", fix: "" }),
     missingPrograms: (names) => [...names],
   };
   expect(findObstacle(PURGE, host)).toEqual({ reason: "cannot create containers: no capabilities", programs: [] });
   expect(findObstacle("test/integration/bus.test.ts", host)?.programs).toEqual(["nats-server"]);
-  expect(items("unit", "libs/raft").flatMap((item) => findObstacle(item, host) ?? [])).toEqual([]);
+  expect(findObstacle("deploy/release/install.component.test.ts", host)?.reason).toBe("this user ID has no account");
 });
 
-it("calls a record green only if the last run of every item of the full tier has passed whole", () => {
-  const [first, ...rest] = full.map((item) => ({ ...EMPTY, item, passed: 1 }));
-  const failed = { ...first!, failures: ["x"] };
-  expect(verdictOf("ab", [failed, first!, ...rest])).toMatch(/^the full tier has passed on these sources \(ab\)/);
-  expect(verdictOf("ab", [first!, failed, ...rest])).toMatch(/^warning: .* items, 1 failed\n/);
-  expect(verdictOf("ab", [{ ...first!, skipped: ["x"] }, ...rest])).toMatch(/1 skipped a test\nskipped in check: x$/);
-  expect(verdictOf("ab", rest)).toContain("items, 1 did not run\n");
+it("calls a tier green only if every item has passed whole and at once", () => {
+  const verdict = (check: Result | undefined) =>
+    verdictOf("full", (_, item) => (item === "check" ? check : passed(item)));
+  expect(verdict(passed("check"))).toMatch(/^the tier full has passed/);
+  expect(verdict(violated("check"))).toMatch(/^warning: .*\n {2}failed: check$/);
+  expect(verdict({ ...passed("check"), flaky: ["x"] })).toMatch(/^warning: .*\n {2}flaky: check$/);
+  expect(verdict({ ...passed("check"), skipped: ["x"] })).toMatch(/skipped in check: x$/);
+  expect(verdict(undefined)).toMatch(/1 of \d+ items did not run\n {2}fix: .* full --resume$/);
 });

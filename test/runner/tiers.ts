@@ -1,8 +1,9 @@
 import { isAbsolute, normalize, relative } from "node:path";
-import { isDeepStrictEqual, parseArgs } from "node:util";
+import { parseArgs } from "node:util";
 import { TriremeError } from "@trireme/base";
 import { parseCLI } from "vitest/node";
-import { PURGE, ROOT, testFiles } from "./files.ts";
+import { PURGE } from "../e2e/schedule.ts";
+import { ROOT, testFiles } from "./files.ts";
 import type { Stages } from "./lanes.ts";
 import { type Result, hasFailed } from "./results.ts";
 import { SUITES, type Suite, suiteOf } from "./suites.ts";
@@ -15,63 +16,86 @@ const files = (suite: string, ...names: string[]): Command => [
   ...names.map((name) => `test/${suite}/${name}.test.ts`),
 ];
 
-/** It has one worker, since each spends seconds on compiling. */
-const SIM_CONTROL: Command = ["sim-control", "--ci", "--jobs=1"];
+/** The files of `e2e` that take minutes each, or need a large download. */
+const CAMPAIGNS = files("e2e", "observability/faults", "operations/failover", "operations/upgrade");
+
+/** The tests that need no cluster. */
+const WITHOUT_CLUSTER: readonly Command[] = [["check"], ["tidy"], ["unit"]];
 
 /**
- * `tri test`, which CI runs: every test that needs no real process, and the main paths of a real cluster. A new file of
- * `integration`, `e2e` or `machines` belongs to the full tier only.
+ * `tri test`, which contributors and CI run: every test beside the code, and the main paths of a real cluster. A new
+ * file of `integration` or `e2e` belongs to the full tier only.
  */
 const SHORT: Stages<Command> = [
   [
+    [...WITHOUT_CLUSTER, ["sim", "--seeds=10", "--jobs=1"], ["sim-control", "--seeds=2", "--jobs=1"]],
     [
-      ["check"],
-      ["tidy"],
-      ["unit"],
-      files("integration", "control-plane", "loopback", "proxy", "store-etcdctl"),
+      ["component"],
+      files("integration", "control-plane", "loopback"),
       files(
         "e2e",
         "clients/grpc",
-        "clients/kubectl",
         "compose/keeps-data",
-        "control-plane/raft",
         "local-cluster/purge",
-        "local-cluster/up",
         "observability/scrape",
         "operations/as-typed",
-        "security/privileges",
       ),
       ["chaos", "--fault", "kill the leader"],
     ],
-    [SIM_CONTROL, ["sim-projects", "--ci", "--jobs=1"], ["sim", "--ci", "--seeds=100"]],
   ],
 ];
 
-const IN_CONTAINERS = testFiles("machines").filter((file) => !file.includes("/virtual-"));
+/** `tri test full`. Nothing runs beside a cluster, whose tests would fail under that load. */
+const FULL: Stages<Command> = [
+  [WITHOUT_CLUSTER, [["component"]]],
+  [
+    [
+      ["sim", "--ci", "--seeds=100"],
+      ["sim-control", "--ci"],
+      ["sim-projects", "--ci"],
+    ],
+  ],
+  [[["integration"], ["e2e"], ["chaos"]]],
+];
 
 /**
- * `tri test full`: every test but `soak` and `fuzz`, which take about an hour each, `conformance`, which needs
- * Kubernetes' programs, and `machines/virtual-laptop`, which repeats `e2e/operations/as-typed` under emulation.
- * A file runs in the first step that selects it. DESIGN.md explains which suites can run at the same time.
+ * `tri test release`: the long campaigns, one at a time. No tier has `fuzz`, `conformance`, which needs Kubernetes'
+ * programs, or `machines/virtual-laptop`, which repeats `e2e/operations/as-typed` under emulation.
  */
-const FULL: Stages<Command> = [
-  [[["check"], ["tidy"], ["unit"], ["guards"], ["bounds"]]],
-  [[["integration"], ["fresh"], ["faults", "--ci"], ["e2e", "test/e2e/operations/"]], [["machines", ...IN_CONTAINERS]]],
-  [
-    [["e2e"], ["chaos"], ["differential"]],
-    [files("machines", "virtual-machine"), SIM_CONTROL, ["sim-projects", "--jobs=1"], ["sim", "--ci"]],
-  ],
+const RELEASE: readonly Command[] = [
+  ["guards"],
+  ["bounds"],
+  ["fresh"],
+  ["faults", "--ci"],
+  ["sim", "--ci"],
+  ["sim-projects"],
+  [...CAMPAIGNS, PURGE],
+  ["differential"],
+  ["machines", ...testFiles("machines").filter((file) => !file.includes("/virtual-laptop"))],
+  ["soak"],
 ];
 
-export const HELP = `Usage: tri test [full] [--strict] [--resume] [--shard K/N]
+/** The stages of each tier, and the items that it leaves to another tier. */
+const TIERS: Readonly<Record<string, { readonly stages: Stages<Command>; readonly except?: readonly string[] }>> = {
+  "": { stages: SHORT },
+  full: { stages: FULL, except: CAMPAIGNS },
+  release: { stages: [[RELEASE]] },
+};
+
+export const HELP = `Usage: tri test [full|release] [--strict] [--resume] [--shard K/N]
        tri test SUITE [--strict] [--resume] [ARGS...]
 
-Runs the tests of CI, the full tier, or one suite. Arguments go to the suite, such as a file name.
+Runs a tier, or one suite. Arguments go to the suite, such as a file name.
 As root on Debian, it installs the programs that these tests need. Tests that cannot run are left out and listed.
+
+Tiers:
+  (none)       before each commit: the tests beside the code, and the main paths of a cluster
+  full         before a larger merge: also all of integration, e2e and chaos
+  release      before a release, after full: machines and the long campaigns
 
 Options:
   --strict     fail if a test is left out or skipped
-  --resume     run only the files that have not passed on these sources
+  --resume     run only the files that have no result for their present inputs, or have timed out
   --shard K/N  run the Kth of N parts
 
 Suites:
@@ -84,8 +108,6 @@ export interface Step {
   readonly items: readonly string[];
   /** The arguments, without those that select files. */
   readonly args: readonly string[];
-  /** Whether the items run as in the full tier, so that their results belong in the record. */
-  readonly isRecorded: boolean;
 }
 
 export interface Selection {
@@ -99,25 +121,23 @@ export function select(words: readonly string[]): Selection {
   const flags = { isStrict: words.includes("--strict"), resumes: words.includes("--resume") };
   const rest = words.filter((word) => word !== "--strict" && word !== "--resume");
   const [name = "-", ...args] = rest;
-  if (name !== "full" && !name.startsWith("-")) return { ...flags, stages: [[[createStep([name, ...args])]]] };
-  const { values } = parseArgs({ args: name === "full" ? args : rest, options: { shard: { type: "string" } } });
+  const tier = TIERS[name.startsWith("-") ? "" : name];
+  if (tier === undefined) return { ...flags, stages: [[[createStep([name, ...args])]]] };
+  const { values } = parseArgs({ args: name.startsWith("-") ? rest : args, options: { shard: { type: "string" } } });
   const [, shard = 0, shards = 0] = /^(\d+)\/(\d+)$/.exec(values.shard ?? "1/1")?.map(Number) ?? [];
   if (shard < 1 || shard > shards) {
     throw new TriremeError("BadRequest", `--shard must be K/N with K from 1 to N, got "${values.shard}"`);
   }
-  const seen = new Set<string>();
-  const isDue = (item: string): boolean => !seen.has(item) && (seen.add(item).size - 1) % shards === shard - 1;
+  let count = 0;
+  const isDue = (item: string): boolean => tier.except?.includes(item) !== true && count++ % shards === shard - 1;
   const toSteps = (lane: readonly Command[]): Step[] =>
     lane.map((command) => narrow(createStep(command), isDue)).filter(({ items }) => items.length > 0);
-  return { ...flags, stages: (name === "full" ? FULL : SHORT).map((lanes) => lanes.map(toSteps)) };
+  return { ...flags, stages: tier.stages.map((lanes) => lanes.map(toSteps)) };
 }
 
 function createStep([name, ...words]: Command): Step {
   const suite = suiteOf(name);
-  if (suite.hasFiles !== true) {
-    const isRecorded = FULL.flat(2).some((command) => isDeepStrictEqual(command, [name, ...words]));
-    return { suite, items: [name], args: words, isRecorded };
-  }
+  if (suite.hasFiles !== true) return { suite, items: [name], args: words };
   const { filter: filters } = parseCLI(["vitest", "run", ...words], { allowUnknownOptions: true });
   const all = testFiles(name);
   const args = [...words];
@@ -127,7 +147,7 @@ function createStep([name, ...words]: Command): Step {
     if (found.length === 0) throw new TriremeError("NotFound", `no file of the suite "${name}" matches "${filter}"`);
     return found;
   });
-  return { suite, items: filters.length === 0 ? all : [...new Set(matches)], args, isRecorded: args.length === 0 };
+  return { suite, items: filters.length === 0 ? all : [...new Set(matches)], args };
 }
 
 /** Keeps the items that are due, and with them the file that removes their cluster. */
@@ -137,33 +157,43 @@ function narrow(step: Step, isDue: (item: string) => boolean): Step {
   return { ...step, items: lacksPurge ? [...items, PURGE] : items };
 }
 
-/** Splits a step into the items that must run, and the results of those whose last run passed. */
-export function resume(step: Step, earlier: readonly Result[]): Step & { readonly kept: readonly Result[] } {
-  const last = new Map(step.isRecorded ? earlier.map((result) => [result.item, result]) : []);
-  const due = narrow(step, (item) => !last.has(item) || hasFailed(last.get(item)!));
-  return { ...due, kept: step.items.filter((item) => !due.items.includes(item)).map((item) => last.get(item)!) };
+/** Splits a step into the items that must run, and the earlier results that stand: all that are not repeatable. */
+export function resume(
+  step: Step,
+  earlier: (item: string) => Result | undefined,
+): Step & { readonly kept: readonly Result[] } {
+  const results = new Map(step.items.map((item) => [item, earlier(item)]));
+  const due = narrow(step, (item) => results.get(item) === undefined || results.get(item)!.isRepeatable === true);
+  return { ...due, kept: step.items.filter((item) => !due.items.includes(item)).map((item) => results.get(item)!) };
 }
 
-/** Says whether a record is whole and green: the last run of each item of the full tier has passed, without a skip. */
-export function verdictOf(sources: string, record: readonly Result[]): string {
-  const last = new Map(record.map((result) => [result.item, result]));
-  const items = new Set(
-    select(["full"])
-      .stages.flat(2)
-      .flatMap((step) => step.items),
-  );
-  const results = [...items].flatMap((item) => last.get(item) ?? []);
-  const counts = Object.entries({
-    failed: results.filter(hasFailed).length,
-    "skipped a test": results.filter(({ skipped }) => skipped.length > 0).length,
-    "did not run": items.size - results.length,
-  }).filter(([, count]) => count > 0);
-  if (counts.length === 0) return `the full tier has passed on these sources (${sources}): ${items.size} items`;
-  const problems = counts.map(([what, count]) => `${count} ${what}`).join(", ");
-  return [
-    `warning: the full tier has not passed on these sources (${sources}): of ${items.size} items, ${problems}`,
-    ...results.flatMap(({ item, skipped }) => skipped.map((test) => `skipped in ${item}: ${test}`)),
-    // `--resume` does not repeat a skipped test.
-    ...(results.some(hasFailed) || results.length < items.size ? ["fix: ./tri test full --resume"] : []),
-  ].join("\n");
+/** With more failures than this, the cause is not a busy machine. */
+const MAX_REPEATS = 8;
+
+/** Returns one step for each file that may be repeated, and then one that removes their cluster. */
+export function repeatsOf(step: Step, results: readonly Result[]): Step[] {
+  const failed = new Set(results.filter(({ isRepeatable }) => isRepeatable).map(({ item }) => item));
+  if (step.suite.hasFiles !== true || failed.size > MAX_REPEATS) return [];
+  const { items } = narrow(step, (item) => failed.has(item));
+  return items
+    .toSorted((a, b) => Number(a === PURGE) - Number(b === PURGE))
+    .map((item) => ({ ...step, items: [item] }));
+}
+
+/** Says whether each item of a tier has passed with its present inputs, at once and without a skipped test. */
+export function verdictOf(tier: string, outcome: (step: Step, item: string) => Result | undefined): string {
+  const steps = select([tier]).stages.flat(2);
+  const outcomes = steps.flatMap((step) => step.items.map((item) => outcome(step, item)));
+  const results = outcomes.filter((result) => result !== undefined);
+  const missing = outcomes.length - results.length;
+  const problems = results.flatMap((result) => [
+    ...(hasFailed(result) ? [`failed: ${result.item}`] : []),
+    ...(result.flaky === undefined ? [] : [`flaky: ${result.item}`]),
+    ...result.skipped.map((test) => `skipped in ${result.item}: ${test}`),
+  ]);
+  if (missing > 0) problems.push(`${missing} of ${outcomes.length} items did not run`);
+  if (problems.length === 0) return `the tier ${tier} has passed on these sources: ${outcomes.length} items`;
+  if (missing > 0 || results.some(({ isRepeatable }) => isRepeatable))
+    problems.push(`fix: ./tri test ${tier} --resume`);
+  return [`warning: the tier ${tier} has not passed on these sources`, ...problems].join("\n  ");
 }

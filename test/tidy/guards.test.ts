@@ -19,8 +19,8 @@ const sources = [...texts.keys()].filter((path) => /^(?:libs|services)\/[^/]+\/s
 const matching = (...patterns: RegExp[]) =>
   sources.filter((path) => patterns.some((one) => one.test(texts.get(path)!)));
 
-it("each guard occurs once in its file, and names a unit test", () => {
-  const unit = new Set(testFiles("unit"));
+it("each guard occurs once in its file, and names a test beside the code", () => {
+  const unit = new Set([...testFiles("unit"), ...testFiles("component")]);
   for (const { file, destroys, test, guards } of PLACES) {
     expect.soft(Boolean(destroys) && guards.length > 0 && unit.has(test), `the entry of ${file}`).toBe(true);
     for (const { it: title, code, without } of guards) {

@@ -1,6 +1,6 @@
 - file: services/node-agent/src/storage/backups/copier/main.ts
   destroys: the content of the next backup
-  test: services/node-agent/src/storage/backups/copier.test.ts
+  test: services/node-agent/src/storage/backups/copier.component.test.ts
   guards:
     - it: follows every kind of change
       code: " || old.nlink > 1"
@@ -13,7 +13,7 @@
       without: ""
 - file: services/node-agent/src/storage/backups/staging.ts
   destroys: a staging copy
-  test: services/node-agent/src/storage/backups/instant.test.ts
+  test: services/node-agent/src/storage/backups/instant.component.test.ts
   guards:
     - it: is not discarded while
       code: "this.inUse.has(name) || "

@@ -1,6 +1,6 @@
 - file: services/node-agent/src/storage/replacement/switch.ts
   destroys: the content of a CSI or NFS volume
-  test: services/node-agent/src/storage/replacement/driver-volumes.test.ts
+  test: services/node-agent/src/storage/replacement/driver-volumes.component.test.ts
   guards:
     - it: data that does not fit
       code: "> used + free"
@@ -13,7 +13,7 @@
       without: ""
 - file: services/node-agent/src/storage/replacement/phases.ts
   destroys: the content of a CSI or NFS volume
-  test: services/node-agent/src/storage/replacement/driver-volumes.test.ts
+  test: services/node-agent/src/storage/replacement/driver-volumes.component.test.ts
   guards:
     - it: a volume that should be empty
       code: "await live.isEmpty()"
@@ -29,14 +29,14 @@
       without: ""
 - file: services/node-agent/src/storage/replacement/volume-files.ts
   destroys: the last writes before a move to another class
-  test: services/node-agent/src/storage/replacement/driver-volumes.test.ts
+  test: services/node-agent/src/storage/replacement/driver-volumes.component.test.ts
   guards:
     - it: neither size nor time
       code: " --checksum"
       without: ""
 - file: services/node-agent/src/storage/volumes/driver-mounts.ts
   destroys: the content of the next backup or move
-  test: services/node-agent/src/storage/replacement/driver-volumes.test.ts
+  test: services/node-agent/src/storage/replacement/driver-volumes.component.test.ts
   guards:
     - it: neither an unmounted folder
       code: "await check();"

@@ -1,6 +1,6 @@
 - file: services/cli/src/commands/deploy/down.ts
   destroys: a local cluster
-  test: test/guards/machine.test.ts
+  test: test/guards/machine.component.test.ts
   guards:
     - it: down deletes a cluster only
       code: "if (!isPurged)"
@@ -14,7 +14,7 @@
 
 - file: services/cli/src/local/down.ts
   destroys: folders that are mounted in a local cluster
-  test: test/guards/machine.test.ts
+  test: test/guards/machine.component.test.ts
   guards:
     - it: down deletes a cluster only
       code: await unmountBelow(plan.dir);
@@ -22,7 +22,7 @@
 
 - file: libs/machine/src/mounts/unmount.ts
   destroys: folders that are mounted in a local cluster
-  test: test/guards/machine.test.ts
+  test: test/guards/machine.component.test.ts
   guards:
     - it: stays mounted
       code: throw new TriremeError
@@ -30,7 +30,7 @@
 
 - file: libs/machine/src/mounts/kubelet-dir.ts
   destroys: the volumes and files of storage drivers
-  test: libs/machine/src/mounts/kubelet-dir.test.ts
+  test: libs/machine/src/mounts/kubelet-dir.component.test.ts
   guards:
     - it: deletes nothing through it
       code: await unmountKubeletDir(dir);
@@ -41,7 +41,7 @@
 
 - file: services/cli/src/commands/machines/uninstall.ts
   destroys: all data of a machine
-  test: test/guards/machine.test.ts
+  test: test/guards/machine.component.test.ts
   guards:
     - it: without a confirmation
       code: "!options.yes"
@@ -58,7 +58,7 @@
 
 - file: services/cli/src/uninstall/files.ts
   destroys: a disk that is mounted in the data directory
-  test: test/guards/machine.test.ts
+  test: test/guards/machine.component.test.ts
   guards:
     - it: uninstall deletes data only
       code: mount !== undefined
@@ -66,7 +66,7 @@
 
 - file: services/cli/src/volumes/endpoints.ts
   destroys: the destination of an export
-  test: services/cli/src/volumes/endpoints.test.ts
+  test: services/cli/src/volumes/endpoints.component.test.ts
   guards:
     - it: exports over no file
       code: stats !== undefined &&
@@ -124,7 +124,7 @@
 
 - file: services/node-agent/src/storage/volumes/mounts.ts
   destroys: volumes that are mounted in a pod's folder
-  test: services/node-agent/src/storage/volumes/volumes.test.ts
+  test: services/node-agent/src/storage/volumes/volumes.component.test.ts
   guards:
     - it: and outlives the pod
       code: "await unmountAll(dir);\n  const left = mountsBelow(dir);"
@@ -199,7 +199,7 @@
 
 - file: services/node-agent/src/storage/replacement/workspace.ts
   destroys: the data that is kept for an undo
-  test: services/node-agent/src/storage/replacement/phases.test.ts
+  test: services/node-agent/src/storage/replacement/phases.component.test.ts
   guards:
     - it: the two newest folders for a day
       code: if (keepsOld) return;

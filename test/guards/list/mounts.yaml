@@ -1,6 +1,6 @@
 - file: services/node-agent/src/storage/mounted/mount-points.ts
   destroys: files of an NFS or CSI volume, through its mount point
-  test: services/node-agent/src/storage/csi/csi-plugin.test.ts
+  test: services/node-agent/src/storage/csi/csi-plugin.component.test.ts
   guards:
     - it: has left mounted
       code: "if (mount !== undefined) throw"
@@ -11,7 +11,7 @@
 
 - file: services/node-agent/src/storage/mounted/mounted-plugin.ts
   destroys: the writes of a pod whose volume is not mounted
-  test: services/node-agent/src/storage/csi/csi-plugin.test.ts
+  test: services/node-agent/src/storage/csi/csi-plugin.component.test.ts
   guards:
     - it: after a reboot
       code: "if (!this.isMounted(mount.target)) return undefined;"
@@ -25,7 +25,7 @@
 
 - file: services/node-agent/src/storage/mounted/records.ts
   destroys: the record that keeps a mounted volume attached
-  test: services/node-agent/src/storage/csi/csi-plugin.test.ts
+  test: services/node-agent/src/storage/csi/csi-plugin.component.test.ts
   guards:
     - it: a record is damaged
       code: "if (entry instanceof TriremeError) throw entry;"
@@ -33,7 +33,7 @@
 
 - file: services/node-agent/src/storage/csi/csi-plugin.ts
   destroys: a volume that is detached while mounted, or has two writers
-  test: services/node-agent/src/storage/csi/csi-plugin.test.ts
+  test: services/node-agent/src/storage/csi/csi-plugin.component.test.ts
   guards:
     - it: unstages after the last pod
       code: "this.usersOf(volume).length > 0"

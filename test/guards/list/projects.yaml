@@ -1,6 +1,6 @@
 - file: services/cli/src/project/remove.ts
   destroys: a project's claims, releases and namespace
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: deletes volumes and their namespace only
       code: "volumes ? [] :"
@@ -23,7 +23,7 @@
 
 - file: services/cli/src/project/deploy.ts
   destroys: claims that have left the compose file, or have changed
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: deletes an unused volume only
       code: options.volumes
@@ -34,7 +34,7 @@
 
 - file: services/cli/src/manifests/apply.ts
   destroys: objects with a changed immutable field
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: whose class has changed
       code: "!manifest.isReplaceable"
@@ -53,7 +53,7 @@
 
 - file: libs/compose/src/deployed/members.ts
   destroys: the claims of a kept service's replicas
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: keeps the volumes of an orphan's replicas
       code: name.startsWith(one)
@@ -61,7 +61,7 @@
 
 - file: libs/compose/src/convert/storage/data-checks.ts
   destroys: the link between a service and its data
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: refuses a renamed volume
       code: checkClaimsStay(context, service);
@@ -69,7 +69,7 @@
 
 - file: libs/compose/src/convert/existing.ts
   destroys: the link between a claim and its folder
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: a mounted file return
       code: "!lacksFolderVolume(claim, storage)"
@@ -77,7 +77,7 @@
 
 - file: libs/release/src/rollback-data.ts
   destroys: the link between a service and its data
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: rolls back only as advised
       code: new Set(risks)
@@ -85,7 +85,7 @@
 
 - file: services/cli/src/commands/change/delete.ts
   destroys: any object
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: deletes the volumes of manifests
       code: options.isDown && !options.volumes
@@ -99,7 +99,7 @@
 
 - file: services/cli/src/objects/delete.ts
   destroys: any object
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: changes nothing in a dry run
       code: if (!dryRun)
@@ -110,7 +110,7 @@
 
 - file: services/cli/src/commands/team/secret.ts
   destroys: a secret
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: a secret in use
       code: user !== undefined && !force
@@ -129,7 +129,7 @@
 
 - file: services/cli/src/history/select.ts
   destroys: a claim or namespace, by the undo of its creation
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: undo deletes a claim only
       code: "!CONTAINERS.has(change.object.resource)"
@@ -137,7 +137,7 @@
 
 - file: services/cli/src/commands/inspect/history.ts
   destroys: any object, by an undo
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: undo deletes a claim only
       code: "!options.yes"
@@ -148,7 +148,7 @@
 
 - file: libs/history/src/undo/plan.ts
   destroys: a namespace, by the undo of its creation
-  test: services/apiserver/src/history/undo.test.ts
+  test: services/apiserver/src/history/undo.component.test.ts
   guards:
     - it: no Namespace with a claim
       code: if (claim !== undefined) return claim;
@@ -159,7 +159,7 @@
 
 - file: libs/history/src/undo/project.ts
   destroys: a later release, or the access to its data
-  test: test/guards/undo.test.ts
+  test: test/guards/undo.component.test.ts
   guards:
     - it: overwrites no later release
       code: "!isLatest && !isBack"
@@ -170,7 +170,7 @@
 
 - file: libs/history/src/undo/state.ts
   destroys: the claims that an earlier spec has named
-  test: test/guards/undo.test.ts
+  test: test/guards/undo.component.test.ts
   guards:
     - it: a release that deletes no volume
       code: '["deleteVolumes"], '
@@ -178,7 +178,7 @@
 
 - file: libs/history/src/undo/restore.ts
   destroys: the name of a deleted claim, by a release that creates an empty one
-  test: test/guards/undo.test.ts
+  test: test/guards/undo.component.test.ts
   guards:
     - it: starts no release without the claims
       code: kind === "Project" && isNear
@@ -186,7 +186,7 @@
 
 - file: libs/history/src/undo/run.ts
   destroys: a later change of an object
-  test: services/apiserver/src/history/undo.test.ts
+  test: services/apiserver/src/history/undo.component.test.ts
   guards:
     - it: also one after the plan
       code: driftOf(step.current!, live).length > 0
@@ -211,7 +211,7 @@
 
 - file: libs/compose/src/convert/storage/populate.ts
   destroys: the files of a volume, by those of an image
-  test: libs/compose/src/convert/storage/populate.test.ts
+  test: libs/compose/src/convert/storage/populate.component.test.ts
   guards:
     - it: leaves the volume unchanged
       code: then continue; fi
@@ -236,7 +236,7 @@
 
 - file: services/cli/src/project/fill.ts
   destroys: the copy of a read-only folder
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: by an empty one
       code: " || found.isEmpty) return"
@@ -244,7 +244,7 @@
 
 - file: services/cli/src/project/storage.ts
   destroys: the PersistentVolumes of folders
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: a forged claim names
       code: volume.metadata.labels?.[PART_OF_LABEL] !== project
@@ -252,7 +252,7 @@
 
 - file: services/cli/src/volumes/import-scripts.ts
   destroys: the files of a volume, by a copy of a local folder
-  test: services/cli/src/volumes/import-scripts.test.ts
+  test: services/cli/src/volumes/import-scripts.component.test.ts
   guards:
     - it: a hidden file as data
       code: ls -A
@@ -263,7 +263,7 @@
 
 - file: services/cli/src/commands/change/volume.ts
   destroys: the files of a volume, by a restore
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: restore needs a confirmation
       code: "!options.yes"
@@ -271,7 +271,7 @@
 
 - file: libs/release/src/undeclared.ts
   destroys: the services and volumes of another file with the same project name
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: removes other services and their volumes only
       code: "used.includes(one.object) || "

@@ -53,21 +53,21 @@
       without: "true"
 - file: services/cli/src/commands/machines/remove.ts
   destroys: a node, and what was written after its last backups
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: node recover removes a node only after a confirmation
       code: "options.yes ?"
       without: "true ?"
 - file: services/cli/src/access/remove.ts
   destroys: the membership of a machine
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: node remove does not remove a server
       code: '["role"] === "server"'
       without: '["role"] === ""'
 - file: libs/operations/src/machines.ts
   destroys: the membership of a machine, and its pods
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: node remove keeps a pod
       code: isUnfenceable(one, drivers)

@@ -113,7 +113,7 @@
 
 - file: services/controllers/src/workloads/project/members.ts
   destroys: any member
-  test: test/guards/releases.test.ts
+  test: test/guards/releases.component.test.ts
   guards:
     - it: replaces no claim
       code: 'object.kind === "PersistentVolumeClaim"'
@@ -124,7 +124,7 @@
 
 - file: services/cli/src/project/remove.ts
   destroys: a project's history and origins
-  test: test/guards/releases.test.ts
+  test: test/guards/releases.component.test.ts
   guards:
     - it: down ends a release
       code: "project !== undefined && !deletion.dryRun"
@@ -141,7 +141,7 @@
 
 - file: services/cli/src/project/origin.ts
   destroys: the services and volumes of another folder of the same name
-  test: test/guards/releases.test.ts
+  test: test/guards/releases.component.test.ts
   guards:
     - it: a volume after down
       code: "rival === undefined || !isNamedByFolder"

@@ -1,6 +1,6 @@
 - file: services/node-agent/src/storage/replacement/phases.ts
   destroys: the content of a volume
-  test: services/node-agent/src/storage/replacement/phases.test.ts
+  test: services/node-agent/src/storage/replacement/phases.component.test.ts
   guards:
     - it: an import without --replace
       code: this.replacement.ifEmpty &&
@@ -28,7 +28,7 @@
       without: "true"
 - file: services/node-agent/src/storage/replacement/switch.ts
   destroys: the folder that is kept for an undo
-  test: services/node-agent/src/storage/replacement/phases.test.ts
+  test: services/node-agent/src/storage/replacement/phases.component.test.ts
   guards:
     - it: is switched once after a crash
       code: "!old && (live || inPlace)"
@@ -38,7 +38,7 @@
       without: if (false)
 - file: services/node-agent/src/storage/replacement/kept-folders.ts
   destroys: kept folders, and the data of a node that was lost
-  test: services/node-agent/src/storage/replacement/phases.test.ts
+  test: services/node-agent/src/storage/replacement/phases.component.test.ts
   guards:
     - it: keeps the oldest and the two newest
       code: index === 0 ||
@@ -51,7 +51,7 @@
       without: ""
 - file: services/node-agent/src/storage/replacement/replacer.ts
   destroys: the new and the kept folders of a request
-  test: services/node-agent/src/storage/replacement/phases.test.ts
+  test: services/node-agent/src/storage/replacement/phases.component.test.ts
   guards:
     - it: frees no folder that a switch needs
       code: "|| isNeeded"
@@ -64,7 +64,7 @@
       without: "true"
 - file: services/node-agent/src/storage/volumes/reclaimer.ts
   destroys: the folder of a deleted volume
-  test: services/node-agent/src/storage/volumes/reclaimer.test.ts
+  test: services/node-agent/src/storage/volumes/reclaimer.component.test.ts
   guards:
     - it: while another project has a claim for it
       code: if (this.isBorrowed(path))

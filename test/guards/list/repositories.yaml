@@ -40,7 +40,7 @@
 
 - file: services/node-agent/src/storage/repositories/held-repositories.ts
   destroys: the backups that a node holds
-  test: services/node-agent/src/storage/repositories/held-repositories.test.ts
+  test: services/node-agent/src/storage/repositories/held-repositories.component.test.ts
   guards:
     - it: cannot delete
       code: 'isServer && action === "DELETE "'
@@ -60,7 +60,7 @@
 
 - file: services/node-agent/src/storage/repositories/rclone.ts
   destroys: the backups that a node holds
-  test: services/node-agent/src/storage/repositories/held-repositories.test.ts
+  test: services/node-agent/src/storage/repositories/held-repositories.component.test.ts
   guards:
     - it: cannot delete
       code: '"--append-only", '

@@ -41,7 +41,7 @@
 
 - file: services/state-store/src/restore.ts
   destroys: a member's data directory
-  test: services/state-store/src/restore.test.ts
+  test: services/state-store/src/restore.component.test.ts
   guards:
     - it: never replaces a directory
       code: (await readdir(dataDir)).length > 0
@@ -49,7 +49,7 @@
 
 - file: libs/store-client/src/connection.ts
   destroys: a later write, by the repetition of an earlier one
-  test: services/state-store/src/lost-response.test.ts
+  test: services/state-store/src/lost-response.component.test.ts
   guards:
     - it: does not repeat a write
       code: new TriremeError("Unknown"
@@ -57,7 +57,7 @@
 
 - file: libs/store-client/src/client.ts
   destroys: a later write, by the repetition of an earlier one
-  test: services/state-store/src/lost-response.test.ts
+  test: services/state-store/src/lost-response.component.test.ts
   guards:
     - it: does not repeat a write
       code: "!retryable || "

@@ -21,7 +21,7 @@
       without: "false ?"
 - file: libs/compose/src/deployed/one-off.ts
   destroys: a database, by a second server in a one-off pod
-  test: test/guards/commands.test.ts
+  test: test/guards/commands.component.test.ts
   guards:
     - it: leaves no second server
       code: " && (other as StatefulSet).spec.replicas === 0"

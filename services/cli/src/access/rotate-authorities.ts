@@ -1,6 +1,16 @@
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { CONFIGMAPS, type ConfigMap, HOST_LABEL, NAMESPACES, NODES, type Namespace, type Node, REFRESH_COMPLETED, REFRESH_REQUESTED } from "@trireme/api";
+import {
+  CONFIGMAPS,
+  type ConfigMap,
+  HOST_LABEL,
+  NAMESPACES,
+  NODES,
+  type Namespace,
+  type Node,
+  REFRESH_COMPLETED,
+  REFRESH_REQUESTED,
+} from "@trireme/api";
 import { errorFrom, hasCode, pollUntil, sleep } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
 import { PORTS } from "@trireme/machine";

@@ -1,5 +1,13 @@
 /** The machines of a cluster, read through ssh on one of its servers, because the API may not be reachable directly. */
-import { type ConfigMap, HOST_LABEL, type Node, SSH_ANNOTATION, findCondition, isNodeReady, parseIpv4 } from "@trireme/api";
+import {
+  type ConfigMap,
+  HOST_LABEL,
+  type Node,
+  SSH_ANNOTATION,
+  findCondition,
+  isNodeReady,
+  parseIpv4,
+} from "@trireme/api";
 import { hasCode, pollUntil } from "@trireme/base";
 import { type HostData, hostRecordName } from "@trireme/pki";
 import { isSshDestination } from "../access/ssh-tunnel.ts";

@@ -1,6 +1,14 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { TriremeError, pollUntil } from "@trireme/base";
-import { criSocketOf, hasLostStore, killGroup, signalGroup, signalProcess, unmountBelow, unmountKubeletDir } from "@trireme/machine";
+import {
+  criSocketOf,
+  hasLostStore,
+  killGroup,
+  signalGroup,
+  signalProcess,
+  unmountBelow,
+  unmountKubeletDir,
+} from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { tryProgram } from "@trireme/system";
 import { lostStoreSteps } from "../addresses/move.ts";

@@ -11,7 +11,8 @@ import { type ClusterPlan, type ClusterShape, planCluster } from "./cluster-plan
 import { chooseLoopbackSubnet } from "./drivers/loopback.ts";
 import { chooseSubnet } from "./network/subnet.ts";
 
-const SYSTEM_STATE_ROOT = "/var/lib/trireme";
+/** The variable hides the clusters of a machine from tests. */
+const SYSTEM_STATE_ROOT = process.env.TRIREME_STATE_DIR ?? "/var/lib/trireme";
 
 /** State directory for all local clusters of this user. */
 export const STATE_ROOT =

@@ -30,7 +30,7 @@ import { SnapshotParser } from "./snapshot/snapshot-file.ts";
 
 /**
  * Goal: a single member serves its API with etcd's semantics, including after a restart. Method: real sockets, TLS and
- * files. Three-member tests are in app-cluster.test.ts and test/integration.
+ * files. Three-member tests are in app-cluster.component.test.ts and test/integration.
  */
 
 const ADDRESS = "127.1.0.9";
