@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -8,5 +8,5 @@ export function ownState(): Record<string, string> {
   process.once("exit", () => rmSync(dir, { recursive: true, force: true }));
   delete process.env.KUBECONFIG;
   delete process.env.TRIREME_CLUSTER;
-  return { HOME: dir, XDG_STATE_HOME: dir, TRIREME_STATE_DIR: join(dir, "trireme") };
+  return { HOME: dir, XDG_STATE_HOME: dir, TRIREME_STATE_DIR: mkdirSync(join(dir, "trireme"), { recursive: true })! };
 }

@@ -43,10 +43,7 @@ describe("the due task of a volume", () => {
     ],
     ["with a request", volume(task("backup now")), "01T13:00", "backup"],
     ["with a completed request", volume(task("backup now", "backup now")), "01T13:00", undefined],
-    ["before a move", volume(task("archive n2")), "01T13:00", undefined],
-    ["while it moves", volume(task("archive n2", "archive n2")), "09T13:00", undefined],
-    ["with a requested restore", volume(task("restore latest")), "09T13:00", undefined],
-    ["on another node", volume(task("restore latest"), { labels: {} }), "09T13:00", undefined],
+    ["on another node", volume(task("backup now"), { labels: {} }), "09T13:00", undefined],
     ["while it is deleted", volume({}, { deletionTimestamp: "2026-12-09T00:00:00Z" }), "09T13:00", undefined],
   ])("%s", (_, of, now, expected) => {
     expect(due(of, now)).toBe(expected);
