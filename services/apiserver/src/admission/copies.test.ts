@@ -4,6 +4,8 @@ import {
   COPY_CONFIRMED,
   COPY_MARK,
   COPY_RESTORING,
+  GRANTS,
+  HOST_IP,
   ISOLATION_POLICY,
   NETWORKS,
   controllerUser,
@@ -212,4 +214,11 @@ it("keeps a shared folder read-only", async () => {
   const mode = (value: string | null) => ({ metadata: { annotations: { "trireme.dev/read-only": value } } });
   await create("PersistentVolume", "shared", { ...mode("true"), spec }, CONTROLLER);
   await expect(patch("PersistentVolume", "shared", mode(null))).rejects.toThrow("only reads");
+});
+
+it("applies the grants of a project to a copy that is older than they are", async () => {
+  await patch("Namespace", "blog", { metadata: { annotations: { [GRANTS]: "" } } });
+  const metadata = { annotations: { [HOST_IP]: "127.0.0.1" } };
+  const service = { metadata, spec: { type: "NodePort", ports: [{ port: 80 }] } };
+  await expect(create("Service", "copy/web", service, CONTROLLER)).rejects.toThrow("127.0.0.1:80/TCP is reserved");
 });

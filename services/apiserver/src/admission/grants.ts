@@ -4,6 +4,7 @@ import {
   HOST_IP,
   LOOPBACK_PORTS,
   addressesOfNode,
+  copyMarkOf,
   grantsOf,
   isReservedGrant,
   neededGrants,
@@ -55,10 +56,17 @@ function isPublished({ metadata, spec }: Service): boolean {
   return metadata.annotations?.[HOST_IP] !== undefined || spec?.type === "NodePort" || spec?.type === "LoadBalancer";
 }
 
+/** Returns the grants of a namespace. A copy that is older than its project's first user has those of the project. */
+export function grantsIn(cluster: ClusterReads, name: string): string[] | undefined {
+  const namespace = cluster.get(NAMESPACES as Resource, undefined, name);
+  const source = copyMarkOf(namespace)?.source;
+  return grantsOf(namespace) ?? grantsOf(source ? cluster.get(NAMESPACES as Resource, undefined, source) : undefined);
+}
+
 /** Returns undefined if everything is allowed. */
 function allowedFor(request: AdmissionRequest): string[] | undefined {
   const { cluster, object, old } = request;
-  const grants = grantsOf(cluster.get(NAMESPACES as Resource, undefined, object.metadata.namespace ?? ""));
+  const grants = grantsIn(cluster, object.metadata.namespace ?? "");
   return grants && [...new Set([...grants, ...(old ? neededFor(request, old) : [])])];
 }
 

@@ -4,7 +4,6 @@ import {
   type Ingress,
   type IngressClass,
   type KubeObject,
-  NAMESPACES,
   NODES,
   type Node,
   type Resource,
@@ -22,7 +21,6 @@ import {
   addressesOfNode,
   boundPortsOf,
   formatBoundPort,
-  grantsOf,
   hostSocketsOf,
   listenerOn,
   managedIngresses,
@@ -30,7 +28,7 @@ import {
 } from "@trireme/extensions";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";
-import { onNodes } from "../grants.ts";
+import { grantsIn, onNodes } from "../grants.ts";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";
 import { settingsOf } from "../settings.ts";
 
@@ -47,7 +45,7 @@ export const portConflicts: AdmissionPlugin = {
   validate({ cluster, dryRun, object, old, resource }: AdmissionRequest) {
     const { annotations, name, namespace = "" } = object.metadata;
     const isService = isCore(resource, "services");
-    const isTenant = grantsOf(cluster.get(NAMESPACES as Resource, undefined, namespace)) !== undefined;
+    const isTenant = grantsIn(cluster, namespace) !== undefined;
     if (isService && !isTenant && annotations?.[HOST_IP] === undefined) return [];
     const list = <T>(of: unknown): T[] => [...cluster.list(of as Resource)] as T[];
     const servicePorts = (service: Service): BoundPort[] => boundPortsOf(onNodes(service, cluster));
