@@ -69,6 +69,12 @@ it("rejects a granted port of a program or of another namespace", async () => {
   expect((await patch("s8080", moveTo(8081), { dryRun: true })).warnings).toEqual([PORT_CONFLICT + conflict]);
 });
 
+it("rejects the port of a program as a health check port, which the firewall would open", async () => {
+  await grant();
+  const spec = { loadBalancerClass: "example.com/none", externalTrafficPolicy: "Local", healthCheckNodePort: 30_500 };
+  await expect(create(1, spec)).rejects.toThrow("port 30500/TCP is already in use by a program");
+});
+
 it("rejects the first Ingress while a program has port 80", async () => {
   await grant();
   const metadata = { namespace: "shop", name: "web" };

@@ -13,6 +13,7 @@ import {
   keyOf,
 } from "@trireme/api";
 import {
+  ANY_ADDRESS,
   type BoundPort,
   HOST_IP,
   INGRESS_BINDINGS,
@@ -48,7 +49,11 @@ export const portConflicts: AdmissionPlugin = {
     const isTenant = grantsIn(cluster, namespace) !== undefined;
     if (isService && !isTenant && annotations?.[HOST_IP] === undefined) return [];
     const list = <T>(of: unknown): T[] => [...cluster.list(of as Resource)] as T[];
-    const servicePorts = (service: Service): BoundPort[] => boundPortsOf(onNodes(service, cluster));
+    const servicePorts = (service: Service): BoundPort[] => {
+      const port = service.spec.healthCheckNodePort;
+      const healthCheck = port ? [{ protocol: "tcp", address: ANY_ADDRESS, port }] : [];
+      return [...boundPortsOf(onNodes(service, cluster)), ...healthCheck];
+    };
     const ingressPorts = (all: Ingress[]): readonly BoundPort[] =>
       settingsOf(cluster)["services.load-balancer"] === "nodes" &&
       managedIngresses(all, list<IngressClass>(INGRESSCLASSES)).length > 0
