@@ -114,7 +114,7 @@ export class PacketFilter {
     const { nodes, pods, policies, services } = this.options.informers;
     if (!nodes.hasSynced || !services.hasSynced) return undefined;
     const { listeners, published } = publishedPorts(services.list());
-    const ipv6 = ipv6Ports(services.list(), policies.list(), pods.list());
+    const ipv6 = ipv6Ports(services.list(), policies.list(), pods.list(), nodes.list());
     return {
       machines: nodes.list().flatMap((node) => internalIpv4(node) ?? []),
       published,

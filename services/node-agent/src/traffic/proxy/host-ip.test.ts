@@ -64,7 +64,8 @@ it("serves only the allocated ports of a load balancer, even if its status names
   const served = rules.filter(({ loadBalancerIPs }) => loadBalancerIPs.includes(OWN));
   expect(served).toMatchObject([{ port: 81, protocol: "tcp" }]);
   expect(loopbackRoutes([frozen])).toMatchObject([{ port: 81, protocol: "tcp" }]);
-  expect([...relayedPorts([frozen], [], []).keys()]).toEqual([81]);
+  const node = { metadata: { name: "n" }, status: { addresses: [{ type: "InternalIP", address: "172.30.0.99" }] } };
+  expect([...relayedPorts([frozen], [], [], [node]).keys()]).toEqual([81]);
 });
 
 it.each([

@@ -1,5 +1,6 @@
 import {
   type NetworkPolicy,
+  type Node,
   type Pod,
   type Service,
   type ServicePort,
@@ -7,7 +8,7 @@ import {
   isClusterPort,
   isPodTerminal,
 } from "@trireme/api";
-import { ANNOUNCED, INGRESS_SERVICE, isAllocated } from "@trireme/extensions";
+import { ANNOUNCED, INGRESS_SERVICE, addressesOfNode, isAllocated } from "@trireme/extensions";
 import { sourceRangesOf } from "./service-rules.ts";
 
 const isIngress = ({ metadata }: Service): boolean =>
@@ -35,13 +36,17 @@ export function relayedPorts(
   services: readonly Service[],
   policies: readonly NetworkPolicy[],
   pods: readonly Pod[],
+  nodes: readonly Node[],
 ): Map<number, Service> {
   const ports = new Map<number, Service>();
+  const addresses = new Set(nodes.flatMap(addressesOfNode));
   for (const service of services) {
     if (isIngress(service) || (service.spec.type !== "NodePort" && service.spec.type !== "LoadBalancer")) continue;
+    // The relay connects to the node's address. Unless the Service is there, that would reach a program of the node.
+    const hasNodeAddress = service.status?.loadBalancer?.ingress?.some(({ ip = "" }) => addresses.has(ip));
     for (const port of service.spec.ports ?? []) {
       if ((port.protocol ?? "TCP") !== "TCP" || !isOpenToAll(service, port, policies)) continue;
-      for (const number of [port.nodePort, isOnNodes(service, port) ? port.port : undefined]) {
+      for (const number of [port.nodePort, hasNodeAddress && isOnNodes(service, port) ? port.port : undefined]) {
         if (number && !isClusterPort("tcp", number)) ports.set(number, service);
       }
     }
@@ -57,9 +62,10 @@ export function ipv6Ports(
   services: readonly Service[],
   policies: readonly NetworkPolicy[],
   pods: readonly Pod[],
+  nodes: readonly Node[],
 ): number[] {
-  const ports = [...ingressIpv6Ports(services.find(isIngress)), ...relayedPorts(services, policies, pods).keys()];
-  return ports.toSorted((a, b) => a - b);
+  const relayed = relayedPorts(services, policies, pods, nodes).keys();
+  return [...ingressIpv6Ports(services.find(isIngress)), ...relayed].toSorted((a, b) => a - b);
 }
 
 /** Whether no policy can select a pod of the Service, or one selects all of them and admits every client to the port. */

@@ -3,6 +3,7 @@ import { INGRESS_SERVICE } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { ingressIpv6Ports, relayedPorts } from "./ipv6-ports.ts";
 
+const nodes = [{ metadata: { name: "n" }, status: { addresses: [{ type: "InternalIP", address: "192.0.2.1" }] } }];
 const service = (spec: Partial<Service["spec"]> = {}): Service => ({
   metadata: { namespace: "ns", name: "web" },
   spec: {
@@ -17,12 +18,17 @@ const service = (spec: Partial<Service["spec"]> = {}): Service => ({
 it.each<[string, Service, number[]]>([
   ["a load balancer", service(), [30_080, 80]],
   ["a pending load balancer", { ...service(), status: {} }, [30_080]],
+  [
+    "a load balancer with an address of another controller",
+    { ...service(), status: { loadBalancer: { ingress: [{ ip: "192.0.2.9" }] } } },
+    [30_080],
+  ],
   ["source ranges", service({ loadBalancerSourceRanges: ["192.0.2.0/24"] }), [30_080]],
   ["UDP", service({ ports: [{ port: 80, protocol: "UDP" }] }), []],
   ["a cluster IP", service({ type: "ClusterIP" }), []],
   ["the ingress proxy", { ...service(), metadata: INGRESS_SERVICE }, []],
 ])("selects the relayed ports of %s", (_, one, expected) => {
-  expect([...relayedPorts([one], [], []).keys()]).toEqual(expected);
+  expect([...relayedPorts([one], [], [], nodes).keys()]).toEqual(expected);
 });
 
 it.each<[string, object, boolean]>([
@@ -35,11 +41,11 @@ it.each<[string, object, boolean]>([
   ["restricts egress", { policyTypes: ["Egress"] }, true],
 ])("does not bypass a policy that %s", (_, spec, isRelayed) => {
   const policy = { metadata: { namespace: "ns" }, spec: { podSelector: {}, policyTypes: ["Ingress"], ...spec } };
-  expect(relayedPorts([service()], [policy as NetworkPolicy], []).has(80)).toBe(isRelayed);
+  expect(relayedPorts([service()], [policy as NetworkPolicy], [], nodes).has(80)).toBe(isRelayed);
 });
 
 it("leaves ports to pods with hostNetwork, and to the ingress proxy only once it has addresses", () => {
   const pod = { metadata: {}, spec: { hostNetwork: true, containers: [{ ports: [{ containerPort: 80 }] }] } } as Pod;
-  expect([...relayedPorts([service()], [], [pod]).keys()]).toEqual([30_080]);
+  expect([...relayedPorts([service()], [], [pod], nodes).keys()]).toEqual([30_080]);
   expect([service(), { ...service(), status: {} }, undefined].map(ingressIpv6Ports)).toEqual([[80], [], []]);
 });

@@ -62,7 +62,8 @@ const healthOf = (localEndpoints: number) =>
 /** Starts an agent, and stops it after its first update. Returns the ports of its warnings. */
 async function runAgent(health = healthOf(1)): Promise<unknown[]> {
   const informer = (items: unknown[]): never => ({ list: () => items, onChange: () => undefined }) as never;
-  const informers = { services: informer(services), policies: informer([]), pods: informer([]) };
+  const nodes = informer([{ status: { addresses: [{ address: TARGET }] } }]);
+  const informers = { nodes, services: informer(services), policies: informer([]), pods: informer([]) };
   const log = { ...silentLogger, warn: vi.fn<typeof silentLogger.warn>(), error: vi.fn<typeof silentLogger.error>() };
   const relay = new PortRelay({ dir, address: TARGET, informers, clock: systemClock, log });
   relay.setHealth(health);

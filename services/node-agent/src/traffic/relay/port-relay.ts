@@ -1,7 +1,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import type { NetworkPolicy, Pod, Service } from "@trireme/api";
+import type { NetworkPolicy, Node, Pod, Service } from "@trireme/api";
 import { type Clock, backoffDelay } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { ANY_ADDRESS, LOOPBACK, allowsLoopback } from "@trireme/extensions";
@@ -26,6 +26,7 @@ export interface PortRelayOptions {
   readonly dir: string;
   readonly address: string;
   readonly informers: {
+    readonly nodes: Informer<Node>;
     readonly services: Informer<Service>;
     readonly policies: Informer<NetworkPolicy>;
     /** The pods bound to this node. */
@@ -113,7 +114,7 @@ export class PortRelay {
   private wantedPorts(): RelayPort[] {
     const { address: host, informers, log } = this.options;
     const services = informers.services.list();
-    const ipv6 = relayedPorts(services, informers.policies.list(), informers.pods.list());
+    const ipv6 = relayedPorts(services, informers.policies.list(), informers.pods.list(), informers.nodes.list());
     const { ports, exceeding } = admitPorts([
       ...[...this.health].flatMap(([port, { service }]) =>
         [ANY_ADDRESS, "::"].map((address) => ({ namespace: service.namespace, protocol: "tcp", address, port })),
