@@ -79,8 +79,10 @@ export function boundPortsOf({ metadata, spec }: Service): (BoundPort & { readon
  * Whether a load balancer may serve a port. The controller lists the ports that it has allocated on the nodes in the
  * status. A status from a pool, another controller or release 0.3.0 lists none, and covers all ports of the spec.
  */
-export function isAllocated({ status }: Service, { port, protocol = "TCP" }: ServicePort): boolean {
-  const listed = status?.loadBalancer?.ingress?.[0]?.ports ?? [];
+export function isAllocated({ spec, status }: Service, { port, protocol = "TCP" }: ServicePort): boolean {
+  const ingress = status?.loadBalancer?.ingress?.[0];
+  if (spec.type !== "LoadBalancer" || ingress === undefined) return false;
+  const listed = ingress.ports ?? [];
   return listed.length === 0 || listed.some((one) => one.port === port && one.protocol === protocol);
 }
 

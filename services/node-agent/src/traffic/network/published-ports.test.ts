@@ -2,7 +2,8 @@ import type { Service } from "@trireme/api";
 import { expect, it } from "vitest";
 import { publishedPorts } from "./published-ports.ts";
 
-const service = (spec: object): Service => ({ metadata: { name: "s" }, spec }) as Service;
+const service = (spec: object, ingress: object[] = [{ ip: "192.0.2.2" }]): Service =>
+  ({ metadata: { name: "s" }, spec, status: { loadBalancer: { ingress } } }) as Service;
 
 it("publishes node ports and the ports of external addresses, but no port of the cluster itself", () => {
   const { listeners, published } = publishedPorts([
@@ -13,4 +14,14 @@ it("publishes node ports and the ports of external addresses, but no port of the
   ]);
   expect(published.map(({ port, protocol }) => `${port}/${protocol}`)).toEqual(["80/tcp", "443/tcp", "30081/udp"]);
   expect(listeners).toEqual([{ family: "ipv4", protocol: "tcp", port: 30_001 }]);
+});
+
+it("publishes only the allocated ports of a load balancer", () => {
+  const { published } = publishedPorts([
+    service({ type: "LoadBalancer", loadBalancerClass: "example.com/none", ports: [{ port: 5432 }] }, []),
+    service({ type: "LoadBalancer", ports: [{ port: 81 }, { port: 82 }] }, [
+      { ports: [{ port: 81, protocol: "TCP" }] },
+    ]),
+  ]);
+  expect(published).toEqual([{ protocol: "tcp", port: 81 }]);
 });

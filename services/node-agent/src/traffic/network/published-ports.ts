@@ -1,14 +1,18 @@
 import { type ProtocolPort, type Service, isClusterPort, parsePort } from "@trireme/api";
+import { isAllocated } from "@trireme/extensions";
 import type { NodeTraffic } from "@trireme/machine";
 
 /** Returns the ports through which clients outside the cluster reach the Services. Pure. */
 export function publishedPorts(services: readonly Service[]): Pick<NodeTraffic, "published" | "listeners"> {
   const balancers = services.filter(({ spec }) => spec.type === "LoadBalancer");
-  const external = services.filter(({ spec }) => spec.type === "LoadBalancer" || (spec.externalIPs ?? []).length > 0);
+  const external = services.flatMap((service) => {
+    const { externalIPs = [], ports = [] } = service.spec;
+    return ports.filter((port) => externalIPs.length > 0 || isAllocated(service, port));
+  });
   const healthChecks = balancers.map(({ spec }) => ({ port: spec.healthCheckNodePort }));
   const nodePorts = services.flatMap(({ spec }) => spec.ports ?? []).map((one) => ({ ...one, port: one.nodePort }));
   return {
-    published: distinct([...external.flatMap(({ spec }) => spec.ports ?? []), ...nodePorts]),
+    published: distinct([...external, ...nodePorts]),
     listeners: distinct(healthChecks).map((port) => ({ ...port, family: "ipv4" })),
   };
 }

@@ -17,9 +17,8 @@ const isIngress = ({ metadata }: Service): boolean =>
 /** Whether a load balancer has a port on the nodes' own addresses, and accepts all clients. */
 export function isOnNodes(service: Service, port: ServicePort): boolean {
   const { spec, status } = service;
-  if (spec.type !== "LoadBalancer" || spec.loadBalancerClass || sourceRangesOf(service) !== undefined) return false;
-  if (findCondition(status, ANNOUNCED) !== undefined) return false;
-  return (status?.loadBalancer?.ingress ?? []).length > 0 && isAllocated(service, port);
+  if (spec.loadBalancerClass || sourceRangesOf(service) !== undefined) return false;
+  return findCondition(status, ANNOUNCED) === undefined && isAllocated(service, port);
 }
 
 /** Returns the ports on which the ingress proxy accepts IPv6 clients. Pure. */
