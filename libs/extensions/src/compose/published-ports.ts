@@ -26,6 +26,10 @@ export interface Listener extends BoundPort {
   readonly program: string;
 }
 
+/** Bound the size of a Node, and the work that a compromised one causes. The lowest ports are reported. */
+export const MAX_HOST_LISTENERS = 256;
+export const MAX_HOST_ADDRESSES = 32;
+
 export interface HostSockets {
   /** The IPv4 addresses of the machine, without loopback. */
   readonly addresses: readonly string[];
@@ -116,8 +120,8 @@ export function hostSocketsOf({ metadata }: Node): HostSockets | undefined {
   try {
     const { addresses, listeners } = JSON.parse(metadata.annotations?.[HOST_SOCKETS] ?? "") as HostSockets;
     return {
-      addresses: addresses.map(String),
-      listeners: listeners.map(({ address, port, program, protocol }) => ({
+      addresses: addresses.slice(0, MAX_HOST_ADDRESSES).map(String),
+      listeners: listeners.slice(0, MAX_HOST_LISTENERS).map(({ address, port, program, protocol }) => ({
         address: String(address),
         port: Number(port),
         program,
@@ -138,8 +142,10 @@ export function listenerOn(
   listeners: readonly Listener[],
   nodeAddresses: readonly string[],
 ): Listener | undefined {
-  const addresses = wanted.address === ANY_ADDRESS ? [LOOPBACK, ...nodeAddresses] : [wanted.address];
-  return listeners.find((one) => addresses.some((address) => overlaps(one, { ...wanted, address })));
+  const addresses = [ANY_ADDRESS, LOOPBACK, wanted.address];
+  return listeners.find(
+    (one) => overlaps(one, wanted) && (addresses.includes(one.address) || nodeAddresses.includes(one.address)),
+  );
 }
 
 export const addressesOfNode = ({ status }: Node): string[] => (status?.addresses ?? []).map(({ address }) => address);

@@ -7,6 +7,8 @@ import {
   HOST_SOCKETS,
   type HostSockets,
   type Listener,
+  MAX_HOST_ADDRESSES,
+  MAX_HOST_LISTENERS,
   SHAREABLE_PORTS,
   isShareablePort,
   overlaps,
@@ -17,9 +19,6 @@ import { BRIDGE, TUNNELS } from "./interfaces.ts";
 
 /** For at most this long, a Service keeps port 22 after sshd has started. */
 const POLL_MS = 2000;
-/** Bounds the size of the Node object. The lowest ports are reported. */
-const MAX_LISTENERS = 256;
-const MAX_ADDRESSES = 32;
 
 /** Omits the cluster's own sockets, which are on the node's address. Only servers listen on port 8443. Pure. */
 export function foreignListeners(all: readonly Listener[], address: string, isServer: boolean): Listener[] {
@@ -91,7 +90,7 @@ export class HostSocketsWatcher {
     const others = Object.entries(networkInterfaces())
       .filter(([name]) => ![BRIDGE, ...TUNNELS].includes(name))
       .flatMap(([, all = []]) => all.flatMap((one) => (one.family === "IPv4" && !one.internal ? one.address : [])));
-    const addresses = [...new Set([address, ...others.toSorted()])].slice(0, MAX_ADDRESSES);
+    const addresses = [...new Set([address, ...others.toSorted()])].slice(0, MAX_HOST_ADDRESSES);
     const fingerprint = `${addresses.join()} ${isServer()} ${listenersFingerprint()}`;
     if (fingerprint === this.fingerprint) return;
     this.current = { addresses, listeners: foreignListeners(await readListeners(), address, isServer()) };
@@ -102,7 +101,7 @@ export class HostSocketsWatcher {
     const { client, node, nodes } = this.options;
     const stored = nodes.get("", node);
     if (this.current === undefined || stored === undefined || this.isReporting) return;
-    const text = JSON.stringify({ ...this.current, listeners: this.current.listeners.slice(0, MAX_LISTENERS) });
+    const text = JSON.stringify({ ...this.current, listeners: this.current.listeners.slice(0, MAX_HOST_LISTENERS) });
     if (stored.metadata.annotations?.[HOST_SOCKETS] === text) return;
     this.isReporting = true;
     try {
