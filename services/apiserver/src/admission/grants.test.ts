@@ -1,5 +1,5 @@
 import { CONFIGMAPS, type KubeObject, NAMESPACES, type Resource, SERVICES, type Service } from "@trireme/api";
-import { GRANTS, HOST_IP, HOST_SOCKETS, PORT_CONFLICT, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { GRANTS, HOST_IP, HOST_SOCKETS, INGRESS_SERVICE, PORT_CONFLICT, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 
@@ -36,6 +36,12 @@ function create(port: number, spec: Service["spec"] = {}, namespace = "shop") {
 function patch(name: string, body: object, { dryRun = false, subresource = undefined as string | undefined } = {}) {
   const target = { resource: SERVICES as Resource, namespace: "shop", name, ...(subresource && { subresource }) };
   return fixture.pipeline.patch(ADMIN, target, { type: "merge", body, dryRun });
+}
+
+function createIngress() {
+  const metadata = { namespace: "shop", name: "web" };
+  const spec = { rules: [{ host: "shop.example.com" }] };
+  return fixture.create({ apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata, spec } as KubeObject);
 }
 
 const moveTo = (port: number) => ({ spec: { ports: [{ port }] } });
@@ -77,10 +83,19 @@ it("rejects the port of a program as a health check port, which the firewall wou
 
 it("rejects the first Ingress while a program has port 80", async () => {
   await grant();
-  const metadata = { namespace: "shop", name: "web" };
-  const spec = { rules: [{ host: "shop.example.com" }] };
-  const ingress = { apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata, spec } as KubeObject;
-  await expect(fixture.create(ingress)).rejects.toThrow("port 80/TCP is already in use by a program");
+  await expect(createIngress()).rejects.toThrow("port 80/TCP is already in use by a program");
+});
+
+it("admits an Ingress once the proxy has its ports, even if another Service waits for them", async () => {
+  await grant();
+  await create(80, {}, "default");
+  const proxy = { metadata: INGRESS_SERVICE, spec: { type: "LoadBalancer", ports: [{ port: 80 }] } };
+  await fixture.create({ apiVersion: "v1", kind: "Service", ...proxy } as KubeObject);
+  await expect(createIngress()).rejects.toThrow("port 80/TCP is already published by another namespace");
+  const target = { resource: SERVICES as Resource, ...INGRESS_SERVICE, subresource: "status" };
+  const body = { status: { loadBalancer: { ingress: [{ ip: NODE }] } } };
+  await fixture.pipeline.patch(ADMIN, target, { type: "merge", body });
+  await createIngress();
 });
 
 it("keeps the ports of an existing Service, and adds none during its deletion", async () => {

@@ -23,6 +23,7 @@ import {
   boundPortsOf,
   formatBoundPort,
   hostSocketsOf,
+  isAllocated,
   listenerOn,
   managedIngresses,
   overlaps,
@@ -67,6 +68,8 @@ export const portConflicts: AdmissionPlugin = {
     const isForeign = ({ metadata }: KubeObject): boolean => metadata.namespace !== namespace;
     const isProxy = (service: Service): boolean => keyOf(service) === keyOf({ metadata: INGRESS_SERVICE });
     const services = list<Service>(SERVICES);
+    // Once the proxy has its ports, another Ingress takes nothing.
+    if (!isService && services.some((one) => isProxy(one) && isAllocated(one, { port: 80 }))) return [];
     const held = [
       ...services.filter((one) => isForeign(one) && !isProxy(one)).flatMap(servicePorts),
       ...(isService ? ingressPorts(list<Ingress>(INGRESSES).filter(isForeign)) : []),
