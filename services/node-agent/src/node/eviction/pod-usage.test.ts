@@ -1,5 +1,8 @@
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { Pod } from "@trireme/api";
-import { expect, it, vi } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { PodUsage, type PodUsageOptions } from "./pod-usage.ts";
 import { exceededStorage } from "./storage-limit.ts";
 import { victimOf } from "./victim.ts";
@@ -21,4 +24,19 @@ it("a pod whose files cannot be measured is evicted first under pressure, but no
   expect(victimOf({ signal: "nodefs.available", available: 0, threshold: 1 }, uses)?.pod.metadata.name).toBe("huge");
   expect(uses.map(exceededStorage)).toEqual([undefined, undefined]);
   expect(warn).toHaveBeenCalledOnce();
+});
+
+it("counts the files that the agent mounts into a pod, such as /etc/hosts, which the pod can write", async () => {
+  const volumeRoot = mkdtempSync(join(tmpdir(), "usage-"));
+  onTestFinished(() => rmSync(volumeRoot, { recursive: true }));
+  mkdirSync(join(volumeRoot, "a", "files"), { recursive: true });
+  const pod: Pod = { metadata: { name: "a", uid: "a" }, spec: { containers: [] } };
+  const usage = new PodUsage({
+    cri: { listContainerStats: () => [] },
+    index: { relist: vi.fn(), running: () => [{ pod: pod.metadata, container: {} }] },
+    host: { logDirectory: () => join(volumeRoot, "logs") },
+    volumeRoot,
+    sizeOf: (paths: string[]) => (paths.includes(join(volumeRoot, "a", "files")) ? 1000 : 0),
+  } as unknown as PodUsageOptions);
+  expect(await usage.measure("nodefs.available", [pod])).toMatchObject([{ used: 1000 }]);
 });

@@ -75,11 +75,12 @@ export class PodUsage {
     });
   }
 
-  /** Returns the size of a pod's emptyDirs and logs on the node's disk. */
+  /** Returns the size of a pod's emptyDirs, logs and mounted files, such as /etc/hosts, on the node's disk. */
   private async filesOf({ metadata }: Pod, isInodes: boolean): Promise<number> {
     const { host, sizeOf = diskUsage, volumeRoot } = this.options;
     const { namespace = "default", name, uid = "" } = metadata;
-    const paths = [join(volumeRoot, uid, "volumes"), host.logDirectory(namespace, name, uid)].filter(existsSync);
+    const folders = ["volumes", "files"].map((folder) => join(volumeRoot, uid, folder));
+    const paths = [...folders, host.logDirectory(namespace, name, uid)].filter(existsSync);
     if (paths.length === 0) return 0;
     return sizeOf(paths, isInodes ? "inodes" : "bytes");
   }
