@@ -1,4 +1,4 @@
-import type { Alert, Pod } from "@trireme/api";
+import type { Alert, Deployment, Pod } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import {
   BACKING_OFF,
@@ -112,6 +112,24 @@ describe("responses", () => {
     world.changeLeader().run(20, { routes: [route([])] });
     expect(world.run(20, { routes: [route([500])] }).report).toEqual(report);
     expect(world.run(10, { routes: [route([200], traffic(100, 90))] }).report.alerts).toEqual([]);
+  });
+
+  it.each([0, 500])("an outage with status %i lasts if release 0.3.0 has reported it, without a symptom", (status) => {
+    const web = deployment("web") as Deployment;
+    web.spec.template.spec!.containers[0]!.readinessProbe = { httpGet: { port: 80 } };
+    const world = new World().run(15, { workloads: [web], routes: [route([status])] });
+    const report = structuredClone(world.report);
+    delete world.report.applications![0]!.symptom;
+    const fresh = (statuses: number[]) => [route(statuses, undefined, { hasResponded: false, hasWorked: false })];
+    world.changeLeader().run(5, { routes: fresh([]) });
+    expect(world.run(60, { routes: fresh([status]) }).report).toEqual(report);
+  });
+
+  it("a port with another protocol does not prolong an outage of the pods", () => {
+    const routes = [route([0], undefined, { hasResponded: false })];
+    const world = new World().run(30, { routes, pods: [pod("web", "node2", BACKING_OFF), pod("db", "node1")] });
+    expect(world.state).toMatch(/^Down/);
+    expect(world.run(30, { pods: [WEB, pod("db", "node1")] }).state).toBe("Healthy");
   });
 
   it.each([

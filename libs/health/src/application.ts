@@ -95,7 +95,8 @@ function excused(context: ApplicationContext, name: string, assessed: Assessment
 }
 
 function kept({ previous, raised }: ApplicationContext, name: string): Assessment {
-  const { state, reason, fix, symptom } = previous!;
+  const { state, reason, fix } = previous!;
+  const symptom = knownSymptom(previous);
   const alert = raised.get(`application/${name}`);
   return { state, reason, fix, symptom, cause: alert?.cause, isQuiet: state === "Degraded" && alert === undefined };
 }
@@ -150,12 +151,17 @@ function failedRun({ name, workload }: Service): Explanation {
   return { reason: `the last run of ${name} has failed`, fix };
 }
 
+/** Release 0.3.0 stored no symptom. A service that is down with ready pods had one, and its name matches any id. */
+const knownSymptom = (previous: ApplicationHealth | undefined): string | undefined =>
+  previous?.symptom ?? previous?.services?.find(({ state, ready }) => state === "Down" && ready > 0)?.name;
+
 function worstSymptom(context: ApplicationContext, fronts: readonly { route: Route; service: Service }[]) {
-  const known = context.previous?.symptom;
+  const known = knownSymptom(context.previous);
   const symptoms = fronts.flatMap(({ route, service }) => {
     const usualMs = context.usualMs.get(route.service);
+    const isKnown = (id: string): boolean => known === id || known === service.name;
     const symptom = symptomOf(
-      { ...context, known, hasHealthcheck: hasHealthcheck(service.workload.object), usualMs },
+      { ...context, isKnown, hasHealthcheck: hasHealthcheck(service.workload.object), usualMs },
       route,
     );
     return symptom ? { ...symptom, service } : [];

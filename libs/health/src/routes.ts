@@ -14,8 +14,8 @@ export interface Symptom {
 }
 
 export interface RouteContext extends Context {
-  /** The id of the symptom in the previous report. It needs no confirmation, and has a lower threshold. */
-  readonly known: string | undefined;
+  /** Whether the previous report has this symptom. It then needs no confirmation, and has a lower threshold. */
+  readonly isKnown: (id: string) => boolean;
   readonly hasHealthcheck: boolean;
   /** The usual latency of the route, in milliseconds. */
   readonly usualMs: number | undefined;
@@ -32,9 +32,9 @@ const SLOW = { ms: 2_000, factor: 5 };
 const symptomId = (type: Check, { service }: Route, path = ""): string => `${type}/${service}${path}`;
 
 export function symptomOf(context: RouteContext, route: Route): Symptom | undefined {
-  const { known, timers, usualMs } = context;
+  const { isKnown, timers, usualMs } = context;
   const confirmed = (type: Check, symptom: Symptom): Symptom | undefined =>
-    timers.hasLasted(symptomId(type, route), CONFIRM_MS[type]) || symptom.id === known ? symptom : undefined;
+    timers.hasLasted(symptomId(type, route), CONFIRM_MS[type]) || isKnown(symptom.id) ? symptom : undefined;
   const { requests = 0, errors = 0, latencyMs = 0 } = route.traffic ?? {};
   const isBusy = requests >= MIN_REQUESTS;
   // Ignore the probes while real traffic succeeds: only their path, or the API's proxy, may be failing.
@@ -54,18 +54,18 @@ export function symptomOf(context: RouteContext, route: Route): Symptom | undefi
   if (!isBusy) return undefined;
   // One visitor or one node can produce these figures, so they never make an application down.
   const [failing, slow] = [symptomId("errors", route), symptomId("slow", route)];
-  if (errors / requests >= ERROR_SHARE[failing === known ? "keep" : "raise"])
+  if (errors / requests >= ERROR_SHARE[isKnown(failing) ? "keep" : "raise"])
     return confirmed("errors", {
       id: failing,
       state: "Degraded",
       message: "responds to many requests with server errors",
     });
-  const limitMs = Math.max(SLOW.ms, SLOW.factor * (usualMs ?? Infinity)) / (slow === known ? 2 : 1);
+  const limitMs = Math.max(SLOW.ms, SLOW.factor * (usualMs ?? Infinity)) / (isKnown(slow) ? 2 : 1);
   if (latencyMs <= limitMs) return undefined;
   return confirmed("slow", { id: slow, state: "Slow", message: "responds much later than usual" });
 }
 
-function probeSymptom({ hasHealthcheck, known }: RouteContext, route: Route, probe: Probed) {
+function probeSymptom({ hasHealthcheck, isKnown }: RouteContext, route: Route, probe: Probed) {
   const { path, statuses, hasResponded, hasWorked } = probe;
   const [status] = statuses;
   if (status === undefined || isGoodStatus(status)) return undefined;
@@ -74,7 +74,7 @@ function probeSymptom({ hasHealthcheck, known }: RouteContext, route: Route, pro
   // As in a release, a service with a healthcheck may have a path that has always returned an error.
   const isExpected = status === 0 ? !hasResponded : hasHealthcheck && !hasWorked;
   const id = symptomId(type, route, path);
-  return isExpected && id !== known ? undefined : { id, type, message, isTotal: !statuses.some(isGoodStatus) };
+  return isExpected && !isKnown(id) ? undefined : { id, type, message, isTotal: !statuses.some(isGoodStatus) };
 }
 
 /** A server that does not implement GET responds with 501. */
