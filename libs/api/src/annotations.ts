@@ -14,7 +14,7 @@ type Writer = "user" | "client" | "apiserver" | "controller" | "node" | "acting 
 type Format = "boolean" | "integer" | "quantity" | "time" | "name" | "checksum" | "list" | "lines" | "JSON" | "text";
 
 interface Rules {
-  /** By default, the history records a change of the value. */
+  /** By default, the history records a change of the value. An undo neither compares nor reverts an omitted key. */
   readonly history?: "omits";
   /** An undo neither compares nor restores a key that it `ignores`. It `drops` a key when it recreates an object. */
   readonly undo?: "ignores" | "drops";
@@ -291,7 +291,10 @@ export const COPY_LABEL = label("trireme.dev/volume-copy", "Pod", ["client", "co
 // Backups
 
 /** A new value starts a backup. The controller removes it afterwards. */
-export const BACKUP_REQUEST = annotation("backup.trireme.dev/request", PVC, "client", "text", UNRECORDED);
+export const BACKUP_REQUEST = annotation("backup.trireme.dev/request", PVC, "client", "text", {
+  history: "omits",
+  undo: "drops",
+});
 /** The task that the controller has assigned to the agent of the volume's node, such as `backup REQUEST`. */
 export const VOLUME_TASK = annotation("trireme.dev/volume-task", PV, "controller", "text");
 /** The last completed task. */

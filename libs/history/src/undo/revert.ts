@@ -2,7 +2,7 @@
 import { type KubeObject, isStricter, podSecurityPolicy } from "@trireme/api";
 import type { ChangeObjects } from "../changes.ts";
 import { type Path, differences, fieldAt, formatPaths, overlaps, withFieldsOf } from "./fields.ts";
-import { builtInKind, describeObject, desiredState, driftOf, revertedStatus } from "./state.ts";
+import { builtInKind, describeObject, desiredState, driftOf, recordedState, revertedStatus } from "./state.ts";
 import type { UndoPlan } from "./types.ts";
 
 const ENFORCE = "pod-security.kubernetes.io/enforce";
@@ -86,7 +86,7 @@ function enforcedBy(labels: Readonly<Record<string, string>>) {
 }
 
 function changedFields(before: KubeObject | undefined, after: KubeObject | undefined): Path[] {
-  return before === undefined || after === undefined ? [] : differences(desiredState(before), desiredState(after));
+  return before === undefined || after === undefined ? [] : differences(recordedState(before), recordedState(after));
 }
 
 /** Explains the common changes that the API accepts in one direction only. The server rejects the others. */

@@ -41,6 +41,8 @@ const SET_BY_SERVER: readonly Path[] = [
   ].map(annotation),
 ];
 
+const UNRECORDED = ownAnnotations(({ history }) => history === "omits").map(annotation);
+
 /** Finalizers that belong to one deletion or to one run of a pod. */
 const TRANSIENT_FINALIZERS = new Set([
   "foregroundDeletion",
@@ -75,6 +77,9 @@ export function desiredState(object: KubeObject): KubeObject {
   return withoutEmpty(without(object, SET_BY_SERVER));
 }
 
+/** Returns the part that an undo compares and reverts, which excludes the annotations that the history omits. */
+export const recordedState = (object: KubeObject): KubeObject => desiredState(without(object, UNRECORDED));
+
 /** Returns the {@link UndoStep.status} that reverts a change of a custom resource. */
 export function revertedStatus(before: KubeObject, after?: KubeObject): UndoStep["status"] {
   const [desired, current] = [before, after].map((object) => fieldAt(object, ["status"]));
@@ -92,7 +97,7 @@ function withoutEmpty(object: KubeObject): KubeObject {
 /** Returns the fields in which two states differ, except those that change in the normal life of an object. */
 export function driftOf(expected: KubeObject, current: KubeObject): Path[] {
   const ignored = [["metadata", "finalizers"], ...(ASSIGNED[builtInKind(current)] ?? [])];
-  return differences(without(desiredState(expected), ignored), without(desiredState(current), ignored));
+  return differences(without(recordedState(expected), ignored), without(recordedState(current), ignored));
 }
 
 /** Whether `current` is the result of creating `desired`, apart from the values that each new object receives. */
