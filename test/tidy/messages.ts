@@ -11,7 +11,7 @@ export const READERS: Readonly<Record<string, string>> = {
   "libs/store-client/src/errors.ts": "etcd's errors",
   "services/cli/src/cluster/remote-output.ts": "ssh, and the output of a remote command",
   "services/cli/src/doctor/webhooks.ts": "Kubernetes' wording for a failed webhook",
-  "services/cli/src/errors/classify.ts": "the kernel, Node and OpenSSL; also moves a final instruction to the fix",
+  "services/cli/src/errors/classify.ts": "the kernel, Node and OpenSSL",
   "services/cli/src/manifests/parse.ts": "the wording of field errors, mostly that of Kubernetes",
   "services/cli/src/pods/exec.ts": "runc",
   "services/controllers/src/workloads/deployment/status.ts": "Kubernetes' wording for the end of a rollout",

@@ -118,8 +118,9 @@ export function afterIterations(clock: Clock, ms: number, onTimeout: () => void)
 export interface PollOptions {
   readonly intervalMs: number;
   readonly timeoutMs: number;
-  /** If the timeout passes, a Timeout with this message is thrown. */
+  /** If the timeout passes, a Timeout with this message and fix is thrown. */
   readonly message?: string | (() => string);
+  readonly fix?: string;
   /** Selects the errors of the check that mean "not yet". Such an error is thrown only after the timeout. */
   readonly retryIf?: (error: TriremeError) => boolean;
   /** An abort ends the wait between two checks, and its reason is thrown. */
@@ -140,7 +141,7 @@ export function pollUntil<T>(
 ): Promise<T>;
 export function pollUntil<T>(check: Check<T>, options: PollOptions): Promise<T | undefined>;
 export async function pollUntil<T>(check: Check<T>, options: PollOptions): Promise<T | undefined> {
-  const { intervalMs, timeoutMs, message, retryIf, signal, clock } = options;
+  const { intervalMs, timeoutMs, message, fix, retryIf, signal, clock } = options;
   const now = (): number => clock?.monotonic() ?? performance.now();
   const deadline = now() + timeoutMs;
   for (;;) {
@@ -153,8 +154,8 @@ export async function pollUntil<T>(check: Check<T>, options: PollOptions): Promi
     }
     await (clock ? untilAborted(sleepOn(clock, intervalMs), signal) : sleep(intervalMs, signal));
   }
-  if (message !== undefined) throw new TriremeError("Timeout", typeof message === "string" ? message : message());
-  return undefined;
+  if (message === undefined) return undefined;
+  throw new TriremeError("Timeout", typeof message === "string" ? message : message(), { fix });
 }
 
 /** Repeats an idempotent request while `retryIf` selects its error. Throws the last error after the timeout. */

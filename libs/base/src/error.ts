@@ -40,6 +40,8 @@ const ERROR_REASONS = [
   "ViolatesPodSecurity",
   // Requests to the issuer of certificates.
   "IssuerFailed",
+  // Child processes.
+  "ProgramFailed",
   // Backups.
   "BackupsDisabled",
   "RepositoryUnusable",
@@ -74,6 +76,8 @@ export interface ErrorDetails {
   readonly uid?: string;
   readonly causes?: readonly ErrorCause[];
   readonly retryAfterSeconds?: number;
+  /** The instruction that ends the message. Not a cause: for Invalid, kubectl prints causes instead of the message. */
+  readonly fix?: string;
   /** Continue token that resumes an expired list at the latest revision. Sent in the Status's `metadata`. */
   readonly continue?: string;
 }
@@ -85,6 +89,8 @@ interface ErrorOptions {
   readonly details?: ErrorDetails;
   /** Becomes the only one of `details.causes`, and so reaches the clients of a server. See {@link reasonOf}. */
   readonly reason?: ErrorReason | undefined;
+  /** Becomes `details.fix`, and follows the message after "; " for logs and Kubernetes' clients. */
+  readonly fix?: string | undefined;
 }
 
 /** An expected failure. Its code maps to one HTTP status and one gRPC status. */
@@ -93,10 +99,10 @@ export class TriremeError extends Error {
   readonly code: ErrorCode;
   readonly details: ErrorDetails;
 
-  constructor(code: ErrorCode, message: string, { cause, details = {}, reason }: ErrorOptions = {}) {
-    super(message, cause === undefined ? undefined : { cause });
+  constructor(code: ErrorCode, message: string, { cause, details = {}, reason, fix }: ErrorOptions = {}) {
+    super(fix ? `${message}; ${fix}` : message, cause === undefined ? undefined : { cause });
     this.code = code;
-    this.details = reason === undefined ? details : { ...details, causes: [{ reason, message }] };
+    this.details = { ...details, ...(reason && { causes: [{ reason, message }] }), ...(fix && { fix }) };
   }
 
   /** Whether the same request may succeed later. `Unknown` is not retryable: the request may have taken effect. */

@@ -83,6 +83,7 @@ export function errorFromStatus(value: unknown, httpStatus: number): TriremeErro
     ...(text(from["kind"]) === undefined ? {} : { kind: String(from["kind"]) }),
     ...(text(from["name"]) === undefined ? {} : { name: String(from["name"]) }),
     ...(text(from["uid"]) === undefined ? {} : { uid: String(from["uid"]) }),
+    ...(text(from["fix"]) === undefined ? {} : { fix: String(from["fix"]) }),
     ...(causes === undefined ? {} : { causes }),
     ...(typeof from["retryAfterSeconds"] === "number" ? { retryAfterSeconds: from["retryAfterSeconds"] } : {}),
   };

@@ -19,7 +19,8 @@ export async function waitReady(host: Machine): Promise<void> {
     await pollUntil(() => respondsOk({ host: host.address, ...endpoint, agent }), {
       intervalMs: POLL_MS,
       timeoutMs: deadline - performance.now(),
-      message: `${host.role} "${host.name}" did not become ready in time; see the logs in ${host.dir}/log`,
+      message: `${host.role} "${host.name}" did not become ready in time`,
+      fix: `see the logs in ${host.dir}/log`,
     });
     agent.destroy();
   }

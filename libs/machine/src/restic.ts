@@ -262,11 +262,10 @@ export class Repository {
   private async start(args: readonly string[], access: Access = {}): Promise<Outcome> {
     const restic = findProgram("restic");
     if (restic === undefined) {
-      throw new TriremeError(
-        "InternalError",
-        `restic is not installed on ${hostname()}; run there: apt-get install restic rclone rsync`,
-        { reason: "ResticFailed" },
-      );
+      throw new TriremeError("InternalError", `restic is not installed on ${hostname()}`, {
+        fix: "run there: apt-get install restic rclone rsync",
+        reason: "ResticFailed",
+      });
     }
     await this.checkMounted();
     const stallMs = args[0] === "snapshots" || args[0] === "cat" ? STALL_MS.reading : STALL_MS.other;

@@ -33,9 +33,8 @@ export function parseJoinToken(text: string): JoinToken {
   if (match === null) {
     throw new TriremeError(
       "BadRequest",
-      `malformed join token: it must have the form ${VERSION}.<64 hex digits>.<${ID_LENGTH} characters>.<${SECRET_LENGTH} characters>; ` +
-        "copy the whole token, or create another one with ./tri token create",
-      { reason: "InvalidJoinToken" },
+      `malformed join token: it must have the form ${VERSION}.<64 hex digits>.<${ID_LENGTH} characters>.<${SECRET_LENGTH} characters>`,
+      { reason: "InvalidJoinToken", fix: "copy the whole token, or create another one with ./tri token create" },
     );
   }
   const [, caHash = "", id = "", secret = ""] = match;

@@ -70,10 +70,8 @@ export async function runProgram(command: Command, options: RunOptions = {}): Pr
 export function programError(name: string, { code, stderr, hasTimedOut }: ProgramResult): TriremeError {
   const end = hasTimedOut ? "timed out" : code === 0 ? "too much output" : `exit code ${code}`;
   const reason = stderr.trim().slice(-MAX_REASON);
-  return new TriremeError(
-    hasTimedOut ? "Timeout" : "InternalError",
-    `${name} failed: ${end}${reason && `: ${reason}`}`,
-  );
+  const message = `${name} failed: ${end}${reason && `: ${reason}`}`;
+  return new TriremeError(hasTimedOut ? "Timeout" : "InternalError", message, { reason: "ProgramFailed" });
 }
 
 /**
@@ -86,9 +84,10 @@ export async function tryProgram(command: Command, options: RunOptions = {}): Pr
   const child: ChildProcess = startProgram(command, others);
   const { promise, resolve, reject } = Promise.withResolvers<number>();
   child.on("close", (code, endedBy) => resolve(exitCode(code, endedBy)));
-  child.on("error", (cause) =>
-    reject(new TriremeError("InternalError", `failed to run ${command[0]}: ${cause.message}`, { cause })),
-  );
+  child.on("error", (cause) => {
+    const message = `failed to run ${command[0]}: ${cause.message}`;
+    reject(new TriremeError("InternalError", message, { cause, reason: "ProgramFailed" }));
+  });
 
   const result = { stdout: "", stderr: "", isTruncated: false, hasTimedOut: false };
   child.stdout?.setEncoding("utf8").on("data", (text: string) => {

@@ -85,8 +85,9 @@ export async function collectProfiles(pid: number, request: ProfileRequest): Pro
       const files = readdirSync(directory).filter((file) => file !== REQUEST_FILE);
       return files.length > 0 && !files.some((file) => file.endsWith(PENDING_SUFFIX)) && files;
     };
-    const message = `process ${pid} wrote no profile; see its log`;
-    const files = await pollUntil(written, { intervalMs: POLL_MS, timeoutMs: WRITE_TIMEOUT_MS, message });
+    const message = `process ${pid} wrote no profile`;
+    const fix = "see its log";
+    const files = await pollUntil(written, { intervalMs: POLL_MS, timeoutMs: WRITE_TIMEOUT_MS, message, fix });
     return new Map(files.map((file) => [file, readWithoutLink(`${directory}/${file}`)]));
   } finally {
     removeFlat(directory);

@@ -89,8 +89,8 @@ function textOf({ value = "", valueFrom }: EnvVar, ownSecrets: readonly string[]
     .replaceAll(MARKER, "$${$1}");
 }
 
-function reject(message: string): never {
-  throw new TriremeError("Invalid", message);
+function reject(message: string, fix?: string): never {
+  throw new TriremeError("Invalid", message, { fix });
 }
 
 /** Returns the objects after an edit. `secrets` are those of the namespace. Throws Invalid. */
@@ -140,7 +140,7 @@ function editVariable(
 ): void {
   const { service, name, value } = edit;
   if (!/^[\w.-]+$/.test(name) || envNameProblems(name).length > 0 || isHelper({ name }))
-    reject(`${JSON.stringify(name)} is not a valid name for a variable; use letters, digits and "_"`);
+    reject(`${JSON.stringify(name)} is not a valid name for a variable`, 'use letters, digits and "_"');
   const [workload, container] = markEdited(objects, service, `environment ${name}`);
   const { [name]: old, ...data } = find<Secret>(objects, "Secret", environmentSecret(service))?.data ?? {};
   const added = {

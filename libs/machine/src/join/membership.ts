@@ -77,10 +77,9 @@ export async function becomeMember(
         failure = error.message;
       }
       if (performance.now() > deadline) {
-        throw new TriremeError(
-          "Timeout",
-          `${host.name} did not become a member in time: ${failure}; see ${host.dir}/log/store.log`,
-        );
+        throw new TriremeError("Timeout", `${host.name} did not become a member in time: ${failure}`, {
+          fix: `see ${host.dir}/log/store.log`,
+        });
       }
       await sleep(RETRY_MS);
     }

@@ -41,7 +41,7 @@ export function findRuntime(): Runtime {
   const cniFolder = findCniFolder();
   if (found !== undefined && problem === undefined && cniFolder !== undefined) return { version: found, cniFolder };
   const cause = cniFolder === undefined ? "CNI plugins: not found" : `containerd: ${problem ?? "unknown version"}`;
-  throw new TriremeError("NotFound", `${cause}; run tri doctor`);
+  throw new TriremeError("NotFound", cause, { fix: "run tri doctor" });
 }
 
 /**

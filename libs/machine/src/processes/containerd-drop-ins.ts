@@ -57,7 +57,8 @@ export function mergeDropIns(config: string, dropIns: readonly DropIn[]): string
     try {
       merged = merge(merged, parse(text, PARSE_OPTIONS), own, []);
     } catch (cause) {
-      throw new TriremeError("Invalid", `${path}: ${errorFrom(cause).message}`, { cause });
+      const { message, details } = errorFrom(cause);
+      throw new TriremeError("Invalid", `${path}: ${message}`, { cause, details });
     }
   }
   const selected = snapshottersOf(merged).flatMap((name) =>
@@ -75,7 +76,9 @@ function merge(base: Table, added: Table, own: Table, parents: readonly string[]
     if (isTable(present) && isTable(value)) return [key, merge(present, value, isTable(fixed) ? fixed : {}, keys)];
     if (key === DISABLED && Array.isArray(present)) return [key, [...new Set(present.concat(value))]];
     if (fixed === undefined || isDeepStrictEqual(fixed, value)) return [key, value];
-    throw new TriremeError("Invalid", `${keys.join(".")} is set by Trireme and cannot be changed; remove it`);
+    throw new TriremeError("Invalid", `${keys.join(".")} is set by Trireme and cannot be changed`, {
+      fix: "remove it",
+    });
   });
   return { ...base, ...(Object.fromEntries(entries) as Table) };
 }

@@ -73,8 +73,9 @@ async function restart(child: ChildSpec): Promise<void> {
     stopped = pid ?? stopped;
     return false;
   };
-  const message = `${child.name} did not restart in time; see ${child.logFile}`;
-  await pollUntil(step, { intervalMs: POLL_MS, timeoutMs: RESTART_TIMEOUT_MS, message });
+  const message = `${child.name} did not restart in time`;
+  const fix = `see ${child.logFile}`;
+  await pollUntil(step, { intervalMs: POLL_MS, timeoutMs: RESTART_TIMEOUT_MS, message, fix });
 }
 
 /** Terminates the named processes of a machine one after the other. Their supervisor must be stopped first. */

@@ -46,9 +46,9 @@ export const tenantGrants: AdmissionPlugin = {
       const reason = `port ${reserved} is reserved for the cluster and its Ingress, and cannot be granted`;
       throw forbidden(resource, name, `${reason}; publish another port, or use a host name`);
     }
-    const fix = `kubectl annotate --overwrite namespace ${namespace} '${GRANTS}=${[...allowed, ...missing].join()}'`;
+    const grant = `kubectl annotate --overwrite namespace ${namespace} '${GRANTS}=${[...allowed, ...missing].join()}'`;
     const reason = `the namespace ${namespace} has no grant for ${missing.join(", ")}`;
-    throw forbidden(resource, name, `${reason}; remove it, or have an administrator run: ${fix}`);
+    throw forbidden(resource, name, reason, { fix: `remove it, or have an administrator run: ${grant}` });
   },
 };
 

@@ -24,7 +24,8 @@ export function notificationChannels(authorizer: Authorizer): AdmissionPlugin {
         throw forbidden(resource, name, `user "${user.name}" may not list the HealthReports that it would send`);
       }
       if (old === undefined && [...cluster.list(resource, namespace)].length >= MAX_NAMESPACE_CHANNELS) {
-        throw forbidden(resource, name, `a namespace may have ${MAX_NAMESPACE_CHANNELS} channels; remove one first`);
+        const fix = "remove one first";
+        throw forbidden(resource, name, `a namespace may have ${MAX_NAMESPACE_CHANNELS} channels`, { fix });
       }
       return [];
     },

@@ -100,7 +100,7 @@ function rbacReason(errors: readonly string[]): string[] {
 function notLoaded(): TriremeError {
   return new TriremeError(
     "ServiceUnavailable",
-    "this server has just started and has not loaded its authorization policies yet; try again or use another server",
-    { details: { retryAfterSeconds: 1 } },
+    "this server has just started and has not loaded its authorization policies yet",
+    { fix: "try again or use another server", details: { retryAfterSeconds: 1 } },
   );
 }

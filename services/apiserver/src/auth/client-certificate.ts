@@ -27,10 +27,9 @@ function readCertificate(socket: TLSSocket): Credential | undefined {
   if (Object.keys(certificate ?? {}).length === 0) return undefined;
   if (!socket.authorized) {
     const problem = String(socket.authorizationError ?? "unknown reason");
-    throw new TriremeError(
-      "Unauthorized",
-      `Unauthorized: invalid client certificate (${problem}); use one that is signed by this cluster's CA`,
-    );
+    throw new TriremeError("Unauthorized", `Unauthorized: invalid client certificate (${problem})`, {
+      fix: "use one that is signed by this cluster's CA",
+    });
   }
   return credentialOfCertificate(certificate);
 }

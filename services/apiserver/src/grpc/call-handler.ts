@@ -153,7 +153,8 @@ export class CallHandler {
     const { signal } = this.stopping;
     let onStop: (() => void) | undefined;
     const stopped = new Promise<never>((_, reject) => {
-      onStop = () => reject(new TriremeError("ServiceUnavailable", "this server is shutting down; use another server"));
+      onStop = () =>
+        reject(new TriremeError("ServiceUnavailable", "this server is shutting down", { fix: "use another server" }));
       if (signal.aborted) onStop();
       else signal.addEventListener("abort", onStop, { once: true });
     });

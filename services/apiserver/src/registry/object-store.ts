@@ -206,7 +206,7 @@ export class ObjectStore {
       value === undefined || (at.resource.kind === HEALTHREPORTS.kind && at.resource.group === HEALTHREPORTS.group);
     const added = isFree ? 0 : Math.max(0, sizeOf(value) - (current?.size ?? 0));
     const problem = this.budget.problemOf(namespace, kind, added);
-    if (problem !== undefined) throw forbidden(at.resource, at.name, problem);
+    if (problem !== undefined) throw forbidden(at.resource, at.name, problem.message, { fix: problem.fix });
     this.budget.reserve(namespace, added);
     const result = await this.store.txn(request).finally(() => this.budget.reserve(namespace, -added));
     if (!result.succeeded) return readFailure(result, key, preconditions, fence);

@@ -23,7 +23,7 @@ export class StoreBudget {
   }
 
   /** Returns why a write may not add `bytes` to a namespace, or undefined. */
-  problemOf(namespace: string, kind: WriteKind, bytes: number): string | undefined {
+  problemOf(namespace: string, kind: WriteKind, bytes: number): { message: string; fix: string } | undefined {
     const isSmall = kind !== "create" && bytes <= SMALL_BYTES;
     if (bytes === 0 || kind === "delete" || (kind === "status" && isSmall)) return undefined;
     const object = this.cache.of(NAMESPACES).get(namespace)?.object;
@@ -33,9 +33,9 @@ export class StoreBudget {
     const needed = this.cache.bytesIn(namespace) + (this.inFlight.get(namespace) ?? 0) + bytes;
     if (needed <= parseQuantity(budget).value * (isSmall ? HEADROOM : 1)) return undefined;
     const mebibytes = Math.ceil(needed / 2 ** 20);
-    const fix = `kubectl annotate --overwrite namespace ${namespace} ${STORE_BUDGET}=${2 * mebibytes}Mi`;
-    const reason = `the objects of namespace ${namespace} would take ${mebibytes}Mi, and its store budget is ${budget}`;
-    return `${reason}; delete objects, or have an administrator run: ${fix}`;
+    const raise = `kubectl annotate --overwrite namespace ${namespace} ${STORE_BUDGET}=${2 * mebibytes}Mi`;
+    const message = `the objects of namespace ${namespace} would take ${mebibytes}Mi, and its store budget is ${budget}`;
+    return { message, fix: `delete objects, or have an administrator run: ${raise}` };
   }
 
   /** Counts the bytes of a write in flight. A negative number releases them. */

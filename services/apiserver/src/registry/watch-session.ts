@@ -288,9 +288,8 @@ function expired(message: string): TriremeError {
 }
 
 function cacheLagging(): TriremeError {
-  return new TriremeError(
-    "ServiceUnavailable",
-    "this server's cache has not caught up with the store yet; try again or use another server",
-    { details: { retryAfterSeconds: 1 } },
-  );
+  return new TriremeError("ServiceUnavailable", "this server's cache has not caught up with the store yet", {
+    fix: "try again or use another server",
+    details: { retryAfterSeconds: 1 },
+  });
 }

@@ -68,7 +68,8 @@ export class AuthorityRotation {
 
   private async apply(rotation: Rotation): Promise<void> {
     const { pkiDir } = this;
-    if (this.isApplying) throw new TriremeError("ServiceUnavailable", "a phase is still being applied; try again");
+    if (this.isApplying)
+      throw new TriremeError("ServiceUnavailable", "a phase is still being applied", { fix: "try again" });
     const stored = readRotation(pkiDir);
     const ca = stored?.old.ca ?? readCa(sharedFolderOf(pkiDir), "ca").cert;
     if (!acceptsRotation(ca, stored, rotation)) return;

@@ -99,8 +99,7 @@ function decode(value: Uint8Array): CodeRecord {
 }
 
 function tooMany(holder: string): TriremeError {
-  return new TriremeError(
-    "TooManyRequests",
-    `${holder} unused login links; use one, or wait ${CODE_LIFE_MS / 60_000} minutes`,
-  );
+  return new TriremeError("TooManyRequests", `${holder} unused login links`, {
+    fix: `use one, or wait ${CODE_LIFE_MS / 60_000} minutes`,
+  });
 }

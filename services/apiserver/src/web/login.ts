@@ -63,7 +63,9 @@ export function loginRoutes(parts: LoginParts): Route[] {
   const redeemCode = async (fields: Fields): Promise<{ token: string; user: User }> => {
     const grant = await codes.redeem(textIn(fields, "code"));
     if (grant === undefined || (await tokens.problemOf(grant)) !== undefined) {
-      throw new TriremeError("Unauthorized", "the login link has been used or has expired; run `tri ui` for a new one");
+      throw new TriremeError("Unauthorized", "the login link has been used or has expired", {
+        fix: "run `tri ui` for a new one",
+      });
     }
     return { token: await tokens.issueSession(grant), user: grant.user };
   };

@@ -54,7 +54,8 @@ export function createWebInterface(parts: WebParts): WebInterface {
   const sockets = new Set<WatchSocket>();
   let isClosed = false;
   const watches = get(WATCHES_PATH, anyUser, async (exchange) => {
-    if (isClosed) throw new TriremeError("ServiceUnavailable", "the server is shutting down; use another server");
+    if (isClosed)
+      throw new TriremeError("ServiceUnavailable", "the server is shutting down", { fix: "use another server" });
     const socket = new WatchSocket(parts, exchange);
     sockets.add(socket);
     await socket.run().finally(() => sockets.delete(socket));

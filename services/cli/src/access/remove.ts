@@ -122,10 +122,9 @@ async function drain({ client }: Access, node: string): Promise<void> {
     await drainNode(context, node, { force: true, ignoreDaemonsets: true, deleteEmptydirData: true });
   } catch (thrown) {
     if (!hasCode(thrown, "Timeout")) throw thrown;
-    throw new TriremeError(
-      "Timeout",
-      `node "${node}" is not drained: ${errorFrom(thrown).message}; use --force to remove it anyway`,
-    );
+    throw new TriremeError("Timeout", `node "${node}" is not drained: ${errorFrom(thrown).message}`, {
+      fix: "use --force to remove it anyway",
+    });
   }
 }
 

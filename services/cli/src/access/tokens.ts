@@ -73,7 +73,7 @@ async function createOne({ client, ca }: Access, role: HostRole, ttlMs: number, 
 export async function checkReplaced({ client }: Access, name: string, role: HostRole): Promise<void> {
   const record = await ignoreNotFound(client.resource<ConfigMap>(CONFIGMAPS, NAMESPACE).get(hostRecordName(name)));
   if (record?.data?.["role"] !== role) {
-    throw new TriremeError("NotFound", `the cluster has no ${role} "${name}" to replace; check --role`);
+    throw new TriremeError("NotFound", `the cluster has no ${role} "${name}" to replace`, { fix: "check --role" });
   }
 }
 
@@ -93,7 +93,7 @@ export async function revokeToken({ client }: Access, text: string): Promise<str
     await secretsOf(client).delete(tokenSecretName(id));
   } catch (thrown) {
     if (!hasCode(thrown, "NotFound")) throw thrown;
-    throw new TriremeError("NotFound", `no token "${id}"; ./tri token list shows all tokens`);
+    throw new TriremeError("NotFound", `no token "${id}"`, { fix: "./tri token list shows all tokens" });
   }
   return id;
 }

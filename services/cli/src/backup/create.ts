@@ -87,5 +87,5 @@ async function fromSource(
       await rm(temporary, { force: true });
     }
   }
-  throw new TriremeError("Conflict", "the servers' keys kept changing during the backup; try again");
+  throw new TriremeError("Conflict", "the servers' keys kept changing during the backup", { fix: "try again" });
 }

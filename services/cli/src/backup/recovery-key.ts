@@ -84,10 +84,9 @@ export function parsePublic(text: string, source: string): RecoveryPublic {
   const [, id, base64 = ""] = /^trireme-recovery-x25519 ([0-9a-f]{16}) ([A-Za-z0-9+/]{43}=)\s*$/.exec(text) ?? [];
   const key = publicKeyFrom(Buffer.from(base64, "base64"));
   if (id !== key.id) {
-    throw new TriremeError(
-      "Invalid",
-      `${source} is not a public recovery key; create a new key with tri backup recovery-key --new`,
-    );
+    throw new TriremeError("Invalid", `${source} is not a public recovery key`, {
+      fix: "create a new key with tri backup recovery-key --new",
+    });
   }
   return key;
 }

@@ -49,13 +49,11 @@ const BY_CODE: Partial<Record<ErrorCode, ErrorId>> = {
   Unknown: "unavailable",
 };
 
-/** Extracts the fix from a library error. By convention, such messages end in "; " and an instruction. */
-const INSTRUCTION = /^(.+?); ((?:check|choose|copy|create|delete|empty|remove|run|see|set|start|try|use|\.\/tri) .+)$/;
 const ADDRESS = /(?<=^|\s)(?:[\w.-]+|\[[\da-f:]+\]):\d{1,5}\b/g;
 const LOOPBACK = /^(?:127\.0\.0\.1|localhost|\[::1\]):/;
 const CONNECTION_LOST =
   /\bE(?:CONNRESET|TIMEDOUT|PIPE|PROTO|HOSTUNREACH|NETUNREACH)\b|socket hang up|socket disconnected|handshake has timed out|^aborted$/;
-const PROGRAM_FAILED = /^[\w./-]+ (?:\S+ )*failed(?::|$)|^failed to (?:run|build) |^containerd exited/;
+const PROGRAM_REASONS: ErrorReason[] = ["ProgramFailed", "RepositoryUnusable", "ResticFailed", "WrongPassword"];
 /** Maximum number of nested causes to inspect. */
 const MAX_CAUSES = 8;
 
@@ -75,7 +73,9 @@ export async function withPlace<T>(place: string, work: () => T | Promise<T>): P
 }
 
 function classify(error: TriremeError): Problem {
-  const [, message = error.message, fix] = INSTRUCTION.exec(error.message) ?? [];
+  const { kind, name, fix } = error.details;
+  const message =
+    fix && error.message.endsWith(`; ${fix}`) ? error.message.slice(0, -`; ${fix}`.length) : error.message;
   const reason = reasonOf(error);
   if (reason === "CredentialRevoked") {
     const renew = "run `tri kubeconfig --renew` on a server or for the local cluster, or get a new kubeconfig";
@@ -91,8 +91,7 @@ function classify(error: TriremeError): Problem {
     }
     return { id: known, message, fix, place: pattern?.exec(message)?.groups?.place ?? pathOf(error) ?? addresses };
   }
-  const id = BY_CODE[error.code] ?? internalId(error);
-  const { kind, name } = error.details;
+  const id = BY_CODE[error.code] ?? internalId(error, reason);
   if (kind === undefined || name === undefined) return { id, message, fix, place: pathOf(error) };
   if (kind === "Config" && error.code === "BadRequest") return { id: "invalid-kubeconfig", message, fix, place: name };
   const list = `check the name and the namespace (-n); \`tri get ${kind} -A\` lists all`;
@@ -100,10 +99,10 @@ function classify(error: TriremeError): Problem {
 }
 
 /** Classifies an error without a specific code by its origin. Only a fault of this program is unexpected. */
-function internalId({ cause, message }: TriremeError): ErrorId {
+function internalId({ cause, message }: TriremeError, reason: ErrorReason | undefined): ErrorId {
   if (typeof cause === "object" && cause !== null && "httpStatus" in cause) return "server-failed";
   if (CONNECTION_LOST.test(message)) return "unavailable";
-  if (PROGRAM_FAILED.test(message)) return "program-failed";
+  if (reason && PROGRAM_REASONS.includes(reason)) return "program-failed";
   return cause instanceof Error && "syscall" in cause ? "system-call-failed" : "unexpected";
 }
 

@@ -1,6 +1,8 @@
 import { readFileSync } from "node:fs";
+import { statusOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { errorFromStatus } from "@trireme/client";
+import { programError } from "@trireme/system";
 import { expect, it } from "vitest";
 import { painter } from "../colour.ts";
 import { CATALOGUE } from "./catalogue.ts";
@@ -14,7 +16,7 @@ it.each([
   ["EACCES: permission denied, open 'a.yaml'", "permission-denied", undefined],
   ["failed to run nft: spawn nft ENOENT", "missing-program", "nft"],
   ["socket hang up", "unavailable", undefined],
-  ["docker save -o failed: no such image", "program-failed", undefined],
+  ["assertion failed: a; see b", "unexpected", undefined],
   ["x is not a function", "unexpected", undefined],
 ])("classifies %j", (message, id, place) => {
   expect(problemsOf(new Error(message))).toEqual([{ id, message, place }]);
@@ -38,10 +40,20 @@ it("advises `tri up` if a server on loopback is unreachable", () => {
   expect(problemsOf(new Error("connect ECONNREFUSED 127.0.0.1:9"))[0]?.fix).toContain("`tri up`");
 });
 
-it("uses the instruction at the end of a message as the fix", () => {
-  expect(problemsOf(new TriremeError("Timeout", "no start; see a.log"), "tri up")).toEqual([
-    { id: "unavailable", message: "no start", fix: "see a.log", place: "tri up" },
-  ]);
+it("separates the fix from the message, also after the API has carried the error", () => {
+  const error = new TriremeError("Invalid", "no start; run 2 of 3", { fix: "read a.log" });
+  const status = statusOf(error);
+  expect([status.message, status.details?.causes]).toEqual(["no start; run 2 of 3; read a.log", undefined]);
+  for (const one of [error, errorFromStatus(status, 422)]) {
+    expect(problemsOf(one, "tri up")).toEqual([
+      { id: "invalid-request", message: "no start; run 2 of 3", fix: "read a.log", place: "tri up" },
+    ]);
+  }
+});
+
+it("recognizes the failure of a program by its reason", () => {
+  const result = { code: 1, stdout: "", stderr: "no such image", isTruncated: false, hasTimedOut: false };
+  expect(problemsOf(programError("docker save", result))[0]?.id).toBe("program-failed");
 });
 
 it("marks a token in a long line, and prints no escape sequences of the file", () => {

@@ -59,7 +59,9 @@ export function architecturesOf(nodes: readonly Node[]): string[] {
 
 export function checkPushName(name: string): void {
   if (isImageName(name) && !name.includes("@")) return;
-  throw new TriremeError("BadRequest", `invalid image name "${name}": must be NAME[:TAG]; set it with --name`);
+  throw new TriremeError("BadRequest", `invalid image name "${name}": must be NAME[:TAG]`, {
+    fix: "set it with --name",
+  });
 }
 
 /**

@@ -30,7 +30,7 @@ export async function addPushedImage(client: ApiClient, name: string, digest: st
 export async function removePushedImage(client: ApiClient, image: string): Promise<void> {
   const name = referenceOf(image);
   if (!(await listPushedImages(client)).has(name)) {
-    throw new TriremeError("NotFound", `${image} was not pushed; see \`tri image ls\``);
+    throw new TriremeError("NotFound", `${image} was not pushed`, { fix: "see `tri image ls`" });
   }
   const body = { data: { [pushedImageKey(name)]: null } };
   await client.resource<ConfigMap>(CONFIGMAPS, namespace).patch(LIST, { type: "merge", body });

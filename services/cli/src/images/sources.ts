@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { createGunzip } from "node:zlib";
-import { TriremeError } from "@trireme/base";
 import { startProgram, tryProgram } from "@trireme/system";
 import { problemsOf } from "../errors/classify.ts";
 import { CliError, cliError } from "../errors/problem.ts";
@@ -64,7 +63,7 @@ async function writeOutput([program = "", ...args]: readonly string[], path: str
   const exited = new Promise<number | null>((resolve, reject) => child.once("close", resolve).once("error", reject));
   await pipeline(child.stdout, createWriteStream(path));
   const code = await exited;
-  if (code !== 0) throw new TriremeError("InternalError", `${program} ${args.join(" ")} failed; see above`);
+  if (code !== 0) throw cliError("program-failed", `${program} ${args.join(" ")} failed`, { fix: "see above" });
 }
 
 async function isCompressed(path: string): Promise<boolean> {

@@ -1,7 +1,6 @@
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { basename, join, relative, resolve } from "node:path";
-import { TriremeError } from "@trireme/base";
 import { tryProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
 import { type ImageArchive, loadImages, readArchive } from "../machine/images.ts";
@@ -71,7 +70,7 @@ export function builderOf(folder: string): readonly string[] {
 
 async function buildFolder(folder: string): Promise<ImageArchive> {
   const { code } = await tryProgram(builderOf(folder), { stdio: ["ignore", "ignore", "inherit"] });
-  if (code !== 0) throw new TriremeError("InternalError", `failed to build the images of ${folder}; see above`);
+  if (code !== 0) throw cliError("program-failed", `failed to build the images of ${folder}`, { fix: "see above" });
   return readArchive(cacheOf(folder));
 }
 

@@ -79,10 +79,11 @@ export async function startHost(plan: ClusterPlan, host: HostPlan): Promise<void
   if (host.isBare === true || !hasProcesses(host)) return;
   const keeper = keeperPid(plan);
   if (keeper === undefined)
-    throw new TriremeError("ServiceUnavailable", "the cluster is not running; ./tri up starts it");
+    throw new TriremeError("ServiceUnavailable", "the cluster is not running", { fix: "./tri up starts it" });
   signalProcess(keeper.pid, "SIGHUP");
-  const message = `${host.name} did not start in time; see ${host.dir}/log/supervisor.log`;
-  await pollUntil(() => hostPid(host, "supervisor"), { intervalMs: POLL_MS, timeoutMs: START_MS, message });
+  const message = `${host.name} did not start in time`;
+  const fix = `see ${host.dir}/log/supervisor.log`;
+  await pollUntil(() => hostPid(host, "supervisor"), { intervalMs: POLL_MS, timeoutMs: START_MS, message, fix });
 }
 
 /** Throws if one of these hosts is a server that has lost its store. Its supervisor does not start the store. */

@@ -43,7 +43,7 @@ async function createImageStore(node: HostPlan, path: string): Promise<void> {
     const containerd = startProgram(["containerd", "-c", config], { endsWithParent: true, stdio: "ignore" });
     const exited = once(containerd, "close");
     const crashed = exited.then(([code]) => {
-      throw new TriremeError("InternalError", `containerd exited with code ${code}`);
+      throw new TriremeError("InternalError", `containerd exited with code ${code}`, { reason: "ProgramFailed" });
     });
     try {
       await Promise.race([loadImages(host, builtinImages()), crashed]);

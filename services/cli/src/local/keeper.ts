@@ -145,8 +145,9 @@ async function startKeeper(plan: ClusterPlan, programs: Programs): Promise<void>
   } finally {
     closeSync(log);
   }
-  const message = `the keeper did not start in time; see ${plan.dir}/log/keeper.log`;
-  await pollUntil(() => keeperPid(plan), { intervalMs: POLL_MS, timeoutMs: KEEPER_START_MS, message });
+  const message = "the keeper did not start in time";
+  const fix = `see ${plan.dir}/log/keeper.log`;
+  await pollUntil(() => keeperPid(plan), { intervalMs: POLL_MS, timeoutMs: KEEPER_START_MS, message, fix });
 }
 
 /** Kills the keeper, so that it does not restart processes that are about to be stopped. */

@@ -1,5 +1,5 @@
 import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
-import { pollUntil } from "@trireme/base";
+import { TriremeError, pollUntil } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { HOST_LABEL, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { waitReady } from "@trireme/machine";
@@ -42,14 +42,14 @@ async function waitForBootstrap(plan: ClusterPlan, client: ApiClient): Promise<v
   const path = `/api/v1/namespaces/${SETTINGS_CONFIGMAP.namespace}/configmaps/${SETTINGS_CONFIGMAP.name}`;
   await poll(
     async () => (await tryGet(client, path)) !== undefined,
-    () => `the default objects were not created; see control.log in ${plan.dir}/hosts/server1/log`,
+    () => ["the default objects were not created", `see control.log in ${plan.dir}/hosts/server1/log`],
   );
 }
 
 function waitForLeaders(plan: ClusterPlan, client: ApiClient): Promise<void> {
   return poll(
     () => findElections(client).then((leaders) => "scheduler" in leaders && "controllers" in leaders),
-    () => `scheduler and controllers have no leader; see control.log in ${plan.dir}/hosts/server1/log`,
+    () => ["scheduler and controllers have no leader", `see control.log in ${plan.dir}/hosts/server1/log`],
   );
 }
 
@@ -62,7 +62,7 @@ async function waitForServerRecord(plan: ClusterPlan, client: ApiClient): Promis
       records = (await tryGet<{ items: ConfigMap[] }>(client, path))?.items ?? [];
       return records.some((record) => record.data?.["role"] === "server");
     },
-    () => `no server is ready; see control.log and store.log in ${plan.dir}/hosts/server1/log`,
+    () => ["no server is ready", `see control.log and store.log in ${plan.dir}/hosts/server1/log`],
   );
   const recorded = new Set(records.map(({ metadata }) => metadata.name));
   return new Set(plan.hosts.map(({ name }) => name).filter((name) => recorded.has(hostRecordName(name))));
@@ -77,11 +77,13 @@ async function waitForNodesReady(plan: ClusterPlan, client: ApiClient): Promise<
       missing = plan.nodes.map((node) => node.name).filter((name) => !ready.has(name));
       return missing.length === 0;
     },
-    () => `not ready: ${missing.join(", ")}; see agent.log in ${plan.dir}/hosts/${missing[0]}/log`,
+    () => [`not ready: ${missing.join(", ")}`, `see agent.log in ${plan.dir}/hosts/${missing[0]}/log`],
   );
 }
 
-/** Polls until `done` returns true. Throws Timeout with the message returned by `problem`. */
-async function poll(done: () => Promise<boolean>, problem: () => string): Promise<void> {
-  await pollUntil(done, { intervalMs: POLL_MS, timeoutMs: READY_TIMEOUT_MS, message: problem });
+/** Polls until `done` returns true. Throws Timeout with the message and fix returned by `problem`. */
+async function poll(done: () => Promise<boolean>, problem: () => [message: string, fix: string]): Promise<void> {
+  if (await pollUntil(done, { intervalMs: POLL_MS, timeoutMs: READY_TIMEOUT_MS })) return;
+  const [message, fix] = problem();
+  throw new TriremeError("Timeout", message, { fix });
 }

@@ -16,7 +16,9 @@ import { waitForNodes } from "./readiness.ts";
  */
 export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<void> {
   if (keeperPid(plan) === undefined) {
-    throw new TriremeError("Conflict", `cluster "${plan.name}" is not running; ./tri up starts it with this release`);
+    throw new TriremeError("Conflict", `cluster "${plan.name}" is not running`, {
+      fix: "./tri up starts it with this release",
+    });
   }
   const programs = findPrograms();
   await createIdentities(plan);

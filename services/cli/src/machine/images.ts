@@ -61,8 +61,9 @@ async function listImages(host: Machine): Promise<ReadonlyMap<string, string>> {
     const { code, stdout } = await tryProgram(["ctr", "-a", socket, "-n", NAMESPACE, "images", "list"]);
     return code === 0 && parseImageList(stdout);
   };
-  const message = `${host.name}: containerd is not responding on ${socket}; see ${host.dir}/log/containerd.log`;
-  return pollUntil(list, { intervalMs: POLL_MS, timeoutMs: CONTAINERD_START_MS, message });
+  const message = `${host.name}: containerd is not responding on ${socket}`;
+  const fix = `see ${host.dir}/log/containerd.log`;
+  return pollUntil(list, { intervalMs: POLL_MS, timeoutMs: CONTAINERD_START_MS, message, fix });
 }
 
 /** Parses the output of `ctr images list`. */

@@ -102,8 +102,9 @@ export async function restartSupervisor(host: Machine): Promise<void> {
   }
   await waitReady(host);
   await runProgram(["systemctl", "restart", unit]);
-  const message = `${unit} did not start; see journalctl -u ${unit}`;
-  await pollUntil(() => supervisorPid(host), { intervalMs: POLL_MS, timeoutMs: START_TIMEOUT_MS, message });
+  const message = `${unit} did not start`;
+  const fix = `see journalctl -u ${unit}`;
+  await pollUntil(() => supervisorPid(host), { intervalMs: POLL_MS, timeoutMs: START_TIMEOUT_MS, message, fix });
 }
 
 /** Returns the systemd unit that `--install` has created for a machine, if any. It may be stopped. */

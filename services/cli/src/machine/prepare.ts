@@ -140,7 +140,8 @@ export function checkIdentity(host: Machine, file: HostFile, cluster: string | u
   throw new TriremeError(
     "Conflict",
     `${host.dir} belongs to ${file.role} "${file.name}" at ${file.address}, not to ${host.role} "${host.name}" at ` +
-      `${host.address}; use the same --name and --address, or another --data-dir`,
+      host.address,
+    { fix: "use the same --name and --address, or another --data-dir" },
   );
 }
 

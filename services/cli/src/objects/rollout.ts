@@ -40,10 +40,9 @@ export async function undoRollout(client: ApiClient, target: Target, toRevision 
   rejectPaused(target);
   const { metadata, spec } = target.object as Deployment;
   if (isReleased(target.object))
-    throw new TriremeError(
-      "Conflict",
-      `${nameOf(target)} is part of a project; use tri rollback ${metadata.namespace}`,
-    );
+    throw new TriremeError("Conflict", `${nameOf(target)} is part of a project`, {
+      fix: `use tri rollback ${metadata.namespace}`,
+    });
   const isCurrent = ({ template }: WorkloadRevision): boolean => isDeepStrictEqual(template, spec?.template);
   const revisions = await revisionsOf(client, target);
   // The controller may not have recorded the current template yet, so the previous one is not always the second newest.
@@ -73,5 +72,5 @@ export async function setPaused(client: ApiClient, target: Target, paused: boole
 
 function rejectPaused(target: Target): void {
   if ((target.object as Deployment).spec?.paused !== true) return;
-  throw new TriremeError("BadRequest", `${nameOf(target)} is paused; run tri rollout resume first`);
+  throw new TriremeError("BadRequest", `${nameOf(target)} is paused`, { fix: "run tri rollout resume first" });
 }

@@ -39,7 +39,7 @@ export class UserNamespaces {
     const { annotations, runtimeHandler } = await this.cri.podSandboxStatus(sandboxId);
     await this.requireSupport(runtimeHandler);
     if (ROOT_ID in annotations) return Number(annotations[ROOT_ID]);
-    throw new TriremeError("Invalid", "the pod's sandbox has no user namespace; delete the pod");
+    throw new TriremeError("Invalid", "the pod's sandbox has no user namespace", { fix: "delete the pod" });
   }
 
   private async reserve(pod: Pod): Promise<number> {
@@ -52,7 +52,9 @@ export class UserNamespaces {
       this.reserved.add(rootId);
       return rootId;
     }
-    throw new TriremeError("Conflict", `all ${RANGES} user namespaces of this node are in use; delete finished pods`);
+    throw new TriremeError("Conflict", `all ${RANGES} user namespaces of this node are in use`, {
+      fix: "delete finished pods",
+    });
   }
 
   /** containerd 1.6 ignores the fields for a user namespace, and would run the pod without one. */

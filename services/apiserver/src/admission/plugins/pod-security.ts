@@ -91,7 +91,8 @@ export function podSecurity(audit: (violation: AuditedViolation) => void): Admis
       }
       // Enforce only on pods. A workload is admitted, and the rejection of its pods shows up in its events.
       const refused = isCore(resource, "pods") ? violationOf(policy.enforce) : undefined;
-      if (refused !== undefined) throw forbidden(resource, name!, `violates ${refused}`, "ViolatesPodSecurity");
+      if (refused !== undefined)
+        throw forbidden(resource, name!, `violates ${refused}`, { reason: "ViolatesPodSecurity" });
       const warning = violationOf(policy.warn);
       return warning === undefined ? [] : [`would violate ${warning}`];
     },

@@ -33,7 +33,7 @@ export const serviceAccount: AdmissionPlugin = {
     const found = cluster.get(SERVICEACCOUNTS as Resource, namespace, account);
     if (found === undefined) {
       const reason = `error looking up service account ${namespace}/${account}: serviceaccount "${account}" not found`;
-      throw forbidden(resource, name, reason, "NoServiceAccount");
+      throw forbidden(resource, name, reason, { reason: "NoServiceAccount" });
     }
     const named = { ...pod, spec: { ...pod.spec, serviceAccountName: account, serviceAccount: account } };
     return withServiceAccount(

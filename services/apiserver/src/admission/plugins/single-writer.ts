@@ -44,13 +44,12 @@ function checkWorkload({ object, old, resource }: AdmissionRequest): readonly st
     throw forbidden(resource, name, `the annotation ${WRITERS} must be "one" or "many"`);
   const isScaled = replicasOf(object) > 1;
   if (exclusiveVolumes(object).length === 0 || !(isScaled || surges(object))) return [];
-  const problem = isScaled
-    ? describeSharing(object)
-    : `a rolling update runs two pods on the volume ${exclusiveVolumes(object).join(", ")}, which can corrupt its data; ` +
-      "set spec.strategy.type to Recreate";
+  const surge = `a rolling update runs two pods on the volume ${exclusiveVolumes(object).join(", ")}, which can corrupt its data`;
+  const problem = isScaled ? describeSharing(object) : ([surge, "set spec.strategy.type to Recreate"] as const);
   const isWorse = isScaled ? replicasOf(object) > replicasOf(old) : !surges(old);
-  if (isWorse && (old !== undefined || writers === "one")) throw forbidden(resource, name, problem);
-  return [problem];
+  if (isWorse && (old !== undefined || writers === "one"))
+    throw forbidden(resource, name, problem[0], { fix: problem[1] });
+  return [problem.join("; ")];
 }
 
 /** A Deployment would scale its ReplicaSet down again, but only after the second pod has been created. */
@@ -71,19 +70,22 @@ function checkAutoscaler({ cluster, object, old, resource }: AdmissionRequest): 
   if (target === undefined || exclusiveVolumes(target).length === 0) return [];
   // In a dry run, the autoscaler of a compose file still finds the workload of the previous release.
   if (metadata.annotations?.[WRITERS] === "many") return [];
-  if (old === undefined) throw forbidden(resource, metadata.name, describeSharing(target));
-  return [describeSharing(target)];
+  const problem = describeSharing(target);
+  if (old === undefined) throw forbidden(resource, metadata.name, problem[0], { fix: problem[1] });
+  return [problem.join("; ")];
 }
 
-function describeSharing(workload: KubeObject): string {
+function describeSharing(workload: KubeObject): [message: string, fix?: string] {
   const annotations = (workload as Deployment).spec.template.metadata?.annotations ?? {};
   const anonymous = annotations[ANONYMOUS_VOLUMES];
-  if (anonymous !== undefined)
-    return `the replicas would share the anonymous volume ${anonymous}; set "scale" in the compose file, which gives each its own`;
+  const scale = 'set "scale" in the compose file, which gives each its own';
+  if (anonymous !== undefined) return [`the replicas would share the anonymous volume ${anonymous}`, scale];
   const fix =
     WARM_UP_SECONDS in annotations
       ? 'add "x-trireme: { writers: many }" to the service and apply the file'
       : `annotate the workload with ${WRITERS}=many`;
   const volumes = exclusiveVolumes(workload).join(", ");
-  return `a second pod would write the volume ${volumes} too, which corrupts a database; if this program can share its files, ${fix}`;
+  return [
+    `a second pod would write the volume ${volumes} too, which corrupts a database; if this program can share its files, ${fix}`,
+  ];
 }

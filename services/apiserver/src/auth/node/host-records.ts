@@ -33,7 +33,8 @@ export function subscribeHosts(cache: WatchCache, listener: () => void): void {
 /** Returns all host records once the cache is up to date. Throws ServiceUnavailable if the cache lags. */
 export async function freshHosts(cache: WatchCache, reads: ConsistentReads): Promise<HostRecord[]> {
   if (await reads.fresh()) return cachedHosts(cache);
-  throw new TriremeError("ServiceUnavailable", "this server's cache has not caught up with the store yet; try again", {
+  throw new TriremeError("ServiceUnavailable", "this server's cache has not caught up with the store yet", {
+    fix: "try again",
     details: { retryAfterSeconds: 1 },
   });
 }

@@ -59,13 +59,13 @@ export class OidcAuthenticator {
 
   /** Exchanges an authorization code for a verified ID token, as a public client (RFC 7636). Throws Unauthorized. */
   async exchange(grant: AuthorizationCode, signal: AbortSignal): Promise<{ token: string; user: User }> {
-    const refusal = (reason: string): TriremeError =>
-      new TriremeError("Unauthorized", `failed to log in at ${grant.issuer}: ${reason}`);
+    const refusal = (reason: string, fix?: string): TriremeError =>
+      new TriremeError("Unauthorized", `failed to log in at ${grant.issuer}: ${reason}`, { fix });
     const authenticator = this.configured()?.find(({ issuer }) => issuer.url === grant.issuer);
     if (authenticator === undefined) throw refusal("the setting authentication.config has no such issuer");
     const keys = this.keysOf(authenticator);
     const endpoints = await keys.endpoints();
-    if (endpoints === undefined) throw refusal("its endpoints are unknown; see the server's log");
+    if (endpoints === undefined) throw refusal("its endpoints are unknown", "see the server's log");
     const form = new URLSearchParams({
       grant_type: "authorization_code",
       client_id: authenticator.issuer.audiences[0]!,

@@ -89,7 +89,7 @@ export class ProjectImages {
   async remove({ namespace }: ProjectRequest, image: string): Promise<void> {
     const name = projectImageName(namespace, image);
     if (!(await this.parts.list.read()).has(name)) {
-      throw new TriremeError("NotFound", `${image} was not pushed for "${namespace}"; see \`tri image ls\``);
+      throw new TriremeError("NotFound", `${image} was not pushed for "${namespace}"`, { fix: "see `tri image ls`" });
     }
     await this.parts.list.remove([name]);
   }

@@ -144,10 +144,10 @@ export function checkRoomFor(name: string, list: ReadonlyMap<string, string>): v
   const namespace = projectOfImage(name);
   const fix = "remove some with `tri image rm`";
   if ([...list.keys()].filter((one) => projectOfImage(one) === namespace).length >= MAX_NAMES) {
-    throw new TriremeError("Forbidden", `exceeded quota: namespace "${namespace}" has ${MAX_NAMES} images; ${fix}`);
+    throw new TriremeError("Forbidden", `exceeded quota: namespace "${namespace}" has ${MAX_NAMES} images`, { fix });
   }
   const bytesPerEntry = pushedImageKey(name).length + "@sha256:".length + 64;
   if ([...list.keys()].reduce((sum, one) => sum + one.length + bytesPerEntry, 0) > MAX_LIST_BYTES) {
-    throw new TriremeError("Forbidden", `exceeded quota: the cluster's list of pushed images is full; ${fix}`);
+    throw new TriremeError("Forbidden", "exceeded quota: the cluster's list of pushed images is full", { fix });
   }
 }

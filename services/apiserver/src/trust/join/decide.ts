@@ -36,7 +36,8 @@ export function checkToken(
   nowMs: number,
 ): Grants {
   const refuse = (reason: string): never => {
-    throw new TriremeError("Unauthorized", `token "${id}" ${reason}; create a new one with ./tri token create`, {
+    throw new TriremeError("Unauthorized", `token "${id}" ${reason}`, {
+      fix: "create a new one with ./tri token create",
       reason: "InvalidJoinToken",
     });
   };
@@ -71,7 +72,8 @@ export function checkHost(joiner: Joiner, grants: Grants, hosts: readonly HostRe
   }
   if (!hosts.some((host) => host.role === "server")) {
     // Wait until a server is recorded. Otherwise this machine would be treated as the first server.
-    throw new TriremeError("ServiceUnavailable", "the cluster's first server is still starting; try again", {
+    throw new TriremeError("ServiceUnavailable", "the cluster's first server is still starting", {
+      fix: "try again",
       details: { retryAfterSeconds: 1 },
     });
   }

@@ -130,10 +130,9 @@ export class Rotator {
     if (await this.parts.keys.promote(writeKey, keyId)) return;
     const now = await this.readWriteKey();
     if (now.keyId === keyId) return;
-    throw new TriremeError(
-      "Conflict",
-      `another rotation has activated key ${now.keyId}; run tri secrets rotate-key again to continue with it`,
-    );
+    throw new TriremeError("Conflict", `another rotation has activated key ${now.keyId}`, {
+      fix: "run tri secrets rotate-key again to continue with it",
+    });
   }
 
   /** Re-encrypts all values that are not encrypted with `keyId`. Each write is conditional on the mod revision. */

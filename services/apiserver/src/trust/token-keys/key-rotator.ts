@@ -88,7 +88,7 @@ function nothingChanged(thrown: unknown): never {
   const error = errorFrom(thrown);
   throw new TriremeError(
     "ServiceUnavailable",
-    `the token key was not changed: all servers must have the new key first, but ${error.message}; try again`,
-    { cause: thrown },
+    `the token key was not changed: all servers must have the new key first, but ${error.message}`,
+    { fix: "try again", cause: thrown },
   );
 }

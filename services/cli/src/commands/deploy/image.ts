@@ -173,5 +173,5 @@ function nodesOnMachine({ cluster, dataDir }: LoadOptions, isLocal: boolean): Pi
   const file = isLocal ? undefined : readHostFile(dataDir);
   if (file === undefined) return readCluster(cluster).nodes.filter((node) => !existsSync(holdFileOf(node)));
   if (isNode(file)) return [{ name: file.name, dir: resolve(dataDir) }];
-  throw new TriremeError("BadRequest", `server "${file.name}" runs no pods; use tri image push`);
+  throw new TriremeError("BadRequest", `server "${file.name}" runs no pods`, { fix: "use tri image push" });
 }

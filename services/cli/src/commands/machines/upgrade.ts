@@ -83,10 +83,9 @@ async function upgradeMachine(dir: string, cgroup: string): Promise<readonly str
   const file = readHostFile(dir)!;
   const supervisor = readLivePid(`${dir}/run/supervisor.pid`);
   if (supervisor === undefined) {
-    throw new TriremeError(
-      "Conflict",
-      `${file.role} "${file.name}" is not running; start it with ./tri ${file.role === "server" ? "server" : "agent"} --install`,
-    );
+    throw new TriremeError("Conflict", `${file.role} "${file.name}" is not running`, {
+      fix: `start it with ./tri ${file.role === "server" ? "server" : "agent"} --install`,
+    });
   }
   const { address, name, role, withNode } = file;
   const host = { name, role, withNode, address, dir, cgroup };

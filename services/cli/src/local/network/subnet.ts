@@ -21,10 +21,9 @@ export function chooseSubnet(
     }
   }
   const ranges = PREFIXES.map((prefix) => `${prefix}.0.0/16`).join(", ");
-  throw new TriremeError(
-    "ServiceUnavailable",
-    `no subnet in ${ranges} is free; remove a route (\`ip route show table all\`) or a cluster (\`tri down --purge\`)`,
-  );
+  throw new TriremeError("ServiceUnavailable", `no subnet in ${ranges} is free`, {
+    fix: "remove a route (`ip route show table all`) or a cluster (`tri down --purge`)",
+  });
 }
 
 /** Returns a warning for each range of a cluster that hides a network of the machine. */

@@ -41,7 +41,7 @@ export function requireUplink(): void {
     });
   }
   if (!existsSync("/dev/net/tun")) {
-    throw new TriremeError("NotFound", `/dev/net/tun does not exist; run \`modprobe tun\`, ${otherwise}`);
+    throw new TriremeError("NotFound", "/dev/net/tun does not exist", { fix: `run \`modprobe tun\`, ${otherwise}` });
   }
 }
 
@@ -91,10 +91,11 @@ export function uplinkChild(plan: ClusterPlan): ChildSpec {
 
 /** Waits until slirp4netns has opened the tap device. */
 export async function waitForUplink(plan: ClusterPlan): Promise<void> {
-  const message = `${PROGRAM} did not start in time; see ${uplinkChild(plan).logFile}`;
+  const message = `${PROGRAM} did not start in time`;
+  const fix = `see ${uplinkChild(plan).logFile}`;
   const isUp = async (): Promise<boolean> =>
     (await runProgram(["ip", "-n", plan.fabric.netns, "link", "show", UPLINK_DEVICE])).includes("LOWER_UP");
-  await pollUntil(isUp, { intervalMs: POLL_MS, timeoutMs: START_MS, message });
+  await pollUntil(isUp, { intervalMs: POLL_MS, timeoutMs: START_MS, message, fix });
 }
 
 /** Whether a running process has other proxy variables than the cluster's current ones. */

@@ -57,7 +57,8 @@ function recursiveMountPaths({ spec }: Pod, { volumeMounts = [] }: Container, ke
     if (!readOnly || (recursiveReadOnly !== "Enabled" && recursiveReadOnly !== "IfPossible")) return [];
     if (isSupported) return posix.resolve("/", mountPath);
     if (recursiveReadOnly === "IfPossible") return [];
-    const needs = "it needs Linux 5.12 and a pod without runtimeClassName; set recursiveReadOnly to IfPossible";
-    throw new TriremeError("Invalid", `volume "${name}" requested recursive read-only mode, but ${needs}`);
+    const needs = "it needs Linux 5.12 and a pod without runtimeClassName";
+    const fix = "set recursiveReadOnly to IfPossible";
+    throw new TriremeError("Invalid", `volume "${name}" requested recursive read-only mode, but ${needs}`, { fix });
   });
 }

@@ -84,7 +84,7 @@ export function checkExecUser(pod: Pod, name: string, uid: number | undefined): 
   const isConfined = podSecurityViolations({ level: "baseline", version: "latest" }, subject).length === 0;
   if (container && isComposePod(pod) && !userSettings(pod, container).nonRoot && (isConfined || uid === 0)) return;
   const needs = "a compose service without runAsNonRoot that runs as root or has no host access";
-  throw new TriremeError("BadRequest", `a command as another user needs ${needs}; use \`tri run --user\``);
+  throw new TriremeError("BadRequest", `a command as another user needs ${needs}`, { fix: "use `tri run --user`" });
 }
 
 /** Resolves `USER[:GROUP]` in a container's /etc/passwd and /etc/group, as Docker does. */
@@ -92,7 +92,7 @@ export function resolveUser(text: string, passwd: string, groups: string) {
   const rowsOf = (file: string): string[][] => file.split("\n").map((line) => line.split(":"));
   const idOf = (value = ""): number => {
     if (/^\d{1,10}$/.test(value) && Number(value) < 2 ** 31) return Number(value);
-    throw new TriremeError("BadRequest", `the container has no user or group "${text}"; use a number`);
+    throw new TriremeError("BadRequest", `the container has no user or group "${text}"`, { fix: "use a number" });
   };
   const [user = "", group] = text.split(":");
   const [name, , uid = user === "root" ? "0" : user, primary = "0"] =

@@ -62,8 +62,8 @@ export class ProjectUploads {
     for (const blob of blobs) if (!(await this.owns(uid, blob.digest))) missing.push(blob);
     const { leases, pending, uploads } = this.projectOf(uid);
     if (!leases.has(lease) && leases.size >= MAX_LEASES) {
-      const reason = `namespace "${namespace}" has left ${MAX_LEASES} pushes unfinished within a day; try again later`;
-      throw new TriremeError("Forbidden", `exceeded quota: ${reason}`);
+      const reason = `namespace "${namespace}" has left ${MAX_LEASES} pushes unfinished within a day`;
+      throw new TriremeError("Forbidden", `exceeded quota: ${reason}`, { fix: "try again later" });
     }
     for (const digest of stored.keys()) pending.delete(digest);
     const added = missing.filter(({ digest, size }) => pending.get(digest)?.size !== size);
@@ -71,7 +71,8 @@ export class ProjectUploads {
     if (sizes.reduce((sum, size) => sum + size, 0) > MAX_GIB * 2 ** 30 || pending.size + added.length > MAX_PENDING) {
       throw new TriremeError(
         "Forbidden",
-        `exceeded quota: the images of namespace "${namespace}" and its unfinished pushes of the last day are limited to ${MAX_GIB} GiB; remove images with \`tri image rm\``,
+        `exceeded quota: the images of namespace "${namespace}" and its unfinished pushes of the last day are limited to ${MAX_GIB} GiB`,
+        { fix: "remove images with `tri image rm`" },
       );
     }
     if (added.some(({ digest }) => (pending.get(digest)?.offset ?? 0) > 0)) {

@@ -68,7 +68,7 @@ async function diffIdOf(store: Store, layer: Manifest["layers"][number]): Promis
   } catch (thrown) {
     if (thrown instanceof TriremeError) throw thrown;
     if ((thrown as NodeJS.ErrnoException).code === "ZSTD_error_frameParameter_windowTooLarge") {
-      throw invalid(`the layer ${digest} needs a zstd window above 32 MiB; use a lower compression level`);
+      throw invalid(`the layer ${digest} needs a zstd window above 32 MiB`, "use a lower compression level");
     }
     throw invalid(`the layer ${digest} does not match its configuration (${errorFrom(thrown).message})`);
   }
@@ -77,6 +77,6 @@ async function diffIdOf(store: Store, layer: Manifest["layers"][number]): Promis
   return id;
 }
 
-function invalid(reason: string): TriremeError {
-  return new TriremeError("Invalid", `the image is invalid: ${reason}`);
+function invalid(reason: string, fix?: string): TriremeError {
+  return new TriremeError("Invalid", `the image is invalid: ${reason}`, { fix });
 }

@@ -50,10 +50,9 @@ export class Records<T extends object> {
     try {
       return JSON.parse(readFileSync(path, "utf8")) as T;
     } catch (error) {
-      return new TriremeError(
-        "InternalError",
-        `failed to read ${path}: ${errorFrom(error).message}; delete it and reboot`,
-      );
+      return new TriremeError("InternalError", `failed to read ${path}: ${errorFrom(error).message}`, {
+        fix: "delete it and reboot",
+      });
     }
   }
 }

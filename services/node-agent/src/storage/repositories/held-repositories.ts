@@ -217,10 +217,9 @@ async function makeDirectory(dir: string): Promise<void> {
 
 function checkInstalled(): void {
   if (findProgram("rclone") !== undefined) return;
-  throw new TriremeError(
-    "ServiceUnavailable",
-    "rclone is not installed; run there: apt-get install restic rclone rsync",
-  );
+  throw new TriremeError("ServiceUnavailable", "rclone is not installed", {
+    fix: "run there: apt-get install restic rclone rsync",
+  });
 }
 
 function unrelated(): TriremeError {

@@ -44,7 +44,7 @@ export async function resolveFolder(wanted: string, volumes: readonly Persistent
     const left = folders.find((folder) => isInside(link, folder) && !isInside(path, folder));
     if (left === undefined) continue;
     const reason = `the symlink ${link} leads out of the volume ${left}, where a pod may have created it`;
-    throw new TriremeError("Invalid", `${reason}; remove it, or mount its target instead`);
+    throw new TriremeError("Invalid", reason, { fix: "remove it, or mount its target instead" });
   }
   const around = folders.filter((folder) => isInside(path, folder) && !isInside(folder, path));
   return { path, outer: around.toSorted((a, b) => a.length - b.length)[0] };
