@@ -3,15 +3,15 @@
 # names are sorted, and ages, counters and kernel threads are excluded.
 set -u
 export LC_ALL=C
-# The virtual machine of test/machines runs at the same time. Its commands name the lab or the release.
-exec > >(grep -v -E 'tri(reme)?-lab|test-release|cli\.mjs (dev|completion) ')
+# These run at the same time, and the path of the checkout may contain "trireme".
+other_suites='vitest|setup/main\.ts test|test/runner/|/tri test|test/sim/|oxlint|oxfmt|knip|@bufbuild'
 echo "== processes"
 for dir in /proc/[0-9]*; do
   exe=$(readlink "$dir/exe" 2>/dev/null) || continue
   case $(tr '\0' ' ' <"$dir/cmdline" 2>/dev/null) in
     *trireme*|*containerd*|*nats-server*|*"/.build/"*) echo "$exe $(tr '\0\n' '  ' <"$dir/cmdline")" ;;
   esac
-done | grep -v machine-snapshot | grep -v -E 'vitest|setup/main\.ts test|test/runner/|/tri test|test/sim/' | sort
+done | grep -v -E "machine-snapshot|$other_suites" | sort
 echo "== mounts"
 awk '{print $2, $3}' /proc/mounts | grep -v -E '^/tmp' | sort
 echo "== namespaces"
