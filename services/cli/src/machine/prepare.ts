@@ -32,7 +32,7 @@ import { checkNewRanges, checkUnchanged, newRanges, overlapsOf, readRoutes } fro
 import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
 import { checkNewNode, defaultAddress } from "./defaults.ts";
-import { stopSupervisor } from "./install.ts";
+import { installedUnit, stopSupervisor } from "./install.ts";
 import { findPrograms } from "./programs.ts";
 import { recordMove } from "./record-move.ts";
 import { announceRestart } from "./upgrade-host.ts";
@@ -91,6 +91,11 @@ async function firstStart(host: Machine, request: StartRequest, progress: Progre
       "BadRequest",
       `${host.dir} has not joined a cluster: use --join https://SERVER:6443 --token TOKEN (./tri token create on a server)`,
     );
+  }
+  // `--install` creates the service after the host file.
+  if (!request.install && installedUnit(host) !== undefined) {
+    const fix = "mount its disk, join with --join and --token, or run `tri restore`; for a new cluster, add --install";
+    throw cliError("conflict", `the installed server has lost its data directory ${host.dir}`, { fix });
   }
   const ranges = newRanges(request.ranges);
   checkNewRanges(ranges, await readRoutes());
