@@ -23,6 +23,12 @@ it("times out even if a child of the program keeps its pipes open", async () => 
   await expect(running).rejects.toMatchObject({ code: "Timeout" });
 });
 
+it("fails after a timeout even if the program has exited with 0, since its output may be incomplete", async () => {
+  const command = sh("while echo; do sleep 0.05; done &");
+  await expect(runProgram(command, { timeout: 200 })).rejects.toMatchObject({ code: "Timeout" });
+  expect(tryProgramSync(command, { timeout: 200 }).code).not.toBe(0);
+});
+
 it("kills the program after an abort, and throws the reason once it has ended", async () => {
   const abort = new AbortController();
   const lines: string[] = [];

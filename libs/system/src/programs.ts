@@ -30,7 +30,7 @@ export interface RunOptions extends StartOptions {
 }
 
 export interface ProgramResult {
-  /** As in a shell, 128 plus the number of a signal that has ended the program. */
+  /** As in a shell, 128 plus the number of a signal that has ended the program. After a timeout, 124 instead of 0. */
   readonly code: number;
   readonly stdout: string;
   /** The last {@link MAX_STDERR} characters. */
@@ -118,7 +118,7 @@ export async function tryProgram(command: Command, options: RunOptions = {}): Pr
     onStart?.(child);
     const code = await promise;
     if (code !== 0) signal?.throwIfAborted();
-    return { ...result, code };
+    return { ...result, code: code === 0 && result.hasTimedOut ? 124 : code };
   } finally {
     clearTimeout(timer);
     signal?.removeEventListener("abort", kill);
@@ -142,7 +142,7 @@ export function tryProgramSync(
   });
   const errno = (error as NodeJS.ErrnoException | undefined)?.code;
   return {
-    code: exitCode(status, signal),
+    code: exitCode(status, signal) || (errno === "ETIMEDOUT" ? 124 : 0),
     stdout: stdout ?? "",
     stderr: `${stderr ?? ""}${error?.message ?? ""}`.slice(-MAX_STDERR),
     isTruncated: errno === "ENOBUFS",
