@@ -47,7 +47,7 @@ it.each([
   expect(files()).toEqual(before);
 });
 
-it("accepts a cluster of this release, and an empty directory", async () => {
-  for (const dir of [dataDir("new", (await createCa("ca")).cert), root])
+it("accepts a cluster of this release, an empty directory, and a damaged CA, which a restore replaces", async () => {
+  for (const dir of [dataDir("new", (await createCa("ca")).cert), root, dataDir("damaged", "")])
     expect(() => rejectOldCluster(dir)).not.toThrow();
 });

@@ -10,20 +10,17 @@ import { PACKAGE_ROOT, installedRelease } from "./release.ts";
 
 /** Throws if the data directory of a machine, or the directory of a local cluster, belongs to such a cluster. */
 export function rejectOldCluster(dir: string): void {
-  const ca = readCa(dir);
-  if (ca === undefined || !isOfOldRelease(ca)) return;
+  if (!hasOldCa(dir)) return;
   throw cliError("conflict", `${dir} belongs to a cluster that a release before 0.3.0 created; its data is unchanged`, {
     fix: `run it with release 0.3.0, and move its projects to a new cluster (docs/upgrading.md). Here:\n${stepsBack()}`,
   });
 }
 
-function readCa(dir: string): string | undefined {
+function hasOldCa(dir: string): boolean {
   try {
-    return readFileSync(`${dir}/pki/ca.crt`, "utf8");
-  } catch (thrown) {
-    // A caller without access cannot change the data either, and gets the error that says so.
-    if (["ENOENT", "EACCES"].includes((thrown as NodeJS.ErrnoException).code ?? "")) return undefined;
-    throw thrown;
+    return isOfOldRelease(readFileSync(`${dir}/pki/ca.crt`, "utf8"));
+  } catch {
+    return false; // A restore replaces a missing or damaged CA. Other commands report it when they read it.
   }
 }
 
