@@ -58,7 +58,10 @@ export class Sources {
     for (const file of this.#all) {
       const content = readFileSync(join(root, file));
       const text = isCode(file) || file.endsWith(".sh") ? content.toString() : "";
-      const names = isForTests(file) ? (text.replaceAll(COMMENT, "").match(FILE_NAME) ?? []) : [];
+      // The product names its threads by relative paths, and pages of the manual only in messages.
+      const names = (text.replaceAll(COMMENT, "").match(FILE_NAME) ?? []).filter(
+        (name) => isForTests(file) || /^\..*\.ts$/.test(name),
+      );
       const uses = [...importsOf(text), ...names].flatMap((name) => {
         if (name.startsWith(".")) return join(dirname(file), name);
         if (name.startsWith("@trireme/")) return this.#entriesOf(name.split("/")[1]!);

@@ -56,7 +56,7 @@ async function runStep(step: ReturnType<typeof remainder>, show: Show) {
   const start = performance.now();
   show(`\n== ${suite.name}: ${suite.help}\n`);
   if (kept.length > 0) show(`results of earlier runs with the same inputs: ${kept.length}\n`);
-  const results = new Map([...kept.map((result) => [result.item, result] as const), ...(await runItems(step, show))]);
+  const results = new Map([...(await runItems(step, show)), ...kept.map((result) => [result.item, result] as const)]);
   return { step, results, seconds: secondsSince(start) };
 }
 

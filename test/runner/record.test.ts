@@ -10,7 +10,8 @@ const FILES = {
   "docs/read.md": "",
   "docs/other.md": "",
   "libs/a/src/index.ts": 'export * from "./a.ts";',
-  "libs/a/src/a.ts": 'throw new Error("see docs/other.md");',
+  "libs/a/src/a.ts": 'new Worker(new URL("./thread.ts", import.meta.url)); throw new Error("see docs/other.md");',
+  "libs/a/src/thread.ts": "",
   "libs/a/testdata/case.txt": "",
   "libs/b/src/b.test.ts": 'import { a } from "@trireme/a";',
   "services/c/src/main.ts": "",
@@ -35,6 +36,7 @@ it.each([
   ["test/e2e/helper.ts", "one check"],
   ["services/c/src/main.ts", "one two check"],
   ["libs/a/src/a.ts", "b one two check"],
+  ["libs/a/src/thread.ts", "b one two check"],
   ["libs/a/testdata/case.txt", "b one two check"],
   ["package-lock.json", "b one two check"],
 ])("after an edit of %s, discards only the results of: %s", (edited, discarded) => {

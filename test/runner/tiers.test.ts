@@ -51,6 +51,8 @@ it("resumes with the files that have no result or timed out, and never with a vi
     kept: [passed("good"), violated("wrong")],
   });
   expect(resume(step, passed).items).toEqual([]);
+  // The purge runs again to remove the cluster, but cannot undo its violation.
+  expect(resume(step, (name) => (name === PURGE ? violated(name) : undefined)).kept).toEqual([violated(PURGE)]);
 });
 
 it("repeats each file that timed out alone, and then removes the cluster", () => {

@@ -162,9 +162,10 @@ export function resume(
   step: Step,
   earlier: (item: string) => Result | undefined,
 ): Step & { readonly kept: readonly Result[] } {
-  const results = new Map(step.items.map((item) => [item, earlier(item)]));
-  const due = narrow(step, (item) => results.get(item) === undefined || results.get(item)!.isRepeatable === true);
-  return { ...due, kept: step.items.filter((item) => !due.items.includes(item)).map((item) => results.get(item)!) };
+  const standing = step.items.flatMap((item) => earlier(item) ?? []).filter(({ isRepeatable }) => !isRepeatable);
+  const due = narrow(step, (item) => !standing.some((result) => result.item === item));
+  // The purge may be due despite its result.
+  return { ...due, kept: standing.filter((result) => hasFailed(result) || !due.items.includes(result.item)) };
 }
 
 /** With more failures than this, the cause is not a busy machine. */
