@@ -86,24 +86,19 @@ export async function nodePortResponds(port: number): Promise<void> {
 
 /**
  * Starts the cluster and the example app unless both are already ready. Most test files leave them ready, and the check
- * takes a third of the time of a no-op `up`. Replaces a cluster that is suspect, or that `up` cannot repair. Records the
- * state of the machine before each first start.
+ * takes a third of the time of a no-op `up`. Replaces a cluster that is suspect. Records the state of the machine
+ * before each first start.
  */
 export function ensureCluster(): Promise<ClusterStatus> {
   return inTurn("cluster", async () => {
-    if (existsSync(`/var/lib/trireme/${CLUSTER}`)) {
-      if (!existsSync(SUSPECT)) {
-        cached = await status();
-        if (await isWhole(cached)) return cached;
-        const { code, stderr } = await tri(["up", "-f", HELLO]);
-        if (code === 0) return (cached = await status());
-        console.warn(`replacing the cluster, since tri up failed: ${stderr}`);
-      }
-      await triOk("down", "--purge");
-    }
-    rmSync(SUSPECT, { force: true });
-    writeFileSync(SNAPSHOT_BEFORE, await must("bash", [join(ROOT, "test/e2e/machine-snapshot.sh")]));
+    const exists = (): boolean => existsSync(`/var/lib/trireme/${CLUSTER}`);
+    if (exists() && existsSync(SUSPECT)) await triOk("down", "--purge");
+    if (!exists()) writeFileSync(SNAPSHOT_BEFORE, await must("bash", [join(ROOT, "test/e2e/machine-snapshot.sh")]));
+    else if (await isWhole((cached = await status()))) return cached;
+    // If `up` fails, so does this file, and the next one replaces the cluster.
+    writeFileSync(SUSPECT, "");
     await triOk("up", "-f", HELLO);
+    rmSync(SUSPECT, { force: true });
     return (cached = await status());
   });
 }
