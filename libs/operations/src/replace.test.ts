@@ -23,15 +23,19 @@ function restore(phase: string | undefined, annotations = {}, failure?: { reason
         claim.status.conditions.push({ type: "ReplaceFailed", reason: failure.reason, message: failure.id ?? id });
     },
   });
+  const lines: string[] = [];
+  const print = (line: string): void => void lines.push(line);
   return {
     patches,
-    done: restoreClaims({ resource } as unknown as Api, "shop", ["data", "logs"], { snapshot: "s1" }, () => {}),
+    lines,
+    done: restoreClaims({ resource } as unknown as Api, "shop", ["data", "logs"], { snapshot: "s1" }, print),
   };
 }
 
 it("requests the snapshot for all claims, with a precondition", async () => {
-  const { done, patches } = restore("Done");
+  const { done, lines, patches } = restore("Done");
   await done;
+  expect(lines.filter((line) => line.startsWith("warning"))).toEqual([]);
   expect(patches).toEqual([{ resourceVersion: "7", annotations: { source: "snapshot", ref: "s1", others: ["logs"] } }]);
 });
 

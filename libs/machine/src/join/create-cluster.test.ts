@@ -2,7 +2,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { writePrivateFile } from "@trireme/pki";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
-import { hasLostStore, readHostFile } from "../files.ts";
+import { hasLostStore, readHostFile, writeHostFile } from "../files.ts";
+import { firstServerFile } from "../host-file.ts";
 import type { Machine } from "../machine.ts";
 import { createCluster } from "./create-cluster.ts";
 
@@ -34,4 +35,13 @@ it("records the founding only once every store exists, so an interrupted one is 
 it("does not found a cluster where a server has run, even without its host file", async () => {
   writePrivateFile(`${servers[0].dir}/log/store.log`, "");
   await expect(create()).rejects.toThrow("has belonged to a cluster");
+});
+
+it("expects no store on a node, or on a server that is still joining", () => {
+  const file = firstServerFile(servers[0], "test");
+  const store = { initialCluster: "", initialState: "existing" } as const;
+  for (const change of [{ role: "node" }, { phase: "admitted", store }] as const) {
+    writeHostFile(servers[0].dir, { ...file, ...change });
+    expect(hasLostStore(servers[0].dir)).toBe(false);
+  }
 });

@@ -1,7 +1,9 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { kubeconfigOf } from "@trireme/machine";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished } from "vitest";
 import { parse } from "yaml";
-import { mergeKubeconfig } from "./merge-kubeconfig.ts";
+import { mergeKubeconfig, updateKubeconfig } from "./merge-kubeconfig.ts";
 
 const pem = Buffer.from("pem");
 const generated = (name: string, server = "https://old"): string =>
@@ -27,4 +29,15 @@ it("keeps JSON, other entries and the current context", () => {
 
 it.each(["a: [", "text"])("does not overwrite %j", (text) => {
   expect(() => mergeKubeconfig(text, generated("a"), true)).toThrow("not a kubeconfig");
+});
+
+it("releases its lock after a change, and respects that of kubectl", () => {
+  const dir = mkdtempSync(`${tmpdir()}/kubeconfig-`);
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const append = (): void => updateKubeconfig(`${dir}/config`, (text) => `${text}a`);
+  append();
+  append();
+  writeFileSync(`${dir}/config.lock`, "");
+  expect(append).toThrow("config.lock");
+  expect(readFileSync(`${dir}/config`, "utf8")).toBe("aa");
 });

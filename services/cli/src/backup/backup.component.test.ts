@@ -6,6 +6,7 @@
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
@@ -15,7 +16,7 @@ import { TriremeError, sleep } from "@trireme/base";
 import { createCa } from "@trireme/pki";
 import fc from "fast-check";
 import { pack } from "tar-stream";
-import { afterAll, describe, expect, it } from "vitest";
+import { afterAll, describe, expect, it, vi } from "vitest";
 import { type ArchiveFile, type Manifest, PART_BYTES, backupFiles, packFiles, unpackFiles } from "./archive.ts";
 import { CHUNK_BYTES, decrypt, encrypt } from "./cipher.ts";
 import { type BackupSource, createBackup } from "./create.ts";
@@ -273,6 +274,13 @@ describe("a backup file", () => {
     const restored = await unpacked(readFileSync(path));
     expect(restored).toMatchObject({ manifest, shared: { "ca.crt": btoa(ca) } });
     expect(readFileSync(restored.storeFile).equals(snapshot)).toBe(true);
+  });
+
+  it("is synced with its folder before it is reported", async () => {
+    await using handle = await open(dir);
+    using sync = vi.spyOn(Object.getPrototypeOf(handle) as typeof handle, "sync");
+    await createBackup(join(dir, "synced"), [source(pieces(plain))], pub, about);
+    expect(sync).toHaveBeenCalledTimes(2);
   });
 
   it("is verified with the recovery key alone, also from a server that received the key from the cluster", async () => {

@@ -12,6 +12,7 @@ import { WebSocketServer } from "ws";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import type { ControllerContext } from "../../shared/context.ts";
 import { CloneController } from "./controller.ts";
+import { Copier } from "./copier.ts";
 import { VerificationScheduler } from "./scheduler.ts";
 
 const { BACKUP_HOOKS, COPY_MARK, COPY_RESTORING, NAME_LABEL, REPLACE_REQUEST, RESTORE_SOURCE } = extensions;
@@ -109,6 +110,12 @@ it("copies no claim that names the volume of someone else, and times out after 2
   expect([await step(), statusOf().phase]).toEqual([[], "Restoring"]);
   cluster.clock.advance(20_000);
   expect([await step(), statusOf().phase]).toEqual([[], "Failed"]);
+});
+
+it("refuses to copy a project without a good release", async () => {
+  addClone({}, {});
+  const status = await new Copier(context, cluster.list("projectclones")[0] as api.ProjectClone).plan();
+  expect(status).toMatchObject({ phase: "Refused", fix: expect.stringContaining("tri apply") });
 });
 
 it("admits pods only once the copy has its quota, isolation and Secrets", async () => {
