@@ -1,10 +1,32 @@
 import { describe, expect, it, vi } from "vitest";
-import { ManualClock, TriremeError, assert, createPrng, errorFrom, hasCode, systemClock } from "./index.ts";
+import {
+  ManualClock,
+  TriremeError,
+  assert,
+  createPrng,
+  errorFrom,
+  hasCode,
+  ignoring,
+  ignoringSync,
+  systemClock,
+} from "./index.ts";
 
 describe("assert", () => {
   it("throws an error with the given message", () => {
     expect(() => assert(1 + 1 === 3, "capacity must be positive")).toThrow("capacity must be positive");
   });
+});
+
+it("ignoring and ignoringSync drop only the listed codes, also those of system calls", async () => {
+  const missing = Object.assign(new Error("no such file"), { code: "ENOENT" });
+  const fail = (): never => {
+    throw missing;
+  };
+  expect(ignoringSync("ENOENT", () => 1)).toBe(1);
+  expect(ignoringSync(["EBUSY", "ENOENT"], fail)).toBeUndefined();
+  expect(() => ignoringSync("NotFound", fail)).toThrow(missing);
+  await expect(ignoring("ENOENT", Promise.reject(missing))).resolves.toBeUndefined();
+  await expect(ignoring(["EBUSY", "NotFound"], Promise.reject(missing))).rejects.toBe(missing);
 });
 
 describe("errorFrom", () => {

@@ -1,3 +1,5 @@
+import { isRecord } from "./json/own-value.ts";
+
 /**
  * Why a request failed: a Kubernetes status reason (apimachinery `meta/v1` `StatusReason`) or one of Trireme's own.
  * Branch on `code`, not on `instanceof`: a bundle may hold two copies of the class.
@@ -147,9 +149,13 @@ export function errorFrom(thrown: unknown, fallback: ErrorCode = "InternalError"
   return new TriremeError(fallback, String(thrown));
 }
 
-/** Whether `thrown` is an error with this code, including one from another copy of the class. */
-export function hasCode(thrown: unknown, code: ErrorCode): boolean {
-  return typeof thrown === "object" && thrown !== null && (thrown as { code?: unknown }).code === code;
+/** The code of a {@link TriremeError}, or of a failed system call, such as `ENOENT`. */
+type Code = ErrorCode | `E${Uppercase<string>}`;
+type Codes = Code | readonly Code[];
+
+/** Whether `thrown` is an error with one of `codes`, including one from another copy of the class. */
+export function hasCode(thrown: unknown, codes: Codes): boolean {
+  return isRecord(thrown) && [codes].flat().some((code) => code === thrown["code"]);
 }
 
 /** Returns undefined if `text` is missing, or is a reason of a later release. */
@@ -163,14 +169,21 @@ export function reasonOf(thrown: unknown): ErrorReason | undefined {
 }
 
 /** Awaits `request`, and returns undefined if it rejects with one of `codes`. */
-export async function ignoring<T>(
-  codes: ErrorCode | readonly ErrorCode[],
-  request: Promise<T>,
-): Promise<T | undefined> {
+export async function ignoring<T>(codes: Codes, request: Promise<T>): Promise<T | undefined> {
   try {
     return await request;
   } catch (thrown) {
-    if ([codes].flat().some((code) => hasCode(thrown, code))) return undefined;
+    if (hasCode(thrown, codes)) return undefined;
+    throw thrown;
+  }
+}
+
+/** Calls `action`, and returns undefined if it throws one of `codes`. */
+export function ignoringSync<T>(codes: Codes, action: () => T): T | undefined {
+  try {
+    return action();
+  } catch (thrown) {
+    if (hasCode(thrown, codes)) return undefined;
     throw thrown;
   }
 }

@@ -32,6 +32,7 @@ export {
   errorFrom,
   hasCode,
   ignoring,
+  ignoringSync,
   parseReason,
   reasonOf,
 } from "./error.ts";

@@ -1,5 +1,5 @@
 import { LEASES } from "@trireme/api";
-import { TriremeError, errorFrom } from "@trireme/base";
+import { TriremeError, ignoring } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
 
 /** The fields of a Lease that elections use. */
@@ -64,12 +64,7 @@ export function leasesOf(client: ApiClient): LeasePort {
   return {
     async get(name, options) {
       const query = options?.allowStale === true ? "?resourceVersion=0" : "";
-      try {
-        return await call("GET", `${collection}/${encodeURIComponent(name)}${query}`);
-      } catch (thrown) {
-        if (errorFrom(thrown).code === "NotFound") return undefined;
-        throw thrown;
-      }
+      return ignoring("NotFound", call("GET", `${collection}/${encodeURIComponent(name)}${query}`));
     },
     create: (lease) => call("POST", collection, lease),
     update: (lease) => call("PUT", `${collection}/${encodeURIComponent(lease.metadata.name)}`, lease),

@@ -76,23 +76,19 @@ export class ContentStore {
       await this.call("abort", READ_TIMEOUT_MS, methodsOf(this.content)("abort"), { ref });
     };
     const writer = new BlobWriter({ stream: this.content.write(metadataOf(lease)), ref, digest, discard });
-    try {
-      await writer.open();
-      return writer;
-    } catch (thrown) {
-      if (hasCode(thrown, "AlreadyExists")) return undefined;
-      throw thrown;
-    }
+    return ignoring(
+      "AlreadyExists",
+      writer.open().then(() => writer),
+    );
   }
 
   /** Creates a lease that expires after one day. Idempotent. */
   async createLease(id: string): Promise<void> {
     const labels = { "containerd.io/gc.expire": new Date(Date.now() + LEASE_MS).toISOString() };
-    try {
-      await this.call("create", READ_TIMEOUT_MS, methodsOf(this.leases)("create"), { id, labels });
-    } catch (thrown) {
-      if (!hasCode(thrown, "AlreadyExists")) throw thrown;
-    }
+    await ignoring(
+      "AlreadyExists",
+      this.call("create", READ_TIMEOUT_MS, methodsOf(this.leases)("create"), { id, labels }),
+    );
   }
 
   /** Idempotent. */

@@ -1,6 +1,6 @@
 import * as api from "@trireme/api";
 import type { Event, KubeObject, Resource } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import * as extensions from "@trireme/extensions";
 import { type ClusterState, clusterOf } from "@trireme/scheduling";
 
@@ -140,12 +140,9 @@ export async function listEach<R extends Record<string, Resource>>(
 ): Promise<Lists<R>> {
   const facts: Record<string, readonly KubeObject[]> = {};
   for (const [key, resource] of Object.entries(resources)) {
-    try {
-      const items = await list(resource, resource.namespaced ? namespace : undefined);
+    const items = await ignoring("Forbidden", list(resource, resource.namespaced ? namespace : undefined));
+    if (items)
       facts[key] = items.map((item) => (item.kind === resource.kind ? item : { ...item, kind: resource.kind }));
-    } catch (thrown) {
-      if (!hasCode(thrown, "Forbidden")) throw thrown;
-    }
   }
   return facts as Lists<R>;
 }

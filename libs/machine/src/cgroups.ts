@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { pollUntil, sleep } from "@trireme/base";
+import { ignoringSync, pollUntil, sleep } from "@trireme/base";
 
 /**
  * Returns the mount points of all cgroup hierarchies: one per v1 controller, plus the unified v2 hierarchy. A hybrid
@@ -150,11 +150,7 @@ export function signalGroup(group: string, signal: NodeJS.Signals, roots = cgrou
 
 /** Sends a signal to a process, ignoring the error if it has already exited. */
 export function signalProcess(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(pid, signal);
-  } catch (thrown) {
-    if ((thrown as NodeJS.ErrnoException).code !== "ESRCH") throw thrown;
-  }
+  ignoringSync("ESRCH", () => process.kill(pid, signal));
 }
 
 const TERMINATE_POLL_MS = 20;
@@ -225,10 +221,5 @@ function removeTree(path: string): void {
 }
 
 function removeOne(path: string): void {
-  try {
-    rmdirSync(path);
-  } catch (thrown) {
-    const code = (thrown as NodeJS.ErrnoException).code;
-    if (code !== "EBUSY" && code !== "ENOTEMPTY" && code !== "ENOENT") throw thrown;
-  }
+  ignoringSync(["EBUSY", "ENOTEMPTY", "ENOENT"], () => rmdirSync(path));
 }

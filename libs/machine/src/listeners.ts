@@ -1,5 +1,6 @@
 /** The sockets on which the programs of this network namespace listen. */
 import { closeSync, openSync, readFileSync, readSync } from "node:fs";
+import { ignoringSync } from "@trireme/base";
 import { ANY_ADDRESS, type Listener } from "@trireme/extensions";
 import { runTool } from "./tool.ts";
 
@@ -50,14 +51,9 @@ export function listenersFingerprint(): string {
 }
 
 function readStart(path: string): string {
-  let file: number;
-  try {
-    file = openSync(path, "r");
-  } catch (thrown) {
-    // A kernel without IPv6 lacks two of the tables.
-    if ((thrown as NodeJS.ErrnoException).code === "ENOENT") return "";
-    throw thrown;
-  }
+  // A kernel without IPv6 lacks two of the tables.
+  const file = ignoringSync("ENOENT", () => openSync(path, "r"));
+  if (file === undefined) return "";
   try {
     const buffer = Buffer.allocUnsafe(TABLE_BYTES);
     let length = 0;

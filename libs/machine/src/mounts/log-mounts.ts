@@ -4,7 +4,7 @@
  */
 import { type Stats, existsSync, mkdirSync, readdirSync, readlinkSync, rmdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, ignoringSync } from "@trireme/base";
 import { runTool } from "../tool.ts";
 
 const VAR_LOG = "/var/log";
@@ -56,12 +56,8 @@ export async function unmountLogs(dir: string, varLogs = [VAR_LOG, privateVarLog
       const target = join(varLog, folder);
       if (!isSameFile(join(dir, folder), target) && !isStaleMount(target)) continue;
       await runTool("umount", ["--lazy", target]);
-      try {
-        rmdirSync(target);
-      } catch (thrown) {
-        // The administrator had mounted or linked the directory before.
-        if (!["EBUSY", "ENOTDIR", "ENOTEMPTY"].includes((thrown as NodeJS.ErrnoException).code ?? "")) throw thrown;
-      }
+      // The administrator may have mounted or linked the directory before.
+      ignoringSync(["EBUSY", "ENOTDIR", "ENOTEMPTY"], () => rmdirSync(target));
     }
   }
 }

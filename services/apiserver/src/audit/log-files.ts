@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { type FileHandle, mkdir, open, readFile, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { formatTime } from "@trireme/api";
-import { type Clock, Semaphore } from "@trireme/base";
+import { type Clock, Semaphore, ignoring } from "@trireme/base";
 import { replaceFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import { type Line, LineQueue } from "./line-queue.ts";
@@ -154,20 +154,11 @@ export class LogFiles {
   }
 
   private async linesOf(name: string): Promise<string[]> {
-    return (await unlessMissing(readFile(this.pathOf(name), "utf8")))?.split("\n").filter(Boolean) ?? [];
+    return (await ignoring("ENOENT", readFile(this.pathOf(name), "utf8")))?.split("\n").filter(Boolean) ?? [];
   }
 
   private pathOf(name: string): string {
     return join(this.options.dir, name);
-  }
-}
-
-async function unlessMissing<T>(operation: Promise<T>): Promise<T | undefined> {
-  try {
-    return await operation;
-  } catch (thrown) {
-    if ((thrown as NodeJS.ErrnoException).code !== "ENOENT") throw thrown;
-    return undefined;
   }
 }
 

@@ -8,7 +8,7 @@ import {
   type Role,
   type RoleBinding,
 } from "@trireme/api";
-import { hasCode, ignoring } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { Caller } from "../request/request.ts";
 import { defaultPolicy } from "./default-roles.ts";
@@ -44,13 +44,8 @@ async function ensure<T extends KubeObject>(
     // Another server may have created it concurrently.
     await ignoring("AlreadyExists", pipeline.create(caller, { resource, namespace }, wanted, {}));
   };
-  let present: T;
-  try {
-    present = (await pipeline.get(caller, target, "0")).object as T;
-  } catch (thrown) {
-    if (!hasCode(thrown, "NotFound")) throw thrown;
-    return create();
-  }
+  const present = (await ignoring("NotFound", pipeline.get(caller, target, "0")))?.object as T | undefined;
+  if (present === undefined) return create();
   const todo = reconcile(wanted, present);
   if (todo.kind === "keep") return;
   if (todo.kind === "update") {

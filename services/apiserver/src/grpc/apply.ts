@@ -1,4 +1,4 @@
-import { errorFrom } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import type { ApplyRequest, ApplyResult } from "@trireme/proto/trireme/api/v1/manifest";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { sameObject } from "../registry/equality.ts";
@@ -42,10 +42,7 @@ async function applyOne(
   const options = { type: "apply", fieldManager: fieldManager || DEFAULT_MANAGER, force, dryRun } as const;
   try {
     const of = { ...versionsOf(resource), namespace, name };
-    const before = await pipeline.get(caller, of).catch((thrown: unknown) => {
-      if (errorFrom(thrown).code === "NotFound") return undefined;
-      throw thrown;
-    });
+    const before = await ignoring("NotFound", pipeline.get(caller, of));
     const written = await pipeline.patch(caller, of, { ...options, body });
     // A dry run keeps the resourceVersion of a changed object.
     const isSame = before !== undefined && sameObject(before.object, written.object);

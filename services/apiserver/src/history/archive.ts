@@ -1,6 +1,6 @@
 import { mkdir, readFile, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { Clock } from "@trireme/base";
+import { type Clock, ignoring } from "@trireme/base";
 import type { ClusterSettings } from "@trireme/extensions";
 import { replaceFile } from "@trireme/system";
 import type { Sealer } from "../trust/sealing/sealer.ts";
@@ -57,9 +57,7 @@ export class Archive {
       await rm(join(this.dir, name), { recursive: true });
     this.keys.save();
     await this.segments.load();
-    const text = await readFile(join(this.dir, "checkpoint.json"), "utf8").catch((thrown: NodeJS.ErrnoException) => {
-      if (thrown.code !== "ENOENT") throw thrown;
-    });
+    const text = await ignoring("ENOENT", readFile(join(this.dir, "checkpoint.json"), "utf8"));
     if (text) ({ coverage: this.coverage, evictions: this.evictions } = JSON.parse(text) as Checkpoint);
   }
 

@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CONFIGMAPS, type Resource } from "@trireme/api";
-import { TriremeError, hasCode } from "@trireme/base";
+import { TriremeError, ignoring } from "@trireme/base";
 import type { ConnectionGuard } from "@trireme/overload";
 import {
   AUTHORITY_FILES,
@@ -87,15 +87,9 @@ export class AuthorityRotation {
       ["kube-system", EXTENSION_CONFIGMAP, { "client-ca-file": rootCa, "requestheader-client-ca-file": rootCa }],
     ] as const) {
       const target = { resource: CONFIGMAPS as Resource, namespace, name };
-      try {
-        await pipeline.patch({ user: APISERVER, userAgent: "trireme-apiserver" }, target, {
-          type: "merge",
-          body: { data },
-        });
-      } catch (thrown) {
-        // The next start of a server creates a deleted ConfigMap from the current files.
-        if (!hasCode(thrown, "NotFound")) throw thrown;
-      }
+      const caller = { user: APISERVER, userAgent: "trireme-apiserver" };
+      // The next start of a server creates a deleted ConfigMap from the current files.
+      await ignoring("NotFound", pipeline.patch(caller, target, { type: "merge", body: { data } }));
     }
   }
 }

@@ -4,7 +4,7 @@ import { extname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { brotliCompress, constants, gzip } from "node:zlib";
-import { type Clock, ownValue } from "@trireme/base";
+import { type Clock, hasCode, ignoring, ownValue } from "@trireme/base";
 import { UI_PATH } from "@trireme/extensions";
 import { type Exchange, acceptsEncoding, sendBytes } from "../http/exchange.ts";
 import { type Route, get } from "../http/routes.ts";
@@ -71,7 +71,7 @@ export class Pages {
   constructor(clock: Clock, dir = defaultDir()) {
     this.dir = dir;
     let last: Folder | undefined;
-    this.folder = sharedRead(clock, RELOAD_MS, async () => (last = await readFolder(dir, last)));
+    this.folder = sharedRead(clock, RELOAD_MS, async () => (last = await ignoring("ENOENT", readFolder(dir, last))));
   }
 
   /** Returns the route of a path, if it is one of the web interface. */
@@ -97,7 +97,7 @@ export class Pages {
     encoded.set(encoding, pending);
     const bytes = await pending.catch((thrown: unknown) => {
       encoded.delete(encoding);
-      return ignoreMissing(thrown);
+      if (!hasCode(thrown, "ENOENT")) throw thrown;
     });
     if (bytes === undefined) return sendBytes(response, 404, "No such file.\n", TEXT, HEADERS);
     (response as ServerResponse).writeHead(200, {
@@ -113,19 +113,10 @@ export class Pages {
   }
 }
 
-async function readFolder(dir: string, previous: Folder | undefined): Promise<Folder | undefined> {
-  try {
-    const index = await readFile(join(dir, "index.html"));
-    const names = await readdir(join(dir, "assets"));
-    return { index, assets: new Map(names.map((name) => [name, previous?.assets.get(name) ?? new Map()])) };
-  } catch (thrown) {
-    return ignoreMissing(thrown);
-  }
-}
-
-function ignoreMissing(thrown: unknown): undefined {
-  if ((thrown as NodeJS.ErrnoException).code === "ENOENT") return undefined;
-  throw thrown;
+async function readFolder(dir: string, previous: Folder | undefined): Promise<Folder> {
+  const index = await readFile(join(dir, "index.html"));
+  const names = await readdir(join(dir, "assets"));
+  return { index, assets: new Map(names.map((name) => [name, previous?.assets.get(name) ?? new Map()])) };
 }
 
 /** Returns the folder beside the bundle, or that of the checkout when running from source. */

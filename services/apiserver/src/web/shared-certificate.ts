@@ -1,6 +1,6 @@
 import { X509Certificate } from "node:crypto";
 import { type KubeObject, type Resource, SECRETS, type Secret } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import type { LoginCode } from "@trireme/extensions";
 import { createCa, issue } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
@@ -59,12 +59,8 @@ export class SharedCertificate {
     const { cert, key } = await issue({ ca, cn: HOST, sans: [HOST], server: true, days: DAYS });
     const { name, ...collection } = SECRET;
     const body = { metadata: { name }, type: "kubernetes.io/tls", stringData: { "tls.crt": cert, "tls.key": key } };
-    try {
-      return (await this.pipeline.create({ user: APISERVER }, collection, body, {})).object;
-    } catch (thrown) {
-      if (!hasCode(thrown, "AlreadyExists")) throw thrown;
-      return (await this.pipeline.get({ user: APISERVER }, SECRET)).object;
-    }
+    const created = await ignoring("AlreadyExists", this.pipeline.create({ user: APISERVER }, collection, body, {}));
+    return (created ?? (await this.pipeline.get({ user: APISERVER }, SECRET))).object;
   }
 }
 

@@ -1,6 +1,6 @@
 /** `create` and `add`: check all machines, then install the release and start or join them. */
 import type { Ipv4Cidr } from "@trireme/api";
-import { VERSION, errorFrom, hasCode } from "@trireme/base";
+import { VERSION, errorFrom, ignoring } from "@trireme/base";
 import { newRanges } from "../addresses/ranges.ts";
 import type { Problem } from "../errors/problem.ts";
 import { installedRelease } from "../machine/release.ts";
@@ -95,12 +95,7 @@ async function checkAll(
 /** An interrupted `create` may have left a cluster without a quorum, which the next steps restore. */
 async function membersIfAvailable({ connect }: Session, server: Machine | undefined): Promise<Member[] | undefined> {
   if (server?.facts.host?.role !== "server" || !server.facts.isRunning) return undefined;
-  try {
-    return await readMembers(connect(server.destination));
-  } catch (thrown) {
-    if (hasCode(thrown, "ServiceUnavailable")) return undefined;
-    throw thrown;
-  }
+  return ignoring("ServiceUnavailable", readMembers(connect(server.destination)));
 }
 
 async function checkNetwork(

@@ -3,7 +3,7 @@ import { existsSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs
 import { readFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { basename } from "node:path";
-import { sleep } from "@trireme/base";
+import { ignoring, sleep } from "@trireme/base";
 
 const SHIM_SOCKETS = "/run/containerd/s";
 const CNI_RESULTS = "/var/lib/cni/results";
@@ -35,11 +35,8 @@ export async function removeDeadShimSockets(since: string, dir = SHIM_SOCKETS): 
  */
 export async function removeCniResults(hostDir: string, dir = CNI_RESULTS): Promise<void> {
   for (const path of pathsIn(dir)) {
-    const result = await readFile(path, "utf8").catch((thrown: NodeJS.ErrnoException) => {
-      // Another runtime has just deleted its pod.
-      if (thrown.code === "ENOENT") return "";
-      throw thrown;
-    });
+    // Another runtime may have just deleted its pod.
+    const result = (await ignoring("ENOENT", readFile(path, "utf8"))) ?? "";
     const isLost = basename(path).startsWith("trireme-") && !result.startsWith("{");
     if (isLost || result.includes(`"${hostDir}/`)) rmSync(path, { force: true });
   }

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync, readdirSync, rmSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
+import { ignoringSync } from "@trireme/base";
 import { writePrivateFile } from "@trireme/pki";
 import { tryProgram } from "@trireme/system";
 import { STATE_ROOT, clusterNames } from "./state.ts";
@@ -23,12 +24,8 @@ export async function removeSharedFolders(): Promise<void> {
   const created = JSON.parse(readFileSync(RECORD, "utf8")) as string[];
   for (const dir of created) await removeIfEmpty(dir);
   rmSync(RECORD);
-  try {
-    rmdirSync(STATE_ROOT);
-  } catch (thrown) {
-    // It has other files, or the user has mounted or linked another disk there.
-    if (!["ENOTEMPTY", "EBUSY", "ENOTDIR"].includes((thrown as NodeJS.ErrnoException).code ?? "")) throw thrown;
-  }
+  // It stays if it has other files, or if the user has mounted or linked another disk there.
+  ignoringSync(["ENOTEMPTY", "EBUSY", "ENOTDIR"], () => rmdirSync(STATE_ROOT));
 }
 
 /** Removes a directory that contains only directories. */

@@ -2,7 +2,7 @@ import { closeSync, constants, existsSync, openSync, readFileSync, readdirSync, 
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { TriremeError, errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom, ignoringSync } from "@trireme/base";
 import { PORTS, readHostFile } from "@trireme/machine";
 import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import { readRoutes } from "../addresses/ranges.ts";
@@ -128,13 +128,8 @@ const O_EXLOCK = 0x20;
 
 /** The lock of macOS, which has no abstract sockets. Each user has a temporary folder there. */
 function tryLockFile(file: string): (() => void) | undefined {
-  try {
-    const fd = openSync(file, constants.O_CREAT | constants.O_NONBLOCK | O_EXLOCK, 0o600);
-    return () => closeSync(fd);
-  } catch (thrown) {
-    if ((thrown as NodeJS.ErrnoException).code === "EAGAIN") return undefined;
-    throw thrown;
-  }
+  const fd = ignoringSync("EAGAIN", () => openSync(file, constants.O_CREAT | constants.O_NONBLOCK | O_EXLOCK, 0o600));
+  return fd === undefined ? undefined : () => closeSync(fd);
 }
 
 /**

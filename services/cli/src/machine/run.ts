@@ -1,5 +1,5 @@
 import { writeFileSync, writeSync } from "node:fs";
-import { TriremeError, errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom, ignoringSync } from "@trireme/base";
 import {
   type HostFile,
   type Machine,
@@ -57,12 +57,8 @@ export function execSupervisor(host: Machine, file: HostFile, programs: Programs
 
 /** Lowers the OOM score that the supervisor's children inherit, as the systemd units do. Containers get their own. */
 function protectFromOomKiller(): void {
-  try {
-    writeFileSync("/proc/self/oom_score_adj", "-999");
-  } catch (thrown) {
-    // It needs CAP_SYS_RESOURCE, which a container or an ordinary user lacks.
-    if (!["EACCES", "EPERM", "EROFS"].includes((thrown as NodeJS.ErrnoException).code ?? "")) throw thrown;
-  }
+  // It needs CAP_SYS_RESOURCE, which a container or an ordinary user lacks.
+  ignoringSync(["EACCES", "EPERM", "EROFS"], () => writeFileSync("/proc/self/oom_score_adj", "-999"));
 }
 
 /** Completes a join, loads the built-in images and waits for readiness. Runs as a child of the supervisor. */

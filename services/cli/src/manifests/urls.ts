@@ -14,7 +14,7 @@ import {
   podTemplateOf,
   publishedIpv4,
 } from "@trireme/api";
-import { sleep } from "@trireme/base";
+import { ignoringSync, sleep } from "@trireme/base";
 import { NO_INGRESS_TEXT, type PublishedUrl, urlsOf } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 import { describePort, listenError, takenPorts } from "../doctor/ports.ts";
@@ -161,12 +161,8 @@ async function describeConflict(port: number, instead: number): Promise<string> 
 }
 
 function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {
-  try {
-    return JSON.parse(readFileSync(`${plan.dir}/run/node-ports.json`, "utf8")) as Record<string, number>;
-  } catch (thrown) {
-    if ((thrown as NodeJS.ErrnoException).code === "ENOENT") return {};
-    throw thrown;
-  }
+  const text = ignoringSync("ENOENT", () => readFileSync(`${plan.dir}/run/node-ports.json`, "utf8"));
+  return JSON.parse(text ?? "{}") as Record<string, number>;
 }
 
 interface Answer {

@@ -8,7 +8,7 @@ import {
   type TokenRequest,
   formatTime,
 } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import {
   EXPIRES_ANNOTATION,
@@ -97,13 +97,7 @@ export async function createNamespace(
   const namespaces = client.resource<KubeObject>(NAMESPACES);
   // A user of the project may read its Namespace, but not try to create it.
   if ((await ignoreNotFound(namespaces.get(name))) !== undefined) return false;
-  try {
-    await namespaces.create({ metadata: { name, labels } });
-    return true;
-  } catch (thrown) {
-    if (hasCode(thrown, "AlreadyExists")) return false;
-    throw thrown;
-  }
+  return (await ignoring("AlreadyExists", namespaces.create({ metadata: { name, labels } }))) !== undefined;
 }
 
 export async function listBindings(client: ApiClient, project?: string): Promise<readonly RoleBinding[]> {

@@ -1,6 +1,6 @@
 /** A pod that mounts a claim for the duration of a copy. It needs the role `edit`, and passes Pod Security `baseline`. */
 import { PODS, type Pod, isPodTerminal } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { hasCode, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { BUSYBOX_IMAGE, COPY_LABEL } from "@trireme/extensions";
 import { type Access, ignoreNotFound } from "../access/access.ts";
@@ -76,9 +76,7 @@ export async function withCopyPod<T>(
   const pods = client.resource<Pod>(PODS, namespace);
   const place = `persistentvolumeclaim/${name}`;
   const remove = ({ metadata }: Pod): Promise<unknown> =>
-    pods.delete(metadata.name, { preconditions: { uid: metadata.uid ?? "" } }).catch((thrown: unknown) => {
-      if (!hasCode(thrown, "NotFound") && !hasCode(thrown, "Conflict")) throw thrown;
-    });
+    ignoring(["NotFound", "Conflict"], pods.delete(metadata.name, { preconditions: { uid: metadata.uid ?? "" } }));
   const earlier = wanted.metadata.name ? await ignoreNotFound(pods.get(wanted.metadata.name)) : undefined;
   if (earlier !== undefined) {
     await remove(earlier);

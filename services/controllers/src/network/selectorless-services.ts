@@ -8,7 +8,7 @@ import {
   internalIpv4,
   isNodeReady,
 } from "@trireme/api";
-import { type Clock, hasCode } from "@trireme/base";
+import { type Clock, ignoring } from "@trireme/base";
 import { canonical } from "../shared/canonical.ts";
 import type { ControllerContext, Outcome } from "../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../shared/expectations.ts";
@@ -38,12 +38,8 @@ export class SelectorlessServices {
     const { name, namespace = "" } = desired.metadata;
     const service = caches.services.get(namespace, name);
     if (service === undefined) {
-      try {
-        const created = await client.resource<Service>(SERVICES, namespace).create(desired);
-        this.expectations.wrote(key, caches.services, created);
-      } catch (thrown) {
-        if (!hasCode(thrown, "AlreadyExists")) throw thrown;
-      }
+      const created = await ignoring("AlreadyExists", client.resource<Service>(SERVICES, namespace).create(desired));
+      if (created !== undefined) this.expectations.wrote(key, caches.services, created);
       return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
     }
     const present = caches.endpointSlices.get(namespace, sliceName);

@@ -1,6 +1,6 @@
 import { CONFIGMAPS, SECRETS } from "@trireme/api";
 import type { ConfigMap, Secret } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { KeyValues } from "../model/spec/environment.ts";
 
@@ -40,14 +40,11 @@ export class ApiConfigSource implements ConfigSource {
   }
 
   private async read(kind: "ConfigMap" | "Secret", namespace: string, name: string): Promise<KeyValues | undefined> {
-    try {
-      return kind === "Secret"
-        ? secretData(await this.client.resource<Secret>(SECRETS, namespace).get(name))
-        : configMapData(await this.client.resource<ConfigMap>(CONFIGMAPS, namespace).get(name));
-    } catch (error) {
-      if (hasCode(error, "NotFound")) return undefined;
-      throw error;
-    }
+    const read =
+      kind === "Secret"
+        ? this.client.resource<Secret>(SECRETS, namespace).get(name).then(secretData)
+        : this.client.resource<ConfigMap>(CONFIGMAPS, namespace).get(name).then(configMapData);
+    return ignoring("NotFound", read);
   }
 }
 

@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
+import { ignoringSync } from "@trireme/base";
 import { type CgroupRoots, findCgroupRoots, readCounters } from "./usage/cgroup-files.ts";
 import { limitsOf, memoryLimitOf, overheadOf } from "../model/limits.ts";
 
@@ -160,12 +161,8 @@ function enableControllers(path: string, control: string): void {
   const enabled = readFileSync(control, "utf8").split(/\s+/);
   const available = readFileSync(join(path, "cgroup.controllers"), "utf8").split(/\s+/);
   for (const name of available.filter((one) => one !== "" && !enabled.includes(one))) {
-    try {
-      writeFileSync(control, `+${name}`);
-    } catch (thrown) {
-      // EBUSY: the group has processes. EINVAL: there are real-time processes.
-      if (!["EBUSY", "EINVAL"].includes((thrown as NodeJS.ErrnoException).code ?? "")) throw thrown;
-    }
+    // EBUSY: the group has processes. EINVAL: there are real-time processes.
+    ignoringSync(["EBUSY", "EINVAL"], () => writeFileSync(control, `+${name}`));
   }
 }
 
@@ -174,12 +171,8 @@ function entriesOf(path: string): string[] {
 }
 
 function removeGroup(path: string): void {
-  try {
-    rmdirSync(path);
-  } catch (thrown) {
-    // A cgroup that still has processes is removed the next time the agent starts.
-    if (!["ENOENT", "EBUSY", "ENOTEMPTY"].includes((thrown as NodeJS.ErrnoException).code ?? "")) throw thrown;
-  }
+  // A cgroup that still has processes is removed the next time the agent starts.
+  ignoringSync(["ENOENT", "EBUSY", "ENOTEMPTY"], () => rmdirSync(path));
 }
 
 /** Returns a pod's CPU shares: max(sum of containers and sidecars, largest init container), plus pod overhead. */

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Semaphore, TriremeError, sleep } from "@trireme/base";
+import { Semaphore, TriremeError, ignoringSync, sleep } from "@trireme/base";
 import { cgroupRoots, processesIn, thawGroup } from "@trireme/machine";
 import { startProgram } from "@trireme/system";
 import { podCgroup } from "./pod-cgroups.ts";
@@ -134,10 +134,5 @@ function isFrozen(group: string): boolean {
 }
 
 function read(group: string, file: string): string | undefined {
-  try {
-    return readFileSync(join(group, file), "utf8");
-  } catch (thrown) {
-    if (["ENOENT", "ENODEV"].includes((thrown as NodeJS.ErrnoException).code ?? "")) return undefined;
-    throw thrown;
-  }
+  return ignoringSync(["ENOENT", "ENODEV"], () => readFileSync(join(group, file), "utf8"));
 }

@@ -4,7 +4,7 @@ import {
   type CertificateSigningRequestStatus,
   type Resource,
 } from "@trireme/api";
-import { type Clock, errorFrom, hasCode } from "@trireme/base";
+import { type Clock, errorFrom, hasCode, ignoring } from "@trireme/base";
 import { parseRequest, readCa, sharedFolderOf, sign } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { REQUEST_BACKDATE_MS } from "../../auth/client-certificate.ts";
@@ -122,11 +122,7 @@ export class RequestSigner {
     const { clock, pipeline } = this.options;
     for (const request of this.requests().filter((one) => isObsolete(one, clock.now()))) {
       const { name, uid } = request.metadata;
-      try {
-        await pipeline.delete(CALLER, { resource: RESOURCE, name }, { uid });
-      } catch (thrown) {
-        if (!hasCode(thrown, "NotFound") && !hasCode(thrown, "Conflict")) throw thrown;
-      }
+      await ignoring(["NotFound", "Conflict"], pipeline.delete(CALLER, { resource: RESOURCE, name }, { uid }));
     }
   }
 }

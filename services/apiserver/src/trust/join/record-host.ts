@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CONFIGMAPS, type Resource } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import { type HostData, NODE_AUTHORITY_FILE, hostIdOf, hostRecordName, publicKeyOf } from "@trireme/pki";
 import { type HostRecord, JOIN_NAMESPACE, hostObject } from "../../auth/node/host-records.ts";
 import type { ApiserverConfig } from "../../config.ts";
@@ -33,13 +33,9 @@ export function readOwnHost({ name, address, pkiDir }: ApiserverConfig): OwnHost
 export async function recordFirstServer(pipeline: RequestPipeline, record: HostRecord, nowMs: number): Promise<void> {
   const object = hostObject(record, nowMs);
   const target = { resource: RESOURCE, namespace: JOIN_NAMESPACE };
-  try {
-    await pipeline.create(JOIN_CALLER, target, object, {});
-  } catch (thrown) {
-    if (!hasCode(thrown, "AlreadyExists")) throw thrown;
-    const name = hostRecordName(record.name);
-    await pipeline.patch(JOIN_CALLER, { ...target, name }, { type: "merge", body: object });
-  }
+  if (await ignoring("AlreadyExists", pipeline.create(JOIN_CALLER, target, object, {}))) return;
+  const name = hostRecordName(record.name);
+  await pipeline.patch(JOIN_CALLER, { ...target, name }, { type: "merge", body: object });
 }
 
 export async function updateHost(pipeline: RequestPipeline, host: string, data: Partial<HostData>): Promise<void> {

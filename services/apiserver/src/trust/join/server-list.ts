@@ -7,7 +7,7 @@ import {
   type Resource,
   formatMicroTime,
 } from "@trireme/api";
-import { type Clock, errorFrom, hasCode, untilNextPeriod } from "@trireme/base";
+import { type Clock, errorFrom, ignoring, untilNextPeriod } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { deepEqual } from "../../registry/equality.ts";
@@ -100,13 +100,10 @@ export class ServerList {
       leaseDurationSeconds: Math.ceil(NOT_READY_AFTER_MS / 1000),
       renewTime: formatMicroTime(clock.now()),
     };
-    try {
-      await pipeline.patch(JOIN_CALLER, { ...target, name: lease }, { type: "merge", body: { spec } });
-    } catch (thrown) {
-      if (!hasCode(thrown, "NotFound")) throw thrown;
-      const metadata = { name: lease, namespace: NAMESPACE, labels: LEASE_LABELS };
-      await pipeline.create(JOIN_CALLER, target, { metadata, spec } as Lease, {});
-    }
+    const renewal = pipeline.patch(JOIN_CALLER, { ...target, name: lease }, { type: "merge", body: { spec } });
+    if (await ignoring("NotFound", renewal)) return;
+    const metadata = { name: lease, namespace: NAMESPACE, labels: LEASE_LABELS };
+    await pipeline.create(JOIN_CALLER, target, { metadata, spec } as Lease, {});
   }
 
   private async reconcile(): Promise<void> {

@@ -1,5 +1,5 @@
 import { CLUSTERROLES, type ClusterRole, aggregatedRules, splitKey } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import { canonical } from "../../shared/canonical.ts";
 import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
@@ -32,15 +32,11 @@ export class AggregationController implements ReconcilerSpec {
     if (role === undefined || role.metadata.deletionTimestamp !== undefined) return;
     const rules = aggregatedRules(role, this.context.caches.clusterRoles.list());
     if (rules === undefined || canonical(rules) === canonical(role.rules ?? [])) return;
-    try {
-      const written = await this.context.client
-        .resource<ClusterRole>(CLUSTERROLES)
-        .update(withKind(CLUSTERROLES, { ...role, rules }));
-      this.expectations.wrote(key, this.context.caches.clusterRoles, written);
-      this.context.log.info("updated aggregated cluster role", { key: name, rules: rules.length });
-    } catch (thrown) {
-      // The watch event for the conflicting write requeues the key.
-      if (!hasCode(thrown, "Conflict") && !hasCode(thrown, "NotFound")) throw thrown;
-    }
+    const roles = this.context.client.resource<ClusterRole>(CLUSTERROLES);
+    const written = await ignoring(["Conflict", "NotFound"], roles.update(withKind(CLUSTERROLES, { ...role, rules })));
+    // The watch event for the conflicting write requeues the key.
+    if (written === undefined) return;
+    this.expectations.wrote(key, this.context.caches.clusterRoles, written);
+    this.context.log.info("updated aggregated cluster role", { key: name, rules: rules.length });
   }
 }

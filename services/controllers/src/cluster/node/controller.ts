@@ -14,7 +14,7 @@ import {
   isPodTerminal,
   splitKey,
 } from "@trireme/api";
-import { RunningClock, errorFrom, hasCode, ignoring } from "@trireme/base";
+import { RunningClock, errorFrom, ignoring } from "@trireme/base";
 import { ALL, type Bus, heartbeatCodec, nodeOfSubject } from "@trireme/bus";
 import type { CachedResource } from "@trireme/controller";
 import { isAgentRestarting } from "@trireme/extensions";
@@ -204,14 +204,8 @@ export class NodeController implements ReconcilerSpec {
   private async markUnready({ pod, condition }: Extract<NodeAction, { type: "unready" }>): Promise<void> {
     const { name, namespace, uid, resourceVersion } = pod.metadata;
     const body = { metadata: { uid, resourceVersion }, status: { conditions: [condition] } };
-    try {
-      await this.context.client
-        .resource<Pod>(PODS, namespace)
-        .patch(name, { type: "strategic", subresource: "status", body });
-    } catch (thrown) {
-      if (hasCode(thrown, "NotFound")) return;
-      throw thrown;
-    }
+    const pods = this.context.client.resource<Pod>(PODS, namespace);
+    if (!(await ignoring("NotFound", pods.patch(name, { type: "strategic", subresource: "status", body })))) return;
     this.context.events.warning(withKind(PODS, pod), "NodeNotReady", "Node is not ready");
   }
 
@@ -272,13 +266,9 @@ export class NodeController implements ReconcilerSpec {
     if (wait > 0) return { requeueAfterMs: wait };
     const actions = decideStranded(pods, (pod) => volumeFenceIn(this.context.caches, pod));
     if (actions.length === 0 || !this.freshness.allows(key, this.storageBehind(actions))) return;
-    try {
-      await this.context.client.resource<Node>(NODES).get(name);
-      // The node exists but is not in the cache yet.
-      return { requeueAfterMs: DELETE_STRANDED_AFTER_MS };
-    } catch (thrown) {
-      if (!hasCode(thrown, "NotFound")) throw thrown;
-    }
+    const node = await ignoring("NotFound", this.context.client.resource<Node>(NODES).get(name));
+    // The node exists but is not in the cache yet.
+    if (node !== undefined) return { requeueAfterMs: DELETE_STRANDED_AFTER_MS };
     this.context.log.info("deleting pods of removed node", { node: name, pods: actions.length });
     const [failure] = await inParallel(actions, async (action) => {
       if (action.type === "evict") await this.evict(action.pod);
@@ -291,12 +281,9 @@ export class NodeController implements ReconcilerSpec {
     pod: Pod,
     options: { gracePeriodSeconds?: number; preconditions?: { uid: string } },
   ): Promise<void> {
-    try {
-      await this.context.client.resource<Pod>(PODS, pod.metadata.namespace).delete(pod.metadata.name, options);
-    } catch (thrown) {
-      // Already deleted or recreated.
-      if (!hasCode(thrown, "NotFound") && !hasCode(thrown, "Conflict")) throw thrown;
-    }
+    const pods = this.context.client.resource<Pod>(PODS, pod.metadata.namespace);
+    // The pod may already be deleted or recreated.
+    await ignoring(["NotFound", "Conflict"], pods.delete(pod.metadata.name, options));
   }
 
   /** Records when each NoExecute taint was first observed. */

@@ -94,9 +94,7 @@ function maintainInNamespaces<T extends KubeObject>(
       log.info("restored object", { resource: resource.resource, key: `${namespace}/${object}` });
     } catch (thrown) {
       // The object was written concurrently, or the namespace is terminating. An event requeues the key if necessary.
-      if (["AlreadyExists", "Conflict", "NotFound", "Forbidden"].some((code) => hasCode(thrown, code as "NotFound")))
-        return;
-      throw thrown;
+      if (!hasCode(thrown, ["AlreadyExists", "Conflict", "NotFound", "Forbidden"])) throw thrown;
     }
   }
 

@@ -1,5 +1,5 @@
 import { JOBS, type Job, type JobCondition, type Pod } from "@trireme/api";
-import { hasCode } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import type { ControllerContext } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
 import { inParallel } from "../../shared/parallel.ts";
@@ -33,14 +33,9 @@ export class JobController extends PodController<Job> {
   }
 
   private async expire({ metadata: { name, namespace, uid } }: Job): Promise<void> {
-    try {
-      const preconditions = uid === undefined ? {} : { uid };
-      await this.context.client
-        .resource<Job>(JOBS, namespace)
-        .delete(name, { preconditions, propagationPolicy: "Background" });
-    } catch (thrown) {
-      if (!hasCode(thrown, "NotFound") && !hasCode(thrown, "Conflict")) throw thrown;
-    }
+    const preconditions = uid === undefined ? {} : { uid };
+    const jobs = this.context.client.resource<Job>(JOBS, namespace);
+    await ignoring(["NotFound", "Conflict"], jobs.delete(name, { preconditions, propagationPolicy: "Background" }));
   }
 
   /** Emits events when the Job completes, fails, or is suspended or resumed. */

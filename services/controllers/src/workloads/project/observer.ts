@@ -203,7 +203,7 @@ export class Observer {
   /** Returns the reason if the Secret is rejected, as by a quota. */
   private write(version: ProjectVersion): Promise<VersionSource | string> {
     return writeVersion(this.store, version).catch((thrown: unknown) => {
-      if (!REJECTIONS.some((code) => hasCode(thrown, code))) throw thrown;
+      if (!hasCode(thrown, REJECTIONS)) throw thrown;
       return errorFrom(thrown).message;
     });
   }

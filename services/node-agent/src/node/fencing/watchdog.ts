@@ -1,7 +1,7 @@
 // oxlint-disable-next-line no-restricted-imports -- sets the time of a file before it appears
 import { existsSync, readFileSync, renameSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { constants, setPriority, uptime } from "node:os";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, ignoringSync } from "@trireme/base";
 import { startProgram, tryProgramSync } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 
@@ -98,10 +98,5 @@ export class Watchdog {
 }
 
 function read(file: string): string {
-  try {
-    return readFileSync(file, "utf8");
-  } catch (thrown) {
-    if (["ENOENT", "ESRCH"].includes((thrown as NodeJS.ErrnoException).code ?? "")) return "";
-    throw thrown;
-  }
+  return ignoringSync(["ENOENT", "ESRCH"], () => readFileSync(file, "utf8")) ?? "";
 }

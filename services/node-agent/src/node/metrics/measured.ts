@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import type { Pod } from "@trireme/api";
+import { hasCode } from "@trireme/base";
 import { containerCgroup } from "../../runtime/pod-cgroups.ts";
 import type { RunningContainer, RuntimeIndex } from "../../runtime/runtime-index.ts";
 import { type CgroupRoots, findCgroupRoots } from "../../runtime/usage/cgroup-files.ts";
@@ -76,8 +77,7 @@ export function podInterfaces(roots: CgroupRoots, group: string): InterfaceCount
     if (pid === undefined || pid === "") return [];
     return parseNetDev(readFileSync(`/proc/${pid}/net/dev`, "utf8"));
   } catch (thrown) {
-    const { code } = thrown as NodeJS.ErrnoException;
-    if (code === "ENOENT" || code === "ESRCH" || code === "ENODEV" || code === "EINVAL") return [];
+    if (hasCode(thrown, ["ENOENT", "ESRCH", "ENODEV", "EINVAL"])) return [];
     throw thrown;
   }
 }

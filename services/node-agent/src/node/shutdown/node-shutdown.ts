@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import type { Node, Pod } from "@trireme/api";
-import { type Clock, untilNextPeriod } from "@trireme/base";
+import { type Clock, ignoringSync, untilNextPeriod } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { EndFact } from "../../model/facts.ts";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
@@ -73,11 +73,6 @@ export class NodeShutdown {
   private readFile(): number | undefined {
     // The file is almost always absent, and creating an error costs more than the whole check.
     if (!existsSync(this.options.file!)) return undefined;
-    try {
-      return Number.parseInt(readFileSync(this.options.file!, "utf8"), 10) || 0;
-    } catch (thrown) {
-      if ((thrown as NodeJS.ErrnoException).code === "ENOENT") return undefined;
-      throw thrown;
-    }
+    return ignoringSync("ENOENT", () => Number.parseInt(readFileSync(this.options.file!, "utf8"), 10) || 0);
   }
 }

@@ -1,5 +1,5 @@
 import { type Hash, createHash } from "node:crypto";
-import { type Clock, TriremeError, hasCode } from "@trireme/base";
+import { type Clock, TriremeError, ignoring } from "@trireme/base";
 import type { ContentStore } from "@trireme/cri";
 import { projectOfImage } from "@trireme/extensions";
 import { BlobUploads } from "./blob-uploads.ts";
@@ -107,10 +107,8 @@ export class ProjectUploads {
     if (offset + data.length > size) throw new TriremeError("BadRequest", `${digest} exceeds its announced size`);
     upload.isWriting = true;
     try {
-      await uploads.append({ digest, lease, offset, size, data }).catch((thrown: unknown) => {
-        // Another namespace has stored the blob meanwhile, or the digest differs, which is reported below.
-        if (!hasCode(thrown, "AlreadyExists") && !hasCode(thrown, "Conflict")) throw thrown;
-      });
+      // Another namespace may have stored the blob meanwhile. A digest that differs is reported below.
+      await ignoring(["AlreadyExists", "Conflict"], uploads.append({ digest, lease, offset, size, data }));
       upload.hash.update(data);
       upload.offset += data.length;
       if (upload.offset < size) return upload.offset;

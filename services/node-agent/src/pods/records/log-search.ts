@@ -1,4 +1,5 @@
 import { type FileHandle, open } from "node:fs/promises";
+import { ignoring } from "@trireme/base";
 import { type LogLine, MAX_RECORD_BYTES } from "@trireme/history";
 import { parseLogLine } from "../../runtime/logs/cri-log.ts";
 
@@ -115,11 +116,8 @@ async function* chunksBackwards(file: LogFile, isCancelled: () => boolean): Asyn
 
 async function openFirst(paths: LogFile): Promise<FileHandle | undefined> {
   for (const path of paths) {
-    try {
-      return await open(path, "r");
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
-    }
+    const file = await ignoring("ENOENT", open(path, "r"));
+    if (file !== undefined) return file;
   }
   return undefined;
 }

@@ -1,7 +1,7 @@
 import type { Pod, PodStatus } from "@trireme/api";
 import { PODS } from "@trireme/api";
-import { type Clock, backoffDelay, sleepOn } from "@trireme/base";
-import { errorFrom, hasCode } from "@trireme/base";
+import { type Clock, backoffDelay, ignoring, sleepOn } from "@trireme/base";
+import { hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
@@ -99,12 +99,8 @@ export class StatusWriter implements StatusSink {
     }
     this.delete(uid ?? "");
     const pods = this.options.client.resource<Pod>(PODS, namespace);
-    try {
-      const preconditions = uid === undefined ? {} : { preconditions: { uid } };
-      await pods.delete(name, { gracePeriodSeconds: 0, ...preconditions });
-    } catch (error) {
-      if (!hasCode(error, "NotFound") && !hasCode(error, "Conflict")) throw errorFrom(error);
-    }
+    const preconditions = uid === undefined ? {} : { preconditions: { uid } };
+    await ignoring(["NotFound", "Conflict"], pods.delete(name, { gracePeriodSeconds: 0, ...preconditions }));
   }
 
   delete(uid: string): void {

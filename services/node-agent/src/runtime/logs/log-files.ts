@@ -1,5 +1,6 @@
 import { mkdir, readdir, rm, stat, symlink } from "node:fs/promises";
 import { dirname, join, relative } from "node:path";
+import { hasCode, ignoring } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { ContainerFact, RuntimePod } from "../../model/facts.ts";
 import type { PodHost } from "../pod-host.ts";
@@ -42,7 +43,7 @@ export class LogFiles {
       await mkdir(linkRoot, { recursive: true });
       await symlink(relative(linkRoot, this.pathOf(pod, container)), join(linkRoot, `${stem}.log`));
     } catch (error) {
-      if (!hasErrno(error, "EEXIST")) log.warn("failed to link container log", { pod: pod.name, err: error });
+      if (!hasCode(error, "EEXIST")) log.warn("failed to link container log", { pod: pod.name, err: error });
     }
   }
 
@@ -65,17 +66,12 @@ export class LogFiles {
     const { linkRoot } = this.options;
     for (const name of await namesIn(linkRoot)) {
       const link = join(linkRoot, name);
-      await stat(link).catch((error: unknown) => (hasErrno(error, "ENOENT") ? rm(link, { force: true }) : undefined));
+      await stat(link).catch((error: unknown) => (hasCode(error, "ENOENT") ? rm(link, { force: true }) : undefined));
     }
   }
 }
 
-const hasErrno = (error: unknown, code: string): boolean => (error as NodeJS.ErrnoException).code === code;
-
 /** Returns the names in a directory, or none if it does not exist. */
-export function namesIn(dir: string): Promise<string[]> {
-  return readdir(dir).catch((error: unknown) => {
-    if (!hasErrno(error, "ENOENT")) throw error;
-    return [];
-  });
+export async function namesIn(dir: string): Promise<string[]> {
+  return (await ignoring("ENOENT", readdir(dir))) ?? [];
 }

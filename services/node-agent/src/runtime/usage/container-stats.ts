@@ -1,5 +1,6 @@
 import { readFileSync, readlinkSync } from "node:fs";
 import { basename } from "node:path";
+import { ignoringSync } from "@trireme/base";
 import { type CgroupRoots, type Controller, workingSet } from "./cgroup-files.ts";
 
 /** Total reads and writes of one block device. */
@@ -28,14 +29,8 @@ export function readContainerStats(roots: CgroupRoots, group: string): Container
   const read: Read = (controller, file) => {
     const root = roots.of(controller);
     if (root === undefined) return undefined;
-    try {
-      return readFileSync(`${root}${group}/${file}`, "utf8");
-    } catch (thrown) {
-      // The container exited after it was listed, or the kernel does not have the file.
-      const { code } = thrown as NodeJS.ErrnoException;
-      if (code === "ENOENT" || code === "ENODEV" || code === "EOPNOTSUPP") return undefined;
-      throw thrown;
-    }
+    // The container may have exited after it was listed, and the kernel may lack the file.
+    return ignoringSync(["ENOENT", "ENODEV", "EOPNOTSUPP"], () => readFileSync(`${root}${group}/${file}`, "utf8"));
   };
   return roots.version === 1 ? readV1(read) : readV2(read);
 }

@@ -9,7 +9,7 @@ import {
   isMultiNode,
   parseCronSchedule,
 } from "@trireme/api";
-import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode, reasonOf } from "@trireme/base";
+import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode, ignoring, reasonOf } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { EventDetails, EventRecorder, Informer } from "@trireme/controller";
 import {
@@ -351,12 +351,9 @@ export class VolumeBackups {
 
   private async annotate({ metadata: { name, uid } }: PersistentVolume, annotations: object): Promise<void> {
     const body = { metadata: { uid, annotations } };
-    try {
-      const api = this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
-      this.written.set(name, await api.patch(name, { type: "merge", body }));
-    } catch (error) {
-      if (!hasCode(error, "NotFound")) throw error;
-    }
+    const api = this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+    const written = await ignoring("NotFound", api.patch(name, { type: "merge", body }));
+    if (written !== undefined) this.written.set(name, written);
   }
 }
 

@@ -1,7 +1,7 @@
 // oxlint-disable-next-line no-restricted-imports -- replaces a symbolic link
 import { chmod, chown, lstat, mkdir, readFile, readdir, rename, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { dirname, join, normalize } from "node:path";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, ignoring } from "@trireme/base";
 import type { ProjectedFile } from "./payload.ts";
 
 const DATA = "..data";
@@ -46,9 +46,7 @@ export async function writeAtomically(
   await rename(link, join(dir, DATA));
   const tops = new Set([...wanted.keys()].map((path) => path.split("/")[0]!));
   for (const name of tops) {
-    await symlink(join(DATA, name), join(dir, name)).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== "EEXIST") throw error;
-    });
+    await ignoring("EEXIST", symlink(join(DATA, name), join(dir, name)));
   }
   for (const entry of await readdir(dir)) {
     const stale = entry.startsWith("..") ? entry !== DATA && entry !== version : !tops.has(entry);

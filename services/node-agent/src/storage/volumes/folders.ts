@@ -2,7 +2,7 @@
 import { type FileHandle, readlink, realpath, writeFile } from "node:fs/promises";
 import { basename, dirname, join, relative } from "node:path";
 import type { PersistentVolume } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, ignoring } from "@trireme/base";
 import { MAX_LINKS, childOf, openInside } from "./safe-path.ts";
 
 export interface Folder {
@@ -29,9 +29,7 @@ export async function resolveFolder(wanted: string, volumes: readonly Persistent
   let path = "/";
   while (parts.length > 0) {
     const next = join(path, parts.shift()!);
-    const target = await readlink(next).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== "EINVAL" && error.code !== "ENOENT") throw error;
-    });
+    const target = await ignoring(["EINVAL", "ENOENT"], readlink(next));
     if (target === undefined) {
       path = next;
       continue;
@@ -62,9 +60,7 @@ export async function openFolder({ path, outer = "/" }: Folder, make?: { readonl
 export async function createFile({ path, outer }: Folder): Promise<void> {
   const parent = await openFolder({ path: dirname(path), outer });
   try {
-    await writeFile(childOf(parent, basename(path)), "", { flag: "wx", mode: 0o644 });
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
+    await ignoring("EEXIST", writeFile(childOf(parent, basename(path)), "", { flag: "wx", mode: 0o644 }));
   } finally {
     await parent.close();
   }

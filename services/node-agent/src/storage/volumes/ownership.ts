@@ -2,7 +2,7 @@ import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { chmod, chown, lchown, open, readdir } from "node:fs/promises";
 import type { Pod } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, ignoring } from "@trireme/base";
 import { MAX_LEVELS, childOf } from "./safe-path.ts";
 
 const SETGID = 0o2000;
@@ -43,14 +43,9 @@ async function giveTree(directory: FileHandle, gid: number, readOnly: boolean, l
   }
   for (const name of await readdir(`/proc/self/fd/${directory.fd}`)) {
     const at = childOf(directory, name);
-    let child: FileHandle;
-    try {
-      child = await open(at, O_PATH | constants.O_NOFOLLOW);
-    } catch (error) {
-      // The file was deleted concurrently.
-      if ((error as NodeJS.ErrnoException).code === "ENOENT") continue;
-      throw error;
-    }
+    const child = await ignoring("ENOENT", open(at, O_PATH | constants.O_NOFOLLOW));
+    // The file was deleted concurrently.
+    if (child === undefined) continue;
     try {
       const found = await child.stat();
       if (found.isSymbolicLink()) await lchown(at, found.uid, gid);

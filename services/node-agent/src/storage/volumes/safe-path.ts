@@ -1,7 +1,7 @@
 import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { chmod, lstat, mkdir, open, readlink } from "node:fs/promises";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, ignoring } from "@trireme/base";
 
 /** The Linux O_PATH flag, which Node does not export. Opening a pipe or device with it has no side effects. */
 const O_PATH = 0o10000000;
@@ -34,15 +34,10 @@ export async function openInside(root: string, path: string, make?: { readonly m
         continue;
       }
       const at = childOf(stack.at(-1)!, part);
-      const found = await lstat(at).catch((error: NodeJS.ErrnoException) => {
-        if (error.code === "ENOENT") return undefined;
-        throw error;
-      });
+      const found = await ignoring("ENOENT", lstat(at));
       if (found === undefined) {
         if (make === undefined) throw new TriremeError("NotFound", `path "${path}" does not exist in its volume`);
-        await mkdir(at, { mode: make.mode }).catch((error: NodeJS.ErrnoException) => {
-          if (error.code !== "EEXIST") throw error;
-        });
+        await ignoring("EEXIST", mkdir(at, { mode: make.mode }));
         isNew = true;
         parts.unshift(part);
         continue;

@@ -1,7 +1,7 @@
 import type { Dirent, Stats } from "node:fs";
 import { opendir, stat } from "node:fs/promises";
 import { join, relative } from "node:path";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, ignoring } from "@trireme/base";
 
 /** Sockets lie near the top of a folder, so the search goes level by level, and ends after this many entries. */
 const MAX_ENTRIES = 20_000;
@@ -21,9 +21,7 @@ export async function checkHasOnlyFiles(root: string): Promise<void> {
   visit(root, await stat(root));
   let left = MAX_ENTRIES;
   for (const folder of folders) {
-    const entries = await opendir(folder).catch((thrown: NodeJS.ErrnoException) => {
-      if (thrown.code !== "ENOENT") throw thrown;
-    });
+    const entries = await ignoring("ENOENT", opendir(folder));
     for await (const entry of entries ?? []) {
       if (left-- === 0) return;
       visit(join(folder, entry.name), entry);
