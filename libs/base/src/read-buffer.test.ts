@@ -1,5 +1,7 @@
+import { Readable } from "node:stream";
 import { expect, it } from "vitest";
 import { ReadBuffer, createPrng } from "./index.ts";
+import { readAtMost } from "./read-buffer.ts";
 
 it("returns each byte once and in order, and does not overwrite those that it has returned", () => {
   const random = createPrng(1);
@@ -18,4 +20,10 @@ it("copies a message that arrives byte by byte only a few times", () => {
   const buffer = new ReadBuffer();
   const copies = new Set(Array.from({ length: 65_536 }, () => buffer.append(Buffer.of(1)).buffer));
   expect(copies.size).toBeLessThan(20);
+});
+
+it("readAtMost reads a stream up to its limit, and rejects a longer stream", async () => {
+  const stream = (): Readable => Readable.from([Buffer.from("ab"), Buffer.from("cd")]);
+  expect(String(await readAtMost(stream(), 4))).toBe("abcd");
+  await expect(readAtMost(stream(), 3)).rejects.toThrow("the response is too large");
 });

@@ -1,3 +1,5 @@
+import { TriremeError } from "./error.ts";
+
 const EMPTY = Buffer.alloc(0);
 
 /**
@@ -30,4 +32,20 @@ export class ReadBuffer {
     this.space = this.size === 0 ? EMPTY : this.space.subarray(taken.length);
     return taken;
   }
+}
+
+/** Reads a stream to its end. Throws the error of `tooLarge` once it exceeds `maxBytes`. */
+export async function readAtMost(
+  stream: AsyncIterable<Uint8Array>,
+  maxBytes: number,
+  tooLarge = (): Error => new TriremeError("BadGateway", "the response is too large"),
+): Promise<Buffer> {
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of stream) {
+    size += chunk.length;
+    if (size > maxBytes) throw tooLarge();
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
 }

@@ -1,4 +1,11 @@
-import { type ErrorCause, type ErrorCode, type ErrorDetails, TriremeError, isRecord } from "@trireme/base";
+import {
+  type ErrorCause,
+  type ErrorCode,
+  type ErrorDetails,
+  TriremeError,
+  isRecord,
+  tryParseJson,
+} from "@trireme/base";
 
 /** Status reasons that map directly to an {@link ErrorCode}. */
 const REASONS: ReadonlySet<string> = new Set<ErrorCode>([
@@ -99,12 +106,8 @@ export function errorFromStatus(value: unknown, httpStatus: number): TriremeErro
 
 /** Converts a 4xx or 5xx response to an error. If the body is not a Status, the message quotes it. */
 export function errorFromResponse(httpStatus: number, body: Buffer): TriremeError {
-  let parsed: unknown;
-  try {
-    parsed = JSON.parse(body.toString("utf8"));
-  } catch {
-    const quote = body.toString("utf8", 0, MAX_QUOTE).trim();
-    return errorFromStatus({ message: `the server returned status ${httpStatus}: ${quote}` }, httpStatus);
-  }
-  return errorFromStatus(parsed, httpStatus);
+  const parsed = tryParseJson(body.toString("utf8"));
+  if (parsed !== undefined) return errorFromStatus(parsed, httpStatus);
+  const quote = body.toString("utf8", 0, MAX_QUOTE).trim();
+  return errorFromStatus({ message: `the server returned status ${httpStatus}: ${quote}` }, httpStatus);
 }

@@ -5,7 +5,7 @@ import { type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders, cre
 import { Agent, type RequestOptions, request } from "node:https";
 import type { AddressInfo } from "node:net";
 import type { ConnectionOptions } from "node:tls";
-import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { TriremeError, errorFrom, hasCode, readAtMost } from "@trireme/base";
 import { errorFromResponse } from "@trireme/client";
 import { REPOSITORIES_PATH, isPeerPath } from "@trireme/extensions";
 import { Repository, type RepositoryOptions, type Snapshot } from "./restic.ts";
@@ -158,7 +158,7 @@ export class Holder {
           const status = answer.statusCode!;
           const relayed = Object.fromEntries(Object.entries(answer.headers).filter(([name]) => RELAYED.includes(name)));
           if (status >= 300 && status !== 404)
-            bodyOf(answer).then((body) => fail(errorFromResponse(status, body)), fail);
+            readAtMost(answer, MAX_RESPONSE_BYTES).then((body) => fail(errorFromResponse(status, body)), fail);
           else answer.on("error", fail).pipe(response.writeHead(Math.max(status, 200), relayed));
         });
     });
@@ -186,7 +186,7 @@ export class Holder {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       outgoing.on("error", reject).once("response", resolve).end();
     });
-    const body = await bodyOf(response);
+    const body = await readAtMost(response, MAX_RESPONSE_BYTES);
     if (response.statusCode !== 200) throw errorFromResponse(response.statusCode!, body);
     return JSON.parse(body.toString()) as T;
   }
@@ -195,15 +195,4 @@ export class Holder {
     const outgoing = request({ ...this.target, timeout: IDLE_MS, ...options, path: REPOSITORIES_PATH + path });
     return outgoing.on("timeout", () => outgoing.destroy(new TriremeError("Timeout", "its agent does not respond")));
   }
-}
-
-async function bodyOf(response: IncomingMessage): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    if (size > MAX_RESPONSE_BYTES) throw new TriremeError("BadGateway", "the response is too large");
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
 }

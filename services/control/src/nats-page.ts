@@ -1,4 +1,5 @@
 import { get } from "node:http";
+import { tryParseJson } from "@trireme/base";
 import { Exposition, type Page } from "@trireme/telemetry";
 
 /** Timeout for `/varz`. It is local and served from memory, so a slower response means that NATS is hung. */
@@ -59,14 +60,8 @@ function readVarz(host: string, port: number): Promise<Varz | undefined> {
         if (text.length > MAX_BYTES) request.destroy();
       });
       response.on("error", () => resolve(undefined));
-      response.on("end", () => {
-        try {
-          resolve(response.statusCode === 200 ? (JSON.parse(text) as Varz) : undefined);
-        } catch {
-          // A server that is shutting down may truncate its response. Report it as down.
-          resolve(undefined);
-        }
-      });
+      // A server that is shutting down may truncate its response. Report it as down.
+      response.on("end", () => resolve(response.statusCode === 200 ? (tryParseJson(text) as Varz) : undefined));
     });
     const timer = setTimeout(() => request.destroy(), TIMEOUT_MS);
     request.on("error", () => resolve(undefined));

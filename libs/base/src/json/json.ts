@@ -57,6 +57,15 @@ export function parseJson(text: string): unknown {
   return root.value;
 }
 
+/** Returns undefined if `text` is not JSON. */
+export function tryParseJson(text: string, parse: (text: string) => unknown = JSON.parse): unknown {
+  try {
+    return parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
 /** The number of digits of 2^53. */
 const LONG_DIGITS = 16;
 

@@ -1,6 +1,6 @@
 /** The versions of the images that a project uses. */
 import type { ConfigMap } from "@trireme/api";
-import { isRecord } from "@trireme/base";
+import { isRecord, tryParseJson } from "@trireme/base";
 import { type InspectedImage, isImageName } from "@trireme/extensions";
 import type { ImageHealthcheck, ImageInfo, ServiceImage } from "../conversion.ts";
 import { resolvePath } from "../files.ts";
@@ -26,14 +26,8 @@ export function isPin(value: unknown): value is Pin {
 
 /** Returns the pins in the ConfigMap {@link PULLED}. */
 export function pulledPins(found: ConfigMap | undefined): Pin[] {
-  return Object.values(found?.data ?? {}).flatMap((text) => {
-    try {
-      return [JSON.parse(text) as unknown].filter(isPin);
-    } catch {
-      // Not written by `tri pull`. The next apply deletes it.
-      return [];
-    }
-  });
+  // Other values were not written by `tri pull`. The next apply deletes them.
+  return Object.values(found?.data ?? {}).flatMap((text) => [tryParseJson(text)].filter(isPin));
 }
 
 /** Returns the versions that a project has used or pulled, by image name. Later ones take precedence. */

@@ -13,7 +13,7 @@ import {
   VOLUME_REPLACEMENT,
   findCondition,
 } from "@trireme/api";
-import { type ErrorReason, parseReason } from "@trireme/base";
+import { type ErrorReason, parseReason, tryParseJson } from "@trireme/base";
 import { backupNodeOf } from "./driver-volumes.ts";
 
 /** Claim condition. The reason is the ErrorReason of a failed request, and the message is its id. */
@@ -100,11 +100,8 @@ export interface PhaseReport extends PhaseResult, Pick<Replacement, "id" | "phas
 
 function parsed<T>({ metadata }: KubeObject, key: string): T | undefined {
   const text = metadata.annotations?.[key];
-  try {
-    return text === undefined ? undefined : ((JSON.parse(text) as T | null) ?? undefined);
-  } catch {
-    return undefined; // The controller rejects a malformed request.
-  }
+  // The controller rejects a malformed request.
+  return text === undefined ? undefined : ((tryParseJson(text) as T | null) ?? undefined);
 }
 
 const isName = (text: unknown): boolean => typeof text === "string" && /^[a-z0-9][a-z0-9.-]{0,252}$/.test(text);

@@ -1,4 +1,5 @@
 import { BACKUP_FOLDER, type PersistentVolume, VOLUME_HAS_DATA, VOLUME_TASK, VOLUME_TASK_DONE } from "@trireme/api";
+import { tryParseJson } from "@trireme/base";
 import { activeReplacementOf, phaseRule, replacementOf } from "./replacement.ts";
 import { snapshotsOf } from "./snapshots.ts";
 import { isDriverVolume } from "./driver-volumes.ts";
@@ -17,12 +18,8 @@ export const backupTask = (request = ""): string => `backup ${request}`;
 
 /** Parses a hook command, either a JSON array or a shell command line, into argv. */
 export function hookCommand(text: string): readonly string[] {
-  try {
-    const parsed: unknown = JSON.parse(text);
-    if (Array.isArray(parsed) && parsed.every((one) => typeof one === "string")) return parsed;
-  } catch {
-    // Not JSON: treat it as a shell command line.
-  }
+  const parsed = tryParseJson(text);
+  if (Array.isArray(parsed) && parsed.every((one) => typeof one === "string")) return parsed;
   return ["/bin/sh", "-c", text];
 }
 

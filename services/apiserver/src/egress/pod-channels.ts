@@ -1,4 +1,4 @@
-import { TriremeError } from "@trireme/base";
+import { TriremeError, tryParseJson } from "@trireme/base";
 import type { TunnelResponse, TunnelStreams } from "@trireme/proto/trireme/node/v1/node";
 import type { Tunnel } from "./pod-streams.ts";
 import { SpdyClient } from "./spdy-client.ts";
@@ -108,7 +108,8 @@ export class PodChannels {
       }
       status += data?.toString() ?? "";
       // The runtime sends the Status after all output.
-      if (data !== undefined && !isComplete(status)) continue;
+      // The Status is complete once it parses.
+      if (data !== undefined && tryParseJson(status) === undefined) continue;
       yield { channel, data: Buffer.from(status) };
       return;
     }
@@ -148,16 +149,6 @@ export class PodChannels {
     } catch (cause) {
       throw connectionLost(cause);
     }
-  }
-}
-
-/** Whether the Status has been received in full, i.e. parses as JSON. */
-function isComplete(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
   }
 }
 

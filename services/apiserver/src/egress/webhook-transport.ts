@@ -6,7 +6,7 @@ import { type LookupFunction, isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
 import { type ConversionWebhook, type Resource, SERVICES, type Service, isUnicastIpv4, parseIpv4 } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, readAtMost } from "@trireme/base";
 import type { ObjectStore } from "../registry/object-store.ts";
 import { type Dialer, secure } from "./dialer.ts";
 import type { Endpoints } from "./endpoints.ts";
@@ -92,14 +92,7 @@ async function exchange(request: ClientRequest, body: string): Promise<string> {
     request.destroy();
     throw new TriremeError("BadGateway", `the server responded with status ${response.statusCode}`);
   }
-  const pieces: Buffer[] = [];
-  let size = 0;
-  for await (const piece of response as AsyncIterable<Buffer>) {
-    size += piece.length;
-    if (size > MAX_RESPONSE_BYTES) throw new TriremeError("BadGateway", "the response is too large");
-    pieces.push(piece);
-  }
-  return Buffer.concat(pieces).toString();
+  return (await readAtMost(response, MAX_RESPONSE_BYTES)).toString();
 }
 
 /** Rejects addresses that are local to this server, such as the cloud metadata service, to prevent SSRF. */

@@ -1,7 +1,7 @@
 import type { Readable } from "node:stream";
 import type { RepeatedKeys } from "@trireme/api";
 import { decodeProtobuf } from "@trireme/api-machinery";
-import { TriremeError, parseJson, systemClock } from "@trireme/base";
+import { TriremeError, parseJson, systemClock, tryParseJson } from "@trireme/base";
 import { TimeSlice } from "@trireme/overload";
 import { type User, flowOf } from "../request/user.ts";
 import { parseYaml } from "../yaml/yaml-thread.ts";
@@ -151,13 +151,8 @@ function parseJsonBody(text: string): ParsedBody {
 
 /** Returns undefined if the text is not JSON. */
 function jsonIn(text: string): ParsedBody | undefined {
-  let value: unknown;
-  try {
-    value = parseJson(text);
-  } catch {
-    return undefined;
-  }
-  return { value, repeated: { fields: repeatedJsonKeys(text) } };
+  const value = tryParseJson(text, parseJson);
+  return value === undefined ? undefined : { value, repeated: { fields: repeatedJsonKeys(text) } };
 }
 
 function tooLarge(maxBytes: number): TriremeError {

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { statusOf } from "@trireme/api";
-import { type Clock, TriremeError, errorFrom } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, tryParseJson } from "@trireme/base";
 import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest } from "@trireme/extensions";
 import type { InFlightLimits, RequestPacer } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
@@ -216,12 +216,7 @@ function formatOf({ table, dropManagedFields }: Start): Format {
 
 /** Returns undefined for a malformed message. */
 function parseRequest(text: string): WatchRequest | undefined {
-  let value: Partial<Start & { readonly stop: unknown }> | null;
-  try {
-    value = JSON.parse(text) as typeof value;
-  } catch {
-    return undefined;
-  }
+  const value = tryParseJson(text) as Partial<Start & { readonly stop: unknown }> | null | undefined;
   const { id = 0, path, stop } = value ?? {};
   if (!Number.isSafeInteger(id) || id <= 0) return undefined;
   if (stop === true) return { id, stop };

@@ -1,4 +1,5 @@
 /** Converts the error output of ssh and of remote commands to problems. */
+import { tryParseJson } from "@trireme/base";
 import { CATALOGUE, type ErrorId } from "../errors/catalogue.ts";
 import type { Problem } from "../errors/problem.ts";
 
@@ -40,11 +41,8 @@ export function remoteMessages(machine: string, stderr: string) {
 }
 
 function parseEvent(line: string): Partial<Record<string, string>> {
-  try {
-    return line.startsWith('{"type":') ? (JSON.parse(line) as Record<string, string>) : {};
-  } catch {
-    return {}; // A truncated line is quoted as text.
-  }
+  // A truncated line is quoted as text.
+  return line.startsWith('{"type":') ? ((tryParseJson(line) ?? {}) as Record<string, string>) : {};
 }
 
 function lastLines(lines: readonly string[]): string {

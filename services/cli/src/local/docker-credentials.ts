@@ -1,7 +1,7 @@
 /** Copies the user's registry credentials from Docker's configuration to the nodes of a local cluster. */
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { homedir } from "node:os";
-import { errorFrom } from "@trireme/base";
+import { errorFrom, tryParseJson } from "@trireme/base";
 import { findProgram, isNode, writeIfChanged } from "@trireme/machine";
 import { type RunOptions, tryProgram } from "@trireme/system";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
@@ -108,11 +108,7 @@ async function runHelper(helper: string, registry: string, user: User, warn: War
 }
 
 function parseHelperOutput(text: string): Auths[string] | undefined {
-  try {
-    const { Username: username, Secret: secret } = JSON.parse(text) as { Username?: unknown; Secret?: unknown };
-    if (typeof username !== "string" || typeof secret !== "string") return undefined;
-    return username === "<token>" ? { identitytoken: secret } : { username, password: secret };
-  } catch {
-    return undefined; // Not a JSON object.
-  }
+  const { Username: username, Secret: secret } = (tryParseJson(text) ?? {}) as { Username?: unknown; Secret?: unknown };
+  if (typeof username !== "string" || typeof secret !== "string") return undefined;
+  return username === "<token>" ? { identitytoken: secret } : { username, password: secret };
 }

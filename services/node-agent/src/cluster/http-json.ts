@@ -1,20 +1,12 @@
 /** Request bodies and JSON responses of the agent's HTTPS server. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { HTTP_STATUS, statusOf } from "@trireme/api";
-import { TriremeError, errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom, readAtMost } from "@trireme/base";
 import { MAX_BLOB_PART } from "@trireme/extensions";
 
 export async function readBody(request: IncomingMessage): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    if (size > MAX_BLOB_PART) {
-      throw new TriremeError("RequestEntityTooLarge", `the body must not exceed ${MAX_BLOB_PART} bytes`);
-    }
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
+  const message = `the body must not exceed ${MAX_BLOB_PART} bytes`;
+  return readAtMost(request, MAX_BLOB_PART, () => new TriremeError("RequestEntityTooLarge", message));
 }
 
 export function sendJson(response: ServerResponse, body: object, status = 200): void {

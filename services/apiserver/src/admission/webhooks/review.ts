@@ -1,5 +1,5 @@
 import { HTTP_STATUS, type MutatingWebhook, type ValidatingWebhook } from "@trireme/api";
-import { type ErrorCode, TriremeError, parseJson } from "@trireme/base";
+import { type ErrorCode, TriremeError, parseJson, tryParseJson } from "@trireme/base";
 
 /** A mutating or validating webhook. Only mutating webhooks have a `reinvocationPolicy`. */
 export type Webhook = ValidatingWebhook & Pick<MutatingWebhook, "reinvocationPolicy">;
@@ -38,7 +38,10 @@ export function reviewOf(webhook: Webhook, uid: string, request: object): string
 
 /** Parses the body of a webhook's response. */
 export function resultOf(webhook: Webhook, uid: string, body: string): ReviewResult {
-  const review = parse(body) as { kind?: unknown; apiVersion?: unknown; response?: Response } | null | undefined;
+  const review = tryParseJson(body, parseJson) as
+    | { kind?: unknown; apiVersion?: unknown; response?: Response }
+    | null
+    | undefined;
   const version = versionOf(webhook);
   if (review?.kind !== "AdmissionReview" || review.apiVersion !== version) {
     return { failure: `expected webhook response of ${version}, Kind=AdmissionReview` };
@@ -51,7 +54,7 @@ export function resultOf(webhook: Webhook, uid: string, body: string): ReviewRes
   if ((response.patch ?? "") === "") return { denial: undefined, patch: [], warnings };
   if (response.patchType !== "JSONPatch")
     return { failure: "webhook returned response.patchType other than JSONPatch" };
-  const patch = parse(Buffer.from(String(response.patch), "base64").toString());
+  const patch = tryParseJson(Buffer.from(String(response.patch), "base64").toString(), parseJson);
   return Array.isArray(patch)
     ? { denial: undefined, patch, warnings }
     : { failure: "webhook returned a response.patch that is not a JSON patch" };
@@ -67,12 +70,4 @@ function denialOf(name: string, status: Response["status"]): TriremeError {
     codes.find((one) => HTTP_STATUS[one] === status?.code) ??
     "BadRequest";
   return new TriremeError(code, `admission webhook "${name}" denied the request${reason}`);
-}
-
-function parse(text: string): unknown {
-  try {
-    return parseJson(text);
-  } catch {
-    return undefined;
-  }
 }

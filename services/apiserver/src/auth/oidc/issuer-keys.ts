@@ -2,7 +2,7 @@ import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";
 import type { JwtIssuer } from "@trireme/api-machinery";
-import { type Clock, TriremeError, errorFrom } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, readAtMost } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import { type JSONWebKeySet, type JWTVerifyGetKey, createLocalJWKSet, errors } from "jose";
 
@@ -104,14 +104,8 @@ export class IssuerKeys {
     try {
       const [response] = (await once(request, "response")) as [IncomingMessage];
       if (response.statusCode !== 200) throw new Error(`${url} returned ${response.statusCode}`);
-      const chunks: Buffer[] = [];
-      let bytes = 0;
-      for await (const chunk of response as AsyncIterable<Buffer>) {
-        bytes += chunk.length;
-        if (bytes > MAX_RESPONSE_BYTES) throw new Error(`the response of ${url} is too large`);
-        chunks.push(chunk);
-      }
-      return JSON.parse(Buffer.concat(chunks).toString());
+      const tooLarge = (): Error => new Error(`the response of ${url} is too large`);
+      return JSON.parse((await readAtMost(response, MAX_RESPONSE_BYTES, tooLarge)).toString());
     } finally {
       request.destroy();
     }

@@ -3,7 +3,7 @@
  * confusion attacks that use the public key as an HMAC secret.
  */
 import { type KeyObject, createHash, createPrivateKey, createPublicKey, sign, verify } from "node:crypto";
-import { BoundedMap, TriremeError, isRecord } from "@trireme/base";
+import { BoundedMap, TriremeError, isRecord, tryParseJson } from "@trireme/base";
 
 const ALGORITHM = "ES256";
 /** P-256 signatures in JWTs are two 32-byte numbers, not DER. */
@@ -86,10 +86,6 @@ function encode(value: object): string {
 }
 
 function decode(part: string): Record<string, unknown> | undefined {
-  try {
-    const value: unknown = JSON.parse(Buffer.from(part, "base64url").toString("utf8"));
-    return isRecord(value) ? value : undefined;
-  } catch {
-    return undefined;
-  }
+  const value = tryParseJson(Buffer.from(part, "base64url").toString("utf8"));
+  return isRecord(value) ? value : undefined;
 }

@@ -1,7 +1,7 @@
 /** Matches `imagePullSecrets` credentials to images, as kubelet does. */
 import { createHash } from "node:crypto";
 import type { Secret } from "@trireme/api";
-import { ownValue } from "@trireme/base";
+import { ownValue, tryParseJson } from "@trireme/base";
 import { registryHost, repositoryOf } from "@trireme/extensions";
 
 /** The subset of CRI's AuthConfig that a Docker config file can set. */
@@ -41,7 +41,7 @@ export function keyringEntries(secret: Secret): readonly KeyringEntry[] | undefi
   const isJson = secret.type === "kubernetes.io/dockerconfigjson";
   if (!isJson && secret.type !== "kubernetes.io/dockercfg") return undefined;
   const data = ownValue(secret.data, isJson ? ".dockerconfigjson" : ".dockercfg") ?? "";
-  const file = parseObject(Buffer.from(data, "base64").toString());
+  const file = objectOf(tryParseJson(Buffer.from(data, "base64").toString()));
   const auths = isJson ? objectOf(file?.["auths"]) : file;
   if (auths === undefined) return undefined;
   const { namespace = "", name, uid = "" } = secret.metadata;
@@ -54,7 +54,7 @@ export function keyringEntries(secret: Secret): readonly KeyringEntry[] | undefi
 
 /** Returns the credentials in a Docker config file that match an image; undefined if the file is malformed. */
 export function fileCredentials(text: string, image: string): readonly Credentials[] | undefined {
-  const auths = objectOf(parseObject(text)?.["auths"]);
+  const auths = objectOf(objectOf(tryParseJson(text))?.["auths"]);
   if (auths === undefined) return undefined;
   const entries = Object.entries(auths).map(([address, entry]) => ({ location: locationOf(address), entry }));
   return findCredentials(entries, image).map(({ entry }) => credentialsOf(objectOf(entry) ?? {}));
@@ -69,14 +69,6 @@ export function findCredentials<T extends Pick<KeyringEntry, "location">>(
   const matching = entries.slice(0, MAX_ENTRIES).filter(({ location }) => matchesLocation(location, repository));
   // Reverse lexical order, as in kubelet, so that globs come last.
   return matching.toSorted((a, b) => (a.location === b.location ? 0 : a.location < b.location ? 1 : -1));
-}
-
-function parseObject(text: string): Record<string, unknown> | undefined {
-  try {
-    return objectOf(JSON.parse(text));
-  } catch {
-    return undefined; // Not JSON.
-  }
 }
 
 function objectOf(value: unknown): Record<string, unknown> | undefined {

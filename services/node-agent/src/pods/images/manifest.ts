@@ -1,4 +1,4 @@
-import { TriremeError } from "@trireme/base";
+import { TriremeError, readAtMost } from "@trireme/base";
 import type { ContentStore } from "@trireme/cri";
 
 /** Maximum size of a manifest or configuration, as in containerd. */
@@ -66,12 +66,6 @@ export async function readJsonBlob<T>(store: Pick<ContentStore, "read">, digest:
 
 /** Throws Invalid if the blob exceeds `MAX_JSON_BYTES`. */
 export async function readSmallBlob(store: Pick<ContentStore, "read">, digest: string): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of store.read(digest)) {
-    size += chunk.length;
-    if (size > MAX_JSON_BYTES) throw new TriremeError("Invalid", `${digest} exceeds ${MAX_JSON_BYTES} bytes`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
+  const tooLarge = (): Error => new TriremeError("Invalid", `${digest} exceeds ${MAX_JSON_BYTES} bytes`);
+  return readAtMost(store.read(digest), MAX_JSON_BYTES, tooLarge);
 }

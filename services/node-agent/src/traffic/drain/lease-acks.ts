@@ -1,5 +1,5 @@
 import { APPLIED_SLICES, LEASES, type Lease } from "@trireme/api";
-import { type Clock, errorFrom } from "@trireme/base";
+import { type Clock, errorFrom, tryParseJson } from "@trireme/base";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 import { createInformer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
@@ -89,12 +89,7 @@ export class LeaseAcks {
 
 /** Parses the annotation. Invalid entries are ignored; at worst, a drain times out. */
 export function parseAcks(text: string): Record<string, number> {
-  let parsed: unknown;
-  try {
-    parsed = JSON.parse(text);
-  } catch {
-    return {};
-  }
+  const parsed = tryParseJson(text);
   if (typeof parsed !== "object" || parsed === null) return {};
   return Object.fromEntries(Object.entries(parsed).filter((entry) => Number.isSafeInteger(entry[1])));
 }
