@@ -1,5 +1,14 @@
 import { describe, expect, it, vi } from "vitest";
-import { type Clock, ManualClock, TriremeError, afterIterations, pollUntil, retryUntil } from "./index.ts";
+import {
+  type Clock,
+  ManualClock,
+  TriremeError,
+  afterIterations,
+  pollUntil,
+  repeat,
+  retryUntil,
+  within,
+} from "./index.ts";
 
 it("afterIterations expires on time, unless it is cancelled", () => {
   const clock = new ManualClock();
@@ -71,4 +80,28 @@ describe("pollUntil", () => {
     });
     expect(request).toHaveBeenCalledTimes(attempts);
   });
+});
+
+it("repeat starts the next delay when the task has ended, and stops at an abort", async () => {
+  const [clock, stopping, first] = [new ManualClock(), new AbortController(), Promise.withResolvers<void>()];
+  const task = vi.fn(() => first.promise);
+  const runsAfter = async (ms: number): Promise<number> => {
+    clock.advance(ms);
+    await new Promise(setImmediate);
+    return task.mock.calls.length;
+  };
+  repeat(clock, stopping.signal, () => 10, task);
+  expect([await runsAfter(9), await runsAfter(1), await runsAfter(50)]).toEqual([0, 1, 1]);
+  first.resolve();
+  expect([await runsAfter(0), await runsAfter(10)]).toEqual([1, 2]);
+  stopping.abort();
+  expect(await runsAfter(50)).toBe(2);
+});
+
+it("within returns the result, or undefined after the timeout", async () => {
+  const clock = new ManualClock();
+  expect(await within(clock, 10, Promise.resolve(1))).toBe(1);
+  const late = within(clock, 10, new Promise(() => {}));
+  clock.advance(10);
+  expect(await late).toBeUndefined();
 });

@@ -99,6 +99,22 @@ export function sleepOn(clock: Clock, ms: number): Promise<void> {
   return new Promise((resolve) => clock.after(ms, resolve));
 }
 
+/** Settles like `promise`, or resolves to undefined after `ms`. */
+export function within<T>(clock: Clock, ms: number, promise: Promise<T>): Promise<T | undefined> {
+  const timeout = Promise.withResolvers<undefined>();
+  return Promise.race([promise, timeout.promise]).finally(clock.after(ms, () => timeout.resolve(undefined)));
+}
+
+/** Waits for `delayMs()` and runs `task`, again and again until `signal` aborts. The task must handle its errors. */
+export function repeat(clock: Clock, signal: AbortSignal, delayMs: () => number, task: () => Promise<unknown>): void {
+  if (signal.aborted) return;
+  const cancel = clock.after(delayMs(), () => {
+    signal.removeEventListener("abort", cancel);
+    void task().then(() => repeat(clock, signal, delayMs, task));
+  });
+  signal.addEventListener("abort", cancel);
+}
+
 /** More than the event-loop iterations that a TLS connection needs. */
 const ITERATIONS = 10;
 

@@ -16,11 +16,13 @@ export {
   afterIterations,
   cpuTime,
   pollUntil,
+  repeat,
   retryUntil,
   sleep,
   sleepOn,
   systemClock,
   untilNextPeriod,
+  within,
 } from "./clock.ts";
 export {
   type ErrorCause,

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import type { EndpointSlice } from "@trireme/api";
-import { type Clock, errorFrom, untilNextPeriod } from "@trireme/base";
+import { type Clock, errorFrom, repeat, untilNextPeriod } from "@trireme/base";
 import { type ApiClient, type ServerSwitch, errorFromResponse } from "@trireme/client";
 import { writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
@@ -110,21 +110,12 @@ export class ServerDirectory {
 
   /** Polls the slice, for processes without an EndpointSlice informer. Returns a function that stops it. */
   poll(client: ApiClient, clock: Clock): () => void {
-    let stopped = false;
-    let cancel: (() => void) | undefined;
-    const poll = async (): Promise<void> => {
-      try {
-        await this.refresh(client);
-      } catch (thrown) {
-        this.options.log.debug("failed to read server list", { err: errorFrom(thrown) });
-      }
-      if (!stopped) cancel = clock.after(untilNextPeriod(clock, POLL_MS), () => void poll());
-    };
-    cancel = clock.after(untilNextPeriod(clock, POLL_MS), () => void poll());
-    return () => {
-      stopped = true;
-      cancel?.();
-    };
+    const stopping = new AbortController();
+    const onError = (thrown: unknown) =>
+      this.options.log.debug("failed to read server list", { err: errorFrom(thrown) });
+    const refresh = () => this.refresh(client).catch(onError);
+    repeat(clock, stopping.signal, () => untilNextPeriod(clock, POLL_MS), refresh);
+    return () => stopping.abort();
   }
 }
 

@@ -14,7 +14,7 @@ import {
   formatTime,
 } from "@trireme/api";
 import type { ConnectedApiserver } from "@trireme/apiserver";
-import { untilNextPeriod } from "@trireme/base";
+import { repeat, untilNextPeriod } from "@trireme/base";
 import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
 import { CLUSTER_CHANNELS, type ClusterStatus, isHeartbeat } from "@trireme/extensions";
 import { writeIfChanged } from "@trireme/machine";
@@ -60,7 +60,6 @@ export class MajorityReporter {
   private writtenAt = 0;
   private lostChecks = 0;
   private alert: Alert | undefined;
-  private cancel: (() => void) | undefined;
 
   constructor(parts: MajorityParts) {
     this.parts = parts;
@@ -75,17 +74,12 @@ export class MajorityReporter {
 
   start(): void {
     const { clock, log } = this.parts;
-    if (this.stopping.signal.aborted) return;
-    this.cancel = clock.after(untilNextPeriod(clock, CHECK_MS), () => {
-      void this.check()
-        .catch((err: unknown) => log.warn("failed to report a lost majority", { err }))
-        .then(() => this.start());
-    });
+    const check = () => this.check().catch((err: unknown) => log.warn("failed to report a lost majority", { err }));
+    repeat(clock, this.stopping.signal, () => untilNextPeriod(clock, CHECK_MS), check);
   }
 
   stop(): void {
     this.stopping.abort();
-    this.cancel?.();
   }
 
   private async check(): Promise<void> {

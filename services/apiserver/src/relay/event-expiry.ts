@@ -1,4 +1,4 @@
-import { type Clock, ignoring } from "@trireme/base";
+import { type Clock, ignoring, repeat } from "@trireme/base";
 import { EVENTS, type ObjectMeta, type Resource } from "@trireme/api";
 import type { Logger } from "@trireme/telemetry";
 import { APISERVER } from "../request/user.ts";
@@ -29,8 +29,7 @@ export class EventExpiry {
   private readonly cache: WatchCache;
   private readonly clock: Clock;
   private readonly log: Logger;
-  private cancel: (() => void) | undefined;
-  private stopped = false;
+  private readonly stopping = new AbortController();
   /** One sample per sweep, covering roughly the last hour. */
   private samples: readonly Sample[] = [];
 
@@ -42,17 +41,12 @@ export class EventExpiry {
   }
 
   start(): void {
-    if (this.stopped) return;
-    this.cancel = this.clock.after(SWEEP_EVERY_MS, () => {
-      this.sweep()
-        .catch((thrown: unknown) => this.log.warn("failed to delete expired events", { err: thrown }))
-        .finally(() => this.start());
-    });
+    const sweep = () => this.sweep().catch((err: unknown) => this.log.warn("failed to delete expired events", { err }));
+    repeat(this.clock, this.stopping.signal, () => SWEEP_EVERY_MS, sweep);
   }
 
   stop(): void {
-    this.stopped = true;
-    this.cancel?.();
+    this.stopping.abort();
   }
 
   private async sweep(): Promise<void> {
@@ -76,7 +70,7 @@ export class EventExpiry {
     this.samples = [...kept, { revision: newest, at: now }];
     const errors: unknown[] = [];
     for (const { namespace, name, uid } of interleave([...old.values()]).slice(0, MAX_PER_SWEEP)) {
-      if (this.stopped) return;
+      if (this.stopping.signal.aborted) return;
       const deletion = this.pipeline.delete({ user: APISERVER }, { resource, namespace, name }, { uid });
       await ignoring(["NotFound", "Conflict"], deletion).catch((thrown: unknown) => errors.push(thrown));
     }

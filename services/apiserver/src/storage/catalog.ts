@@ -6,7 +6,7 @@ import {
   ResourceCatalog,
 } from "@trireme/api";
 import { customResourcesOf } from "@trireme/api-machinery";
-import type { Clock } from "@trireme/base";
+import { type Clock, within } from "@trireme/base";
 import type { StoredObject } from "../request/stored-object.ts";
 import type { ConsistentReads } from "./consistent-reads.ts";
 import type { Conversions } from "./conversions.ts";
@@ -78,12 +78,8 @@ export class LiveCatalog {
 
   /** Returns a catalog that reflects all acknowledged CRD writes, or the cached catalog if the store is slow. */
   async newest(): Promise<ResourceCatalog> {
-    let cancel = (): void => {};
-    const timeout = new Promise((resolve) => {
-      cancel = this.clock.after(NEWEST_WAIT_MS, () => resolve(false));
-    });
-    await Promise.race([this.reads.fresh().catch(() => false), timeout]);
-    cancel();
+    const fresh = this.reads.fresh().catch(() => false);
+    await within(this.clock, NEWEST_WAIT_MS, fresh);
     return this.current;
   }
 

@@ -1,5 +1,5 @@
 import { BUILT_IN, type KubeObject, type Resource, apiVersionOf, groupResource } from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import { type Clock, within } from "@trireme/base";
 import { type ApiClient, type DiscoveredResource, discoverEmptyResources, discoverResources } from "@trireme/client";
 import { type Informer, createInformer, listWatchOf } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
@@ -82,12 +82,7 @@ export class CustomResources {
   private async untilSynced(watched: readonly Collected[]): Promise<void> {
     const missing = watched.filter(({ informer }) => !informer.hasSynced);
     if (missing.length === 0) return;
-    let cancel = (): void => {};
-    const timeout = new Promise<void>((resolve) => {
-      cancel = this.options.clock.after(SYNC_TIMEOUT_MS, resolve);
-    });
-    await Promise.race([Promise.all(missing.map(({ informer }) => informer.synced)), timeout]);
-    cancel();
+    await within(this.options.clock, SYNC_TIMEOUT_MS, Promise.all(missing.map(({ informer }) => informer.synced)));
   }
 
   /** Starts watching a resource if necessary, and waits for its informer to sync. */

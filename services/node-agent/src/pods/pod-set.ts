@@ -1,6 +1,6 @@
 import type { ActorRef, ActorSystem } from "@trireme/actor";
 import type { Pod } from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import { type Clock, sleepOn } from "@trireme/base";
 import type { Change, Informer } from "@trireme/controller";
 import type { RuntimeEvent } from "@trireme/cri";
 import type { Logger } from "@trireme/telemetry";
@@ -91,7 +91,7 @@ export class PodSet {
         break;
       } catch (error) {
         log.warn("waiting for the container runtime", { err: error });
-        await this.pause(RELIST_GAP_MS);
+        await sleepOn(this.options.clock, RELIST_GAP_MS);
       }
     }
     if (this.stopped) return;
@@ -237,7 +237,7 @@ export class PodSet {
       const container = await index.readContainer(id, sandboxId);
       if (container === undefined) return;
       if (container.state === "exited") return this.send(uid, { type: "container", container, at: clock.now() });
-      await this.pause(delay);
+      await sleepOn(this.options.clock, delay);
     }
     this.relist();
   }
@@ -327,10 +327,6 @@ export class PodSet {
     statuses.delete(uid);
     entry?.cancelWake();
     void entry?.ref.stop();
-  }
-
-  private pause(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.options.clock.after(ms, resolve));
   }
 }
 

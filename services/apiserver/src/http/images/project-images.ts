@@ -11,7 +11,7 @@ import {
   type ServiceAccount,
   isNodeReady,
 } from "@trireme/api";
-import { type Clock, TriremeError, hasCode } from "@trireme/base";
+import { type Clock, TriremeError, hasCode, within } from "@trireme/base";
 import { runtimeFailure } from "@trireme/diagnosis";
 import {
   IMAGES_PATH,
@@ -252,8 +252,7 @@ export class ProjectImages {
       }
     };
     const done = Promise.all(Array.from({ length: PARALLEL_COPIES }, copy)).then(release);
-    const timeout = Promise.withResolvers<void>();
-    await Promise.race([done, timeout.promise]).finally(clock.after(REPLICATION_WAIT_MS, timeout.resolve));
+    await within(clock, REPLICATION_WAIT_MS, done);
     return installed;
   }
 

@@ -4,7 +4,7 @@ import {
   type CertificateSigningRequestStatus,
   type Resource,
 } from "@trireme/api";
-import { type Clock, errorFrom, hasCode, ignoring } from "@trireme/base";
+import { type Clock, errorFrom, hasCode, ignoring, repeat } from "@trireme/base";
 import { parseRequest, readCa, sharedFolderOf, sign } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { REQUEST_BACKDATE_MS } from "../../auth/client-certificate.ts";
@@ -33,11 +33,10 @@ export interface RequestSignerOptions {
 export class RequestSigner {
   private readonly options: RequestSignerOptions;
   private unsubscribe: (() => void) | undefined;
-  private cancel: (() => void) | undefined;
   /** Set while requests are being signed. */
   private running = false;
   private isDirty = false;
-  private stopped = false;
+  private readonly stopping = new AbortController();
 
   constructor(options: RequestSignerOptions) {
     this.options = options;
@@ -52,14 +51,16 @@ export class RequestSigner {
       },
       onReset: signAll,
     });
-    this.scheduleSweep();
+    const { clock, log } = this.options;
+    const sweep = () =>
+      this.sweep().catch((err: unknown) => log.warn("failed to delete certificate requests", { err }));
+    repeat(clock, this.stopping.signal, () => SWEEP_EVERY_MS, sweep);
     signAll();
   }
 
   stop(): void {
-    this.stopped = true;
+    this.stopping.abort();
     this.unsubscribe?.();
-    this.cancel?.();
   }
 
   private requests(): CertificateSigningRequest[] {
@@ -70,7 +71,7 @@ export class RequestSigner {
     this.isDirty = true;
     if (this.running) return;
     this.running = true;
-    while (this.isDirty && !this.stopped) {
+    while (this.isDirty && !this.stopping.signal.aborted) {
       this.isDirty = false;
       for (const request of this.requests().filter(needsSigning)) {
         try {
@@ -107,15 +108,6 @@ export class RequestSigner {
     const ca = readCa(sharedFolderOf(this.options.pkiDir), authority);
     const certificate = await sign({ ...subject, ca, backdateMs: REQUEST_BACKDATE_MS }, publicKey);
     return { certificate: Buffer.from(certificate).toString("base64") };
-  }
-
-  private scheduleSweep(): void {
-    if (this.stopped) return;
-    this.cancel = this.options.clock.after(SWEEP_EVERY_MS, () => {
-      this.sweep()
-        .catch((thrown: unknown) => this.options.log.warn("failed to delete certificate requests", { err: thrown }))
-        .finally(() => this.scheduleSweep());
-    });
   }
 
   private async sweep(): Promise<void> {

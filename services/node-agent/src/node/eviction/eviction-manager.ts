@@ -1,5 +1,5 @@
 import type { Node, Pod } from "@trireme/api";
-import { type Clock, errorFrom, untilNextPeriod } from "@trireme/base";
+import { type Clock, errorFrom, repeat, untilNextPeriod } from "@trireme/base";
 import { type ClusterSettings, evictionThresholds } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import type { AgentMetrics } from "../../metrics.ts";
@@ -57,8 +57,7 @@ export class EvictionManager {
   private active: ReadonlySet<Pressure> = new Set();
   private evictedAt = Number.NEGATIVE_INFINITY;
   private measuredAt = Number.NEGATIVE_INFINITY;
-  private cancel: (() => void) | undefined;
-  private stopped = false;
+  private readonly stopping = new AbortController();
 
   constructor(options: EvictionManagerOptions) {
     this.options = options;
@@ -66,17 +65,15 @@ export class EvictionManager {
 
   start(): void {
     const { clock, log } = this.options;
-    if (this.stopped) return;
-    this.cancel = clock.after(untilNextPeriod(clock, CHECK_MS), () => {
-      void this.check()
-        .catch((error: unknown) => log.warn("failed to check the node's resources", { err: errorFrom(error) }))
-        .then(() => this.start());
-    });
+    const check = () =>
+      this.check().catch((error: unknown) =>
+        log.warn("failed to check the node's resources", { err: errorFrom(error) }),
+      );
+    repeat(clock, this.stopping.signal, () => untilNextPeriod(clock, CHECK_MS), check);
   }
 
   stop(): void {
-    this.stopped = true;
-    this.cancel?.();
+    this.stopping.abort();
   }
 
   /** The node's active pressure conditions, as of the last check. */

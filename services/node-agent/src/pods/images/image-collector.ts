@@ -1,6 +1,6 @@
 import { statfs } from "node:fs/promises";
 import type { Node, Pod } from "@trireme/api";
-import { type Clock, errorFrom, hasCode } from "@trireme/base";
+import { type Clock, errorFrom, hasCode, repeat } from "@trireme/base";
 import type { Cri, Image } from "@trireme/cri";
 import { registryOf } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
@@ -35,8 +35,7 @@ export interface ImageCollectorOptions {
 /** Removes unused images while the disk is almost full, least recently used first. */
 export class ImageCollector {
   private readonly options: ImageCollectorOptions;
-  private cancel: (() => void) | undefined;
-  private stopped = false;
+  private readonly stopping = new AbortController();
 
   constructor(options: ImageCollectorOptions) {
     this.options = options;
@@ -44,17 +43,13 @@ export class ImageCollector {
 
   start(): void {
     const { clock, log } = this.options;
-    if (this.stopped) return;
-    this.cancel = clock.after(INTERVAL_MS, () => {
-      void this.collect()
-        .catch((error: unknown) => log.warn("image garbage collection failed", { err: errorFrom(error) }))
-        .then(() => this.start());
-    });
+    const collect = () =>
+      this.collect().catch((error: unknown) => log.warn("image garbage collection failed", { err: errorFrom(error) }));
+    repeat(clock, this.stopping.signal, () => INTERVAL_MS, collect);
   }
 
   stop(): void {
-    this.stopped = true;
-    this.cancel?.();
+    this.stopping.abort();
   }
 
   /** Removes images until enough space is free. */

@@ -1,4 +1,4 @@
-import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, hasCode, within } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
 import { type NodeInspectRequest, type NodeInspection, referenceOf, repositoryOf } from "@trireme/extensions";
 import type { ImagePuller } from "./image-puller.ts";
@@ -45,15 +45,11 @@ export class ImageInspector {
   async inspect(namespace: string, request: NodeInspectRequest): Promise<NodeInspection> {
     const { clock, cri } = this.options;
     const work = this.start(namespace, request);
-    const timeout = Promise.withResolvers<undefined>();
-    const cancel = clock.after(WAIT_MS, () => timeout.resolve(undefined));
     const release = (): void => this.release(keyOf(namespace, request), work);
-    const result = await Promise.race([work ?? timeout.promise, timeout.promise])
-      .catch((thrown: unknown) => {
-        release();
-        throw thrown;
-      })
-      .finally(cancel);
+    const result = await within(clock, WAIT_MS, work ?? new Promise<never>(() => {})).catch((thrown: unknown) => {
+      release();
+      throw thrown;
+    });
     if (result !== undefined) {
       release();
       return result;

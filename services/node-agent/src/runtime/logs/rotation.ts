@@ -1,7 +1,7 @@
 // oxlint-disable-next-line no-restricted-imports -- rotates logs
 import { readdir, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import type { Clock } from "@trireme/base";
+import { type Clock, repeat } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { Logger } from "@trireme/telemetry";
 import type { RuntimeIndex } from "../runtime-index.ts";
@@ -23,20 +23,19 @@ export interface LogRotationOptions {
 /** Rotates the logs of running containers, and keeps their links up to date. */
 export class LogRotation {
   private readonly options: LogRotationOptions;
-  private stopped = false;
-  private cancel = (): void => undefined;
+  private readonly stopping = new AbortController();
 
   constructor(options: LogRotationOptions) {
     this.options = options;
   }
 
   start(): void {
-    this.cancel = this.options.clock.after(CHECK_MS, () => void this.check());
+    const check = () => this.check();
+    repeat(this.options.clock, this.stopping.signal, () => CHECK_MS, check);
   }
 
   stop(): void {
-    this.stopped = true;
-    this.cancel();
+    this.stopping.abort();
   }
 
   private async check(): Promise<void> {
@@ -52,7 +51,6 @@ export class LogRotation {
       }
     }
     await files.pruneLinks().catch((err: unknown) => log.warn("failed to remove links of container logs", { err }));
-    if (!this.stopped) this.start();
   }
 
   private async rotate(containerId: string, path: string): Promise<void> {
