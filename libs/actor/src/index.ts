@@ -8,13 +8,5 @@
  */
 export { ACTORS_PATH, actorsPage } from "./page.ts";
 export { isBug } from "./supervision.ts";
-export { ActorSystem, type ActorSystemOptions } from "./system.ts";
-export type {
-  ActorRef,
-  ActorSpec,
-  ActorStatus,
-  Behaviour,
-  MailboxPolicy,
-  SupervisionPolicy,
-  Transition,
-} from "./types.ts";
+export { ActorSystem } from "./system.ts";
+export type { ActorRef, ActorSpec, ActorStatus, Behaviour, Transition } from "./types.ts";

@@ -9,18 +9,11 @@
  * - {@link applyDefaults};
  * - {@link validateCreate} or {@link validateUpdate}. `invalidObject` makes a 422 from their errors.
  */
-export { type ApplyRequest, serverSideApply, trackScale, trackUpdate } from "./apply/apply.ts";
+export { serverSideApply, trackScale, trackUpdate } from "./apply/apply.ts";
 export { MAX_MANAGER_LENGTH } from "./apply/ownership.ts";
 export { customResourcesOf } from "./custom-resources/resources.ts";
 export { CLEANUP_FINALIZER, withDefinitionStatus, withTerminating } from "./custom-resources/status.ts";
-export { compactSchema } from "./custom-schema/compact.ts";
-export { type CompiledSchema, compileSchema } from "./custom-schema/compile.ts";
-export { applySchemaDefaults } from "./custom-schema/defaults.ts";
 export { unknownSchemaFields } from "./custom-schema/json-schema.ts";
-export { pruneUnknown } from "./custom-schema/prune.ts";
-export { publishedSchema } from "./custom-schema/publish.ts";
-export type { SchemaNode } from "./custom-schema/schema-node.ts";
-export { validateCustom } from "./custom-schema/validate.ts";
 export { resourcesInList, withVersions } from "./discovery/aggregated-resources.ts";
 export { aggregatedDiscovery, apiGroup, apiGroupList, apiResourceList, apiVersions } from "./discovery/discovery.ts";
 export { openApiV3, openApiV3Index } from "./openapi/openapi.ts";
@@ -28,7 +21,7 @@ export { openApiV2, openApiV2Protobuf } from "./openapi/v2.ts";
 export { jsonPatch } from "./patch/json-patch.ts";
 export { jsonMergePatch } from "./patch/json.ts";
 export { strategicMergePatch } from "./patch/strategic.ts";
-export { decodeProtobuf, isProtobuf } from "./protobuf/decode.ts";
+export { decodeProtobuf } from "./protobuf/decode.ts";
 export { encodeProtobuf, protobufListHead, protobufListItem, protobufWatchEvent } from "./protobuf/encode.ts";
 export { accessValues } from "./rules/access-checks.ts";
 export { compileConditions, compilePolicy } from "./rules/admission-rules.ts";

@@ -52,7 +52,7 @@ export * from "./groups/storage/default-class.ts";
 export * from "./groups/core/volumes/replacement.ts";
 export { findCondition, isConditionTrue } from "./objects/conditions.ts";
 export { controllerOf } from "./objects/controller-of.ts";
-export type { LabelOperator, LabelRequirement, Labels } from "./objects/selector-matcher.ts";
+export type { LabelRequirement, Labels } from "./objects/selector-matcher.ts";
 export * from "./objects/selectors.ts";
 export { HTTP_STATUS, alreadyExists, conflict, invalidObject, notFound, statusOf } from "./objects/status.ts";
 export { safeSysctls } from "./pod-security/baseline.ts";
@@ -91,14 +91,12 @@ export {
   packageOf,
   ref,
 } from "./schema/message.ts";
-export { type Cell, type PrinterOf, type TimedCell, cellsAt } from "./schema/printer.ts";
+export { type PrinterOf, type TimedCell, cellsAt } from "./schema/printer.ts";
 export {
-  type Conversion,
   type ConversionWebhook,
   type CustomKind,
   type KubeObject,
   type Resource,
-  type ScalePaths,
   type Shape,
   type Subresource,
   apiGroupOf,

@@ -6,12 +6,10 @@
  * - treat every message as a hint that may be lost, duplicated, late or out of order, and rely on the API for state;
  * - not depend on delivery: `publish` drops messages while disconnected.
  */
-export type { Bus, BusHandler, PermissionViolation, BusStatus, SubscribeOptions, Subscription } from "./bus.ts";
-export type { Codec } from "./codec.ts";
+export type { Bus, BusHandler, PermissionViolation, BusStatus, Subscription } from "./bus.ts";
 export {
   type NatsCredentials,
   type NatsSigner,
-  type NatsUserClaims,
   createAccount,
   createOperator,
   createUser,
@@ -21,14 +19,10 @@ export {
 } from "./jwt.ts";
 export {
   type Ack,
-  type EventType,
-  type Heartbeat,
   type PodUsage,
   type DiskUsage,
   type Sample,
   type Traffic,
-  type StreamBookmark,
-  type StreamEvent,
   type StreamMessage,
   type Usage,
   MAX_LATENCY_MS,
@@ -50,10 +44,9 @@ export {
   relayPermissions,
   schedulerPermissions,
 } from "./permissions.ts";
-export { type NatsServerOptions, natsMonitorHost, natsServerConfig } from "./server-config.ts";
+export { natsMonitorHost, natsServerConfig } from "./server-config.ts";
 export {
   ALL,
-  type GroupResource,
   ackSubject,
   acksOfNode,
   acksOfTopic,
@@ -68,9 +61,9 @@ export {
   sampleSubject,
   subjectMatches,
 } from "./subjects.ts";
-export { type ListenOptions, listen } from "./listen.ts";
-export { type Envelope, type MemoryHub, type Network, createMemoryHub } from "./memory-bus.ts";
-export { type BusTls, type NatsBusOptions, createNatsBus } from "./nats-bus.ts";
-export { type StreamPosition, type StreamVerdict, compareStreamMessage } from "./stream-position.ts";
+export { listen } from "./listen.ts";
+export { type Envelope, type MemoryHub, createMemoryHub } from "./memory-bus.ts";
+export { type BusTls, createNatsBus } from "./nats-bus.ts";
+export { type StreamPosition, compareStreamMessage } from "./stream-position.ts";
 export { StreamKey, StreamSigner, hasFreshProof } from "./stream-proof.ts";
-export { type StreamChange, StreamPublisher, type StreamPublisherOptions } from "./stream-publisher.ts";
+export { type StreamChange, StreamPublisher } from "./stream-publisher.ts";

@@ -56,11 +56,6 @@ export class StreamPublisher {
     ]);
   }
 
-  /** Subjects of the open streams. */
-  get subjects(): readonly string[] {
-    return [...this.streams.keys()];
-  }
-
   /** Opens a stream that carries the changes after `revision`. No-op if it is already open. */
   open(subject: string, revision: number): void {
     if (this.streams.has(subject)) return;

@@ -6,9 +6,9 @@
  * runs it within a budget. JSON numbers are converted to their declared types on access, so objects can be passed
  * unchanged.
  */
-export { type FunctionTable, type Overload, define, delayed, method } from "./check/functions.ts";
+export { type Overload, define, delayed, method } from "./check/functions.ts";
 export * from "./check/types.ts";
-export { Pattern, compilePattern } from "./pattern.ts";
+export { compilePattern } from "./pattern.ts";
 export { type Environment, type Evaluation, type Program, compile, evaluate, functionsWith } from "./program.ts";
 export { EvaluationError, Lazy, Opaque, Optional } from "./values/values.ts";
 export { parseUrl } from "./url.ts";

@@ -38,8 +38,6 @@ export type {
   DeleteOptions,
   ListOptions,
   PatchOptions,
-  PatchType,
-  RawOptions,
   RawResponse,
   ResourceClient,
   ResourceRef,

@@ -18,5 +18,5 @@
  * const config = parseConfig(storeFlags, process.argv.slice(2), process.env);             // config.heartbeatMs: number
  * ```
  */
-export { type Flag, flag } from "./flags.ts";
-export { type ConfigOf, type ConfigSpec, helpText, parseConfig, parseConfigOrExit } from "./parse.ts";
+export { flag } from "./flags.ts";
+export { type ConfigOf, helpText, parseConfig, parseConfigOrExit } from "./parse.ts";

@@ -2,7 +2,7 @@ import { ActorSystem } from "@trireme/actor";
 import { AssertionError, ManualClock, TriremeError } from "@trireme/base";
 import { createRegistry } from "@trireme/telemetry";
 import { describe, expect, it, vi } from "vitest";
-import { type ControllerOptions, type KeySource, TerminalError, createController } from "./controller.ts";
+import { type ControllerOptions, type KeySource, createController } from "./controller.ts";
 
 /** A key source controlled by the test. */
 function source(initial: readonly string[] = []) {
@@ -99,10 +99,9 @@ describe("controller", () => {
     expect([finished, most]).toEqual([5, 2]);
   });
 
-  it("retries with backoff, not after a terminal or fenced failure, and requeues on request", async () => {
+  it("retries with backoff, not after a fenced failure, and requeues on request", async () => {
     const failures: Record<string, Error | undefined> = {
       "ns/a": new TriremeError("Conflict", "changed"),
-      terminal: new TerminalError("hopeless"),
       fenced: new TriremeError("Fenced", "deposed"),
     };
     const tries: string[] = [];
@@ -114,17 +113,17 @@ describe("controller", () => {
       },
     });
     controller.start();
-    for (const key of ["terminal", "fenced", "again"]) from.change(key);
+    for (const key of ["fenced", "again"]) from.change(key);
     await settle();
     clock.advance(10);
     await settle();
-    expect(tries).toEqual(["ns/a", "terminal", "fenced", "again", "ns/a"]);
+    expect(tries).toEqual(["ns/a", "fenced", "again", "ns/a"]);
     failures["ns/a"] = undefined;
     clock.advance(20);
     await settle();
     clock.advance(470);
     await settle();
-    expect(tries.slice(5)).toEqual(["ns/a", "again"]);
+    expect(tries.slice(4)).toEqual(["ns/a", "again"]);
     const text = await registry.render();
     expect(text).toContain('tri_controller_reconcile_total{controller="deployment",result="error"} 2');
     expect(text).toContain('tri_controller_reconcile_total{controller="deployment",result="requeue"} 2');

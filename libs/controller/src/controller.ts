@@ -23,7 +23,7 @@ export interface ControllerOptions {
   readonly sources: readonly KeySource[];
   /**
    * Reconciles one key, which may no longer exist. Level triggered: it receives the key, not the event. A thrown error
-   * requeues the key with backoff, except {@link TerminalError} and `Fenced`.
+   * requeues the key with backoff, except `Fenced`.
    */
   readonly reconcile: (key: string, signal: AbortSignal) => Promise<ReconcileResult | void>;
   /** Number of keys reconciled concurrently. Defaults to 4, since reconcilers mostly wait on the API. */
@@ -41,11 +41,6 @@ export interface Controller {
   start(): void;
   /** Stops taking keys, aborts the signal and waits for reconciliations in flight. */
   stop(): Promise<void>;
-}
-
-/** An error that a retry cannot fix, e.g. a contradictory spec. The reconciler reports it in the object's status. */
-export class TerminalError extends Error {
-  override readonly name = "TerminalError";
 }
 
 /** Interval at which all keys are reconciled, to repair missed events. */
@@ -165,7 +160,7 @@ class ControllerActor {
       // Rethrow failed assertions: they end the process. Only expected failures are retried.
       if (isBug(thrown)) throw thrown;
       const { code } = errorFrom(thrown);
-      result = code === "Fenced" || (thrown instanceof Error && thrown.name === "TerminalError") ? "terminal" : "error";
+      result = code === "Fenced" ? "terminal" : "error";
       if (result === "error") metrics.retries.inc({ name });
       // Conflicts are normal: they come from a stale cache, and the event that updates it also requeues the key.
       log[code === "Conflict" || signal.aborted ? "debug" : "warn"]("reconcile failed", { key, err: thrown });

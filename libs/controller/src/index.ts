@@ -17,46 +17,25 @@
  * factory.start(); election.start();
  * ```
  */
-export {
-  type Controller,
-  type ControllerOptions,
-  type KeySource,
-  type ReconcileResult,
-  TerminalError,
-  createController,
-} from "./controller.ts";
-export { ELECTION_TIMING, type ElectionTiming, type ObservedLease } from "./election-core.ts";
+export { type Controller, type KeySource, createController } from "./controller.ts";
+export { ELECTION_TIMING } from "./election-core.ts";
 export { ELECTION_NAMESPACE, type LeaseObject, type LeasePort, electionLeaseName, leasesOf } from "./election-lease.ts";
-export { type Election, type ElectionOptions, createElection } from "./election.ts";
-export {
-  type ApiReads,
-  type InformerFactory,
-  type InformerFactoryOptions,
-  type InformerScope,
-  createInformerFactory,
-  listWatchOf,
-} from "./informer-factory.ts";
+export { type Election, createElection } from "./election.ts";
+export { type ApiReads, type InformerFactory, createInformerFactory, listWatchOf } from "./informer-factory.ts";
 export {
   type EventDetails,
   type EventRecorder,
-  type EventRecorderOptions,
   type SharedEventRecorder,
   createEventRecorder,
   objectReference,
 } from "./event-recorder.ts";
-export type { Change, Informer, ListWatch } from "./informer-types.ts";
-export { type InformerOptions, createInformer } from "./informer.ts";
+export type { Change, Informer } from "./informer-types.ts";
+export { createInformer } from "./informer.ts";
 export { revisionOf } from "./object-store.ts";
 export type { ServerSwitch } from "@trireme/client";
-export { type Server, ServerDirectory, type ServerDirectoryOptions } from "./server-directory.ts";
-export {
-  type ComponentClients,
-  type ComponentClientsOptions,
-  componentFlags,
-  openComponentClients,
-  runComponent,
-} from "./component-clients.ts";
-export { Leadership, type LeadershipOptions } from "./leadership.ts";
+export { ServerDirectory } from "./server-directory.ts";
+export { componentFlags, openComponentClients, runComponent } from "./component-clients.ts";
+export { Leadership } from "./leadership.ts";
 export { type CachedResource, waitForFreshCaches } from "./fresh-caches.ts";
 export { type DrainEvent, type DrainOptions, drainNode, podsToDrain, setUnschedulable } from "./drain.ts";
 export { FORECAST_RESOURCES, type Forecast, type ForecastRequest, type WhatIf } from "./forecast.ts";

@@ -8,22 +8,17 @@
  *
  * All methods reject with a TriremeError that has the runtime's message.
  */
-export type { CallObserver } from "./call.ts";
 export { type Cri, type DeepPartial, createCri } from "./client.ts";
 export { type BlobWriter, ContentStore } from "./content-store.ts";
 export { type RuntimeEvent, watchRuntimeEvents } from "./events.ts";
-export type { Descriptor } from "@trireme/proto/containerd/types/descriptor";
 export {
   type Container,
   type ContainerConfig,
-  type ContainerStats,
   type ContainerStatus,
   type Image,
-  type KeyValue,
   type Mount,
   type PodSandbox,
   type PodSandboxConfig,
-  type PodSandboxStatus,
   type SecurityProfile,
   ContainerState,
   MountPropagation,

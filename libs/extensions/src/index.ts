@@ -61,22 +61,14 @@ export { IMAGES_PATH, MAX_BLOB_PART, PUSHED_IMAGES_CONFIGMAP, pushedImages } fro
 export * from "./ingress/class.ts";
 export * from "./ingress/hosts.ts";
 export * from "./ingress/htpasswd.ts";
-export {
-  type IngressOptions,
-  NGINX_PREFIX,
-  type Rewrite,
-  parseIngressOptions,
-  parseSourceRange,
-} from "./ingress/options.ts";
+export { type IngressOptions, NGINX_PREFIX, parseIngressOptions, parseSourceRange } from "./ingress/options.ts";
 export * from "./ingress/plan.ts";
 export { MAX_REQUEST_PATH } from "./ingress/regex.ts";
 export {
   ANY_HOST,
-  type CookieName,
   type HeaderValue,
   type HostPattern,
   OTHER_HOSTS,
-  type PlainPath,
   type UrlPath,
   type UrlVariable,
   wildcardOf,

@@ -1,7 +1,7 @@
 /** The operations on volumes and lost machines that the command line and the web interface share. Runs in browsers. */
 export * from "./backup.ts";
 export * from "./machines.ts";
-export type { Api, Print, Problem, Progress, ResourceName } from "./port.ts";
+export type { Api, Print, Problem, Progress } from "./port.ts";
 export * from "./recovery-plan.ts";
 export * from "./recovery.ts";
 export * from "./replace.ts";

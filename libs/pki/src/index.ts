@@ -20,7 +20,6 @@ export {
   type CertRequest,
   type KeyPair,
   type ParsedRequest,
-  type RequestSubject,
   caFromPem,
   createCa,
   createRequest,
@@ -65,7 +64,7 @@ export { certifiesHost, servingPair } from "./serving-pair.ts";
 export { type Renewal, type Validity, decideRenewal } from "./decide-renewal.ts";
 export { needsRenewal, renewKubeconfig } from "./renew.ts";
 export { type HostProof, createHostProof, isSignedByHost } from "./host-proof.ts";
-export { type IdentityFiles, LiveIdentity, type TlsFiles } from "./live-identity.ts";
+export { LiveIdentity, type TlsFiles } from "./live-identity.ts";
 export { CONNECTION_BOUNDS, MIN_TLS_VERSION, TlsListener, type TlsListenerOptions, followTls } from "./tls-listener.ts";
 export { BUS_CLAIMS_SECONDS, type NodeIdentity, hostIdOf, nodeIdentities } from "./node-identities.ts";
 export {
@@ -106,4 +105,4 @@ export {
   hostRecordName,
   tokenSecretName,
 } from "./join-messages.ts";
-export { type JoinToken, createJoinToken, formatJoinToken, joinSecretHash, parseJoinToken } from "./join-token.ts";
+export { createJoinToken, formatJoinToken, joinSecretHash, parseJoinToken } from "./join-token.ts";

@@ -10,19 +10,17 @@
  */
 export { ClusterState, clusterOf } from "./cluster-state.ts";
 export type { ClusterObjects, ClusterView } from "./cluster-view.ts";
-export { type FilterFailure, type NodeExplanation, type SchedulingExplanation, explainScheduling } from "./explain.ts";
+export { type NodeExplanation, explainScheduling } from "./explain.ts";
 export type { FilterName, Remedy } from "./filter.ts";
 export { hostPortKeys, hostPortsOf, isPortFree } from "./host-ports.ts";
 export { matchesNodeSelector } from "./node-affinity.ts";
 export { controllerUid } from "./pod-info.ts";
-export type { Preemption } from "./preemption.ts";
 export { type ClusterEvent, eventsBetween, mayBecomeSchedulable } from "./queueing-hints.ts";
-export { type ResourceAmounts, addTo, amountsOf, podRequests } from "./resources.ts";
+export { addTo, amountsOf, podRequests } from "./resources.ts";
 export { type Placement, type ScheduleResult, type Unschedulable, schedule } from "./schedule.ts";
 export { tolerates, untoleratedTaint } from "./taints.ts";
 export {
   BIND_COMPLETED,
-  type Failover,
   boundVolumesOf,
   canProvisionOn,
   claimNameOf,

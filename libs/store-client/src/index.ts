@@ -8,17 +8,10 @@ export { createStoreClient } from "./client.ts";
 export { createMemoryStore } from "./memory.ts";
 export {
   type Compare,
-  type DeleteRangeRequest,
-  type DeleteRangeResult,
   type KeyValue,
   type PutRequest,
-  type PutResult,
-  type RangeRequest,
-  type RangeResult,
   type StoreClient,
-  type StoreClientOptions,
   type StoreStatus,
-  type StoreWatchEnd,
   type TxnOp,
   type TxnOpResult,
   type TxnRequest,

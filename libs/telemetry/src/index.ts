@@ -8,27 +8,18 @@
  * - name metrics `tri_<component>_<noun>_<unit|total>`, or as Kubernetes and etcd do, in seconds and bytes, with labels
  *   whose values come from bounded sets.
  */
-export { Exposition, type Family, type FamilyType, type SampleLabels } from "./exposition.ts";
-export {
-  MetricsServer,
-  type MetricsServerOptions,
-  type MetricsAuthorizer,
-  type PageRequest,
-  type PathHandler,
-  type ServingTls,
-} from "./metrics-server.ts";
+export { Exposition, type Family, type SampleLabels } from "./exposition.ts";
+export { MetricsServer, type MetricsAuthorizer, type PathHandler, type ServingTls } from "./metrics-server.ts";
 export { type Page, registerPage, registryPage } from "./pages.ts";
 export { collectProfiles, serveProfiles } from "./profiling.ts";
-export { type LogKeys, type LogLevel, type Logger, type LoggerOptions, createLogger, silentLogger } from "./log.ts";
+export { type LogKeys, type Logger, createLogger, silentLogger } from "./log.ts";
 export {
   type Counter,
   type CounterFamily,
   type Gauge,
   type Histogram,
   type HistogramFamily,
-  type Labels,
   type Registry,
-  type RegistryOptions,
   createRegistry,
   noopMetric,
 } from "./registry.ts";

@@ -115,11 +115,6 @@ export class PeerLink {
     return this.ready ? this.options.clock.monotonic() - this.readySince : undefined;
   }
 
-  /** Whether the peer has accepted the current stream. */
-  get connected(): boolean {
-    return this.ready;
-  }
-
   /** Queues a message until {@link flush}. Without a connection the message is dropped, which Raft tolerates. */
   send(message: Message): void {
     if (!this.ready) return;
