@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import { snapshotsOf, usedBytesOf } from "@trireme/extensions";
 import type { Exposition, SampleLabels } from "@trireme/telemetry";
-import { addCondition, measured, perObject, sanitized, secondsOf } from "./series.ts";
+import { type Add, addCondition, measured, perObject, sanitized, secondsOf } from "./series.ts";
 
 /** Objects other than pods and workloads. */
 export interface ClusterObjects {
@@ -34,10 +34,9 @@ export function clusterSeries(out: Exposition, of: ClusterObjects): void {
       add({ namespace: metadata.name, phase }, (status?.phase ?? "Active") === phase ? 1 : 0);
     }
   });
-  perObject(out, of.namespaces, "kube_namespace_created", "Creation time.", ({ metadata }, add) => {
-    const at = secondsOf(metadata.creationTimestamp);
-    if (at !== undefined) add({ namespace: metadata.name }, at);
-  });
+  perObject(out, of.namespaces, "kube_namespace_created", "Creation time.", ({ metadata }, add) =>
+    add({ namespace: metadata.name }, secondsOf(metadata.creationTimestamp)),
+  );
   perObject(out, of.services, "kube_service_info", "Information about a Service.", ({ metadata, spec }, add) => {
     const { clusterIP = "", externalName = "" } = spec ?? {};
     const labels = { cluster_ip: clusterIP, external_name: externalName };
@@ -58,11 +57,7 @@ export function clusterSeries(out: Exposition, of: ClusterObjects): void {
 const NODE_ROLE = "node-role.kubernetes.io/";
 
 function nodes(out: Exposition, all: readonly Node[]): void {
-  const each = (
-    name: string,
-    help: string,
-    add: (node: Node, labels: SampleLabels, add: (labels: SampleLabels, value: number) => void) => void,
-  ): void =>
+  const each = (name: string, help: string, add: (node: Node, labels: SampleLabels, add: Add) => void): void =>
     perObject(out, all, `kube_node_${name}`, help, (node, sample) => add(node, { node: node.metadata.name }, sample));
   each("info", "Information about a node.", ({ status, spec }, labels, add) => {
     const info = status?.nodeInfo;
@@ -83,10 +78,7 @@ function nodes(out: Exposition, all: readonly Node[]): void {
       1,
     );
   });
-  each("created", "Creation time.", ({ metadata }, labels, add) => {
-    const at = secondsOf(metadata.creationTimestamp);
-    if (at !== undefined) add(labels, at);
-  });
+  each("created", "Creation time.", ({ metadata }, labels, add) => add(labels, secondsOf(metadata.creationTimestamp)));
   each("role", "The node's roles.", ({ metadata }, labels, add) => {
     for (const label of Object.keys(metadata.labels ?? {})) {
       if (label.startsWith(NODE_ROLE)) add({ ...labels, role: label.slice(NODE_ROLE.length) }, 1);

@@ -1,6 +1,6 @@
 import { type Container, type ContainerStatus, type Pod, controllerOf, findCondition } from "@trireme/api";
 import type { Exposition, SampleLabels } from "@trireme/telemetry";
-import { flagged, measured, ownerLabels, perObject, sanitized, secondsOf } from "./series.ts";
+import { type Add, addCondition, flagged, measured, ownerLabels, perObject, sanitized, secondsOf } from "./series.ts";
 
 const PHASES = ["Pending", "Succeeded", "Failed", "Unknown", "Running"];
 /** Pod status reasons to export. Clients can set any reason, so a fixed list bounds cardinality. */
@@ -9,7 +9,6 @@ const REASONS = ["Evicted", "NodeAffinity", "NodeLost", "Shutdown", "UnexpectedA
 /** Writes kube_pod_*. */
 export function podSeries(out: Exposition, pods: readonly Pod[]): void {
   const all = pods.map((pod) => ({ pod, labels: labelsOf(pod) }));
-  type Add = (labels: SampleLabels, value: number) => void;
   const each = (name: string, help: string, add: (pod: Pod, labels: SampleLabels, add: Add) => void): void =>
     perObject(out, all, name, help, ({ pod, labels }, sample) => add(pod, labels, sample));
 
@@ -30,18 +29,13 @@ export function podSeries(out: Exposition, pods: readonly Pod[]): void {
     for (const owner of ownerLabels(pod)) add({ ...labels, ...owner }, 1);
   });
   each("kube_pod_labels", "The pod, without its labels, which are unbounded.", (_pod, labels, add) => add(labels, 1));
-  each("kube_pod_created", "Creation time.", (pod, labels, add) => {
-    const at = secondsOf(pod.metadata.creationTimestamp);
-    if (at !== undefined) add(labels, at);
-  });
-  each("kube_pod_start_time", "Start time.", (pod, labels, add) => {
-    const at = secondsOf(pod.status?.startTime);
-    if (at !== undefined) add(labels, at);
-  });
-  each("kube_pod_deletion_timestamp", "Deletion time.", (pod, labels, add) => {
-    const at = secondsOf(pod.metadata.deletionTimestamp);
-    if (at !== undefined) add(labels, at);
-  });
+  each("kube_pod_created", "Creation time.", (pod, labels, add) =>
+    add(labels, secondsOf(pod.metadata.creationTimestamp)),
+  );
+  each("kube_pod_start_time", "Start time.", (pod, labels, add) => add(labels, secondsOf(pod.status?.startTime)));
+  each("kube_pod_deletion_timestamp", "Deletion time.", (pod, labels, add) =>
+    add(labels, secondsOf(pod.metadata.deletionTimestamp)),
+  );
   each("kube_pod_status_phase", "The current phase.", (pod, labels, add) => {
     for (const phase of PHASES) add({ ...labels, phase }, pod.status?.phase === phase ? 1 : 0);
   });
@@ -59,16 +53,8 @@ function labelsOf({ metadata }: Pod): SampleLabels {
   return { namespace: metadata.namespace ?? "", pod: metadata.name, uid: metadata.uid ?? "" };
 }
 
-function condition(
-  pod: Pod,
-  labels: SampleLabels,
-  type: string,
-  add: (labels: SampleLabels, value: number) => void,
-): void {
-  const found = findCondition(pod.status, type);
-  for (const one of ["true", "false", "unknown"]) {
-    add({ ...labels, condition: one }, (found?.status ?? "Unknown").toLowerCase() === one ? 1 : 0);
-  }
+function condition(pod: Pod, labels: SampleLabels, type: string, add: Add): void {
+  addCondition(add, labels, findCondition(pod.status, type)?.status, "condition");
 }
 
 function containerSeries(out: Exposition, all: readonly { readonly pod: Pod; readonly labels: SampleLabels }[]): void {

@@ -1,16 +1,19 @@
 import { type KubeObject, parseQuantity, parseTime } from "@trireme/api";
 import type { Exposition, SampleLabels } from "@trireme/telemetry";
 
+/** Adds a sample, unless its value is undefined. */
+export type Add = (labels: SampleLabels, value: number | undefined) => void;
+
 /** Writes a gauge family. `each` adds the samples of one object. */
 export function perObject<T>(
   out: Exposition,
   objects: readonly T[],
   name: string,
   help: string,
-  each: (object: T, add: (labels: SampleLabels, value: number) => void) => void,
+  each: (object: T, add: Add) => void,
 ): void {
   const family = out.family(name, "gauge", help);
-  for (const object of objects) each(object, (labels, value) => family.add(labels, value));
+  for (const object of objects) each(object, (labels, value) => value !== undefined && family.add(labels, value));
 }
 
 /** Converts an API timestamp to seconds since the epoch. */
@@ -51,13 +54,9 @@ export function ownerLabels(object: KubeObject): readonly SampleLabels[] {
   }));
 }
 
-/** Adds the three samples of a condition (true, false, unknown). */
-export function addCondition(
-  add: (labels: SampleLabels, value: number) => void,
-  labels: SampleLabels,
-  status: string | undefined,
-): void {
+/** Adds the three samples of a condition, which have true, false and unknown in `label`. */
+export function addCondition(add: Add, labels: SampleLabels, status: string | undefined, label = "status"): void {
   for (const one of ["true", "false", "unknown"]) {
-    add({ ...labels, status: one }, (status ?? "Unknown").toLowerCase() === one ? 1 : 0);
+    add({ ...labels, [label]: one }, (status ?? "Unknown").toLowerCase() === one ? 1 : 0);
   }
 }

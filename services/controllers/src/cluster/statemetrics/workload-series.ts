@@ -33,10 +33,7 @@ function numbers<T extends KubeObject>(
   families: readonly (readonly [name: string, help: string, value: Value<T>])[],
 ): void {
   for (const [name, help, value] of families) {
-    perObject(out, objects, `kube_${label}_${name}`, help, (object, add) => {
-      const found = value(object);
-      if (found !== undefined) add(named(label, object), found);
-    });
+    perObject(out, objects, `kube_${label}_${name}`, help, (object, add) => add(named(label, object), value(object)));
   }
 }
 
@@ -149,10 +146,7 @@ function jobs(out: Exposition, objects: readonly Job[], cronJobs: readonly CronJ
   const label = "job_name";
   const job = (object: Job): SampleLabels => named(label, object);
   const family = (name: string, help: string, value: Value<Job>): void =>
-    perObject(out, objects, `kube_job_${name}`, help, (object, add) => {
-      const found = value(object);
-      if (found !== undefined) add(job(object), found);
-    });
+    perObject(out, objects, `kube_job_${name}`, help, (object, add) => add(job(object), value(object)));
   perObject(out, objects, "kube_job_owner", "The Job's owners.", (object, add) => {
     for (const owner of ownerLabels(object)) add({ ...job(object), ...owner }, 1);
   });
@@ -170,10 +164,7 @@ function jobs(out: Exposition, objects: readonly Job[], cronJobs: readonly CronJ
     perObject(out, objects, `kube_job_${name}`, `Whether the Job has the condition ${type}.`, (object, add) => {
       const found = findCondition(object.status, type);
       // Like kube-state-metrics, write no series before the condition exists.
-      if (found === undefined) return;
-      for (const one of ["true", "false", "unknown"]) {
-        add({ ...job(object), condition: one }, found.status.toLowerCase() === one ? 1 : 0);
-      }
+      if (found !== undefined) addCondition(add, job(object), found.status, "condition");
     });
   }
   numbers(out, "cronjob", cronJobs, [
