@@ -14,68 +14,53 @@ const SUBDOMAIN_LENGTH = 253;
 const PORT_NAME_LENGTH = 15;
 
 const whole = (pattern: string): RegExp => new RegExp(`^(?:${pattern})$`);
-const IS_LABEL = whole(LABEL);
-const IS_SUBDOMAIN = whole(SUBDOMAIN);
-const IS_LABEL_1035 = whole(LABEL_1035);
 const IS_NAME_PART = whole(NAME_PART);
-const IS_LABEL_VALUE = whole(`(${NAME_PART})?`);
 const IS_CONFIG_KEY = whole(CONFIG_KEY);
 const regexNote = (examples: string, pattern: string): string =>
   `(e.g. ${examples}, regex used for validation is '${pattern}')`;
 const tooLong = (limit: number): string => `must be no more than ${limit} characters`;
 
-/** Validates an RFC 1123 label, as used for container, volume and namespace names. */
-export function dnsLabelProblems(value: string): string[] {
-  const problems: string[] = [];
-  if (value.length > LABEL_LENGTH) problems.push(tooLong(LABEL_LENGTH));
-  if (!IS_LABEL.test(value)) {
-    problems.push(
-      "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end " +
-        `with an alphanumeric character ${regexNote("'my-name',  or '123-abc'", LABEL)}`,
-    );
-  }
-  return problems;
+/** Returns the validator of names that have at most `limit` characters and match `pattern`, which `rule` describes. */
+function format(limit: number, pattern: string, rule: string): (value: string) => string[] {
+  const regex = whole(pattern);
+  return (value) => {
+    const problems = value.length > limit ? [tooLong(limit)] : [];
+    return regex.test(value) ? problems : [...problems, rule];
+  };
 }
+
+/** Validates an RFC 1123 label, as used for container, volume and namespace names. */
+export const dnsLabelProblems = format(
+  LABEL_LENGTH,
+  LABEL,
+  "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end " +
+    `with an alphanumeric character ${regexNote("'my-name',  or '123-abc'", LABEL)}`,
+);
 
 /** Validates an RFC 1123 subdomain, as used for most object names. */
-export function dnsSubdomainProblems(value: string): string[] {
-  const problems: string[] = [];
-  if (value.length > SUBDOMAIN_LENGTH) problems.push(tooLong(SUBDOMAIN_LENGTH));
-  if (!IS_SUBDOMAIN.test(value)) {
-    problems.push(
-      "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start " +
-        `and end with an alphanumeric character ${regexNote("'example.com'", SUBDOMAIN)}`,
-    );
-  }
-  return problems;
-}
+export const dnsSubdomainProblems = format(
+  SUBDOMAIN_LENGTH,
+  SUBDOMAIN,
+  "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start " +
+    `and end with an alphanumeric character ${regexNote("'example.com'", SUBDOMAIN)}`,
+);
 
 /** Validates a wildcard subdomain such as `*.example.com`, as used for Ingress hosts. */
-export function wildcardSubdomainProblems(value: string): string[] {
-  const problems: string[] = [];
-  if (value.length > SUBDOMAIN_LENGTH) problems.push(tooLong(SUBDOMAIN_LENGTH));
-  if (!value.startsWith("*.") || !IS_SUBDOMAIN.test(value.slice(2))) {
-    problems.push(
-      "a wildcard DNS-1123 subdomain must start with '*.', followed by a valid DNS subdomain, which must consist of " +
-        "lower case alphanumeric characters, '-' or '.' and end with an alphanumeric character " +
-        regexNote("'*.example.com'", `\\*\\.${SUBDOMAIN}`),
-    );
-  }
-  return problems;
-}
+export const wildcardSubdomainProblems = format(
+  SUBDOMAIN_LENGTH,
+  `\\*\\.${SUBDOMAIN}`,
+  "a wildcard DNS-1123 subdomain must start with '*.', followed by a valid DNS subdomain, which must consist of " +
+    "lower case alphanumeric characters, '-' or '.' and end with an alphanumeric character " +
+    regexNote("'*.example.com'", `\\*\\.${SUBDOMAIN}`),
+);
 
 /** Validates an RFC 1035 label, which must start with a letter, as used for Service names. */
-export function dns1035LabelProblems(value: string): string[] {
-  const problems: string[] = [];
-  if (value.length > LABEL_LENGTH) problems.push(tooLong(LABEL_LENGTH));
-  if (!IS_LABEL_1035.test(value)) {
-    problems.push(
-      "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic " +
-        `character, and end with an alphanumeric character ${regexNote("'my-name',  or 'abc-123'", LABEL_1035)}`,
-    );
-  }
-  return problems;
-}
+export const dns1035LabelProblems = format(
+  LABEL_LENGTH,
+  LABEL_1035,
+  "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic " +
+    `character, and end with an alphanumeric character ${regexNote("'my-name',  or 'abc-123'", LABEL_1035)}`,
+);
 
 /** Validates a qualified name, `[prefix/]name`: a label or annotation key, resource name or condition type. */
 export function qualifiedNameProblems(value: string): string[] {
@@ -95,18 +80,13 @@ export function qualifiedNameProblems(value: string): string[] {
   return problems;
 }
 
-export function labelValueProblems(value: string): string[] {
-  const problems: string[] = [];
-  if (value.length > LABEL_LENGTH) problems.push(tooLong(LABEL_LENGTH));
-  if (!IS_LABEL_VALUE.test(value)) {
-    problems.push(
-      "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start " +
-        "and end with an alphanumeric character " +
-        regexNote("'MyValue',  or 'my_value',  or '12345'", `(${NAME_PART})?`),
-    );
-  }
-  return problems;
-}
+export const labelValueProblems = format(
+  LABEL_LENGTH,
+  `(${NAME_PART})?`,
+  "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start " +
+    "and end with an alphanumeric character " +
+    regexNote("'MyValue',  or 'my_value',  or '12345'", `(${NAME_PART})?`),
+);
 
 /** Validates a port name, which must be an IANA service name. */
 export function portNameProblems(value: string): string[] {
