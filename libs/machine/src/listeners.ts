@@ -1,7 +1,8 @@
 /** The sockets on which the programs of this network namespace listen. */
-import { closeSync, openSync, readFileSync, readSync } from "node:fs";
+import { closeSync, openSync, readSync } from "node:fs";
 import { ignoringSync } from "@trireme/base";
 import { ANY_ADDRESS, type Listener } from "@trireme/extensions";
+import { commandOf } from "./processes/process-id.ts";
 import { runTool } from "./tool.ts";
 
 /** The start of Linux's default range for the sockets of clients. */
@@ -13,11 +14,7 @@ export async function readListeners(): Promise<Listener[]> {
 }
 
 function isRelay(pid: number): boolean {
-  try {
-    return /\/relay\/(?:current\/haproxy\.cfg|udp\.json)/.test(readFileSync(`/proc/${pid}/cmdline`, "utf8"));
-  } catch {
-    return false; // No such process.
-  }
+  return commandOf(pid).some((arg) => /\/relay\/(?:current\/haproxy\.cfg|udp\.json)/.test(arg));
 }
 
 /** Parses the output of `ss -Hlntup`, which shows a dual-stack socket as `*` and an IPv6-only one as `[::]`. Pure. */

@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
 
 /** A backend that a connection may be forwarded to. */
@@ -50,14 +51,9 @@ export class Forwarder {
   }
 
   /** Listens on `port`, or on any free port if it is 0, and returns the port. Rejects if the port is taken. */
-  listen(port: number, host: string): Promise<number> {
-    return new Promise((resolve, reject) => {
-      this.server.once("error", reject);
-      this.server.listen({ port, host }, () => {
-        this.server.removeListener("error", reject);
-        resolve((this.server.address() as AddressInfo).port);
-      });
-    });
+  async listen(port: number, host: string): Promise<number> {
+    await once(this.server.listen({ port, host }), "listening");
+    return (this.server.address() as AddressInfo).port;
   }
 
   /** Resets every connection to one backend, so that its clients reconnect to another. */

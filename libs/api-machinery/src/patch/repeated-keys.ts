@@ -29,11 +29,11 @@ export function mergeRepeated(
   order: readonly unknown[],
   functions: ElementFunctions,
 ): unknown[] {
-  const places = groupBy(originalKeys.keys(), (index) => originalKeys[index]);
-  const wanted = groupBy(order, (key) => key);
+  const places = Map.groupBy(originalKeys.keys(), (index) => originalKeys[index]);
+  const wanted = Map.groupBy(order, (key) => key);
   const result = new Map(original.entries());
   let end = original.length;
-  for (const [key, all] of groupBy(changes, (change) => change.key)) {
+  for (const [key, all] of Map.groupBy(changes, (change) => change.key)) {
     const indexes = places.get(key) ?? [];
     const count = wanted.get(key)?.length ?? 0;
     const before = indexes.map((index) => original[index]);
@@ -92,14 +92,4 @@ function mergeCompared(
     else after[place] = merge(after[place], value);
   }
   return after.toReversed();
-}
-
-function groupBy<T>(items: Iterable<T>, keyOf: (item: T) => unknown): Map<unknown, T[]> {
-  const groups = new Map<unknown, T[]>();
-  for (const item of items) {
-    const group = groups.get(keyOf(item));
-    if (group === undefined) groups.set(keyOf(item), [item]);
-    else group.push(item);
-  }
-  return groups;
 }

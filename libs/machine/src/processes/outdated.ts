@@ -1,7 +1,7 @@
-import { readFileSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { pollUntil } from "@trireme/base";
 import { signalProcess } from "../cgroups.ts";
-import { isAlive, readLivePid } from "./process-id.ts";
+import { commandOf, isAlive, readLivePid } from "./process-id.ts";
 import { runsAsRoot } from "./sandbox.ts";
 import { type ChildSpec, SPEC_VERSION, type SupervisorSpec } from "./supervisor-spec.ts";
 
@@ -18,9 +18,9 @@ const POLL_MS = 50;
 export function isOutdated(child: ChildSpec): boolean {
   if (child.holdsConnections) return false;
   const pid = readLivePid(child.pidFile)?.pid;
-  const running = commandOf(pid);
+  const running = pid === undefined ? [] : commandOf(pid).slice(0, -1);
   // The command line is empty during an exec.
-  if (running === undefined || running.length === 0) return false;
+  if (running.length === 0) return false;
   // Compare only the suffix: a wrapper such as `nsenter` execs the rest of its command line.
   const own = running.slice(running.lastIndexOf("--") + 1);
   if (own.join("\0") !== child.command.slice(-own.length).join("\0")) return true;
@@ -31,17 +31,7 @@ export function isOutdated(child: ChildSpec): boolean {
 
 /** Whether a running supervisor can run the specs of this release. */
 export function runsCurrentSpecs(pid: number): boolean {
-  return commandOf(pid)?.includes(`--spec-version=${SPEC_VERSION}`) === true;
-}
-
-/** Returns a process's command line, or undefined if it has exited. */
-function commandOf(pid: number | undefined): string[] | undefined {
-  if (pid === undefined) return undefined;
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0").slice(0, -1);
-  } catch {
-    return undefined; // No such process.
-  }
+  return commandOf(pid).includes(`--spec-version=${SPEC_VERSION}`);
 }
 
 /**

@@ -26,6 +26,15 @@ export function isAlive(id: ProcessId): boolean {
   return processIdOf(id.pid)?.startTime === id.startTime;
 }
 
+/** Returns a process's command line, which normally ends with an empty string. Returns none if it has exited. */
+export function commandOf(pid: number): string[] {
+  try {
+    return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
+  } catch {
+    return []; // No such process.
+  }
+}
+
 /** Reads a pid file; undefined if it does not exist or is incomplete. */
 export function readPidFile(path: string): ProcessId | undefined {
   try {

@@ -15,7 +15,6 @@ import {
   conflict,
   decodeStrict,
   formatTime,
-  groupResource,
   invalidObject,
   notFound,
 } from "@trireme/api";
@@ -23,6 +22,7 @@ import { TriremeError } from "@trireme/base";
 import { USERS_NAMESPACE } from "@trireme/extensions";
 import { API_AUDIENCES, BOUND_KINDS, type TokenAuthority } from "../auth/tokens/token-authority.ts";
 import type { TokenSubject } from "../auth/tokens/claims.ts";
+import { forbidden } from "../registry/errors.ts";
 import { type User, nodeOf } from "../request/user.ts";
 import { adoptPath } from "../registry/metadata.ts";
 import type { Caller, NamedTarget, WriteOptions, Written } from "../request/request.ts";
@@ -147,9 +147,7 @@ async function boundObjects(
 }
 
 function nodeForbidden({ resource, name }: NamedTarget, problem: string): TriremeError {
-  return new TriremeError("Forbidden", `${groupResource(resource)} "${name}" is forbidden: ${problem}`, {
-    details: { name, group: resource.group, kind: resource.resource },
-  });
+  return forbidden(resource, name, problem);
 }
 
 /** Evaluates a TokenReview. The result says why a token is invalid, which is never revealed to the token's bearer. */

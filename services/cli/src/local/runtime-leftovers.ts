@@ -1,9 +1,10 @@
 // containerd keeps some files in machine-wide directories, regardless of its root and state directories.
-import { existsSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { basename } from "node:path";
 import { ignoring, sleep } from "@trireme/base";
+import { commandOf } from "@trireme/machine";
 
 const SHIM_SOCKETS = "/run/containerd/s";
 const CNI_RESULTS = "/var/lib/cni/results";
@@ -59,12 +60,4 @@ function pathsIn(dir: string): string[] {
 /** Returns whether a process is the sandbox of a pod, which ignores SIGTERM. */
 export function isSandbox(pid: number): boolean {
   return commandOf(pid)[0] === "/pause";
-}
-
-export function commandOf(pid: number): string[] {
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
-  } catch {
-    return []; // The process has exited.
-  }
 }

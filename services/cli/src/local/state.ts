@@ -6,6 +6,7 @@ import { TriremeError, errorFrom, ignoringSync } from "@trireme/base";
 import { PORTS, readHostFile } from "@trireme/machine";
 import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import { readRoutes } from "../addresses/ranges.ts";
+import { listenError } from "../doctor/ports.ts";
 import { cliError } from "../errors/problem.ts";
 import { type ClusterPlan, type ClusterShape, planCluster } from "./cluster-plan.ts";
 import { chooseLoopbackSubnet } from "./drivers/loopback.ts";
@@ -104,7 +105,7 @@ async function freePorts(others: readonly ClusterShape[]): Promise<{ httpsPort: 
   const taken = new Set(others.flatMap((shape) => [shape.httpsPort, shape.grpcPort]));
   const next = async (from: number): Promise<number> => {
     for (let port = from; port < from + PORT_TRIES; port++) {
-      if (!taken.has(port) && (await isFree(port))) return port;
+      if (!taken.has(port) && (await listenError(port, "127.0.0.1")) === undefined) return port;
     }
     throw new TriremeError(
       "ServiceUnavailable",
@@ -113,14 +114,6 @@ async function freePorts(others: readonly ClusterShape[]): Promise<{ httpsPort: 
   };
   const httpsPort = await next(PORTS.https);
   return { httpsPort, grpcPort: await next(httpsPort + 1) };
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const probe = createServer();
-    probe.once("error", () => resolve(false));
-    probe.listen(port, "127.0.0.1", () => probe.close(() => resolve(true)));
-  });
 }
 
 /** The flag of open(2) on macOS that takes an exclusive lock. Node has no name for it. */

@@ -2,6 +2,7 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import { basename } from "node:path";
 import { TriremeError, pollUntil } from "@trireme/base";
 import {
+  commandOf,
   isAlive,
   killGroup,
   processIdOf,
@@ -15,7 +16,7 @@ import {
   unmountLogs,
 } from "@trireme/machine";
 import { runProgram } from "@trireme/system";
-import { commandOf, isSandbox, removeCniResults, removeDeadShimSockets } from "../local/runtime-leftovers.ts";
+import { isSandbox, removeCniResults, removeDeadShimSockets } from "../local/runtime-leftovers.ts";
 import { SYSTEMD_RUNNING, UNITS_DIR } from "../machine/install.ts";
 import { CONFIG_DIR } from "../service-settings.ts";
 

@@ -3,7 +3,7 @@
  * starts, which needs neither root nor an image, and also works if the engine runs in a virtual machine.
  */
 import { once } from "node:events";
-import { accessSync, constants } from "node:fs";
+import { existsSync } from "node:fs";
 import { Readable } from "node:stream";
 import { errorFrom } from "@trireme/base";
 import { startProgram, tryProgram } from "@trireme/system";
@@ -69,12 +69,7 @@ export async function readDocker(): Promise<DockerState | undefined> {
 /** Returns the folder in which an engine that is not running has left a volume, or undefined if none is visible. */
 export function abandonedVolume(name: string): string | undefined {
   const folder = `/var/lib/docker/volumes/${name}/_data`;
-  try {
-    accessSync(folder, constants.F_OK);
-    return folder;
-  } catch {
-    return undefined;
-  }
+  return existsSync(folder) ? folder : undefined;
 }
 
 /** Returns the running containers that use a volume, or that write to a folder or to a part of it. */

@@ -2,11 +2,11 @@
  * Pod Security admission for namespaces: validates their labels and warns of existing pods that violate a new level.
  */
 import {
-  type KubeObject,
   type LevelVersion,
   PODS,
   type Pod,
   type Resource,
+  controllerOf,
   formatLevel,
   invalidObject,
   isStricter,
@@ -91,13 +91,9 @@ function onePerOwnerFirst(pods: readonly Pod[]): Pod[] {
   const seen = new Set<string>();
   const [first, more]: [Pod[], Pod[]] = [[], []];
   for (const pod of pods) {
-    const owner = controllerOf(pod);
+    const owner = controllerOf(pod)?.uid;
     (owner !== undefined && seen.has(owner) ? more : first).push(pod);
     if (owner !== undefined) seen.add(owner);
   }
   return [...first, ...more];
-}
-
-function controllerOf({ metadata }: KubeObject): string | undefined {
-  return metadata.ownerReferences?.find((owner) => owner.controller === true)?.uid;
 }

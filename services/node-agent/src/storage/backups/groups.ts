@@ -1,12 +1,11 @@
 import { join } from "node:path";
-import type { PersistentVolume, Pod } from "@trireme/api";
+import { type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
 import { snapshotsOf } from "@trireme/extensions";
 import { claimNameOf, claimNamesOf, writableVolumesOf } from "@trireme/scheduling";
 
 const pathOf = ({ spec }: PersistentVolume): string | undefined => spec.hostPath?.path ?? spec.local?.path;
 const isInside = (path: string | undefined, folder: string | undefined): boolean =>
   path !== undefined && folder !== undefined && join(path, "/").startsWith(join(folder, "/"));
-const hasEnded = ({ status }: Pod): boolean => status?.phase === "Succeeded" || status?.phase === "Failed";
 
 export function mounts(pod: Pod, { spec: { claimRef } }: PersistentVolume): boolean {
   return pod.metadata.namespace === claimRef?.namespace && claimNamesOf(pod).includes(claimRef?.name ?? "");
@@ -21,7 +20,7 @@ export function groupOf(
   saved: readonly PersistentVolume[],
   pods: readonly Pod[],
 ): PersistentVolume[] {
-  const usersOf = (volume: PersistentVolume): Pod[] => pods.filter((pod) => !hasEnded(pod) && mounts(pod, volume));
+  const usersOf = (volume: PersistentVolume): Pod[] => pods.filter((pod) => !isPodTerminal(pod) && mounts(pod, volume));
   const lastSet = (one: PersistentVolume): string => `${one.spec.claimRef?.namespace} ${snapshotsOf(one)[0]?.at}`;
   const isStopped = (one: PersistentVolume): boolean => lastSet(one) === lastSet(first) && usersOf(one).length === 0;
   const group = new Set([first, ...(isStopped(first) ? saved.filter(isStopped) : [])]);
@@ -53,7 +52,7 @@ export function writersOf(
       if (volume.hostPath !== undefined) return paths.some((path) => isInside(volume.hostPath?.path, path));
       return claims.has(`${pod.metadata.namespace}/${claimNameOf(pod, volume) ?? ""}`);
     });
-  return pods.filter((pod) => !hasEnded(pod) && isWriter(pod));
+  return pods.filter((pod) => !isPodTerminal(pod) && isWriter(pod));
 }
 
 /**

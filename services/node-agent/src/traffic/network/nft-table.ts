@@ -2,6 +2,7 @@
  * Models an nftables table in the `ip` family and renders changes to it as one transaction. Only changed elements and
  * chains are written, which keeps updates cheap and preserves the contents of dynamic sets.
  */
+import { jsonEqual } from "@trireme/api";
 
 /** A named set or map. */
 export interface NftSet {
@@ -97,7 +98,9 @@ export function renderReplacement(name: string, table: NftTable): string {
 export function renderChanges(name: string, before: NftTable, after: NftTable): string {
   const newChains = [...after.chains].filter(([key]) => !before.chains.has(key));
   const oldChains = [...before.chains.keys()].filter((key) => !after.chains.has(key));
-  const changed = [...after.chains].filter(([key, { rules }]) => !isSame(before.chains.get(key)?.rules ?? [], rules));
+  const changed = [...after.chains].filter(
+    ([key, { rules }]) => !jsonEqual(before.chains.get(key)?.rules ?? [], rules),
+  );
   const newSets = [...after.sets].filter(([key]) => !before.sets.has(key));
   const oldSets = [...before.sets].filter(([key]) => !after.sets.has(key));
   const elements = [...after.sets].map(([key, set]) => elementChanges(key, before.sets.get(key), set));
@@ -120,10 +123,6 @@ export function renderChanges(name: string, before: NftTable, after: NftTable): 
 }
 
 type Command = readonly [verb: string, key: string, text: string];
-
-function isSame(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && a.every((rule, index) => rule === b[index]);
-}
 
 function elementChanges(
   key: string,

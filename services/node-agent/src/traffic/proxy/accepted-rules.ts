@@ -59,12 +59,6 @@ export function onlyRules(groups: RuleGroups, rules: readonly PortRule[]): RuleG
 }
 
 function groupsOf(rules: readonly PortRule[]): Group[] {
-  const groups = new Map<string, PortRule[]>();
-  for (const rule of rules) {
-    const key = rule.key.slice(0, rule.key.lastIndexOf(":"));
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [rule]);
-    else group.push(rule);
-  }
+  const groups = Map.groupBy(rules, ({ key }) => key.slice(0, key.lastIndexOf(":")));
   return [...groups].map(([key, own]) => ({ key, rules: own }));
 }

@@ -192,15 +192,9 @@ function serviceOf(slice: EndpointSlice): string {
 
 /** Groups IPv4 EndpointSlices by Service key. */
 export function slicesByService(slices: readonly EndpointSlice[]): ReadonlyMap<string, readonly EndpointSlice[]> {
-  const out = new Map<string, EndpointSlice[]>();
-  for (const slice of slices) {
-    const key = serviceOf(slice);
-    if (key === "") continue;
-    const known = out.get(key);
-    if (known === undefined) out.set(key, [slice]);
-    else known.push(slice);
-  }
-  return out;
+  const groups = Map.groupBy(slices, serviceOf);
+  groups.delete("");
+  return groups;
 }
 
 const hasHostIp = ({ metadata }: Service): boolean => metadata.annotations?.[HOST_IP] !== undefined;
