@@ -34,7 +34,7 @@ export { createInformer } from "./informer.ts";
 export { revisionOf } from "./object-store.ts";
 export type { ServerSwitch } from "@trireme/client";
 export { ServerDirectory } from "./server-directory.ts";
-export { componentFlags, openComponentClients, runComponent } from "./component-clients.ts";
+export { type ComponentClients, componentFlags, openComponentClients, runComponent } from "./component-clients.ts";
 export { Leadership } from "./leadership.ts";
 export { type CachedResource, waitForFreshCaches } from "./fresh-caches.ts";
 export { type DrainEvent, type DrainOptions, drainNode, podsToDrain, setUnschedulable } from "./drain.ts";

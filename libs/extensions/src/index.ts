@@ -113,4 +113,5 @@ export * from "./volumes/repositories.ts";
 export * from "./volumes/snapshots.ts";
 export * from "./volumes/volume-task.ts";
 export * from "./credentials.ts";
+export * from "./key-rotation.ts";
 export * from "./web.ts";

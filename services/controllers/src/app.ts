@@ -1,18 +1,17 @@
 import { ActorSystem } from "@trireme/actor";
-import { type Clock, type Prng, hasCode } from "@trireme/base";
-import { type Bus, UsageCache } from "@trireme/bus";
-import type { ApiClient } from "@trireme/client";
+import { hasCode } from "@trireme/base";
+import { UsageCache } from "@trireme/bus";
 import {
+  type ComponentClients,
   type Controller,
   Leadership,
-  type LeasePort,
   createController,
   createEventRecorder,
   createInformerFactory,
   waitForFreshCaches,
 } from "@trireme/controller";
 import { type ControllerAccount, controllerUser } from "@trireme/extensions";
-import type { Logger, Page, Registry } from "@trireme/telemetry";
+import type { Page } from "@trireme/telemetry";
 import { AcmeController } from "./network/acme/controller.ts";
 import { ClusterDnsController } from "./network/clusterdns/controller.ts";
 import { AggregationController } from "./cluster/clusterrole/controller.ts";
@@ -55,21 +54,11 @@ import {
 import { StatefulSetController } from "./workloads/statefulset/controller.ts";
 import { readState, statePage } from "./cluster/statemetrics/page.ts";
 
-export interface ControllersOptions {
-  readonly identity: string;
-  /** Creates an API client whose writes carry the fencing token returned by `fence`. */
-  readonly connect: (fence: () => string | undefined) => ApiClient;
-  /** Lease client for leader election. Its writes carry no fencing token. */
-  readonly leases: LeasePort;
-  readonly bus: Bus | undefined;
+export interface ControllersOptions extends Omit<ComponentClients, "disconnect"> {
   readonly clusterName?: string;
   readonly serviceCidr: string;
   readonly rootCa: RootCa;
   readonly defaultTolerationSeconds: number;
-  readonly clock: Clock;
-  readonly prng: Prng;
-  readonly log: Logger;
-  readonly registry: Registry;
 }
 
 /** The controllers of one server. They run only while the server is the leader, like most of their informers. */

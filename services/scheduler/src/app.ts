@@ -1,33 +1,18 @@
 import { ActorSystem } from "@trireme/actor";
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from "@trireme/api";
-import type { Clock, Prng } from "@trireme/base";
-import type { Bus } from "@trireme/bus";
-import type { ApiClient } from "@trireme/client";
 import {
-  type LeasePort,
+  type ComponentClients,
   Leadership,
-  waitForFreshCaches,
   createEventRecorder,
   createInformerFactory,
+  waitForFreshCaches,
 } from "@trireme/controller";
-import type { Logger, Registry } from "@trireme/telemetry";
 import { SCHEDULER_NAME } from "./core.ts";
 import { createInformers } from "./informers.ts";
 import { createSchedulerMetrics } from "./metrics.ts";
 import { Scheduler } from "./scheduler.ts";
 
-export interface SchedulerAppOptions {
-  readonly identity: string;
-  /** Creates an API client whose writes carry the fencing token returned by `fence`. */
-  readonly connect: (fence: () => string | undefined) => ApiClient;
-  /** Access to the leader election Lease, through a client that sends no fencing token. */
-  readonly leases: LeasePort;
-  readonly bus: Bus | undefined;
-  readonly clock: Clock;
-  readonly prng: Prng;
-  readonly log: Logger;
-  readonly registry: Registry;
-}
+export type SchedulerAppOptions = Omit<ComponentClients, "disconnect">;
 
 /** The scheduler of one server. It runs only while the server is the leader, like its informers. */
 export interface SchedulerApp {

@@ -1,35 +1,22 @@
 import type { TLSSocket } from "node:tls";
 import type { Metadata } from "@grpc/grpc-js";
-import { type Clock, TriremeError } from "@trireme/base";
-import type { ConnectionGuard, InFlightLimits, RequestPacer } from "@trireme/overload";
+import { TriremeError } from "@trireme/base";
 import type { TlsFiles, TlsListener } from "@trireme/pki";
-import type { Logger } from "@trireme/telemetry";
 import { commandIn } from "@trireme/extensions";
-import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audit.ts";
-import type { Authenticator } from "../auth/authenticator.ts";
+import { RequestAudit, objectRefOf } from "../audit/request-audit.ts";
+import type { RequestHandlerParts } from "../http/request-handler.ts";
 import { parseFence } from "../registry/fence.ts";
 import { requestedUser } from "../auth/impersonation.ts";
 import { requestersFor } from "../auth/tokens/claims.ts";
 import { unauthenticated } from "../request/policy.ts";
 import { ANONYMOUS, flowOf } from "../request/user.ts";
 import type { Readiness } from "../http/health.ts";
-import type { ApiMetrics } from "../http/metrics.ts";
-import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { Caller } from "../request/request.ts";
 
 /** Dependencies of the gRPC server. */
-export interface GrpcParts {
-  readonly audit: AuditSink;
-  readonly authenticator: Authenticator;
-  readonly pipeline: RequestPipeline;
+export interface GrpcParts extends Omit<RequestHandlerParts, "resources" | "routes" | "aggregated"> {
   readonly readiness: Readiness;
-  readonly connections: ConnectionGuard;
-  readonly limits: InFlightLimits;
-  readonly pacer: RequestPacer;
   readonly tls: TlsFiles;
-  readonly log: Logger;
-  readonly metrics: ApiMetrics;
-  readonly clock: Clock;
 }
 
 /** The parts of a call needed for authentication. */

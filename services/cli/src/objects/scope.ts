@@ -18,7 +18,7 @@ export interface Scope {
   currentProject(): Promise<string | undefined>;
 }
 
-interface Selection {
+export interface Selection {
   readonly namespace?: string | undefined;
   readonly allNamespaces?: boolean | undefined;
   readonly selector?: string | undefined;

@@ -1,4 +1,5 @@
 import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
+import type { RotationReport, SealingReport } from "@trireme/extensions";
 import { type SealingKey, createSealingKey } from "@trireme/pki";
 import type { KeyValue, StoreClient } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";
@@ -15,28 +16,6 @@ const REWRITES_AT_ONCE = 8;
  * during re-encryption.
  */
 const MAX_PASSES = 3;
-
-/** The result of a rotation. */
-export interface RotationReport {
-  /** The active write key. */
-  readonly key: string;
-  /** Whether the rotation continued an interrupted one. */
-  readonly resumed: boolean;
-  /** Number of re-encrypted values. */
-  readonly rewritten: number;
-  /** IDs of the keys that were removed. */
-  readonly dropped: readonly string[];
-  /** Addresses of servers that still have the old keys. Repeat the rotation to remove them. */
-  readonly stillHeldBy: readonly string[];
-}
-
-/** The encryption state of a cluster. */
-export interface SealingReport {
-  readonly writer: string;
-  readonly servers: readonly { readonly address: string; readonly keys: readonly string[]; readonly error?: string }[];
-  /** Number of values per key id; `""` for unencrypted ones. */
-  readonly values: Readonly<Record<string, number>>;
-}
 
 export interface RotatorParts {
   readonly keys: SealingKeys;

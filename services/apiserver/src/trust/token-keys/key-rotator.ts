@@ -1,4 +1,5 @@
 import { TriremeError, errorFrom } from "@trireme/base";
+import type { TokenKeyRotation } from "@trireme/extensions";
 import { createSigningKey } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { tokenKeyFromPem } from "../../auth/tokens/jwt.ts";
@@ -13,18 +14,6 @@ export interface TokenKeyPeers {
   ring(address: string): Promise<TokenKeyRing>;
   /** Updates a peer's keys. Resolves once the change is persisted. */
   change(address: string, change: TokenKeyChange): Promise<TokenKeyRing>;
-}
-
-/** The result of a rotation. */
-export interface TokenKeyRotation {
-  /** Id of the signing key. */
-  readonly key: string;
-  /** Whether the rotation continued an interrupted one. */
-  readonly resumed: boolean;
-  /** Ids of the non-signing keys that are still accepted for token verification. */
-  readonly counting: readonly string[];
-  /** Addresses of servers that still sign with an older key. Repeat the rotation to update them. */
-  readonly behind: readonly string[];
 }
 
 /**

@@ -1,3 +1,4 @@
+import type { TokenKeyRotation } from "@trireme/extensions";
 import { Command } from "commander";
 import { parseResponse } from "../../local/api.ts";
 import { type AccessOptions, withAccess, asAdministrator } from "../options/access-options.ts";
@@ -5,13 +6,6 @@ import { rotateAuthoritiesCommand } from "./rotate-authorities.ts";
 
 /** Timeout for a key rotation, which makes several calls of up to a few seconds to each server. */
 const ROTATE_WITHIN_MS = 60_000;
-
-interface Rotated {
-  readonly key: string;
-  readonly resumed: boolean;
-  readonly counting: readonly string[];
-  readonly behind: readonly string[];
-}
 
 const ROTATE_HELP = `
 The new key is distributed to all servers, which then sign with it one after the other. Tokens of
@@ -29,7 +23,7 @@ export function certsCommand(): Command {
       new Command("sa-key").description("sign ServiceAccount tokens with a new key").addHelpText("after", ROTATE_HELP),
     ).action(async (options: AccessOptions) => {
       const rotated = await asAdministrator(options, async ({ client }) =>
-        parseResponse<Rotated>(
+        parseResponse<TokenKeyRotation>(
           await client.raw("POST", "/trireme/v1/token-keys/rotate", { timeoutMs: ROTATE_WITHIN_MS }),
         ),
       );
@@ -40,7 +34,7 @@ export function certsCommand(): Command {
   return new Command("certs").description("manage cluster keys").addCommand(rotate);
 }
 
-function describe({ key, resumed, counting, behind }: Rotated): string {
+function describe({ key, resumed, counting, behind }: TokenKeyRotation): string {
   const what = resumed ? "completed an interrupted rotation" : "created a new key";
   const lines = [`${what}: tokens are signed with key ${key}`, `accepted keys: ${counting.join(", ") || "none"}`];
   if (behind.length > 0)

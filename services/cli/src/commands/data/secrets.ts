@@ -1,3 +1,4 @@
+import type { RotationReport, SealingReport } from "@trireme/extensions";
 import { Command } from "commander";
 import { cliError } from "../../errors/problem.ts";
 import { parseResponse } from "../../local/api.ts";
@@ -7,20 +8,6 @@ const SEALING = "/trireme/v1/sealing";
 
 /** Rotation timeout, enough for about 10,000 Secrets on a busy cluster. An interrupted rotation can be resumed. */
 const ROTATE_WITHIN_MS = 600_000;
-
-interface Rotated {
-  readonly key: string;
-  readonly resumed: boolean;
-  readonly rewritten: number;
-  readonly dropped: readonly string[];
-  readonly stillHeldBy: readonly string[];
-}
-
-interface Sealing {
-  readonly writer: string;
-  readonly servers: readonly { readonly address: string; readonly keys: readonly string[]; readonly error?: string }[];
-  readonly values: Readonly<Record<string, number>>;
-}
 
 const ROTATE_HELP = `
 The new key is distributed to all servers, which then encrypt with it. After that every Secret is
@@ -45,7 +32,7 @@ export function secretsCommand(): Command {
         .description("encrypt all Secrets with a new key and drop the old one")
         .addHelpText("after", ROTATE_HELP),
     ).action(async (options: AccessOptions) => {
-      const rotated = await request<Rotated>(options, "POST", `${SEALING}/rotate`);
+      const rotated = await request<RotationReport>(options, "POST", `${SEALING}/rotate`);
       process.stdout.write(describeRotation(rotated));
       if (rotated.stillHeldBy.length > 0) process.exitCode = 1;
     }),
@@ -54,7 +41,7 @@ export function secretsCommand(): Command {
     withAccess(
       new Command("status").description("show the keys of each server and the number of Secrets per key"),
     ).action(async (options: AccessOptions) => {
-      process.stdout.write(describeSealing(await request<Sealing>(options, "GET", SEALING)));
+      process.stdout.write(describeSealing(await request<SealingReport>(options, "GET", SEALING)));
     }),
   );
   return command;
@@ -66,7 +53,7 @@ function request<T>(options: AccessOptions, method: string, path: string): Promi
   );
 }
 
-function describeRotation({ key, resumed, rewritten, dropped, stillHeldBy }: Rotated): string {
+function describeRotation({ key, resumed, rewritten, dropped, stillHeldBy }: RotationReport): string {
   const what = resumed ? "completed an interrupted rotation" : "created a new key";
   const lines = [
     `${what}: Secrets are encrypted with key ${key}; ${rewritten} re-encrypted`,
@@ -77,7 +64,7 @@ function describeRotation({ key, resumed, rewritten, dropped, stillHeldBy }: Rot
   return `${lines.join("\n")}\n`;
 }
 
-function describeSealing({ writer, servers, values }: Sealing): string {
+function describeSealing({ writer, servers, values }: SealingReport): string {
   const lines = [
     `write key  ${writer}`,
     ...servers.map((one) => `${one.address.padEnd(22)} ${one.error ?? one.keys.join(", ")}`),

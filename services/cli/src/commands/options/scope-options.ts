@@ -1,15 +1,10 @@
 import { dnsLabel } from "@trireme/compose";
 import type { Command } from "commander";
 import { cliError } from "../../errors/problem.ts";
-import { type Scope, createScope } from "../../objects/scope.ts";
+import { type Scope, type Selection, createScope } from "../../objects/scope.ts";
 import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
 
-export interface ScopeOptions extends AccessOptions {
-  readonly namespace?: string | undefined;
-  readonly allNamespaces?: boolean | undefined;
-  readonly selector?: string | undefined;
-  readonly fieldSelector?: string | undefined;
-}
+export type ScopeOptions = AccessOptions & Selection;
 
 /** Adds `-n` and the options of {@link withAccess}; on request also `-A` and `-l`. */
 export function withScope(command: Command, { all = false, selector = false } = {}): Command {

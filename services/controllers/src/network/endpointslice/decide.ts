@@ -65,7 +65,7 @@ export function decideEndpointSlices({ owner, groups, slices }: EndpointSliceObs
   );
   const unused = new Set(ours);
   const updates: EndpointSlice[] = [];
-  const missing: Content[] = [];
+  const missing: EndpointGroup[] = [];
   for (const group of groups) {
     const candidates = ours.filter((slice) => unused.has(slice) && samePorts(slice.ports, group.ports));
     const { kept, rest } = distribute(group, candidates);
@@ -93,11 +93,6 @@ export function decideEndpointSlices({ owner, groups, slices }: EndpointSliceObs
       .map((slice) => ({ type: "update" as const, slice })),
     ...spare.map((slice) => ({ type: "delete" as const, slice })),
   ];
-}
-
-interface Content {
-  readonly ports: readonly EndpointPort[];
-  readonly endpoints: readonly Endpoint[];
 }
 
 /** Keeps existing endpoints in place, fills free capacity with new endpoints, and puts the rest into new slices. */
@@ -134,7 +129,7 @@ function distribute(
 function sliceFor(
   { service, managedBy, labels, reference }: SliceOwner,
   name: string,
-  { ports, endpoints }: Content,
+  { ports, endpoints }: EndpointGroup,
 ): EndpointSlice {
   const { namespace } = service.metadata;
   const headless = service.spec.clusterIP === "None" ? { [HEADLESS]: "" } : {};
