@@ -127,7 +127,7 @@ export async function reportingInterrupt<T>(state: string, work: () => Promise<T
     printNote(`\ninterrupted: ${state}`);
     if (process.listenerCount(signal) === 0) process.kill(process.pid, signal);
   };
-  for (const signal of signals) process.once(signal, report);
+  for (const signal of signals) process.prependOnceListener(signal, report);
   try {
     return await work();
   } finally {
