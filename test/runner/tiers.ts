@@ -19,19 +19,33 @@ const files = (suite: string, ...names: string[]): Command => [
 /** The files of `e2e` that take minutes each, or need a large download. */
 const CAMPAIGNS = files("e2e", "observability/faults", "operations/failover", "operations/upgrade");
 
+/** The component tests that take over ten seconds each, and that the short tier leaves to `full`. */
+const SLOW_COMPONENTS = [
+  "libs/client/src/client",
+  "services/apiserver/src/history/undo",
+  "services/apiserver/src/http/floods",
+  "services/apiserver/src/http/overload",
+  "services/cli/src/docker/tunnel",
+  "services/node-agent/src/storage/csi/csi-plugin",
+  "services/node-agent/src/storage/replacement/phases",
+  "services/node-agent/src/traffic/ingress/haproxy",
+  "test/guards/releases",
+  "test/guards/undo",
+  "test/runner/main",
+].map((name) => `${name}.component.test.ts`);
+
 /** The tests that need no cluster. */
 const WITHOUT_CLUSTER: readonly Command[] = [["check"], ["tidy"], ["unit"]];
 
 /**
- * `tri test`, which contributors and CI run: every test beside the code, and the main paths of a real cluster. A new
- * file of `integration` or `e2e` belongs to the full tier only.
+ * `tri test`, which contributors and CI run: the tests beside the code, and the main paths of a real cluster. A new file
+ * of `integration` or `e2e` belongs to the full tier only.
  */
 const SHORT: Stages<Command> = [
   [
     [...WITHOUT_CLUSTER, ["sim", "--seeds=10", "--jobs=1"], ["sim-control", "--seeds=2", "--jobs=1"]],
     [
       ["component"],
-      files("integration", "control-plane", "loopback"),
       files(
         "e2e",
         "clients/grpc",
@@ -77,7 +91,7 @@ const RELEASE: readonly Command[] = [
 
 /** The stages of each tier, and the items that it leaves to another tier. */
 const TIERS: Readonly<Record<string, { readonly stages: Stages<Command>; readonly except?: readonly string[] }>> = {
-  "": { stages: SHORT },
+  "": { stages: SHORT, except: SLOW_COMPONENTS },
   full: { stages: FULL, except: CAMPAIGNS },
   release: { stages: [[RELEASE]] },
 };
@@ -90,7 +104,7 @@ As root on Debian, it installs the programs that these tests need. Tests that ca
 
 Tiers:
   (none)       before each commit: the tests beside the code, and the main paths of a cluster
-  full         before a larger merge: also all of integration, e2e and chaos
+  full         before a larger merge: also the slow component tests, integration, e2e and chaos
   release      before a release, after full: machines and the long campaigns
 
 Options:

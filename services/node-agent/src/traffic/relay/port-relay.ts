@@ -26,7 +26,7 @@ export interface PortRelayOptions {
   readonly dir: string;
   readonly address: string;
   readonly informers: {
-    readonly nodes: Informer<Node>;
+    readonly nodes: Pick<Informer<Node>, "list">;
     readonly services: Informer<Service>;
     readonly policies: Informer<NetworkPolicy>;
     /** The pods bound to this node. */
