@@ -6,8 +6,13 @@ import { type ReplaceOptions, replaceFile, replaceFileSync } from "./files.ts";
 /** Each sync, with the content that the replaced file has at that time. */
 let syncs: string[];
 let dir: string;
-const record = (stats: fs.Stats): void =>
-  void syncs.push(`${stats.isDirectory() ? "folder" : "file"} ${fs.readFileSync(`${dir}/a`, "utf8")}`);
+/** The code with which the sync of a folder fails. */
+let folderError: string | undefined;
+
+function record(stats: fs.Stats): void {
+  if (stats.isDirectory() && folderError) throw Object.assign(new Error("fsync failed"), { code: folderError });
+  syncs.push(`${stats.isDirectory() ? "folder" : "file"} ${fs.readFileSync(`${dir}/a`, "utf8")}`);
+}
 
 vi.mock(import("node:fs"), async (load) => ({ ...(await load()), fsyncSync: (fd) => record(fs.fstatSync(fd)) }));
 vi.mock(import("node:fs/promises"), async (load) => {
@@ -21,6 +26,7 @@ vi.mock(import("node:fs/promises"), async (load) => {
 
 beforeEach(() => {
   syncs = [];
+  folderError = undefined;
   dir = fs.mkdtempSync(`${tmpdir()}/trireme-files-`);
   fs.writeFileSync(`${dir}/a`, "old");
 });
@@ -36,6 +42,13 @@ describe.each([replaceFile, replaceFileSync])("$name", (form) => {
   ] as const)("with %j, syncs %j", async (options, expected) => {
     await replace("a", options);
     expect([syncs, fs.readFileSync(`${dir}/a`, "utf8"), fs.readdirSync(dir)]).toEqual([expected, "new", ["a"]]);
+  });
+
+  it("accepts a file system that cannot sync folders, but not a failed sync", async () => {
+    folderError = "EINVAL";
+    await replace("a");
+    folderError = "EIO";
+    await expect(replace("a")).rejects.toMatchObject({ code: "EIO" });
   });
 
   it("makes the file private, or gives it exactly the requested mode", async () => {

@@ -1,6 +1,7 @@
 import * as fs from "node:fs";
 import { open, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { ignoring, ignoringSync } from "@trireme/base";
 
 export interface ReplaceOptions {
   /** Defaults to 0600. The umask does not apply. */
@@ -68,16 +69,16 @@ export function replaceFileSync(
   }
 }
 
-/** Makes the creation, renaming and removal of a directory's entries durable. */
+/** Makes the changes of a directory's entries durable, unless its file system cannot, as some with FUSE or CIFS. */
 export async function syncDirectory(dir: string): Promise<void> {
   const handle = await open(dir, "r");
-  await handle.sync().finally(() => handle.close());
+  await ignoring("EINVAL", handle.sync()).finally(() => handle.close());
 }
 
 function syncDirectorySync(dir: string): void {
   const descriptor = fs.openSync(dir, "r");
   try {
-    fs.fsyncSync(descriptor);
+    ignoringSync("EINVAL", () => fs.fsyncSync(descriptor));
   } finally {
     fs.closeSync(descriptor);
   }
