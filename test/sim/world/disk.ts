@@ -121,8 +121,9 @@ export class SimDisk {
   private pending: NameChange[] = [];
   private readonly dirs = new Set<string>();
 
+  /** Also creates the parents. */
   mkdir(path: string): void {
-    this.dirs.add(path);
+    for (let dir = path; dir !== ""; dir = dirOf(dir)) this.dirs.add(dir);
   }
 
   isDir(path: string): boolean {
