@@ -26,8 +26,8 @@ export function cpuTime(clock: Clock): number {
 /** Maximum timer delay (24.8 days). Node fires timers with a longer delay immediately. */
 export const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
-/** Makes all threads and processes of a machine count from the same origin. */
-const ORIGIN_MS = Number(process.hrtime.bigint()) / 1e6 - performance.now();
+/** Makes all threads and processes of a machine count from the same origin. A browser has no `process`. */
+const ORIGIN_MS = typeof process === "undefined" ? 0 : Number(process.hrtime.bigint()) / 1e6 - performance.now();
 
 /** Reading the CPU time is a system call, and a write of an object would make a dozen. */
 const CPU_RESOLUTION_MS = 1;

@@ -12,7 +12,7 @@ import {
   type PersistentVolumeClaim,
   isNodeReady,
 } from "@trireme/api";
-import { TriremeError, hasCode, ignoring } from "@trireme/base";
+import { TriremeError, hasCode, ignoring, sleep } from "@trireme/base";
 import {
   BACKUP_REQUEST,
   SETTINGS_CONFIGMAP,
@@ -23,7 +23,7 @@ import {
   savedFolderOf,
   snapshotsOfClaim,
 } from "@trireme/extensions";
-import { type Api, type Print, type ResourceApi, problemError, sleep } from "./port.ts";
+import { type Api, type Print, type ResourceApi, problemError } from "./port.ts";
 
 /** Event reasons that indicate failure and cancel the request. */
 const FAILURES = ["VolumeRequestFailed", "VolumeBackupFailed", "BackupsDisabled"];

@@ -23,9 +23,6 @@ export interface Progress {
   note: Print;
 }
 
-/** Duplicates `sleep` of @trireme/base, whose module reads `process` when it loads and so fails in a browser. */
-export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-
 /** The keys are ids in the command line's catalogue of errors. */
 const CODES = {
   "backup-failed": "InternalError",

@@ -7,10 +7,10 @@ import {
   isPodReady,
   isPodTerminal,
 } from "@trireme/api";
-import { type ErrorReason, errorFrom, hasCode, ignoring, pollUntil } from "@trireme/base";
+import { type ErrorReason, errorFrom, hasCode, ignoring, pollUntil, sleep } from "@trireme/base";
 import { COPY_LABEL, REPLACE_REQUEST, type ReplaceRequest, progressOf, replaceRequestOf } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
-import { type Api, type Print, problemError, sleep } from "./port.ts";
+import { type Api, type Print, problemError } from "./port.ts";
 
 interface Claim {
   readonly client: Api;
