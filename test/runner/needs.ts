@@ -91,6 +91,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/observability/scrape.test.ts": [...E2E, "prometheus"],
   "test/e2e/operations/": [...E2E, "git", "mkfs.ext4", "restic", "rsync"],
   "test/e2e/operations/as-typed.test.ts": [...E2E, "mount", "slirp4netns"],
+  "test/e2e/operations/private-mounts.test.ts": [...E2E, "mount", "slirp4netns"],
   "test/e2e/operations/failover.test.ts": [...E2E, ...CEPH_PROGRAMS],
   "test/e2e/operations/readme-tour.test.ts": [...E2E, "mount", "slirp4netns", "prometheus"],
   "test/e2e/pods/images.test.ts": [...E2E, "docker-registry"],

@@ -29,7 +29,9 @@ const SLOW_COMPONENTS = [
   "services/node-agent/src/storage/csi/csi-plugin",
   "services/node-agent/src/storage/replacement/phases",
   "services/node-agent/src/traffic/ingress/haproxy",
+  "test/faults/aborted-requests",
   "test/guards/releases",
+  "test/guards/tenants",
   "test/guards/undo",
   "test/runner/main",
 ].map((name) => `${name}.component.test.ts`);

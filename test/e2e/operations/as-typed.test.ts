@@ -1,25 +1,6 @@
-/**
- * Goal: the README's first command works with default settings, and leaves the rest of the machine alone. Method: run it
- * without TRIREME_OFFLINE on a closed machine, whose state is compared before, during and after.
- */
-import { expect, it } from "vitest";
-import { NEIGHBOUR, SHARED_STATE, expectUntouched } from "../shared-state.ts";
-import { README, SHARED_MOUNTS, startMachine } from "./closed-machine.ts";
+/** Goal: the README's first command works with default settings, and leaves the rest of the machine alone. */
+import { it } from "vitest";
+import { SHARED_MOUNTS } from "./closed-machine.ts";
+import { checkFirstCommand } from "./first-command.ts";
 
-it.each([
-  ["private, as in a container", "mkdir -p /run/netns; mount -t tmpfs netns /run/netns"],
-  ["shared, as under systemd", SHARED_MOUNTS],
-])("serves the demo where mounts are %s", async (_, mounts) => {
-  const sh = await startMachine(mounts);
-  const before = await sh(`${NEIGHBOUR} && ${SHARED_STATE}`);
-  const output = await sh(`${README[0]![0]} 2>&1`);
-  expect(output).toContain("driver native");
-  expect(await sh(`curl -fsS -m 30 ${/^http:\S+/m.exec(output)?.[0]}`)).toMatch(/^web-/);
-  expect(await sh("ip -n tri-typed-fabric link show uplink")).toContain("LOWER_UP");
-  expectUntouched(before, await sh(SHARED_STATE));
-
-  // Without its link, the subnet must not follow the default route.
-  expect(await sh("ip link del tri1 && ! ip route get 172.30.1.11 2>&1")).toContain("No route to host");
-  await sh("./tri down --purge");
-  expect(await sh(SHARED_STATE)).toBe(before);
-});
+it("serves the demo where mounts are shared, as under systemd", () => checkFirstCommand(SHARED_MOUNTS));
