@@ -46,10 +46,10 @@ const skipWithReason: Plugin = {
 };
 
 /**
- * A file that changes or measures its process gets a new one, as does one whose comment says "needs a new process". The
- * others share processes and loaded modules.
+ * A file that changes or measures its process or its timers gets a new one, as does one whose comment says "needs a new
+ * process". The others share processes and loaded modules.
  */
-const USES_PROCESS = /\bprocess\.(chdir|env|memoryUsage|on|set)|needs a new process/;
+const USES_PROCESS = /\bprocess\.(chdir|env|memoryUsage|on|set)|useFakeTimers|needs a new process/;
 const MOCKS_MODULE = /\bvi\s*\.(mock|doMock|resetModules)\b/;
 
 /** Node loads the modules itself, which takes a third of the CPU time of Vite's transformation. */

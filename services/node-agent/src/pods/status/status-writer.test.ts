@@ -2,7 +2,7 @@ import type { Pod, PodStatus } from "@trireme/api";
 import { ManualClock, TriremeError, systemClock } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { silentLogger } from "@trireme/telemetry";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { StatusWriter } from "./status-writer.ts";
 
 const pod = (resourceVersion: string, status: PodStatus = {}): Pod => ({
@@ -37,7 +37,11 @@ class OnePod {
   } as unknown as ApiClient;
 
   sink(cached: () => Pod | undefined = () => this.now) {
-    return new StatusWriter({ client: this.client, pods: { get: cached }, clock: systemClock, log: silentLogger });
+    const options = { client: this.client, pods: { get: cached }, clock: systemClock, log: silentLogger };
+    const writer = new StatusWriter(options);
+    // Ends the retries, which would otherwise continue during later files.
+    onTestFinished(() => writer.delete("u"));
+    return writer;
   }
 
   async until(count: number): Promise<void> {
