@@ -16,8 +16,33 @@ const files = (suite: string, ...names: string[]): Command => [
   ...names.map((name) => `test/${suite}/${name}.test.ts`),
 ];
 
-/** The files of `e2e` that take minutes each, or need a large download. */
-const CAMPAIGNS = files("e2e", "observability/faults", "operations/failover", "operations/upgrade");
+/**
+ * The files of `e2e` that take minutes each. Most of them lose a machine, a disk or a credential, and wait for the
+ * product's real timeouts.
+ */
+const CAMPAIGNS = files(
+  "e2e",
+  "failures/fencing",
+  "failures/kill-matrix",
+  "observability/faults",
+  "observability/health",
+  "operations/certificates",
+  "operations/failover",
+  "operations/join",
+  "operations/lost-data",
+  "operations/lost-majority",
+  "operations/machine",
+  "operations/rotation",
+  "operations/scale",
+  "operations/upgrade",
+  "storage/backup-faults",
+  "storage/replacement",
+  "web/data",
+  "web/settings",
+);
+
+/** Sends awkward values in all kinds through kubectl, for five minutes. */
+const DECODING = files("integration", "kubectl-decodes");
 
 /** The component tests that take over ten seconds each, and that the short tier leaves to `full`. */
 const SLOW_COMPONENTS = [
@@ -85,6 +110,7 @@ const RELEASE: readonly Command[] = [
   ["faults", "--ci"],
   ["sim", "--ci"],
   ["sim-projects"],
+  DECODING,
   [...CAMPAIGNS, PURGE],
   ["differential"],
   ["machines", ...testFiles("machines").filter((file) => !file.includes("/virtual-laptop"))],
@@ -94,7 +120,7 @@ const RELEASE: readonly Command[] = [
 /** The stages of each tier, and the items that it leaves to another tier. */
 const TIERS: Readonly<Record<string, { readonly stages: Stages<Command>; readonly except?: readonly string[] }>> = {
   "": { stages: SHORT, except: SLOW_COMPONENTS },
-  full: { stages: FULL, except: CAMPAIGNS },
+  full: { stages: FULL, except: [...CAMPAIGNS, ...DECODING] },
   release: { stages: [[RELEASE]] },
 };
 
