@@ -1,5 +1,5 @@
 /** Goal: a project's data survives moves, restores and a deletion on a CSI volume. Method: the driver of test/csi. */
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -17,6 +17,7 @@ import {
   triOk,
 } from "../cluster.ts";
 import { eventually, must, within } from "../process.ts";
+import { watchPhases } from "./phases.ts";
 
 const NS = "driver-backups";
 const work = mkdtempSync(`${tmpdir()}/trireme-driver-backups-`);
@@ -94,10 +95,15 @@ it("restores it although client and agent are killed, and undoes that from anoth
   const { nodeName } = (await readyPod()).spec;
   const { supervisor } = nodes.find(({ name }) => name === nodeName)!.pids;
   const agent = Number.parseInt(await must("pgrep", ["-P", String(supervisor), "-f", "agent"]), 10);
-  const client = spawn(`${ROOT}/tri`, ["volume", "restore", "db", "-y", "-n", NS, "--cluster", CLUSTER]);
-  for await (const text of client.stdout) if (String(text).includes("switching")) client.kill("SIGKILL");
-  expect(client.killed).toBe(true);
-  process.kill(agent, "SIGKILL");
+  const args = ["volume", "restore", "db", "-y", "-n", NS, "--cluster", CLUSTER];
+  let client: ChildProcess | undefined;
+  const begin = (): void => void (client = spawn(`${ROOT}/tri`, args));
+  const phases = await watchPhases((await claim()).spec.volumeName, begin, ({ phase }) => {
+    if (phase !== "Switching" || client!.killed) return;
+    client!.kill("SIGKILL");
+    process.kill(agent, "SIGKILL");
+  });
+  expect([client?.killed, phases.at(-1)]).toEqual([true, "Done"]);
   expect(await inPod("cat row")).toBe("first");
   await changeNode();
   await triOk("undo", "pvc/data", "-n", NS, "--yes");

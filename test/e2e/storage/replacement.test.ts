@@ -7,9 +7,8 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
-import { REPLACE_REQUEST, type Replacement, phaseRule } from "@trireme/extensions";
-import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { REPLACE_REQUEST, phaseRule } from "@trireme/extensions";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import {
   CLUSTER,
   type NodeStatus,
@@ -20,12 +19,11 @@ import {
   freshNamespace,
   getJson,
   isReady,
-  kubeconfig,
   kubectl,
-  kubectlPath,
   triOk,
 } from "../cluster.ts";
 import { eventually, must } from "../process.ts";
+import { watchPhases } from "./phases.ts";
 
 const NS = "replacement";
 const work = mkdtempSync(join(tmpdir(), "trireme-replacement-"));
@@ -93,35 +91,6 @@ const FAULTS = {
   disk: () => Promise.all(nodes.map((node) => onNode(node, '! cat /dev/zero >"$0/filler"'))),
 };
 
-/** Calls `onPhase` for each phase of the next replacement, and returns them all. */
-async function watch(begin: () => void, onPhase: (state: Replacement) => Promise<void>): Promise<string[]> {
-  const output = String.raw`jsonpath={.metadata.annotations.trireme\.dev/replacement}{"\n"}`;
-  const child = spawn(await kubectlPath(), [
-    "--kubeconfig",
-    await kubeconfig(),
-    "get",
-    "pv",
-    volume,
-    "-w",
-    "-o",
-    output,
-  ]);
-  onTestFinished(() => void child.kill());
-  const phases: string[] = [];
-  let last: string | undefined;
-  for await (const line of createInterface(child.stdout)) {
-    if (last === undefined) begin();
-    else if (line !== last) {
-      const state = JSON.parse(line) as Replacement;
-      phases.push(state.phase);
-      if (state.phase === "Done" || state.phase === "Failed") return phases;
-      await onPhase(state);
-    }
-    last = line;
-  }
-  throw new Error("the watch has ended");
-}
-
 beforeAll(async () => {
   nodes = (await ensureCluster()).nodes.slice(0, 2);
   await dropKeptImages();
@@ -182,7 +151,7 @@ it.each([
     });
     closed = once(client, "close");
   };
-  const phases = await watch(begin, async (state) => {
+  const phases = await watchPhases(volume, begin, async (state) => {
     if (phase !== state.phase) return;
     await FAULTS[fault](
       nodes.find(({ name }) => name === state[phaseRule(state.phase).actor ?? "node"])!,
