@@ -26,6 +26,7 @@ const CAMPAIGNS = files(
   "failures/kill-matrix",
   "observability/faults",
   "observability/health",
+  "observability/notifications",
   "operations/certificates",
   "operations/failover",
   "operations/join",
@@ -36,6 +37,8 @@ const CAMPAIGNS = files(
   "operations/scale",
   "operations/upgrade",
   "storage/backup-faults",
+  "storage/clones",
+  "storage/consistency",
   "storage/replacement",
   "web/data",
   "web/settings",
@@ -46,6 +49,7 @@ const DECODING = files("integration", "kubectl-decodes");
 
 /** The component tests that take over ten seconds each, and that the short tier leaves to `full`. */
 const SLOW_COMPONENTS = [
+  "libs/api-machinery/src/cost",
   "libs/client/src/client",
   "services/apiserver/src/history/undo",
   "services/apiserver/src/http/floods",
@@ -55,6 +59,7 @@ const SLOW_COMPONENTS = [
   "services/node-agent/src/storage/replacement/phases",
   "services/node-agent/src/traffic/ingress/haproxy",
   "test/faults/aborted-requests",
+  "test/guards/commands",
   "test/guards/releases",
   "test/guards/tenants",
   "test/guards/undo",

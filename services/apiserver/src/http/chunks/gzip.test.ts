@@ -31,7 +31,7 @@ it("does not retain the parts that it has yielded, while a client reads the rest
   const sent: WeakRef<Buffer>[] = [];
   for (let i = 0; i < 10; i++) sent.push(new WeakRef((await response.next()).value[0]));
   await setImmediate();
-  // Runs a full garbage collection.
+  // Runs a full garbage collection, which needs a new process to be quick.
   queryObjects(WeakRef);
   expect(sent.slice(1, 8).filter((part) => part.deref() !== undefined).length).toBe(0);
   await response.return(undefined);
