@@ -55,9 +55,6 @@ const MOCKS_MODULE = /\bvi\s*\.(mock|doMock|resetModules)\b/;
 /** Node loads the modules itself, which takes a third of the CPU time of Vite's transformation. */
 const native = { experimental: { viteModuleRunner: false, nodeLoader: false } };
 
-/** Vite transforms only the package of a file that mocks a module. Node loads the others, through their links. */
-const server = { deps: { external: [/\/node_modules\/@trireme\//] } };
-
 /** Length at which assertion messages truncate values. The CI summary shows messages but no diffs. */
 const chaiConfig = { truncateThreshold: 400 };
 
@@ -94,7 +91,7 @@ function besideCode(suite: string, ...setupFiles: string[]) {
   return [
     project(suite, shared, { ...options, ...native, isolate: false }),
     project(`${suite}-isolated`, isolated, { ...options, ...native }),
-    { ...project(`${suite}-mocking`, mocking, { ...options, server }), resolve: { preserveSymlinks: true } },
+    project(`${suite}-mocking`, mocking, options),
   ];
 }
 
