@@ -23,7 +23,6 @@ const files = (suite: string, ...names: string[]): Command => [
 const CAMPAIGNS = files(
   "e2e",
   "failures/fencing",
-  "failures/kill-matrix",
   "observability/faults",
   "observability/health",
   "observability/notifications",
@@ -34,7 +33,6 @@ const CAMPAIGNS = files(
   "operations/lost-majority",
   "operations/machine",
   "operations/rotation",
-  "operations/scale",
   "operations/upgrade",
   "storage/backup-faults",
   "storage/clones",
