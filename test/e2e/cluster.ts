@@ -97,7 +97,9 @@ export function ensureCluster(): Promise<ClusterStatus> {
     else if (await isWhole((cached = await status()))) return cached;
     // If `up` fails, so does this file, and the next one replaces the cluster.
     writeFileSync(SUSPECT, "");
-    await triOk("up", "-f", HELLO);
+    // Real clusters grow from one server, and only that one has founded the store.
+    if (!exists()) await triOk("up", "--servers", "1");
+    await triOk("up", "--servers", "3", "-f", HELLO);
     rmSync(SUSPECT, { force: true });
     return (cached = await status());
   });

@@ -1,18 +1,17 @@
 import { execFileSync } from "node:child_process";
 import {
   closeSync,
+  existsSync,
   fsyncSync,
-  mkdirSync,
   openSync,
   readFileSync,
   readdirSync,
   renameSync,
   rmSync,
-  statfsSync,
-  writeFileSync,
   writeSync,
 } from "node:fs";
 import { join } from "node:path";
+import { type Disk, attachDisk } from "@trireme/cli";
 import type { Member } from "./member.ts";
 
 const SECTOR_BYTES = 512;
@@ -45,17 +44,6 @@ export function tearLastRecord(member: Member): number {
   return at;
 }
 
-/** Flips a bit in the middle of the log. Returns its offset. */
-export function flipBit(member: Member): number {
-  const file = segmentsOf(member).at(-1)!;
-  const bytes = readFileSync(file);
-  let at = Math.floor(usedBytes(bytes) / 2);
-  while (bytes[at] === 0) at += 1;
-  bytes[at]! ^= 1;
-  overwrite(file, bytes);
-  return at;
-}
-
 function overwrite(file: string, bytes: Buffer): void {
   const handle = openSync(file, "r+");
   writeSync(handle, bytes, 0, bytes.length, 0);
@@ -63,44 +51,15 @@ function overwrite(file: string, bytes: Buffer): void {
   closeSync(handle);
 }
 
-/** Moves the data of a stopped member to a small disk. */
-export function moveToSmallDisk(member: Member): void {
-  if (readFileSync("/proc/mounts", "utf8").includes(` ${member.dataDir} `)) return;
-  const image = join(member.dir, "disk.img");
-  writeFileSync(image, "");
-  execFileSync("truncate", ["-s", String(SMALL_DISK_BYTES), image]);
-  execFileSync("mkfs.ext4", ["-q", "-F", "-m", "0", image], { stdio: "pipe" });
+/** Moves the data of a stopped member to a small disk, unless it is there. */
+export async function moveToSmallDisk(member: Member): Promise<Disk> {
+  const disk = { image: join(member.dir, "disk.img"), bytes: SMALL_DISK_BYTES, dir: member.dataDir };
+  if (existsSync(disk.image)) return disk;
   const old = `${member.dataDir}.old`;
   renameSync(member.dataDir, old);
-  mkdirSync(member.dataDir);
-  execFileSync("mount", ["-o", "loop", image, member.dataDir]);
+  await attachDisk(disk);
   // Keep files sparse: preallocated blocks would let the log continue on a full disk.
   execFileSync("cp", ["-a", "--sparse=always", `${old}/.`, member.dataDir]);
   rmSync(old, { recursive: true });
-}
-
-const filler = (member: Member): string => join(member.dataDir, "filler");
-
-/** Fills the member's disk. Returns the kernel's error code. */
-export function fillDisk(member: Member): string {
-  const handle = openSync(filler(member), "a");
-  const block = Buffer.alloc(4096, 1);
-  // One sync for each block of the whole disk would take minutes on a busy machine.
-  const { bavail, bsize } = statfsSync(member.dataDir);
-  writeSync(handle, Buffer.alloc(Math.max(0, bavail * bsize - 256 * 1024), 1));
-  try {
-    for (;;) {
-      writeSync(handle, block);
-      // Without a sync, delayed allocation may only reserve the blocks.
-      fsyncSync(handle);
-    }
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code ?? String(error);
-  } finally {
-    closeSync(handle);
-  }
-}
-
-export function freeDisk(member: Member): void {
-  rmSync(filler(member), { force: true });
+  return disk;
 }

@@ -1,4 +1,5 @@
 import { execFileSync } from "node:child_process";
+import { STOP_DROPPING, dropScript } from "@trireme/cli";
 
 const ip = (...args: string[]): string => execFileSync("ip", args, { encoding: "utf8", stdio: "pipe" });
 
@@ -7,22 +8,6 @@ export interface Host {
   readonly name: string;
   readonly address: string;
   readonly netns: string;
-}
-
-/** Priority -300 drops packets before connection tracking, so the kernel does not respond to them either. */
-const FRAME = (rules: string): string => `
-table inet fault {
-  chain input { type filter hook input priority -300; policy accept; ${lines(rules, "in")} }
-  chain output { type filter hook output priority -300; policy accept; ${lines(rules, "out")} }
-}
-`;
-
-function lines(rules: string, way: string): string {
-  return rules
-    .split("\n")
-    .filter((rule) => rule.startsWith(`${way} `))
-    .map((rule) => `${rule.slice(way.length + 1)};`)
-    .join(" ");
 }
 
 /** The machines' private network: a bridge in its own namespace, linked to the root namespace where clients run. */
@@ -58,39 +43,19 @@ export class Network {
 
   /** Partitions `host` from the others in both directions. Client connections are not affected. */
   cut(host: Host, others: readonly Host[]): void {
-    this.drop(
-      host,
-      others.flatMap(({ address }) => [`in ip saddr ${address}`, `out ip daddr ${address}`]),
-    );
+    this.cutIncoming(host, others);
+    nft(host, dropScript("outgoing", `ip daddr ${setOf(others)}`));
   }
 
-  /** Drops all packets from `others` to `host`. */
-  cutIncoming(host: Host, others: readonly Host[]): void {
-    this.drop(
-      host,
-      others.map(({ address }) => `in ip saddr ${address}`),
-    );
-  }
-
-  /** Drops the given percentage of packets from `others` to `host`. */
-  lose(host: Host, others: readonly Host[], percent: number): void {
-    this.drop(
-      host,
-      others.map(({ address }) => `in ip saddr ${address} numgen random mod 100 < ${percent}`),
-    );
-  }
-
-  /** Limits the rate at which `host` receives from each of the others: packets above it are dropped. */
-  slow(host: Host, others: readonly Host[], kbytes: number): void {
-    this.drop(
-      host,
-      others.map(({ address }) => `in ip saddr ${address} limit rate over ${kbytes} kbytes/second`),
-    );
-  }
-
-  private drop(host: Host, matches: readonly string[]): void {
+  /** Drops the packets from `others` to `host`: all, or those that also match `match`. */
+  cutIncoming(host: Host, others: readonly Host[], match = ""): void {
     this.heal(host);
-    nft(host, FRAME(matches.map((match) => `${match} counter drop`).join("\n")));
+    nft(host, dropScript("incoming", `ip saddr ${setOf(others)} ${match}`));
+  }
+
+  /** Limits the rate at which `host` receives from the others: packets above it are dropped. */
+  slow(host: Host, others: readonly Host[], kbytes: number): void {
+    this.cutIncoming(host, others, `limit rate over ${kbytes} kbytes/second`);
   }
 
   /** Returns the number of packets dropped at the host since the last fault. */
@@ -100,8 +65,12 @@ export class Network {
   }
 
   heal(host: Host): void {
-    nft(host, "table inet fault {}\ndelete table inet fault");
+    nft(host, STOP_DROPPING);
   }
+}
+
+function setOf(hosts: readonly Host[]): string {
+  return `{ ${hosts.map(({ address }) => address).join(", ")} }`;
 }
 
 function nft(host: Host, script: string): string {

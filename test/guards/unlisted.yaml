@@ -5,7 +5,7 @@ Temporary files, locks and markers of its own:
   - libs/testkit/src/*.ts
   - services/cli/src/cluster/{actions,release,ssh}.ts
   - services/cli/src/{commands/deploy/run,doctor/facts,images/sources,watch/gate}.ts
-  - services/cli/src/local/{hosts,keeper,network/uplink,runtime-leftovers,shared-folders}.ts
+  - services/cli/src/local/{faults/*,hosts,keeper,network/uplink,runtime-leftovers,shared-folders}.ts
   - services/cli/src/backup/{store-files,to-repository,unpack}.ts
   - services/cli/src/commands/data/{backup,restore}.ts
   - services/cli/src/{machine/install-release,machine/shutdown,recovery/save-state,project/build}.ts

@@ -29,6 +29,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "libs/machine/src/confinement.component.test.ts": ["containers", "mount"],
   "libs/machine/src/mounts/": ["containers", "mount"],
   "libs/pki/src/request.component.test.ts": ["openssl"],
+  "services/cli/src/local/host-faults.component.test.ts": ["containers", "mkfs.ext4", "mount"],
   "services/cli/src/backup/backup.component.test.ts": ["age"],
   "services/controllers/src/network/acme/client.component.test.ts": ["pebble"],
   "libs/machine/src/unchanged-files.component.test.ts": ["restic"],

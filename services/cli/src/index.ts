@@ -1,5 +1,7 @@
 /** The `tri` CLI, including local cluster management. `src/main.ts` runs it; only tests import it. */
 export { createProgram } from "./commands/program.ts";
+export { type Disk, attachDisk, fillDisk, flipBit, freeDisk } from "./local/faults/disk.ts";
+export { STOP_DROPPING, dropScript } from "./local/faults/packets.ts";
 export { builderOf } from "./local/folder-images.ts";
 export { containerObstacle } from "./doctor/privileges.ts";
 export { createProgress } from "./progress.ts";

@@ -10,6 +10,7 @@ import { dirname, join } from "node:path";
 import { sleep } from "@trireme/base";
 import { type Pebble, startPebble } from "@trireme/testkit";
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { attachDisk } from "@trireme/cli";
 import { fetchText, openLoop } from "../http.ts";
 import { eventually, must, run } from "../process.ts";
 import { DIR, type Incident, OnCall, get, ok, status, tri, type, withoutAlerts } from "./on-call.ts";
@@ -83,6 +84,7 @@ async function startIssuer(): Promise<Pebble> {
 }
 
 beforeAll(async () => {
+  await ok(["up", "--servers", "1", "--nodes", "2"]);
   blog = (await ok(["up", "--servers", "3", "--nodes", "2", "-f", BLOG, "--run-images-ts"])).trim().split("\n").at(-1)!;
   const body = JSON.stringify({ title: "Before the faults", author: "Ada", body: "Kept." });
   const headers = { "content-type": "application/json" };
@@ -116,11 +118,8 @@ describe.concurrent("faults of projects", LONG, () => {
   }, LONG.timeout);
 
   it("a full disk", async () => {
-    const [image, disk] = [join(home, "disk"), `${DIR}/hosts/node3`];
-    await must("sh", [
-      "-ec",
-      `truncate -s 3G ${image}; mkfs.ext4 -qm0 ${image}; mkdir ${disk}; mount -o loop ${image} ${disk}`,
-    ]);
+    const disk = `${DIR}/hosts/node3`;
+    await attachDisk({ image: join(home, "disk"), bytes: 3 * 2 ** 30, dir: disk });
     await ok(["up", "--nodes", "3"]);
     const deploy = { placement: { constraints: ["node.hostname == node3"] } };
     await ok(project("archive", { store: { ...STORE, deploy } }));

@@ -36,6 +36,7 @@ const count = (recipient: string, text: RegExp): number =>
 let receivers: Receivers;
 
 beforeAll(async () => {
+  await ok("up", "--servers", "1", "--nodes", "1");
   await ok("up", "--servers", "3", "--nodes", "1", "-f", HELLO);
   receivers = await Receivers.onHost(NAME);
 }, LONG.timeout);

@@ -92,6 +92,7 @@ async function expectWorking(): Promise<void> {
 }
 
 beforeAll(async () => {
+  await machines.tri("up", "--servers", "1", "--nodes", "2");
   await machines.tri("up", "--servers", "3", "--nodes", "2");
   writePrivateFile(`${DIR}/application.yaml`, APPLICATION);
   await kubectl("apply", "-f", `${DIR}/application.yaml`);

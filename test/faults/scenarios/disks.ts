@@ -1,7 +1,8 @@
-import { existsSync, rmSync } from "node:fs";
+import { existsSync, rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import { sleep } from "@trireme/base";
-import { fillDisk, flipBit, freeDisk, moveToSmallDisk, segmentsOf, tearLastRecord } from "../disks.ts";
+import { fillDisk, flipBit, freeDisk } from "@trireme/cli";
+import { moveToSmallDisk, segmentsOf, tearLastRecord } from "../disks.ts";
 import type { Scenario } from "../scenario.ts";
 import { Trace } from "../trace.ts";
 import type { Trial } from "../trial.ts";
@@ -89,7 +90,7 @@ async function flip(trial: Trial): Promise<void> {
   const [follower] = cluster.others(leader);
   await follower!.kill();
   const at = Date.now();
-  const offset = flipBit(follower!);
+  const offset = flipBit(segmentsOf(follower!).at(-1)!);
   follower!.start();
   const { code } = await follower!.ended();
   const line = trial.logOf(follower!).findLast(({ level, at: then }) => level === "error" && then >= at);
@@ -130,22 +131,22 @@ async function fill(trial: Trial): Promise<void> {
   const [victim] = cluster.others(await cluster.leader());
   await victim!.stop();
   rmSync(join(victim!.dataDir, "reserve"), { force: true });
-  moveToSmallDisk(victim!);
+  const disk = await moveToSmallDisk(victim!);
   victim!.start({ flags: [`--reserve-bytes=${16 * BIG_BYTES}`] });
   await cluster.transferLeadership(victim!);
   await trial.writes(20);
   const at = Date.now();
-  const errorCode = fillDisk(victim!);
+  await fillDisk(disk);
   // WAL writes succeed until the reserve is used up.
   await Promise.all(
     Array.from({ length: 40 }, () => workload.put(victim!, workload.key("full"), { padding: BIG_BYTES })),
   );
   await trial.logged(victim!, "disk is full and the reserve is used up, waiting for free space", { after: at });
-  trial.proved(errorCode === "ENOSPC", `${victim!.name} led with a full disk (ENOSPC) and waits for space`);
+  trial.proved(statfsSync(disk.dir).bavail === 0, `${victim!.name} led with a full disk and waits for space`);
   const successor = await cluster.leader(cluster.others(victim!));
   await trial.writes(20);
   trial.note(`${successor.name} leads`);
-  freeDisk(victim!);
+  freeDisk(disk);
   await trial.logged(victim!, "disk is no longer full", { after: at });
   trial.healed();
 }

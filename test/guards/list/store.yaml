@@ -62,3 +62,11 @@
     - it: does not repeat a write
       code: "!retryable || "
       without: ""
+
+- file: services/cli/src/local/host-faults.ts
+  destroys: a bit of a file, on request
+  test: services/cli/src/local/host-faults.component.test.ts
+  guards:
+    - it: corrupts only files on a host's own disk
+      code: "!file.startsWith(`${dir}/`)"
+      without: "false"

@@ -9,6 +9,7 @@ import {
   hostOf,
   planCluster,
 } from "./cluster-plan.ts";
+import { attachDisk } from "./faults/disk.ts";
 import { createNetwork } from "./network/network.ts";
 import { recordSharedFolders } from "./shared-folders.ts";
 import { STATE_ROOT, createShape, findCluster, tryLock, writeShape } from "./state.ts";
@@ -23,6 +24,8 @@ export interface UpOptions {
   readonly nodes?: number;
   /** Makes the first server of a new cluster its first node. Both counts then default to one. */
   readonly small?: true | undefined;
+  /** Gives each host of a new cluster a disk of its own, of this many bytes. */
+  readonly diskSize?: number | undefined;
   /** These two select the mode; see {@link isOffline}. */
   readonly offline?: true | undefined;
   readonly online?: true | undefined;
@@ -46,8 +49,22 @@ const DEFAULT_HOSTS = 3;
 /** Returns the cluster's plan. Creates or changes it as requested, and saves any change to `cluster.json`. */
 export async function choosePlan(options: UpOptions): Promise<ClusterPlan> {
   const found = findCluster(options.cluster);
-  if (found === undefined) return createPlan(options);
+  return withDisks(found === undefined ? await createPlan(options) : changePlan(found, options));
+}
+
+/** Mounts the disks of a cluster's hosts, and returns the plan that their files describe. */
+async function withDisks({ hosts, shape }: ClusterPlan): Promise<ClusterPlan> {
+  for (const { disk } of hosts) if (disk !== undefined) await attachDisk(disk);
+  return planCluster(shape, STATE_ROOT, readHostFile);
+}
+
+function changePlan(found: ClusterPlan, options: UpOptions): ClusterPlan {
   const shape = found.shape;
+  if ((options.diskSize ?? shape.diskBytes) !== shape.diskBytes) {
+    throw new TriremeError("Invalid", `cluster "${shape.name}" exists, so --disk-size cannot change its disks`, {
+      fix: "choose another name with --cluster",
+    });
+  }
   const servers = options.servers ?? shape.servers;
   const nodes = options.nodes ?? shape.nodes;
   if (servers < shape.servers || nodes < shape.nodes || (options.small && !shape.small)) {
@@ -77,6 +94,7 @@ export async function addHost(cluster: string, name: string): Promise<HostPlan> 
   const plan = planCluster(grown, STATE_ROOT, readHostFile);
   const host = hostOf(plan, name);
   writeShape(grown);
+  await withDisks(plan);
   await createNetwork(plan);
   await connectHost(plan, host);
   for (const group of ["system", "pods"]) createCgroup(`${host.cgroup}/${group}`);
@@ -92,7 +110,14 @@ async function createPlan(options: UpOptions): Promise<ClusterPlan> {
     const { driver, servers = hosts, nodes = driver === "loopback" ? 0 : hosts, small } = options;
     if ((driver ?? "native") === "native") recordSharedFolders();
     const offline = isOffline(options, process.env.TRIREME_OFFLINE) || undefined;
-    const shape = await createShape(options.cluster, { driver, servers, nodes, small, offline });
+    const shape = await createShape(options.cluster, {
+      driver,
+      servers,
+      nodes,
+      small,
+      offline,
+      diskBytes: options.diskSize,
+    });
     writeShape(shape);
     return planCluster(shape, STATE_ROOT);
   } finally {

@@ -1,5 +1,6 @@
 import { TriremeError } from "@trireme/base";
 import { DEFAULT_RANGES, type HostFile, type Machine, type Ranges } from "@trireme/machine";
+import type { Disk } from "./faults/disk.ts";
 
 export const DRIVERS = ["native", "docker", "loopback"] as const;
 
@@ -24,6 +25,8 @@ export interface ClusterShape {
   readonly small?: true | undefined;
   /** Whether the cluster has no route to the outside (`tri up --offline`). */
   readonly offline?: true | undefined;
+  /** The size of the disk that each host has to itself (`tri up --disk-size`). Default: hosts share the machine's. */
+  readonly diskBytes?: number | undefined;
   /** Names of bare hosts (`tri host add`), in order. */
   readonly added?: readonly string[];
   /** The load balancer's ports on 127.0.0.1. */
@@ -37,6 +40,8 @@ export interface HostPlan extends Machine {
   readonly mac: string;
   /** Empty with the driver loopback. */
   readonly netns: string;
+  /** Mounted at `dir`. */
+  readonly disk?: Disk | undefined;
   /** Added by `tri host add`: `up` starts no processes on it. */
   readonly isBare?: true;
 }
@@ -120,6 +125,10 @@ export function planCluster(
   const dir = `${stateRoot}/${shape.name}`;
   const cgroup = `/trireme/${shape.name}`;
   const network = `${shape.prefix ?? DEFAULT_PREFIX}.${shape.index}`;
+  const diskOf = (name: string): Disk | undefined =>
+    shape.diskBytes === undefined
+      ? undefined
+      : { image: `${dir}/disks/${name}.img`, bytes: shape.diskBytes, dir: `${dir}/hosts/${name}` };
   const host = (role: HostPlan["role"], number: number, first: number): HostPlan => {
     const name = `${role}${number}`;
     const last = first + number - 1;
@@ -132,6 +141,7 @@ export function planCluster(
       netns: shape.driver === "loopback" ? "" : `tri-${shape.name}-${name}`,
       dir: `${dir}/hosts/${name}`,
       cgroup: `${cgroup}/${name}`,
+      disk: diskOf(name),
     };
   };
   const servers = Array.from({ length: shape.servers }, (_, i) => host("server", i + 1, FIRST_SERVER));
@@ -153,6 +163,7 @@ export function planCluster(
       netns,
       dir: `${dir}/hosts/${name}`,
       cgroup: `${cgroup}/${name}`,
+      disk: diskOf(name),
       isBare: true,
     };
   });

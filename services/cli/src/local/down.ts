@@ -12,8 +12,10 @@ import type { Progress } from "../progress.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { removeCredentials } from "./docker-credentials.ts";
 import { teardownScript } from "./network/fabric-script.ts";
+import { endFaults } from "./host-faults.ts";
 import { clearVolatileState } from "./hosts.ts";
 import { hostPid, localCgroup, stopKeeper } from "./keeper.ts";
+import { clockFileOf } from "./processes.ts";
 import { removeIfEmpty, removeSharedFolders } from "./shared-folders.ts";
 import { uplinkFile } from "./network/uplink.ts";
 import { killByPidFiles } from "./drivers/loopback.ts";
@@ -27,6 +29,7 @@ const PURGE_GRACE_MS = 10_000;
 
 /** Stops a local cluster and its containers. Data is preserved for the next `up`. */
 export async function down(plan: ClusterPlan, progress: Progress, graceMs = GRACE_MS): Promise<void> {
+  await endFaults(plan);
   if (plan.shape.driver === "loopback") {
     await stopKeeper(plan);
     for (const { dir } of [...plan.hosts, plan]) await killByPidFiles(dir);
@@ -39,7 +42,7 @@ export async function down(plan: ClusterPlan, progress: Progress, graceMs = GRAC
   await progress.step("mounts and network", async () => {
     for (const host of plan.hosts) await clearVolatileState(host);
     await tryProgram(["sh"], { input: teardownScript(plan) });
-    rmSync(uplinkFile(plan), { force: true });
+    for (const file of [uplinkFile(plan), ...plan.hosts.map(clockFileOf)]) rmSync(file, { force: true });
     removeCredentials(plan);
     removeCgroup(plan.cgroup);
   });

@@ -1,14 +1,6 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { TriremeError, pollUntil } from "@trireme/base";
-import {
-  criSocketOf,
-  hasLostStore,
-  killGroup,
-  signalGroup,
-  signalProcess,
-  unmountBelow,
-  unmountKubeletDir,
-} from "@trireme/machine";
+import { criSocketOf, hasLostStore, killGroup, signalProcess, unmountBelow, unmountKubeletDir } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { tryProgram } from "@trireme/system";
 import { lostStoreSteps } from "../addresses/move.ts";
@@ -16,8 +8,9 @@ import { cliError } from "../errors/problem.ts";
 import { cancelShutdown } from "../machine/shutdown.ts";
 import { runScript } from "../shell.ts";
 import { type ClusterPlan, type HostPlan, isIsolated } from "./cluster-plan.ts";
-import { killByPidFiles, signalByPidFiles } from "./drivers/loopback.ts";
-import { hostScript, linkScript } from "./network/fabric-script.ts";
+import { killByPidFiles } from "./drivers/loopback.ts";
+import { resumeDisk } from "./faults/disk.ts";
+import { hostScript } from "./network/fabric-script.ts";
 import { hasProcesses, hostPid, keeperPid } from "./keeper.ts";
 import { existingNetwork } from "./network/network.ts";
 import { holdFileOf } from "./processes.ts";
@@ -28,40 +21,22 @@ import { connectHost } from "./network/uplink.ts";
 const START_MS = 30_000;
 const POLL_MS = 20;
 
-/** Marker files in a host's `run` directory. `up` uses them to revert `host cut` and `host freeze`. */
-const CUT = "cut";
-const FROZEN = "frozen";
-
-function markOf(host: HostPlan, mark: string): string {
-  return `${host.dir}/run/${mark}`;
-}
-
-function setMark(host: HostPlan, mark: string, isSet: boolean): void {
-  if (isSet) writeFileSync(markOf(host, mark), "by tri host\n");
-  else rmSync(markOf(host, mark), { force: true });
-}
-
-/** Removes all marker files of a host that is about to start. */
+/** Lets a host's processes and pods start again. */
 export function clearMarks(host: HostPlan): void {
   rmSync(holdFileOf(host), { force: true });
   cancelShutdown(host);
-  for (const mark of [CUT, FROZEN]) setMark(host, mark, false);
 }
 
-/** Reverts every `host kill`, `cut` and `freeze`. */
-export async function restoreHosts(plan: ClusterPlan): Promise<void> {
-  await Promise.all(
-    plan.hosts.map(async (host) => {
-      if (existsSync(holdFileOf(host))) await startHost(plan, host);
-      if (existsSync(markOf(host, CUT))) await setLink(plan, host, "up");
-      if (existsSync(markOf(host, FROZEN))) freezeHost(host, "running");
-    }),
-  );
+/** Starts the hosts that are off. */
+export async function startKilledHosts(plan: ClusterPlan): Promise<void> {
+  await Promise.all(plan.hosts.filter((host) => existsSync(holdFileOf(host))).map((host) => startHost(plan, host)));
 }
 
-/** Simulates a power failure: kills every process and container of a host, and prevents their restart. */
+/** Kills every process and container of a host, and prevents their restart. */
 export async function killHost(host: HostPlan): Promise<void> {
-  writeFileSync(holdFileOf(host), "killed by tri host kill\n");
+  if (host.disk !== undefined) await resumeDisk(host.disk);
+  // Empty, since the disk may be full.
+  writeFileSync(holdFileOf(host), "");
   if (!isIsolated(host)) return killByPidFiles(host.dir);
   const left = await killGroup(host.cgroup);
   if (left.length > 0) throw new TriremeError("Timeout", `${host.name}: failed to kill processes ${left.join(", ")}`);
@@ -73,6 +48,7 @@ export async function killHost(host: HostPlan): Promise<void> {
 export async function startHost(plan: ClusterPlan, host: HostPlan): Promise<void> {
   mkdirPrivate(`${host.dir}/run`);
   if (!existsSync(holdFileOf(host)) && hostPid(host, "supervisor") !== undefined) return;
+  if (host.disk !== undefined) await resumeDisk(host.disk);
   if (isIsolated(host)) await resetNamespace(plan, host);
   clearMarks(host);
   // Processes on a bare host are started manually, as on a machine without systemd.
@@ -120,21 +96,4 @@ export async function clearVolatileState(host: HostPlan): Promise<void> {
   await unmountBelow(host.dir);
   rmSync(`${host.dir}/containerd/state`, { recursive: true, force: true });
   for (const suffix of ["", ".ttrpc"]) rmSync(`${criSocketOf(host)}${suffix}`, { force: true });
-}
-
-/** Stops (SIGSTOP) or continues every process and container of a host. */
-export function freezeHost(host: HostPlan, state: "frozen" | "running"): void {
-  // Signal twice, to catch processes that were spawned during the first pass.
-  setMark(host, FROZEN, state === "frozen");
-  const signal = state === "frozen" ? "SIGSTOP" : "SIGCONT";
-  for (let round = 0; round < 2; round++) {
-    if (isIsolated(host)) signalGroup(host.cgroup, signal);
-    else signalByPidFiles(host.dir, signal);
-  }
-}
-
-/** Sets a host's network link up or down, at the bridge. */
-export async function setLink(plan: ClusterPlan, host: HostPlan, state: "up" | "down"): Promise<void> {
-  setMark(host, CUT, state === "down");
-  await runScript(linkScript(plan, host, state));
 }

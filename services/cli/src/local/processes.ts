@@ -11,6 +11,7 @@ import {
   supervisorCommand,
 } from "@trireme/machine";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
+import { clockEnvironment } from "./faults/clock.ts";
 
 /** Returns the keeper's child spec for a host's supervisor, which runs in the host's cgroups and network namespace. */
 export function supervisorChild(host: HostPlan, programs: Programs, cgroupDirs: readonly string[]): ChildSpec {
@@ -26,7 +27,13 @@ export function supervisorChild(host: HostPlan, programs: Programs, cgroupDirs: 
     logFile: `${host.dir}/log/supervisor.log`,
     pidFile: `${host.dir}/run/supervisor.pid`,
     holdFile: holdFileOf(host),
+    env: clockEnvironment(clockFileOf(host)),
   };
+}
+
+/** Returns the path of the file with the offset of a host's clock (`tri host skew`). Sandboxes can read /run. */
+export function clockFileOf({ netns }: HostPlan): string {
+  return `/run/${netns}.clock.cjs`;
 }
 
 /** Returns the path of a host's hold file. While it exists, the keeper does not start the host (`tri host kill`). */

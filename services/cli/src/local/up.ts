@@ -22,7 +22,8 @@ import { type UpOptions, choosePlan, isOffline } from "./choose-plan.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { shareCredentials } from "./docker-credentials.ts";
 import { hasNats, provideNats } from "./drivers/loopback.ts";
-import { clearMarks, clearVolatileState, requireStores, restoreHosts } from "./hosts.ts";
+import { clearMarks, clearVolatileState, requireStores, startKilledHosts } from "./hosts.ts";
+import { endFaults } from "./host-faults.ts";
 import { createIdentities } from "./identities.ts";
 import { copyImageStore } from "./image-store.ts";
 import { joinHosts } from "./joining.ts";
@@ -88,10 +89,11 @@ async function upOnLoopback(options: UpOptions, progress: Progress): Promise<Clu
 
 /** Reverts simulated faults, or prepares the start of a stopped cluster. Returns whether the cluster is new. */
 async function resetHosts(plan: ClusterPlan): Promise<boolean> {
+  await endFaults(plan);
   if (keeperPid(plan) === undefined) {
     await requireApiPorts(plan);
     await clearStaleState(plan);
-  } else await restoreHosts(plan);
+  } else await startKilledHosts(plan);
   return plan.servers.length > 0 && plan.servers.every(({ dir }) => readHostFile(dir) === undefined);
 }
 

@@ -1,7 +1,9 @@
-import { Command, Option } from "commander";
+import { isQuantity, parseQuantity } from "@trireme/api";
+import { Command, InvalidArgumentError, Option } from "commander";
 import { quote } from "../../cluster/ssh.ts";
 import { printReport } from "../../compose/report.ts";
 import { upInDocker } from "../../docker/driver.ts";
+import { cliError } from "../../errors/problem.ts";
 import { DRIVERS, apiAddressOf, kubeconfigPath } from "../../local/cluster-plan.ts";
 import { buildImages, loadEverywhere, permittedFolders } from "../../local/folder-images.ts";
 import { withClusterLock } from "../../local/guards.ts";
@@ -34,6 +36,7 @@ export function upCommand(): Command {
     .option("--small", "create one host that is both server and node; more can be added later")
     .option("--servers <n>", "number of servers in a new cluster (default 3)", count(1))
     .option("--nodes <n>", "number of nodes (default 3); more can be added later", count(0))
+    .option("--disk-size <size>", "give each host of a new cluster its own disk, such as 8Gi, for tri host", diskSize)
     .option("--offline", "let no packet leave the cluster, until --online (env: TRIREME_OFFLINE=1)")
     .addOption(
       new Option("--online", "let the cluster reach what this machine reaches (default)").conflicts("offline"),
@@ -50,6 +53,15 @@ export function upCommand(): Command {
       return applyFiles({ ...options, file, cluster, dataDir: process.env.TRIREME_DATA_DIR ?? defaultDataDir() });
     },
   );
+}
+
+/** A smaller disk is nearly full with the files of a new server. */
+const MIN_DISK_BYTES = 2 ** 30;
+
+function diskSize(text: string): number {
+  const bytes = isQuantity(text) ? parseQuantity(text).value : 0;
+  if (bytes < MIN_DISK_BYTES) throw new InvalidArgumentError("must be a size of at least 1Gi");
+  return bytes;
 }
 
 async function run(options: UpOptions & ApplyOptions): Promise<void> {
@@ -70,6 +82,9 @@ async function run(options: UpOptions & ApplyOptions): Promise<void> {
     },
     PROBES,
   );
+  if (options.diskSize !== undefined && driver !== "native") {
+    throw cliError("usage", `--disk-size needs the driver native, not ${driver}`, { fix: "run this command as root" });
+  }
   progress.note(line);
   const archives = await withClusterLock(options.cluster, async () => {
     const folders = permittedFolders(source.imageFolders, options, progress);

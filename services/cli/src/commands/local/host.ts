@@ -1,77 +1,131 @@
-import { Command } from "commander";
+import { Command, InvalidArgumentError, Option } from "commander";
+import { parseDuration } from "../../access/duration.ts";
 import { addHost } from "../../local/choose-plan.ts";
 import { type ClusterPlan, type HostPlan, hostOf } from "../../local/cluster-plan.ts";
 import { requireControl, requireNamespaces, withClusterLock } from "../../local/guards.ts";
 import { execOn } from "../../local/host-exec.ts";
-import { freezeHost, killHost, requireStores, setLink, startHost } from "../../local/hosts.ts";
+import {
+  breakDisk,
+  corruptFile,
+  cutHost,
+  cutPower,
+  freezeHost,
+  healHost,
+  signalHost,
+  silence,
+  skewClock,
+} from "../../local/host-faults.ts";
+import { killHost, requireStores, startHost } from "../../local/hosts.ts";
 import { readCluster } from "../../local/state.ts";
 import { SHUTDOWN_SECONDS, shutDownPods } from "../../machine/shutdown.ts";
-import { type ClusterOption, withCluster } from "../options/cluster-option.ts";
+import { type ClusterOption, collect, withCluster } from "../options/cluster-option.ts";
+
+interface Options extends ClusterOption {
+  readonly from?: readonly string[];
+  readonly loss?: number;
+}
 
 interface Verb {
   readonly help: string;
   readonly done: string;
   readonly needsNamespaces?: true;
-  readonly act: (plan: ClusterPlan, host: HostPlan) => Promise<void>;
+  readonly options?: () => readonly Option[];
+  readonly act: (plan: ClusterPlan, host: HostPlan, options: Options) => Promise<void> | void;
 }
 
 const VERBS: Readonly<Record<string, Verb>> = {
-  kill: {
-    help: "kill all processes and containers of a host, until host start",
-    done: "is killed",
-    act: (_, host) => killHost(host),
-  },
+  kill: { help: "cut the power of a host, until host start", done: "is killed", act: cutPower },
   shutdown: {
     help: "terminate the pods of a host in order and power it off, until host start",
     done: "is off",
-    act: async (_, host) => {
+    act: async (plan, host) => {
       await shutDownPods(host, SHUTDOWN_SECONDS);
       await killHost(host);
+      await silence(plan, host);
     },
   },
   start: { help: "start a killed host again", done: "is starting", act: startHost },
-  freeze: {
-    help: "stop all processes and containers of a host (SIGSTOP)",
-    done: "is frozen",
-    act: async (_, host) => freezeHost(host, "frozen"),
-  },
-  thaw: {
-    help: "resume a frozen host (SIGCONT)",
-    done: "is running",
-    act: async (_, host) => freezeHost(host, "running"),
-  },
+  freeze: { help: "stop all processes and containers of a host (SIGSTOP)", done: "is frozen", act: freezeHost },
+  thaw: { help: "resume a frozen host (SIGCONT)", done: "is running", act: (_, host) => signalHost(host, "SIGCONT") },
   cut: {
-    help: "disconnect a host from the network",
+    help: "disconnect a host from the network, or drop a part of what it receives",
     done: "is disconnected",
     needsNamespaces: true,
-    act: (plan, host) => setLink(plan, host, "down"),
+    options: () => [
+      new Option("--from <host>", "drop only the packets of this host and its pods; repeatable").argParser(collect),
+      new Option("--loss <percent>", "drop only this share of the packets").argParser(percent),
+    ],
+    act: (plan, host, { from = [], loss }) =>
+      cutHost(
+        plan,
+        host,
+        from.map((name) => hostOf(plan, name)),
+        loss,
+      ),
   },
-  heal: {
-    help: "reconnect a host to the network",
-    done: "is connected",
-    needsNamespaces: true,
-    act: (plan, host) => setLink(plan, host, "up"),
+  stall: {
+    help: "block all writes to the disk of a host (needs tri up --disk-size)",
+    done: "has a stalled disk",
+    act: (plan, host) => breakDisk(plan, host, "stall"),
   },
+  fill: {
+    help: "take all free space on the disk of a host (needs tri up --disk-size)",
+    done: "has a full disk",
+    act: (plan, host) => breakDisk(plan, host, "fill"),
+  },
+  heal: { help: "end cut, stall, fill and skew", done: "is healed", needsNamespaces: true, act: healHost },
 };
 
-/** `host kill|shutdown|start|freeze|thaw|cut|heal NAME...`, `host add NAME`, `host exec NAME -- COMMAND`. */
+function percent(text: string): number {
+  if (!/^([1-9]\d?|100)$/.test(text)) throw new InvalidArgumentError("must be an integer from 1 to 100");
+  return Number(text);
+}
+
+/** `host VERB NAME...` for each of {@link VERBS}, and `host corrupt`, `skew`, `add` and `exec`. */
 export function hostCommand(): Command {
   const command = new Command("host").description("simulate failures of the local cluster's hosts, and add hosts");
   for (const [name, verb] of Object.entries(VERBS)) {
     const sub = new Command(name).description(verb.help).argument("<host...>", "e.g. server1 or node2");
-    withCluster(sub).action(async (names: string[], options: ClusterOption) => {
+    for (const option of verb.options?.() ?? []) sub.addOption(option);
+    withCluster(sub).action(async (names: string[], options: Options) => {
       (verb.needsNamespaces ? requireNamespaces : requireControl)(options.cluster);
       const plan = readCluster(options.cluster);
       const hosts = names.map((host) => hostOf(plan, host));
-      await Promise.all(hosts.map((host) => verb.act(plan, host)));
+      await Promise.all(hosts.map(async (host) => verb.act(plan, host, options)));
       if (name === "start") requireStores(plan, hosts);
-      for (const host of hosts) process.stdout.write(`${host.name} ${verb.done}\n`);
+      const done = (options.from ?? options.loss) === undefined ? verb.done : "drops packets";
+      for (const host of hosts) process.stdout.write(`${host.name} ${done}\n`);
     });
     command.addCommand(sub);
   }
-  command.addCommand(addCommand());
-  command.addCommand(execCommand());
+  for (const sub of [corruptCommand(), skewCommand(), addCommand(), execCommand()]) command.addCommand(sub);
   return command;
+}
+
+function corruptCommand(): Command {
+  const sub = new Command("corrupt")
+    .description("flip one bit in a file of a host, for good (needs tri up --disk-size)")
+    .argument("<host>", "e.g. server3")
+    .argument("[file]", "relative to the host's data directory; of a folder, the last file by name", "store/wal");
+  return withCluster(sub).action((name: string, path: string, { cluster }: ClusterOption) => {
+    requireControl(cluster);
+    const { file, offset } = corruptFile(hostOf(readCluster(cluster), name), path);
+    process.stdout.write(`byte ${offset} of ${file} is wrong\n`);
+  });
+}
+
+function skewCommand(): Command {
+  const sub = new Command("skew")
+    .description("set the clock of a host's own processes wrong; the first time restarts them")
+    .argument("<host>", "e.g. node1")
+    .argument("<duration>", "how far ahead, such as 90s or 40d")
+    .option("--behind", "set the clock back instead");
+  return withCluster(sub).action(async (name: string, duration: string, options: ClusterOption & { behind?: true }) => {
+    requireNamespaces(options.cluster);
+    const plan = readCluster(options.cluster);
+    await skewClock(plan, hostOf(plan, name), parseDuration(duration) * (options.behind ? -1 : 1));
+    process.stdout.write(`the clock of ${name} is ${duration} ${options.behind ? "behind" : "ahead"}\n`);
+  });
 }
 
 function addCommand(): Command {

@@ -1,0 +1,94 @@
+/** An ext4 file system in an image file, and the faults of a real disk. Needs root. */
+import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
+import { dirname } from "node:path";
+import { TriremeError } from "@trireme/base";
+import { mountPoints } from "@trireme/machine";
+import { runProgram, tryProgram } from "@trireme/system";
+
+export interface Disk {
+  readonly image: string;
+  readonly bytes: number;
+  /** The mount point. */
+  readonly dir: string;
+}
+
+/** Takes the free space of a full disk. */
+const FILLER = "filler";
+/** The ioctl EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. Node has no ioctl, and perl is essential in Debian. */
+const SHUT_DOWN = 'open(DIR, "<", $ARGV[0]) and ioctl(DIR, 0x8004587d, $flags = pack("I", 2)) or die "$!\\n"';
+
+/** Mounts a disk unless it is mounted. Creates a missing image, which takes only the space that is written. */
+export async function attachDisk(disk: Disk): Promise<void> {
+  if (isAttached(disk)) return;
+  for (const dir of [dirname(disk.image), disk.dir]) mkdirSync(dir, { recursive: true, mode: 0o700 });
+  if (!existsSync(disk.image)) {
+    const format = 'truncate -s "$2" "$1.new"; mkfs.ext4 -qF -m 0 -E lazy_journal_init "$1.new"; mv "$1.new" "$1"';
+    await runProgram(["sh", "-ec", format, "sh", disk.image, `${disk.bytes}`], { name: "mkfs.ext4" });
+  }
+  await mount(disk);
+}
+
+/** `mount -o loop` would reuse the device of a file system that has lost power. This device ends with its mount. */
+async function mount({ image, dir }: Disk): Promise<void> {
+  const script = `device=$(losetup --find --show "$1"); trap 'losetup --detach $device' EXIT
+    mount -o noinit_itable $device "$2"; chmod 700 "$2"; rm -df "$2/lost+found"`;
+  await runProgram(["sh", "-ec", script, "sh", image, dir], { name: `mount ${image}` });
+}
+
+function isAttached({ dir }: Disk): boolean {
+  return mountPoints().includes(dir);
+}
+
+/** Without its own mount, a fault would hit the disk of the machine. */
+function requireAttached(disk: Disk): void {
+  if (!isAttached(disk)) throw new TriremeError("NotFound", `no disk is mounted at ${disk.dir}`, { fix: "tri up" });
+}
+
+/** Discards all that is not on the disk yet, and mounts it again. Open files and mounts below it fail from then on. */
+export async function dropUnsynced(disk: Disk): Promise<void> {
+  requireAttached(disk);
+  await runProgram(["perl", "-e", SHUT_DOWN, disk.dir], { name: `shutdown of ${disk.dir}` });
+  await resumeDisk(disk);
+  await runProgram(["umount", "--lazy", "--no-canonicalize", disk.dir]);
+  await mount(disk);
+}
+
+/** Blocks every write until {@link resumeDisk}. Reads continue. */
+export async function stallDisk(disk: Disk): Promise<void> {
+  requireAttached(disk);
+  await resumeDisk(disk);
+  await runProgram(["fsfreeze", "--freeze", disk.dir]);
+}
+
+export async function resumeDisk(disk: Disk): Promise<void> {
+  // The exit code is also set for a disk that is not stalled.
+  if (isAttached(disk)) await tryProgram(["fsfreeze", "--unfreeze", disk.dir]);
+}
+
+/** Allocates all free blocks until {@link freeDisk}. */
+export async function fillDisk(disk: Disk): Promise<void> {
+  requireAttached(disk);
+  // fallocate keeps the blocks that it got before it failed. The sync releases those that were only reserved.
+  const script = 'for _ in 1 2; do sync -f "$1"; ! fallocate --length 1TiB "$1/$2" || exit; done; sync -f "$1"';
+  await runProgram(["sh", "-ec", script, "sh", disk.dir, FILLER], { name: `filling ${disk.dir}` });
+}
+
+export function freeDisk({ dir }: Disk): void {
+  rmSync(`${dir}/${FILLER}`, { force: true });
+}
+
+/** Flips one bit in the middle of a file's data, which may be followed by preallocated zeros. Returns the offset. */
+export function flipBit(file: string): number {
+  const bytes = readFileSync(file);
+  const middle = Math.floor(bytes.findLastIndex((byte) => byte !== 0) / 2);
+  if (middle < 0) throw new TriremeError("Invalid", `${file} has no data`);
+  const at = middle + bytes.subarray(middle).findIndex((byte) => byte !== 0);
+  const handle = openSync(file, "r+");
+  try {
+    writeSync(handle, Uint8Array.of(bytes[at]! ^ 1), 0, 1, at);
+    fsyncSync(handle);
+  } finally {
+    closeSync(handle);
+  }
+  return at;
+}

@@ -1,0 +1,65 @@
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { sleep } from "@trireme/base";
+import { unmountBelow } from "@trireme/machine";
+import { replaceFileSync, runProgram } from "@trireme/system";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { planCluster } from "./cluster-plan.ts";
+import { clockEnvironment, setClock } from "./faults/clock.ts";
+import { attachDisk, dropUnsynced, fillDisk, freeDisk, resumeDisk, stallDisk } from "./faults/disk.ts";
+import { corruptFile } from "./host-faults.ts";
+
+const root = mkdtempSync(`${tmpdir()}/trireme-faults-`);
+const shape = { name: "faults", index: 1, servers: 1, nodes: 0, httpsPort: 1, grpcPort: 2 };
+const host = planCluster({ ...shape, diskBytes: 2 ** 26 }, root).hosts[0]!;
+const disk = host.disk!;
+
+beforeAll(() => attachDisk(disk));
+afterAll(async () => {
+  await resumeDisk(disk);
+  await unmountBelow(root);
+  rmSync(root, { recursive: true });
+});
+
+it("loses only the files that were not synced", async () => {
+  replaceFileSync(`${disk.dir}/synced`, "kept");
+  writeFileSync(`${disk.dir}/cached`, "lost");
+  await dropUnsynced(disk);
+  expect(readFileSync(`${disk.dir}/synced`, "utf8")).toBe("kept");
+  expect(existsSync(`${disk.dir}/cached`) && readFileSync(`${disk.dir}/cached`, "utf8")).not.toBe("lost");
+});
+
+it("rejects writes while the disk is full", async () => {
+  await fillDisk(disk);
+  expect(() => writeFileSync(`${disk.dir}/more`, "x")).toThrow("ENOSPC");
+  freeDisk(disk);
+  writeFileSync(`${disk.dir}/more`, "x");
+});
+
+it("blocks writes while the disk is stalled", async () => {
+  await stallDisk(disk);
+  const written = writeFile(`${disk.dir}/late`, "x").then(() => "written");
+  expect(await Promise.race([written, sleep(200).then(() => "blocked")])).toBe("blocked");
+  await resumeDisk(disk);
+  await written;
+});
+
+it("corrupts only files on a host's own disk", () => {
+  const [inside, outside] = [`${disk.dir}/log`, `${root}/outside`];
+  for (const file of [inside, outside]) writeFileSync(file, "aaa\0\0\0\0\0\0");
+  symlinkSync(outside, `${disk.dir}/link`);
+  expect(() => corruptFile(host, "link")).toThrow("has no file");
+  expect(() => corruptFile({ ...host, disk: undefined }, "log")).toThrow("has no disk of its own");
+  expect(corruptFile(host, "log")).toEqual({ file: inside, offset: 1 });
+  expect(readFileSync(inside, "utf8")).toBe("a`a\0\0\0\0\0\0");
+});
+
+it("shifts the clock of a Node process", async () => {
+  const [file, day] = [`${root}/clock.cjs`, 86_400_000];
+  setClock(file, -day);
+  const script = "JSON.stringify([Date.now(), new Date().getTime(), new Date(5).getTime()])";
+  const output = await runProgram([process.execPath, "-p", script], { env: clockEnvironment(file) });
+  const days = (JSON.parse(output) as number[]).map((ms) => (ms === 5 ? "fixed" : Math.round((ms - Date.now()) / day)));
+  expect(days).toEqual([-1, -1, "fixed"]);
+});
