@@ -24,7 +24,7 @@ class ByName extends BaseSequencer {
 const isShuffled = process.argv.includes("--sequence.shuffle.files");
 
 /** The suites that change the machine run only if an argument names them, as a project or in a path. */
-const namedSuites = ["integration", "e2e", "chaos", "machines"].filter((suite) =>
+const namedSuites = ["integration", "e2e", "containers", "machines"].filter((suite) =>
   process.argv.slice(2).some((word) => word.split(/[=/]/).includes(suite)),
 );
 

@@ -1,60 +1,74 @@
-/** A fault to inject into a machine or its nats-server. */
-export type Action = "kill" | "pause" | "restart" | "disconnect" | "kill-nats" | "pause-nats";
+/** Causes and ends the faults of a round, with the commands of a user wherever they exist. */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { sleep } from "@trireme/base";
+import { CLUSTER, triOk } from "../e2e/cluster.ts";
+import { must } from "../e2e/process.ts";
+import { type Fault, type FaultKind, HOSTS } from "./plan.ts";
 
-/** The affected machine. `follower` and `other-follower` are distinct machines, as are `node` and `other-node`. */
-export type Target = "leader" | "follower" | "other-follower" | "node" | "other-node";
+/** Ends a fault. */
+type End = () => Promise<unknown>;
 
-export interface Failure {
-  readonly action: Action;
-  readonly target: Target;
-}
+const host = (...words: string[]): Promise<string> => triOk("host", ...words);
+export const dirOf = (name: string): string => `/var/lib/trireme/${CLUSTER}/hosts/${name}`;
 
-/** Simultaneous failures of one or more machines. */
-export interface Fault {
-  readonly name: string;
-  readonly failures: readonly Failure[];
-  /** Duration in seconds. Restarts and killed processes recover by themselves. */
-  readonly seconds: number;
-}
+/** The age of an old disk image. The cluster writes several times in each second. */
+const IMAGE_AGE_MS = 3_000;
 
-/** Fault duration in seconds: long enough for a leader election, too short for a node to become NotReady. */
-const SHORT = 3;
-/** Fault duration in seconds that lets pods be replaced: 5 s until NotReady, 5 s until eviction, plus startup. */
-const UNTIL_REPLACED = 13;
-
-const fail = (action: Action, ...targets: Target[]): Failure[] => targets.map((target) => ({ action, target }));
-
-/** The faults injected in each round. */
-export const FAULTS: readonly Fault[] = [
-  { name: "kill the leader", failures: fail("kill", "leader"), seconds: SHORT },
-  { name: "pause the leader", failures: fail("pause", "leader"), seconds: SHORT },
-  { name: "restart a follower", failures: fail("restart", "follower"), seconds: 0 },
-  { name: "disconnect the leader", failures: fail("disconnect", "leader"), seconds: SHORT },
-  { name: "kill a node", failures: fail("kill", "node"), seconds: SHORT },
-  { name: "pause a node", failures: fail("pause", "other-node"), seconds: SHORT },
-  { name: "restart a node", failures: fail("restart", "node"), seconds: 0 },
-  { name: "disconnect a node", failures: fail("disconnect", "other-node"), seconds: UNTIL_REPLACED },
-  {
-    name: "kill NATS everywhere",
-    failures: fail("kill-nats", "leader", "follower", "other-follower"),
-    seconds: 0,
+const FAULTS: Readonly<Record<FaultKind, (fault: Fault) => Promise<End>>> = {
+  "power cut": (fault) => until("start", "kill", fault.host),
+  async blackout() {
+    await host("kill", ...HOSTS);
+    return () => host("start", ...HOSTS);
   },
-  { name: "pause NATS on two servers", failures: fail("pause-nats", "leader", "follower"), seconds: SHORT },
-  { name: "kill two servers: no majority", failures: fail("kill", "leader", "follower"), seconds: SHORT },
-  {
-    name: "pause the leader and disconnect a node",
-    failures: [...fail("pause", "leader"), ...fail("disconnect", "node")],
-    seconds: SHORT,
+  freeze: (fault) => until("thaw", "freeze", fault.host),
+  cut: (fault) => until("heal", "cut", fault.host),
+  "one-way partition": (fault) => until("heal", "cut", fault.host, "--from", fault.peer),
+  async partition(fault) {
+    await host("cut", fault.host, "--from", fault.peer);
+    await host("cut", fault.peer, "--from", fault.host);
+    return () => host("heal", fault.host, fault.peer);
   },
-];
+  "packet loss": (fault) => until("heal", "cut", fault.host, "--loss", "30"),
+  "stalled disk": (fault) => until("heal", "stall", fault.host),
+  "full disk": (fault) => until("heal", "fill", fault.host),
+  "wrong clock": (fault) => until("heal", "skew", fault.host, "40d", ...(fault.delayMs % 2 === 0 ? [] : ["--behind"])),
+  async "frozen NATS"(fault) {
+    const { pid } = JSON.parse(readFileSync(`${dirOf(fault.host)}/run/nats.pid`, "utf8")) as { pid: number };
+    process.kill(pid, "SIGSTOP");
+    return () => host("thaw", fault.host);
+  },
+  "flipped bit": (fault) => whileOff(fault.host, () => host("corrupt", fault.host)),
+  "empty store": (fault) => whileOff(fault.host, () => must("rm", ["-r", `${dirOf(fault.host)}/store`])),
+  async "old disk image"(fault) {
+    const [store, image] = [`${dirOf(fault.host)}/store`, mkdtempSync(`${tmpdir()}/trireme-chaos-`)];
+    try {
+      await host("freeze", fault.host);
+      await must("cp", ["-aT", store, image]);
+      await host("thaw", fault.host);
+      await sleep(IMAGE_AGE_MS);
+      return await whileOff(fault.host, () =>
+        must("sh", ["-ec", 'rm -r "$0"; cp -aT "$1" "$0"; sync -f "$0"', store, image]),
+      );
+    } finally {
+      rmSync(image, { recursive: true });
+    }
+  },
+};
 
-/** Whether a fault affects only servers, in which case no request may fail and no container may change. */
-export function affectsNoNode({ failures }: Fault): boolean {
-  return failures.every(({ target }) => target !== "node" && target !== "other-node");
+export function inject(fault: Fault): Promise<End> {
+  return FAULTS[fault.kind](fault);
 }
 
-/** Returns the nodes that become NotReady during a fault. */
-export function nodesNotReady({ failures, seconds }: Fault): readonly Target[] {
-  if (seconds < UNTIL_REPLACED) return [];
-  return failures.flatMap(({ target }) => (target === "node" || target === "other-node" ? [target] : []));
+async function until(end: string, begin: string, name: string, ...options: string[]): Promise<End> {
+  await host(begin, name, ...options);
+  return () => host(end, name);
+}
+
+/** Damages a host between a power cut and its next start. Only Trireme can end this fault. */
+async function whileOff(name: string, damage: () => Promise<unknown>): Promise<End> {
+  await host("kill", name);
+  await damage();
+  await host("start", name);
+  return async () => {};
 }

@@ -1,123 +1,162 @@
+/** Uses the blog and the API as their clients do, and reads the verdict. It imports nothing of the product. */
+import { randomBytes } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import { apiRequest } from "../e2e/api-request.ts";
-import type { Any } from "../e2e/cluster.ts";
-import { fetchText } from "../e2e/http.ts";
-import { expectThat, must } from "../e2e/process.ts";
-import type { Access } from "./access.ts";
-import { wrongCounts } from "./checks.ts";
-import type { Host } from "./machines.ts";
-import { NODE_PORT, POD_COUNT } from "./workload.ts";
-import { NAMESPACE } from "./writers.ts";
+import { type Any, adminCredentials, cachedStatus, etcdctl, getJson, isReady, tri } from "../e2e/cluster.ts";
+import { expectThat } from "../e2e/process.ts";
+import { lostWrites } from "./judge.ts";
+import { SERVERS } from "./plan.ts";
+import { type Attempt, type Span, type Timeline, emptyTimeline } from "./timeline.ts";
 
-/** Enough requests per node to hit pods on both nodes with a probability of about 99.99%. */
-const REQUESTS_PER_NODE = 16;
+/** A write is sent at each interval, whether or not the previous one has ended. */
+const WRITE_INTERVAL_MS = 1_000;
+const WRITE_TIMEOUT_MS = 5_000;
+const READ_TIMEOUT_MS = 30_000;
+const VERDICT_PAUSE_MS = 2_500;
+/** Writes work once this many in a row have succeeded. */
+const SUCCESSES = 6;
+const CONFIGMAPS = "/api/v1/namespaces/default/configmaps";
 
-/** Checks the state of the cluster from outside, with third-party clients where possible. */
 export class Observer {
-  private readonly access: Access;
-  private readonly servers: readonly Host[];
-  private readonly nodes: readonly Host[];
+  timeline: Timeline = emptyTimeline(performance.now());
+  /** The acknowledged writes: titles of articles, names of ConfigMaps, and the content of each upload's path. */
+  private readonly articles = new Map<string, Span>();
+  private readonly configMaps = new Map<string, Span>();
+  private readonly uploads = new Map<string, Buffer>();
+  private readonly site: string;
+  private readonly writer = setInterval(() => this.write(), WRITE_INTERVAL_MS);
+  private count = 0;
+  private isStopped = false;
 
-  constructor(access: Access, servers: readonly Host[], nodes: readonly Host[]) {
-    this.access = access;
-    this.servers = servers;
-    this.nodes = nodes;
+  constructor(site: string) {
+    this.site = site;
+    void this.readVerdicts();
   }
 
-  /** Sends a GET to the API of one server. */
-  async get(server: Host, path: string): Promise<Any> {
-    const { ca, admin } = this.access;
-    const { status, body } = await apiRequest(`${server.address}:6443`, { ca, ...admin }, { method: "GET", path });
-    expectThat(status === 200, `${server.name}: GET ${path}: ${status} ${JSON.stringify(body).slice(0, 200)}`);
-    return body;
+  stop(): void {
+    this.isStopped = true;
+    clearInterval(this.writer);
   }
 
-  /** Sends a GET to all servers, and returns the first successful response. */
-  async getAnywhere(path: string): Promise<Any> {
-    return Promise.any(this.servers.map((server) => this.get(server, path)));
+  private write(): void {
+    const name = `w${this.count++}`;
+    void record(this.timeline.visits, this.articles, name, async () => {
+      const picture = randomBytes(2048);
+      const { url } = JSON.parse(String(await this.send("api/uploads", picture, WRITE_TIMEOUT_MS))) as { url: string };
+      this.uploads.set(url.slice(1), picture);
+      await this.send("api/articles", JSON.stringify({ title: name, author: "Ada", body: url }), WRITE_TIMEOUT_MS);
+    });
+    void record(this.timeline.apiWrites, this.configMaps, name, async () => {
+      const { server, ...identity } = await adminCredentials();
+      const request = { method: "POST", path: CONFIGMAPS, body: { metadata: { name } }, timeoutMs: WRITE_TIMEOUT_MS };
+      const { status, body } = await apiRequest(server, identity, request);
+      expectThat(status === 201, `${status} ${body.message}`);
+    });
   }
 
-  private etcdctl(args: readonly string[], endpoints: readonly Host[]): Promise<string> {
-    const { cacert, cert, key } = this.access.operator;
-    const urls = endpoints.map(({ address }) => `https://${address}:2379`).join(",");
-    const flags = ["--cacert", cacert, "--cert", cert, "--key", key, "--endpoints", urls, "--command-timeout=3s"];
-    return must("etcdctl", [...flags, ...args], { env: { ETCDCTL_API: "3" }, timeoutMs: 8_000 });
+  get(path: string): Promise<Buffer> {
+    return this.send(path, undefined, READ_TIMEOUT_MS);
   }
 
-  /** Returns the store leader with the highest term, and its followers. */
-  async roles(): Promise<{ leader: Host; followers: readonly Host[] }> {
-    const statuses = JSON.parse(await this.etcdctl(["endpoint", "status", "-w", "json"], this.servers)) as Any[];
-    const newest = statuses.toSorted((a, b) => Number(b.Status.raftTerm) - Number(a.Status.raftTerm))[0];
-    const leading = statuses.find(({ Status }) => Status.header.member_id === newest.Status.leader);
-    const leader = this.servers.find(({ address }) => String(leading?.Endpoint).includes(`//${address}:`));
-    expectThat(leader !== undefined, "no leader");
-    return { leader, followers: this.servers.filter((server) => server !== leader) };
+  private async send(path: string, body: string | Buffer | undefined, timeoutMs: number): Promise<Buffer> {
+    const response = await fetch(`${this.site}${path}`, {
+      ...(body !== undefined && { method: "POST", body }),
+      // Each visitor has a new connection.
+      headers: { "content-type": "application/json", connection: "close" },
+      signal: AbortSignal.timeout(timeoutMs),
+    });
+    const content = Buffer.from(await response.arrayBuffer());
+    expectThat(response.ok, `${path}: ${response.status}`);
+    return content;
   }
 
-  /** Throws unless all members are healthy and have the same data at one revision. */
-  async storeIsConsistent(): Promise<void> {
-    await this.etcdctl(["endpoint", "health"], this.servers);
-    const statuses = JSON.parse(await this.etcdctl(["endpoint", "status", "-w", "json"], this.servers)) as Any[];
-    const revision = Math.min(...statuses.map(({ Status }) => Number(Status.header.revision)));
-    const output = await this.etcdctl(["endpoint", "hashkv", `--rev=${revision}`, "-w", "json"], this.servers);
-    const hashes = (JSON.parse(output) as Any[]).map(({ HashKV }) => HashKV.hash);
-    expectThat(
-      hashes.length === this.servers.length && new Set(hashes).size === 1,
-      `members differ at revision ${revision}: ${hashes.join(", ")}`,
-    );
+  private async readVerdicts(): Promise<void> {
+    while (!this.isStopped) {
+      const [from, { verdicts }] = [performance.now(), this.timeline];
+      const { code, stdout, stderr } = await tri(["status", "-o", "json"], { timeoutMs: READ_TIMEOUT_MS });
+      const failure = { state: "Unknown", summary: `tri status exited with ${code}: ${stderr}`, problems: [] };
+      verdicts.push({ from, to: performance.now(), ...(code === 0 ? JSON.parse(stdout).health : failure) });
+      await sleep(VERDICT_PAUSE_MS);
+    }
+  }
+
+  /** Throws unless the latest visits, all after `since`, have succeeded. */
+  expectServing(since: number): void {
+    expectSuccesses("visits", this.timeline.visits, since);
+  }
+
+  /** Throws unless the API accepts writes, all nodes are ready, and three members vote and have the same data. */
+  async expectMachinesWell(since: number): Promise<void> {
+    expectSuccesses("API writes", this.timeline.apiWrites, since);
+    for (const node of (await getJson("nodes")).items) expectThat(isReady(node), `${node.metadata.name} is not ready`);
+    const { members } = await etcd("member", "list");
+    const voters = members.filter((member: Any) => member.isLearner !== true).map((member: Any) => member.name);
+    expectThat(String(voters.toSorted()) === String(SERVERS), `the voters are ${voters}`);
+    const revision = Math.min(...(await etcd("endpoint", "status")).map((one: Any) => one.Status.header.revision));
+    const hashes = (await etcd("endpoint", "hashkv", `--rev=${revision}`)).map((one: Any) => one.HashKV.hash);
+    expectThat(new Set(hashes).size === 1, `the members differ at revision ${revision}`);
   }
 
   /**
-   * Throws unless servers, nodes and pods are ready, and each container runs exactly once. Cheap checks come first,
-   * since this is called often.
+   * Returns a line for each kind of write that has lost some. Articles in `discarded` may be lost, and are not expected
+   * later either. Reading all uploads takes long, so `uploads` limits them to the newest.
    */
-  async converged(): Promise<void> {
-    await Promise.all(this.servers.map((server) => this.get(server, "/readyz")));
-    for (const node of (await this.getAnywhere("/api/v1/nodes")).items) {
-      expectThat(isReady(node), `${node.metadata.name} is not Ready`);
+  async findLosses(discarded: Span | undefined, uploads: number): Promise<string[]> {
+    const [articles, configMaps] = [new Map(this.articles), new Map(this.configMaps)];
+    const titles = await this.storedTitles();
+    const losses = { articles: lostWrites(articles, titles, discarded), uploads: [] as string[] };
+    for (const title of articles.keys()) if (!titles.has(title)) this.articles.delete(title);
+    for (const [path, content] of [...this.uploads].slice(-uploads)) {
+      if (!(await this.get(path).catch(() => undefined))?.equals(content)) losses.uploads.push(path);
     }
-    const wanted = await this.containers();
-    const running = (await Promise.all(this.nodes.map(runningContainers))).flat();
-    const wrong = wrongCounts(running, wanted);
-    expectThat(wrong.length === 0, wrong.join("; "));
-    await this.storeIsConsistent();
-    const targets = this.nodes.flatMap(({ address }) => Array.from({ length: REQUESTS_PER_NODE }, () => address));
-    await Promise.all(targets.map((address) => fetchText(`http://${address}:${NODE_PORT}/`, 2_000)));
-  }
-
-  /** Throws if the node is Ready in the API. */
-  async expectNotReady(node: Host): Promise<void> {
-    expectThat(!isReady(await this.getAnywhere(`/api/v1/nodes/${node.name}`)), `${node.name} is Ready`);
-  }
-
-  /** Returns the containers of all pods. Throws unless all pods exist, are Ready, and none is being deleted. */
-  async containers(): Promise<readonly string[]> {
-    const pods: Any[] = (await this.getAnywhere(`/api/v1/namespaces/${NAMESPACE}/pods`)).items;
-    for (const { metadata, status } of pods) {
-      expectThat(metadata.deletionTimestamp === undefined, `${metadata.name} is being deleted`);
-      expectThat(isReady({ status }), `${metadata.name} is not Ready`);
+    const lines = Object.entries(losses);
+    const { server: _, ...identity } = await adminCredentials();
+    for (const { name, endpoints } of (await cachedStatus()).servers) {
+      const { status, body } = await apiRequest(endpoints.https, identity, { method: "GET", path: CONFIGMAPS });
+      expectThat(status === 200, `${name}: ${status} ${body.message}`);
+      const names = new Set<string>(body.items.map((item: Any) => item.metadata.name));
+      lines.push([`ConfigMaps on ${name}`, lostWrites(configMaps, names)]);
     }
-    expectThat(pods.length === POD_COUNT, `${pods.length} pods instead of ${POD_COUNT}`);
-    return pods.map(({ status }) => String(status.containerStatuses[0].containerID).replace(/^.*:\/\//, "")).toSorted();
+    return lines.flatMap(([kind, lost]) =>
+      lost.length === 0 ? [] : `${lost.length} ${kind} are lost, first ${lost[0]}`,
+    );
   }
 
-  /** Returns the current ConfigMap values, by name, as read from the given server. */
-  async written(server: Host): Promise<ReadonlyMap<string, string>> {
-    const list = await this.get(server, `/api/v1/namespaces/${NAMESPACE}/configmaps`);
-    return new Map(list.items.map((item: Any) => [item.metadata.name, item.data?.value]));
+  private async storedTitles(): Promise<Set<string>> {
+    const titles = new Set<string>();
+    for (let query = ""; ;) {
+      const { articles, more } = JSON.parse(String(await this.get(`api/articles${query}`))) as Any;
+      for (const { title } of articles) titles.add(title);
+      if (!more) return titles;
+      query = `?before=${articles.at(-1).id}`;
+    }
   }
 }
 
-function isReady(object: Any): boolean {
-  return (object.status?.conditions ?? []).some((c: Any) => c.type === "Ready" && c.status === "True");
+function expectSuccesses(kind: string, attempts: readonly Attempt[], since: number): void {
+  const last = attempts.filter(({ from }) => from > since).slice(-SUCCESSES);
+  const failure = last.find(({ error }) => error !== undefined)?.error;
+  expectThat(last.length === SUCCESSES && failure === undefined, `${kind} fail: ${failure}`);
 }
 
-const CTR = "ctr -a /var/lib/trireme/host/containerd/containerd.sock -n k8s.io";
+async function record(attempts: Attempt[], acknowledged: Map<string, Span>, name: string, write: () => Promise<void>) {
+  const outcome = await attempt(write);
+  attempts.push(outcome);
+  if (outcome.error === undefined) acknowledged.set(name, outcome);
+}
 
-/** Returns the ids of a node's running containers in containerd, without pod sandboxes. */
-async function runningContainers(node: Host): Promise<string[]> {
-  const both = `${CTR} tasks ls; echo --; ${CTR} containers ls -q 'labels."io.cri-containerd.kind"==container'`;
-  const [tasks = "", containers = ""] = (await node.exec("sh", "-ec", both)).split("--\n");
-  const ofPods = new Set(containers.split("\n"));
-  const running = tasks.split("\n").map((line) => line.trim().split(/\s+/));
-  return running.flatMap(([id = "", , state]) => (state === "RUNNING" && ofPods.has(id) ? [id] : []));
+/** Runs `work`, and returns its time and its error. */
+export async function attempt(work: () => Promise<unknown>): Promise<Attempt> {
+  const from = performance.now();
+  const error = await work().then(
+    () => undefined,
+    (thrown: Error) => thrown.message,
+  );
+  return { from, to: performance.now(), error };
+}
+
+async function etcd(...args: string[]): Promise<Any> {
+  const { code, stdout, stderr } = await etcdctl([...args, "-w", "json"]);
+  expectThat(code === 0, `etcdctl ${args.join(" ")}: ${stderr.slice(-300)}`);
+  return JSON.parse(stdout);
 }

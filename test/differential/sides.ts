@@ -8,7 +8,7 @@ import { text } from "node:stream/consumers";
 import { type Pod, isPodTerminal } from "@trireme/api";
 import { busyboxImage } from "../../deploy/images/hello.ts";
 import { layerOf, packImages } from "../../deploy/images/image.ts";
-import { startPrivateEngine } from "../chaos/engine.ts";
+import { startPrivateEngine } from "../containers/engine.ts";
 import { type Any, CLUSTER, ROOT, adminCredentials, leaveNamespace, status, triOk } from "../e2e/cluster.ts";
 import { expectThat, must } from "../e2e/process.ts";
 import { IMAGES } from "./project.ts";

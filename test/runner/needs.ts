@@ -110,7 +110,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   ],
   "test/e2e/web/": [...E2E, ...BROWSER, "firefox-esr", "pebble", "restic", "rsync"],
 
-  "test/chaos/chaos.test.ts": hasEngine ? E2E : [...E2E, "dockerd"],
+  "test/containers/containers.test.ts": hasEngine ? E2E : [...E2E, "dockerd"],
 
   "test/machines/": LAB,
   "test/machines/laptop.test.ts": [...LAB, "dnsmasq", "slirp4netns"],
@@ -118,6 +118,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/machines/virtual-": [...LAB, "mkfs.ext4", "qemu-system-x86_64"],
 
   bounds: ["etcdctl"],
+  chaos: [...E2E, "mkfs.ext4", "mount", "rclone", "restic", "rsync"],
   conformance: E2E,
   differential: [...E2E, "dockerd"],
   faults: [...STORES, "faketime", "git", "mkfs.ext4", "mount", "nsenter", "ps"],

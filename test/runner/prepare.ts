@@ -10,7 +10,8 @@ import { AS_CHILD } from "./suites.ts";
 /** The downloads of tests, by the start of their path. A test repeats one that has failed, and reports the error. */
 const DOWNLOADS: Readonly<Record<string, () => readonly string[]>> = {
   fresh: () => ["bash", "test/fresh/bare-root.sh"],
-  "test/chaos/chaos": () => [process.execPath, "deploy/images/build-hosts.ts"],
+  chaos: () => builderOf(join(ROOT, "deploy/examples/blog")),
+  "test/containers/containers": () => [process.execPath, "deploy/images/build-hosts.ts"],
   "test/e2e/examples/blog": () => builderOf(join(ROOT, "deploy/examples/blog")),
   "test/e2e/storage/clones": () => builderOf(join(ROOT, "deploy/examples/blog")),
   "test/machines/virtual-machine": () => ["bash", "test/machines/debian-root.sh"],

@@ -56,7 +56,8 @@ export const SUITES: readonly Suite[] = [
   vitestSuite("integration", "several parts together"),
   scriptSuite("fresh", "the manual's first session inside a bare Debian root", ["bash", "test/fresh/fresh.sh"]),
   vitestSuite("e2e", "a local cluster with real clients"),
-  vitestSuite("chaos", "machines as containers, killed, paused, restarted and cut off: --rounds N, --fault NAME"),
+  scriptSuite("chaos", "the blog under random operations and faults, and the verdict: --seed N, --rounds N, --keep"),
+  vitestSuite("containers", "machines as Docker containers, killed, restarted and cut off: --fault NAME"),
   vitestSuite("machines", "the release on Debian 13 with systemd, in containers and a virtual machine"),
   scriptSuite("differential", "random projects and commands, compared with docker compose: --seed N, --seeds N"),
   scriptSuite("soak", "writes, rollouts and faults for an hour, to find leaks: --minutes N, --seed N"),
@@ -72,9 +73,6 @@ export const SUITES: readonly Suite[] = [
   simulationSuite("sim-control", "the control plane", "test/sim/control/main.ts"),
   simulationSuite("sim-projects", "releases", "test/sim/control/projects/main.ts"),
 ];
-
-/** Options of `chaos`. vitest rejects unknown options, so they are passed as variables. */
-const CHAOS_OPTIONS = { "--rounds": "TRIREME_CHAOS_ROUNDS", "--fault": "TRIREME_CHAOS_FAULT" };
 
 /** Runs at low priority, since a busy machine does not affect virtual time. With SCHED_IDLE, it might never finish. */
 function simulationSuite(name: string, subject: string, main: string): Suite {
@@ -104,9 +102,8 @@ async function runChecks({ show, report }: Job): Promise<void> {
 function vitestSuite(name: string, help: string): Suite {
   const run = (job: Job): Promise<void> => {
     const [args, env] = [[...job.args], { ...process.env }];
-    for (const [option, variable] of Object.entries(name === "chaos" ? CHAOS_OPTIONS : {})) {
-      if (args.includes(option)) env[variable] = args.splice(args.indexOf(option), 2)[1] ?? "";
-    }
+    // vitest rejects unknown options.
+    if (args.includes("--fault")) env["TRIREME_FAULT"] = args.splice(args.indexOf("--fault"), 2)[1] ?? "";
     const report = (result: Result): void => {
       if (name === "e2e" && hasFailed(result) && !SIDE_BY_SIDE.includes(result.item)) writeFileSync(SUSPECT, "");
       job.report(result);

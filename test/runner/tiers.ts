@@ -84,7 +84,7 @@ const SHORT: Stages<Command> = [
         "observability/scrape",
         "operations/as-typed",
       ),
-      ["chaos", "--fault", "kill the leader"],
+      ["containers", "--fault", "kill the leader"],
     ],
   ],
 ];
@@ -99,7 +99,7 @@ const FULL: Stages<Command> = [
       ["sim-projects", "--ci"],
     ],
   ],
-  [[["integration"], ["e2e"], ["chaos"]]],
+  [[["integration"], ["e2e"], ["containers"], ["chaos", "--rounds=4"]]],
 ];
 
 /**
@@ -117,6 +117,7 @@ const RELEASE: readonly Command[] = [
   [...CAMPAIGNS, PURGE],
   ["differential"],
   ["machines", ...testFiles("machines").filter((file) => !file.includes("/virtual-laptop"))],
+  ["chaos", "--seed=5", "--rounds=28"],
   ["soak"],
 ];
 

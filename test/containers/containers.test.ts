@@ -1,12 +1,12 @@
 /**
  * Goal: no fault loses acknowledged writes or runs a pod twice, and the cluster always recovers. Machines are killed,
- * paused, restarted or disconnected, one or two at a time. Method: testcontainers starts the three servers and two
+ * restarted or disconnected, one or two at a time. Method: testcontainers starts the three servers and two
  * nodes of deploy/compose.yaml. Throughout, kubectl and gRPC clients write, a client sends requests to a Service
  * through both nodes, and the process lists of both nodes are read twice a second. Each fault is verified.
- * `TRIREME_CHAOS_ROUNDS` sets the number of rounds (default: one), and `TRIREME_CHAOS_FAULT` selects one fault.
+ * `TRIREME_FAULT` selects one fault.
  */
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -22,13 +22,10 @@ import { type Roles, injectFault } from "./inject.ts";
 import { BRIDGE, type Host, createNetwork, loadImages, removeMachines, startMachine } from "./machines.ts";
 import { Observer } from "./observer.ts";
 import { watchPods } from "./pod-monitor.ts";
-import { type Outcome, tableOf } from "./report.ts";
 import { MANIFEST, NODE_PORT, STATEFUL_SET } from "./workload.ts";
 import { type Writers, startWriters } from "./writers.ts";
 
-const ROUNDS = Number(process.env.TRIREME_CHAOS_ROUNDS ?? 1);
-const SELECTED = FAULTS.filter(({ name }) => name === (process.env.TRIREME_CHAOS_FAULT ?? name));
-expectThat(Number.isInteger(ROUNDS) && ROUNDS > 0, "--rounds must be a positive number");
+const SELECTED = FAULTS.filter(({ name }) => name === (process.env.TRIREME_FAULT ?? name));
 expectThat(SELECTED.length > 0, `--fault must be one of: ${FAULTS.map(({ name }) => name).join("; ")}`);
 /** Time limit to recover after a fault. A restarted node starts containerd and its pods again. */
 const CONVERGED_MS = 60_000;
@@ -46,7 +43,6 @@ const OUTSIDE = ".254/24";
 describe("faults of machines", () => {
   const dir = mkdtempSync(join(tmpdir(), "trireme-chaos-"));
   const hosts = new Map<string, Host>();
-  const outcomes: Outcome[] = [];
   let engine: Engine | undefined;
   let compose: Compose;
   let access: Access;
@@ -115,18 +111,15 @@ describe("faults of machines", () => {
     if (engine?.isPrivate === false && compose !== undefined) await removeMachines(compose);
     await engine?.stop();
     rmSync(dir, { recursive: true, force: true });
-    process.stdout.write(`\n${tableOf(outcomes)}\n`);
-    writeFileSync(join(ROOT, ".build/reports/chaos.jsonl"), outcomes.map((one) => `${JSON.stringify(one)}\n`).join(""));
   });
 
-  /** Maps fault targets to machines: the current leader and followers, and the nodes, which swap every round. */
-  async function rolesNow(round: number): Promise<Roles> {
+  /** Maps fault targets to machines: the current leader and followers, and the nodes. */
+  async function rolesNow(): Promise<Roles> {
     const { leader, followers } = await observer.roles();
-    const nodes = round % 2 === 0 ? of("node") : of("node").toReversed();
+    const nodes = of("node");
     return {
       leader,
       follower: followers[0]!,
-      "other-follower": followers[1]!,
       node: nodes[0]!,
       "other-node": nodes[1]!,
     };
@@ -136,12 +129,10 @@ describe("faults of machines", () => {
     return sumOf(await Promise.all(loads.map((load) => load.results())));
   }
 
-  const cases = Array.from({ length: ROUNDS }, (_, round) => SELECTED.map((fault) => ({ ...fault, round }))).flat();
-
-  it.each(cases)(
-    "$name (round $round)",
+  it.each(SELECTED)(
+    "$name",
     async (fault) => {
-      const roles = await within(CONVERGED_MS, "the store has a leader", () => rolesNow(fault.round));
+      const roles = await within(CONVERGED_MS, "the store has a leader", rolesNow);
       const containers = await within(CONVERGED_MS, "all pods are Ready", () => observer.containers());
       const observed = monitor.observations.length;
       const before = await results();
@@ -159,14 +150,11 @@ describe("faults of machines", () => {
       } finally {
         await injected.heal();
       }
-      const healedAt = performance.now();
       await within(CONVERGED_MS, `the cluster has recovered from: ${injected.what}`, () => observer.converged());
-      const recoveredMs = Math.round(performance.now() - healedAt);
-      // Wait for the clients to recover: a request to a paused server may still be pending when a short fault ends.
-      const writes = await within(CONVERGED_MS, "both clients write again", () => {
+      // Wait for the clients to recover: a request to a dead server may still be pending when a short fault ends.
+      await within(CONVERGED_MS, "both clients write again", () => {
         const counts = writers.counts();
         for (const [via, { acknowledged }] of Object.entries(counts)) expectThat(acknowledged > 0, `${via} does not`);
-        return counts;
       });
 
       const acknowledged = new Map(writers.acknowledged);
@@ -184,18 +172,6 @@ describe("faults of machines", () => {
       });
       const twice = parallelRuns(monitor.observations);
       const after = await results();
-      outcomes.push({
-        fault: fault.name,
-        round: fault.round + 1,
-        what: injected.what,
-        seconds: Math.round((healedAt - injectedAt) / 1000),
-        recoveredMs,
-        requests: after.sent - before.sent,
-        failed: after.failed - before.failed,
-        writes,
-        lost: lost.length,
-        twice: twice.length,
-      });
       expect(lost).toEqual([]);
       expect(twice).toEqual([]);
       if (affectsNoNode(fault)) {

@@ -122,5 +122,5 @@ function machineOf(name: string, tree: Tree, network: string, volumes: ReadonlyS
 
 function checkKeys(what: string, tree: Tree, known: readonly string[]): void {
   const unknown = Object.keys(tree).filter((key) => !known.includes(key));
-  if (unknown.length > 0) throw new Error(`${what}: ${unknown.join(", ")} is not supported by test/chaos`);
+  if (unknown.length > 0) throw new Error(`${what}: ${unknown.join(", ")} is not supported by test/containers`);
 }

@@ -6,7 +6,6 @@ import { images } from "../../deploy/images/hosts/images.ts";
 import { ROOT } from "../e2e/cluster.ts";
 import { lostWrites, parallelRuns, wrongCounts } from "./checks.ts";
 import { readCompose } from "./compose.ts";
-import { FAULTS } from "./faults.ts";
 
 const FILE = readFileSync(join(ROOT, "deploy/compose.yaml"), "utf8");
 
@@ -45,22 +44,6 @@ describe("deploy/compose.yaml", () => {
   ])("is rejected with an unsupported field or value: %s", (from, to, message) => {
     expect(FILE).toContain(from);
     expect(() => readCompose(FILE.replace(from, to), {})).toThrow(message);
-  });
-});
-
-describe("the faults", () => {
-  it("are twelve: each action on servers and nodes, and faults of NATS, on one and on several machines", () => {
-    expect(FAULTS).toHaveLength(12);
-    expect(new Set(FAULTS.map(({ name }) => name)).size).toBe(12);
-    const failures = FAULTS.flatMap((fault) => fault.failures);
-    for (const action of ["kill", "pause", "restart", "disconnect"] as const) {
-      for (const kind of [/leader|follower/, /node/]) {
-        expect(failures.filter((one) => one.action === action && kind.test(one.target)).length).toBeGreaterThan(0);
-      }
-    }
-    expect(FAULTS.filter((fault) => fault.failures.length > 1).length).toBeGreaterThanOrEqual(3);
-    for (const fault of FAULTS)
-      expect(new Set(fault.failures.map(({ target }) => target)).size).toBe(fault.failures.length);
   });
 });
 

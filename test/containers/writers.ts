@@ -13,8 +13,6 @@ export const NAMESPACE = "chaos";
 export interface WriteCount {
   acknowledged: number;
   failed: number;
-  /** The longest time between two acknowledgements in ms. */
-  longestGapMs: number;
 }
 
 /** Clients that create ConfigMaps with unique names and values. */
@@ -46,8 +44,7 @@ export function startWriters(access: Access, servers: readonly string[], prefix:
   function startWriter(via: keyof typeof PAUSES_MS, write: Write) {
     let turn = 0;
     let stopped = false;
-    let last = performance.now();
-    let counts: WriteCount = { acknowledged: 0, failed: 0, longestGapMs: 0 };
+    let counts: WriteCount = { acknowledged: 0, failed: 0 };
     const loop = (async () => {
       for (let i = 0; !stopped; i++) {
         const name = `${prefix}-${via}-${i}`;
@@ -55,8 +52,6 @@ export function startWriters(access: Access, servers: readonly string[], prefix:
           await write.create(turn % servers.length, name, String(i));
           acknowledged.set(name, String(i));
           counts.acknowledged += 1;
-          counts.longestGapMs = Math.max(counts.longestGapMs, Math.round(performance.now() - last));
-          last = performance.now();
         } catch {
           counts.failed += 1;
           turn += 1;
@@ -67,11 +62,8 @@ export function startWriters(access: Access, servers: readonly string[], prefix:
     })();
     return {
       via,
-      counts: (): WriteCount => ({
-        ...counts,
-        longestGapMs: Math.max(counts.longestGapMs, Math.round(performance.now() - last)),
-      }),
-      resetCounts: (): void => void (counts = { acknowledged: 0, failed: 0, longestGapMs: 0 }),
+      counts: (): WriteCount => ({ ...counts }),
+      resetCounts: (): void => void (counts = { acknowledged: 0, failed: 0 }),
       stop(): Promise<void> {
         stopped = true;
         return loop;

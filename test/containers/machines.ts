@@ -111,14 +111,6 @@ export class Host {
     return this.docker.restart({ t: this.machine.stopGraceSeconds });
   }
 
-  pause(): Promise<unknown> {
-    return this.docker.pause();
-  }
-
-  unpause(): Promise<unknown> {
-    return this.docker.unpause();
-  }
-
   /** Disconnects the machine from the network. */
   disconnect(): Promise<unknown> {
     return this.network.disconnect({ Container: this.container.getId() });
@@ -134,7 +126,6 @@ export class Host {
     const { State, NetworkSettings, RestartCount } = await this.docker.inspect();
     return {
       running: State.Running,
-      paused: State.Paused,
       startedAt: State.StartedAt,
       health: State.Health?.Status,
       attached: PREFIX in NetworkSettings.Networks,
@@ -150,7 +141,6 @@ export class Host {
 
 export interface HostState {
   readonly running: boolean;
-  readonly paused: boolean;
   readonly startedAt: string;
   readonly health: string | undefined;
   readonly attached: boolean;

@@ -1,0 +1,70 @@
+/** Compares what Trireme said with what was true. Pure. */
+import { type Fault, HOSTS, MINUTE_MS, NODES, describeFault, hostsOf, isDamage } from "./plan.ts";
+import { type Attempt, type Span, type Timeline, type Verdict, textOf } from "./timeline.ts";
+
+/** Visitors fail for a minute if a visit fails in each of its parts of this length. */
+const SLICE_MS = 6_000;
+
+/** Returns the first violation of each rule. */
+export function judgeVerdicts(timeline: Timeline): string[] {
+  const found = new Map<string, string>();
+  for (const verdict of timeline.verdicts.filter(({ from }) => from >= timeline.start + MINUTE_MS)) {
+    for (const claim of wrongClaims(timeline, verdict)) {
+      const second = Math.round((verdict.from - timeline.start) / 1000);
+      if (!found.has(claim)) found.set(claim, `at ${second} s, ${claim}: ${textOf(verdict)}`);
+    }
+  }
+  return [...found.values()];
+}
+
+/** Judges a verdict by the minute before it. */
+function* wrongClaims({ faults, visits, verdicts }: Timeline, verdict: Span & Verdict): Generator<string> {
+  const minute = { from: verdict.from - MINUTE_MS, to: verdict.to };
+  const isInMinute = ({ from }: Span): boolean => from >= minute.from && from <= minute.to;
+  const all = faults.map(({ fault }) => fault);
+  const lasting = faults.filter(
+    ({ from, to, fault }) => from <= minute.from && to >= minute.to && isCostly(fault, all),
+  );
+  const unnamed = lasting.filter(({ fault }) => !hostsOf(fault).some((host) => textOf(verdict).includes(host)));
+  // Without a majority, only the servers can be seen.
+  if (verdict.state !== "Unknown" || unnamed.length === lasting.length)
+    for (const { fault } of unnamed) yield `the verdict omits the ${describeFault(fault)}`;
+  if (verdict.state === "Healthy" && lasting.length > 0) yield "redundancy is lost for a minute";
+  if (verdict.state === "Healthy" && failsThroughout(visits, minute)) yield "visitors fail for a minute";
+
+  const said = verdicts.filter(isInMinute);
+  const serves = visits.filter(isInMinute).every(({ error }) => error === undefined);
+  if (serves && said.every(({ state }) => state === "Down")) yield "the site serves for a minute";
+  for (const host of HOSTS.filter((one) => !all.flatMap(hostsOf).includes(one))) {
+    if (said.every(({ problems }) => problems.some(({ id }) => id.endsWith(`/${host}`)))) yield `${host} has no fault`;
+  }
+}
+
+/** Whether a fault must be reported even if no visitor fails. */
+function isCostly(fault: Fault, all: readonly Fault[]): boolean {
+  // A damaged store is replaced while the fault is still on the timeline, and TCP hides a loss of packets.
+  if (isDamage(fault.kind) || fault.kind === "packet loss") return false;
+  if (fault.kind !== "partition" && fault.kind !== "one-way partition") return true;
+  // A node has other servers, and a broken peer hides the path to it.
+  const isPeerWell = all.every((other) => other === fault || other.host !== fault.peer);
+  return isPeerWell && NODES.includes(fault.host) === NODES.includes(fault.peer);
+}
+
+function failsThroughout(visits: readonly Attempt[], { from, to }: Span): boolean {
+  for (let end = to; end > from; end -= SLICE_MS) {
+    if (!visits.some((visit) => visit.error !== undefined && visit.from > end - SLICE_MS && visit.from <= end))
+      return false;
+  }
+  return true;
+}
+
+/** Returns the acknowledged writes that are not stored, other than those that a restore was asked to discard. */
+export function lostWrites(
+  acknowledged: ReadonlyMap<string, Span>,
+  stored: ReadonlySet<string>,
+  discarded?: Span,
+): string[] {
+  const mayBeLost = ({ from, to }: Span): boolean =>
+    discarded !== undefined && to >= discarded.from && from <= discarded.to;
+  return [...acknowledged].filter(([name, span]) => !stored.has(name) && !mayBeLost(span)).map(([name]) => name);
+}

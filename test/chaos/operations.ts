@@ -1,0 +1,109 @@
+/** What a user does while the faults occur. */
+import { join } from "node:path";
+import { ROOT, cachedStatus, livePods, tri, triOk } from "../e2e/cluster.ts";
+import type { Machines } from "../e2e/machines.ts";
+import { expectThat } from "../e2e/process.ts";
+import type { Observer } from "./observer.ts";
+import { NODES, type Operation } from "./plan.ts";
+
+export const BLOG = join(ROOT, "deploy/examples/blog/compose.yaml");
+const RELEASE = join(import.meta.dirname, "release");
+/** A command has this long, including the faults and the recovery from them. */
+const COMMAND_MS = 420_000;
+
+/** An operation that is ready to run. */
+export interface Prepared {
+  /** Throws if a command fails. It can be repeated, as a user would after an error. */
+  run(): Promise<void>;
+  /** Throws unless the operation has had its effect. Called after convergence. */
+  verify?(): Promise<void>;
+  /** When the backup began that this operation restores. */
+  readonly restoresFrom?: number;
+}
+
+interface Context {
+  readonly seed: number;
+  readonly observer: Observer;
+  readonly machines: Machines;
+}
+
+const PREPARE: Readonly<Record<Operation, (context: Context) => Promise<Prepared> | Prepared>> = {
+  release({ seed, observer }) {
+    const env = { RELEASE: `r${seed}` };
+    return {
+      async run() {
+        await command(["image", "push", RELEASE], env);
+        await command(["apply", "-f", BLOG, "-f", join(RELEASE, "compose.override.yaml"), "--no-build"], env);
+      },
+      async verify() {
+        // Enough requests to reach both replicas.
+        for (let i = 0; i < 20; i++) {
+          const served = (await observer.get("release.txt")).toString();
+          expectThat(served === env.RELEASE, `the site serves the release "${served.slice(0, 20)}"`);
+        }
+      },
+    };
+  },
+  backup: ({ seed }) => ({ run: () => command(["volume", "backup", serviceOf(seed), "-n", "blog"]) }),
+  async restore() {
+    const restoresFrom = performance.now();
+    await triOk("volume", "backup", "postgres", "-n", "blog");
+    return { restoresFrom, run: () => command(["volume", "restore", "postgres", "--yes", "-n", "blog"]) };
+  },
+  async move({ seed }) {
+    const service = serviceOf(seed);
+    const source = await nodeOf(service);
+    const target = NODES.find((node) => node !== source)!;
+    return {
+      run: () => command(["volume", "move", service, "--to", target, "-n", "blog"]),
+      verify: async () => expectThat((await nodeOf(service)) === target, `${service} is not on ${target}`),
+    };
+  },
+  drain({ seed }) {
+    const node = NODES[seed % NODES.length]!;
+    return {
+      async run() {
+        await command(["drain", node, "--ignore-daemonsets", "--delete-emptydir-data"]);
+        await command(["uncordon", node]);
+      },
+    };
+  },
+  async join({ seed, machines }) {
+    const name = `extra${seed}`;
+    await machines.add(name);
+    const { servers } = await cachedStatus();
+    return {
+      async run() {
+        const token = (await triOk("token", "create", "--role", "node")).trim();
+        const server = servers[seed % servers.length]!.endpoints.https;
+        const joined = await machines.type({
+          host: name,
+          command: `./tri agent --name ${name} --join https://${server} --token ${token}`,
+        });
+        expectThat(joined.code === 0, `tri agent: ${joined.stdout}`);
+      },
+      async verify() {
+        await command(["node", "remove", name]);
+        await command(["host", "kill", name]);
+      },
+    };
+  },
+};
+
+export async function prepare(operation: Operation, context: Context): Promise<Prepared> {
+  return PREPARE[operation](context);
+}
+
+/** Alternates between the services that have a volume. */
+function serviceOf(seed: number): string {
+  return seed % 2 === 0 ? "postgres" : "backend";
+}
+
+async function nodeOf(service: string): Promise<string> {
+  return (await livePods(`app.kubernetes.io/name=${service}`, "blog"))[0].spec.nodeName;
+}
+
+async function command(args: readonly string[], env: Record<string, string> = {}): Promise<void> {
+  const { code, stdout, stderr } = await tri(args, { env, timeoutMs: COMMAND_MS });
+  expectThat(code === 0, `tri ${args.slice(0, 2).join(" ")} exited with ${code}: ${`${stdout}${stderr}`.slice(-1500)}`);
+}

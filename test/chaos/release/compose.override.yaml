@@ -1,0 +1,3 @@
+services:
+  frontend:
+    image: trireme.local/blog-frontend:${RELEASE}
