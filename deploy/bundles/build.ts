@@ -108,6 +108,7 @@ const loaders = await build({
     ...Object.keys(PROGRAMS).map((name) => ({ in: "deploy/bundles/loader.ts", out: name })),
     // The supervisor is so small that it starts faster without the loader.
     { in: "services/supervisor/src/main.ts", out: "supervisor" },
+    { in: "services/supervisor/src/monitor/main.ts", out: "monitor" },
     // The copier of backups runs confined, with this one file.
     { in: "services/node-agent/src/storage/backups/copier/main.ts", out: "copier" },
     { in: "services/node-agent/src/storage/mounted/helper/main.ts", out: "volume-helper" },

@@ -141,6 +141,7 @@ const nodeFiles: FilesLayer = {
     ...bundlesOf(["node-agent", "dns"]),
     "opt/trireme/.build/copier.mjs": "../../../.build/copier.mjs",
     "opt/trireme/.build/volume-helper.mjs": "../../../.build/volume-helper.mjs",
+    "opt/trireme/.build/monitor.mjs": "../../../.build/monitor.mjs",
     "opt/trireme/.build/udp-relay.mjs": "../../../.build/udp-relay.mjs",
     "opt/trireme/.build/images": "../../../.build/images",
   },

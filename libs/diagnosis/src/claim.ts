@@ -27,7 +27,8 @@ export function diagnoseClaim(facts: Facts, claim: PersistentVolumeClaim): Diagn
     });
   }
   if (claim.status?.phase === "Lost") {
-    const fixes = [fixIn(claim, "Restore it from a backup", sh`tri volume restore ${claim.metadata.name}`)];
+    const description = "Restore its last backup, without the writes since then";
+    const fixes = [fixIn(claim, description, sh`tri volume restore ${claim.metadata.name}`)];
     return problem(claim, `has lost its volume ${volumeName}`, { fixes });
   }
   const warning = lastWarning(facts, claim);

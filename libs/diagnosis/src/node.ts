@@ -7,7 +7,8 @@ export function uncordon(node: string): Fix {
 }
 
 export function recoverNode(node: string): Fix {
-  return { description: "If the machine is lost, continue without it", command: sh`tri node recover ${node}` };
+  const description = "Only if the machine is lost: continue without it, and lose the writes since its last backups";
+  return { description, command: sh`tri node recover ${node}` };
 }
 
 export function diagnoseNode(node: Node): Diagnosis {

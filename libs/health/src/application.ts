@@ -12,7 +12,7 @@ import { hasHealthcheck } from "@trireme/release";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
 import type { Application } from "./grouping.ts";
 import { MAINTENANCE_MS } from "./pod.ts";
-import { explain, isDatabase, subjectOf } from "./reason.ts";
+import { explain, explainByMachine, isDatabase, subjectOf } from "./reason.ts";
 import { isReleasing, releaseCause } from "./release.ts";
 import { symptomOf } from "./routes.ts";
 import { type Service, assessService } from "./service.ts";
@@ -43,7 +43,7 @@ export function assessApplication(context: ApplicationContext, application: Appl
   const { name } = application;
   const { now, previous } = context;
   const services = application.workloads.map((workload) => assessService(context, workload));
-  const assessed = excused(context, name, assess(context, name, services));
+  const assessed = withMachineFault(context, services, excused(context, name, assess(context, name, services)));
   const { state, reason, fix, service, symptom } = assessed;
   const since = previous?.state === state ? previous.since : formatTime(now);
   const shown = services.map((one) => {
@@ -80,6 +80,16 @@ function alertDelayMs(cause: Service | undefined, services: readonly Service[]):
   if (services.some((one) => isStopped(one.workload.object) && isDatabase(one))) return MAINTENANCE_MS;
   // With healthy pods the problem comes from a route, whose symptoms have already been confirmed.
   return cause?.state === "Healthy" ? 0 : ALERT_DELAY_MS;
+}
+
+/** Pods stay ready on a stalled disk and behind a broken path, and restarting them would not help. */
+function withMachineFault(context: Context, services: readonly Service[], assessed: Assessment): Assessment {
+  const fault = explainByMachine(context, services);
+  // A lost node elsewhere is the graver cause.
+  if (fault === undefined || (assessed.service?.lostNode ?? fault.node) !== fault.node) return assessed;
+  const { cause, fix, reason, service } = fault;
+  const state = assessed.state === "Down" ? "Down" : "Degraded";
+  return { state, service, reason, fix, cause, symptom: assessed.symptom };
 }
 
 /** Suppresses a problem during a release or a restart of the cluster, unless the application was already down. */
@@ -126,7 +136,8 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
   // An outage ends when the application serves again, not when its replacement starts.
   if (isOut("Starting")) return previous?.state === "Down" ? kept(context, name) : { state: "Starting" };
   const symptom = worstSymptom(context, fronts);
-  if (symptom?.state === "Down" && root?.state === "Down") return byRoot("Down");
+  if (symptom?.state === "Down" && (root?.state === "Down" || (root?.lostNode && root.ready === 0)))
+    return byRoot("Down");
   if (symptom && (symptom.state === "Down" || !root || (root.desired === 0 && symptom.state === "Degraded"))) {
     const { state, message, service, isSilent } = symptom;
     const target = `${service.kind.toLowerCase()}/${service.name}`;

@@ -12,6 +12,7 @@ import type {
   ProjectClone,
   ReplicaSet,
 } from "@trireme/api";
+import type { MachineStatus } from "./monitor-protocol.ts";
 import type { Timers } from "./timers.ts";
 
 /** The namespace whose report also has the alerts of the cluster. */
@@ -37,6 +38,8 @@ export interface HealthFacts {
   readonly routes: readonly Route[];
   readonly certificates: readonly Certificate[];
   readonly nodes: ReadonlyMap<string, Node>;
+  /** By the name of a server or node. */
+  readonly evidence: ReadonlyMap<string, Evidence>;
   readonly settings?: ConfigMap | undefined;
   /** The present alerts of {@link CLUSTER_NAMESPACE}. */
   readonly clusterAlerts: readonly Alert[];
@@ -48,6 +51,20 @@ export interface ClusterFacts {
   readonly servers: NonNullable<EndpointSlice["endpoints"]>;
   readonly disks: ReadonlyMap<string, Disk | undefined>;
   readonly volumes: readonly PersistentVolume[];
+}
+
+/** What the monitors have recently reported about one machine. */
+export interface Evidence {
+  /** Undefined unless its monitor responds. Release 0.3.0 has none. */
+  readonly status?: MachineStatus | undefined;
+  /** Whether its monitor has responded to this leader, and no longer does. */
+  readonly isSilent: boolean;
+  /** How far its clock is ahead of the controller's, in milliseconds. */
+  readonly offsetMs: number;
+  /** Whether it has pods, and responds to the controller or to the pings of another node. */
+  readonly arePodsReachable: boolean;
+  /** The nodes to which it loses pings. */
+  readonly brokenPaths: readonly string[];
 }
 
 interface Disk {

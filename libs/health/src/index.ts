@@ -1,6 +1,23 @@
 /** The verdict on health: how the controller decides it, and how clients show it. */
-export { type Certificate, CLUSTER_NAMESPACE, type HealthFacts, type Probed, type Route } from "./facts.ts";
+export { EVIDENCE_TYPES, statusFindings } from "./evidence.ts";
+export {
+  type Certificate,
+  CLUSTER_NAMESPACE,
+  type Evidence,
+  type HealthFacts,
+  type Probed,
+  type Route,
+} from "./facts.ts";
 export { HELM_RELEASE, applicationNameOf, applicationsOf } from "./grouping.ts";
+export {
+  type DiskFault,
+  type MachineStatus,
+  type MonitorMessage,
+  type MonitorQuery,
+  type MonitorResponse,
+  PINGS,
+  parseMonitorMessage,
+} from "./monitor-protocol.ts";
 export { isGoodStatus } from "./routes.ts";
 export { type Memory, decideReport } from "./report.ts";
 export {

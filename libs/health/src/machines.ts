@@ -1,6 +1,7 @@
-import { type Node, findCondition, internalIpv4, isNodeReady } from "@trireme/api";
+import { type Node, findCondition, formatTime, internalIpv4, isNodeReady } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import { DISK_IS_LOW, isShuttingDown, snapshotsOf } from "@trireme/extensions";
+import { evidenceFindings, faultOf } from "./evidence.ts";
 import type { ClusterFacts, Context, Finding } from "./facts.ts";
 import { MAINTENANCE_MS, homeOf } from "./pod.ts";
 import { quoted } from "./text.ts";
@@ -17,10 +18,13 @@ const SAMPLE_MS = 60_000;
 export function machineFindings(context: Context, cluster: ClusterFacts): Finding[] {
   const nodes = [...context.nodes.values()];
   const servers = cluster.servers.filter(({ conditions }) => conditions?.ready !== true);
+  const faults = evidenceFindings(context, cluster);
   return [
-    ...nodes.flatMap((node) =>
-      isNodeReady(node) ? diskFinding(context, cluster, node) : nodeFinding(cluster, nodes, node),
-    ),
+    ...faults,
+    ...nodes.flatMap((node) => {
+      if (!isNodeReady(node)) return nodeFinding(context, cluster, faults, node);
+      return faultOf(faults, node.metadata.name, ["DiskFailing"]) ? [] : diskFinding(context, cluster, node);
+    }),
     ...servers.map(({ addresses: [address], hostname: name = address }): Finding => {
       const node = nodes.find((one) => one.metadata.name === name || internalIpv4(one) === address);
       return {
@@ -37,27 +41,37 @@ export function machineFindings(context: Context, cluster: ClusterFacts): Findin
   ];
 }
 
-function nodeFinding({ volumes }: ClusterFacts, nodes: readonly Node[], node: Node): Finding {
+function nodeFinding(context: Context, cluster: ClusterFacts, faults: readonly Finding[], node: Node): Finding {
   const { name, creationTimestamp = "" } = node.metadata;
   const { status, message, lastTransitionTime: since } = findCondition(node.status, "Ready") ?? {};
-  const own = volumes.filter((volume) => homeOf(volume) === name && volume.status?.phase === "Bound");
-  // Suggest `tri node recover` only if the node's volumes can be restored on another node.
-  const isRestorable = own.length > 0 && own.every((one) => snapshotsOf(one).length > 0) && nodes.some(isNodeReady);
+  const evidence = context.evidence.get(name);
+  const isRunning = status !== "False" && (evidence?.status !== undefined || evidence?.arePodsReachable);
+  const fault = faultOf(faults, name, ["DiskFailing", "ClockWrong", "ProcessFailing"]);
   const isJoining = status !== "Unknown" && !(Date.parse(since ?? "") > Date.parse(creationTimestamp) + 2_000);
   const ofAgent = isShuttingDown(node) ? "it was shut down" : `it reports ${quoted(message)}`;
   const reason = status === "False" ? ofAgent : "it has stopped sending heartbeats";
+  const checkUp = `run \`tri doctor\` on ${name}, and check its load and its network to the servers`;
   return {
     id: `node/${name}`,
     type: "NodeLost",
     severity: "Critical",
-    summary: `node ${name} is down`,
-    // Suggest a restart first: a recovery loses the writes since the last backup.
-    reason: isRestorable ? `${reason}; start it if you can, or else recover from backups` : reason,
-    fix: isRestorable ? sh`tri node recover ${name}` : sh`tri why ${`node/${name}`}`,
+    summary: `node ${name} ${isRunning ? "does not report" : "is down"}`,
+    reason: isRunning ? `${reason}, but the machine is running` : reason + recoveryOf(context, cluster, name),
+    fix: fault?.fix ?? (isRunning ? checkUp : sh`tri why ${`node/${name}`}`),
+    cause: fault?.id,
     since,
     // A drained node is expected to restart.
     delayMs: node.spec?.unschedulable ? MAINTENANCE_MS : isJoining ? DELAY_MS.joining : DELAY_MS.node,
   };
+}
+
+/** Returns a clause on the recovery of a node, if its volumes can be restored on another. A recovery is never a fix. */
+function recoveryOf({ evidence, nodes }: Context, { volumes }: ClusterFacts, name: string): string {
+  const own = volumes.filter((volume) => homeOf(volume) === name && volume.status?.phase === "Bound");
+  const savedAt = Math.min(...own.map((volume) => snapshotsOf(volume)[0]?.at ?? -Infinity));
+  if (!Number.isFinite(savedAt) || evidence.get(name)?.status || !nodes.values().some(isNodeReady)) return "";
+  const recover = sh`tri node recover ${name}`;
+  return `; start it if you can. If it is lost, \`${recover}\` discards the writes since ${formatTime(savedAt)}`;
 }
 
 function diskFinding(

@@ -13,8 +13,11 @@ import { START_SECONDS, activeReplacementOf, isPodCompleted, stopsAfter } from "
 import { claimNamesOf } from "@trireme/scheduling";
 import type { Context } from "./facts.ts";
 
-/** An `unstable` pod serves, but has crashed repeatedly. A `lost` one, or its volume, is on a node that is down. */
-export type PodState = "serving" | "unstable" | "completed" | "starting" | "failing" | "lost" | "ended";
+/**
+ * An `unstable` pod serves, but has crashed repeatedly. A `lost` one, or its volume, is on a node that is down. An
+ * `unknown` one was ready when its node stopped reporting, and that machine is still running.
+ */
+export type PodState = "serving" | "unstable" | "completed" | "starting" | "failing" | "lost" | "unknown" | "ended";
 
 /** How long a pod may take to become ready, besides the time that its health checks allow. */
 const START_MS = 180_000;
@@ -31,6 +34,7 @@ export function podState(context: Context, pod: Pod): PodState {
   if (status?.phase === "Succeeded" || isPodCompleted(pod)) return "completed";
   if (status?.phase === "Failed") return "ended";
   const lostNode = lostNodeOf(context, pod);
+  if (lostNode !== undefined && mayStillServe(context, pod)) return "unknown";
   if (lostNode !== undefined) return awaitsDrainedNode(context, pod, lostNode) ? "starting" : "lost";
   if (metadata.deletionTimestamp !== undefined) return "ended";
   const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
@@ -47,6 +51,13 @@ export function lostNodeOf(context: Context, pod: Pod): string | undefined {
   const { nodeName } = pod.spec;
   const names = nodeName ? [nodeName] : volumesOf(context, pod).flatMap((volume) => homeOf(volume) ?? []);
   return names.find((name) => isLost(context, name));
+}
+
+function mayStillServe({ evidence, nodes }: Context, { spec: { nodeName = "" }, status }: Pod): boolean {
+  const isSilent = findCondition(nodes.get(nodeName)?.status, "Ready")?.status === "Unknown";
+  return (
+    isSilent && !!evidence.get(nodeName)?.arePodsReachable && !!status?.containerStatuses?.every((one) => one.ready)
+  );
 }
 
 /** A drained node is expected to restart. It keeps only the pods of DaemonSets. */

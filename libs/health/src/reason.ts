@@ -1,9 +1,10 @@
 /** Reduces the diagnosis of a service to one clause and one command. */
 import { type Deployment, type KubeObject, PODS, isConditionTrue, podSpecOf, resourceForKind } from "@trireme/api";
 import { type Diagnosis, diagnose, sh } from "@trireme/diagnosis";
-import { isDatabaseImage, snapshotsOf } from "@trireme/extensions";
+import { isDatabaseImage } from "@trireme/extensions";
+import { faultOf } from "./evidence.ts";
 import type { Context, Explanation } from "./facts.ts";
-import { homeOf, volumesOf } from "./pod.ts";
+import { homeOf, podState, volumesOf } from "./pod.ts";
 import type { Service } from "./service.ts";
 import { quoted } from "./text.ts";
 
@@ -26,13 +27,15 @@ export function explain(context: Context, service: Service, subject: string): Ex
   const { culprit, lostNode, workload } = service;
   const why = whyCommand(workload.object);
   if (lostNode !== undefined) {
-    const volumes = volumesOf(context, culprit!).filter((volume) => homeOf(volume) === lostNode);
-    const isRestorable = volumes.length > 0 && volumes.every((volume) => snapshotsOf(volume).length > 0);
-    return {
-      reason: service.state === "Down" ? `${subject} was on ${lostNode}` : `${subject} had a replica on ${lostNode}`,
-      fix: isRestorable ? sh`tri node recover ${lostNode}` : why,
-      cause: `node/${lostNode}`,
-    };
+    const cause = `node/${lostNode}`;
+    if (podState(context, culprit!) !== "unknown")
+      return {
+        reason: `${subject} ${service.state === "Down" ? "was" : "had a replica"} on ${lostNode}`,
+        fix: why,
+        cause,
+      };
+    const fix = context.clusterAlerts.find(({ id }) => id === cause)?.fix ?? why;
+    return { reason: `${subject} is on ${lostNode}, which is running but does not report`, fix, cause };
   }
   const object = culprit ?? workload.object;
   const resource = culprit ? PODS : resourceForKind(object.apiVersion ?? "", object.kind!)!;
@@ -51,6 +54,23 @@ export function explain(context: Context, service: Service, subject: string): Ex
     fix: fix?.isComplete ? fix.command : why,
     cause: fullDiskOf(context, service),
   };
+}
+
+/** Returns the first service, preferably a database, with a pod or a volume on a failing disk or behind a broken path. */
+export function explainByMachine(context: Context, services: readonly Service[]) {
+  const types = ["DiskFailing", "NetworkBroken"];
+  const faults = context.clusterAlerts.filter(({ type }) => types.includes(type));
+  if (faults.length === 0) return undefined;
+  for (const service of services.toSorted((a, b) => Number(isDatabase(b)) - Number(isDatabase(a)))) {
+    for (const pod of service.workload.pods) {
+      const node = pod.spec.nodeName ?? volumesOf(context, pod).map(homeOf).find(Boolean) ?? "";
+      const fault = faultOf(faults, node, types);
+      if (fault === undefined || ["completed", "ended"].includes(podState(context, pod))) continue;
+      const reason = `${subjectOf(service, services)} runs on ${node}, and ${fault.summary}`;
+      return { node, service, reason, fix: fault.fix, cause: fault.id };
+    }
+  }
+  return undefined;
 }
 
 const rootOf = (diagnosis: Diagnosis): Diagnosis => (diagnosis.causes[0] ? rootOf(diagnosis.causes[0]) : diagnosis);

@@ -33,7 +33,10 @@ describe("machines", () => {
     expect(world.report.alerts![0]!.fix).toBe("tri why node/node1");
     world.run(0, { cluster: cluster({ volumes: [volume("data", 0)] }) });
     expect(world.report.alerts).toMatchObject([
-      { reason: expect.stringContaining("start it if you can"), fix: "tri node recover node1" },
+      {
+        reason: expect.stringMatching(/start it .*`tri node recover node1` discards the writes since 2026-01-01T14:02/),
+        fix: "tri why node/node1",
+      },
       { fix: "start node1, or run `tri doctor` on it" },
     ]);
     expect(verdictOf([world.report])).toMatchObject({ state: "Degraded", summary: "node node1 is down" });

@@ -63,15 +63,16 @@ export function failedRunOf({ status }: CronJob, jobs: readonly Job[]): Job | un
 function assessReplicas(context: Context, { object, pods }: Workload) {
   const desired = object.kind === "Pod" ? 1 : countsOf(object.kind!, object).wanted;
   const byState = Object.groupBy(pods, (pod) => podState(context, pod));
-  const { serving = [], unstable = [], completed = [], starting = [], failing = [], lost = [] } = byState;
+  const { serving = [], unstable = [], completed = [], starting = [], failing = [], lost = [], unknown = [] } = byState;
   const ready = Math.min(desired, serving.length + unstable.length + completed.length);
   const result = (state: HealthState, culprit?: Pod) => {
     return { state, ready, desired, culprit, lostNode: culprit && lostNodeOf(context, culprit) };
   };
   if (desired === 0 || (completed.length >= desired && completed.length === pods.length)) return result("Stopped");
-  const impaired = ready === 0 ? "Down" : "Degraded";
+  const impaired = ready + unknown.length === 0 ? "Down" : "Degraded";
   // A pod stays on its lost node after it has been replaced.
-  const culprit = (ready < desired ? lost[0] : undefined) ?? failing[0] ?? unstable[0] ?? unmounted(context, serving);
+  const culprit =
+    (ready < desired ? (unknown[0] ?? lost[0]) : undefined) ?? failing[0] ?? unstable[0] ?? unmounted(context, serving);
   if (culprit !== undefined) return result(impaired, culprit);
   const isEnding = byState.ended?.some(({ status }) => status?.phase !== "Failed");
   const why = isEnding ? "ending" : "other";

@@ -81,6 +81,7 @@ export class World {
     pods: [pod("web", "node2"), pod("db", "node1")],
     ...{ replicaSets: [], claims: [], volumes: [], events: [], clones: [], certificates: [], clusterAlerts: [] },
     routes: [route([200])],
+    evidence: new Map(),
     nodes: new Map([node("node1"), node("node2")]),
   };
 

@@ -76,7 +76,15 @@ export {
 export { mountPoints, mountsBelow, unmountBelow } from "./mounts/unmount.ts";
 export { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 export { restartOutdated, runsCurrentSpecs, stopProcesses } from "./processes/outdated.ts";
-export { commandOf, isAlive, processIdOf, readLivePid, writePidFile } from "./processes/process-id.ts";
+export {
+  commandOf,
+  isAlive,
+  isWanted,
+  processIdOf,
+  readLivePid,
+  readPidFile,
+  writePidFile,
+} from "./processes/process-id.ts";
 export {
   type Programs,
   NODE_ENVIRONMENT,

@@ -31,6 +31,7 @@ import { AttachDetachController } from "./storage/attachment/controller.ts";
 import { EphemeralVolumeController } from "./storage/ephemeral/controller.ts";
 import { GarbageCollector } from "./cluster/garbage/controller.ts";
 import { HealthController } from "./cluster/health/controller.ts";
+import { watchMonitors } from "./cluster/health/monitors.ts";
 import { AutoscalerController } from "./workloads/horizontalpodautoscaler/controller.ts";
 import { type Informers, createInformers } from "./shared/informers.ts";
 import { IngressController } from "./network/ingress/controller.ts";
@@ -59,6 +60,8 @@ export interface ControllersOptions extends Omit<ComponentClients, "disconnect">
   readonly serviceCidr: string;
   readonly rootCa: RootCa;
   readonly defaultTolerationSeconds: number;
+  /** Whether health is checked with the monitors of the machines. Simulated machines have none. */
+  readonly hasMonitors?: boolean;
 }
 
 /** The controllers of one server. They run only while the server is the leader, like most of their informers. */
@@ -186,7 +189,7 @@ function createReconcilers(
   custom: CustomResources,
   nodes: NodeController,
   usage: UsageCache,
-  { clusterName = "", serviceCidr, rootCa }: ControllersOptions,
+  { clusterName = "", hasMonitors, serviceCidr, rootCa }: ControllersOptions,
 ): readonly ReconcilerSpec[] {
   const acme = new AcmeController(contextOf("acme-controller"));
   return [
@@ -214,6 +217,8 @@ function createReconcilers(
     new HealthController(contextOf("health-controller"), {
       usage,
       certificates: (namespace) => acme.overdue(namespace),
+      watchEvidence: (listener) =>
+        hasMonitors ? watchMonitors(contextOf("health-controller"), listener) : () => undefined,
     }),
     new IngressController(contextOf("ingress-controller")),
     new DisruptionController(contextOf("disruption-controller", "controllermanager")),

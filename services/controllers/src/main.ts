@@ -9,10 +9,11 @@ const config = parseConfigOrExit("trireme-controllers", controllersFlags);
 const log = createLogger("controllers", { keys: { host: config.name } });
 const clients = openComponentClients("controllers", config, log);
 const { clusterName, serviceCidr, defaultTolerationSeconds } = config;
+const settings = { clusterName, serviceCidr, defaultTolerationSeconds, hasMonitors: true };
 const rootCa = new LiveIdentity({ dir: config.pkiDir, name: "controllers" }, (err) => {
   log.error("failed to reload the CA certificate, keeping the previous one", { err });
 });
-const app = createControllersApp({ ...clients, rootCa, clusterName, serviceCidr, defaultTolerationSeconds });
+const app = createControllersApp({ ...clients, ...settings, rootCa });
 
 registerPage("state", app.state);
 runComponent(app, clients);

@@ -15,6 +15,7 @@ import {
   type ProcessId,
   type SupervisorSpec,
   isAlive,
+  isWanted,
   processIdOf,
   readLivePid,
   signalProcess,
@@ -126,8 +127,7 @@ export class Supervisor {
   private start(child: Child): void {
     const { spec } = child;
     // Do not start yet. Housekeeping checks these files again.
-    if ([spec.holdFile, spec.stopFile, spec.final?.file].some(exists)) return;
-    if (spec.needsFile !== undefined && !existsSync(spec.needsFile)) return;
+    if (!isWanted(spec)) return;
     child.startedAt = performance.now();
     child.adopted = false;
     const onError = (thrown: unknown): void => {

@@ -4,7 +4,7 @@ import { expect } from "vitest";
 /** Runs a script as root on the machine, and returns its output. */
 type Shell = (script: string) => Promise<string>;
 
-const ROOT_PROCESSES = ["keeper", "supervisor", "agent", "containerd"];
+const ROOT_PROCESSES = ["keeper", "supervisor", "monitor", "agent", "containerd"];
 const [NET_BIND_SERVICE, SYS_RESOURCE] = [1n << 10n, 1n << 24n];
 const ALLOWED: Readonly<Record<string, bigint>> = {
   store: SYS_RESOURCE,

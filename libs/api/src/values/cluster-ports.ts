@@ -8,6 +8,8 @@ import { type Ipv4, type Port, isUnicastIpv4 } from "./address.ts";
 export const VXLAN_PORT = 4789;
 /** UDP port for WireGuard traffic between nodes. Avoids the default WireGuard port, which a VPN may already use. */
 export const WIREGUARD_PORT = 51_871;
+/** UDP port of the monitor, on servers and nodes. */
+export const MONITOR_PORT = 10_252;
 
 export interface ProtocolPort {
   readonly protocol: "tcp" | "udp";
@@ -17,10 +19,12 @@ export interface ProtocolPort {
 const tcp = (port: number): ProtocolPort => ({ protocol: "tcp", port });
 const udp = (port: number): ProtocolPort => ({ protocol: "udp", port });
 
-/** Internal server ports: store client and peer ports, NATS client and route ports. Pods cannot reach them. */
-export const PRIVATE_SERVER_PORTS = [2379, 2380, 4222, 6222].map(tcp);
-/** Internal node ports: the agent's gRPC API and the overlay tunnels. Pods cannot reach them. */
-export const PRIVATE_NODE_PORTS = [tcp(10_251), udp(VXLAN_PORT), udp(WIREGUARD_PORT)];
+const MONITOR = udp(MONITOR_PORT);
+/** Internal server ports: store client and peer ports, NATS client and route ports, the monitor. Pods cannot reach them. */
+export const PRIVATE_SERVER_PORTS = [...[2379, 2380, 4222, 6222].map(tcp), MONITOR];
+/** Internal node ports: the agent's gRPC API, the overlay tunnels and the monitor. Pods cannot reach them. */
+export const PRIVATE_NODE_PORTS = [tcp(10_251), udp(VXLAN_PORT), udp(WIREGUARD_PORT), MONITOR];
+const PRIVATE_PORTS = [...new Set([...PRIVATE_SERVER_PORTS, ...PRIVATE_NODE_PORTS])];
 
 /** TCP ports that the ingress proxy listens on. Clients connect through its Service, on ports 80 and 443. */
 export const INGRESS_PORTS = { http: 10_880, https: 10_843 } as const;
@@ -31,8 +35,7 @@ const SERVER_PAGE_PORTS: readonly number[] = [2381, 2382, 6445, 7777, 8443, 10_2
 const SHARED_PORTS = [...[6443, 6444, 9153, 10_250, 53, 22, ...Object.values(INGRESS_PORTS)].map(tcp), udp(53)];
 
 export const CLUSTER_PORTS: readonly ProtocolPort[] = [
-  ...PRIVATE_SERVER_PORTS,
-  ...PRIVATE_NODE_PORTS,
+  ...PRIVATE_PORTS,
   ...SERVER_PAGE_PORTS.map(tcp),
   ...SHARED_PORTS,
 ];
@@ -52,8 +55,6 @@ export function isClusterPort(protocol: string, port: number): boolean {
 export function isReservedHostPort(protocol: string, port: number): boolean {
   return isClusterPort(protocol, port) && !SERVER_PAGE_PORTS.includes(port);
 }
-
-const PRIVATE_PORTS = [...PRIVATE_SERVER_PORTS, ...PRIVATE_NODE_PORTS];
 
 /**
  * Returns the reason why a user's request must not be proxied to this address, or undefined if it is allowed. Users may

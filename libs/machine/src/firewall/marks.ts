@@ -2,7 +2,7 @@
  * An accept in one table cannot undo a drop in another. So Trireme marks its packets in a table of its own, and other
  * firewalls get two constant rules that accept the marks. Pure.
  */
-import { CLUSTER_PORTS, type Ipv4, type Ipv4Cidr, type ProtocolPort } from "@trireme/api";
+import { CLUSTER_PORTS, type Ipv4, type Ipv4Cidr, MONITOR_PORT, type ProtocolPort } from "@trireme/api";
 import { POD_BRIDGE } from "../machine.ts";
 
 export const MARK_TABLE = "inet trireme-firewall";
@@ -77,6 +77,8 @@ export function renderMarks({ listeners, machines, podCidr, published, serviceCi
     ...hooked(
       "input",
       `ip saddr @machines ${toOpenPort} ${internal}`,
+      // In a tunnel, the pings of monitors have addresses of the pod network.
+      `ip saddr ${podCidr} udp dport ${MONITOR_PORT} ${internal}`,
       `${fromPod} ${toOpenPort} ${internal}`,
       `${fromPod} ct status dnat ${internal}`,
       `ct direction reply ip saddr ${podCidr} ${internal}`,

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { replaceFileSync } from "@trireme/system";
-import type { ProcessId } from "./supervisor-spec.ts";
+import type { ChildSpec, ProcessId } from "./supervisor-spec.ts";
 
 /** Returns a process's pid and start time, or undefined once all of its threads have exited. */
 export function processIdOf(pid: number): ProcessId | undefined {
@@ -50,6 +50,12 @@ export function readPidFile(path: string): ProcessId | undefined {
 export function readLivePid(path: string): ProcessId | undefined {
   const id = readPidFile(path);
   return id !== undefined && isAlive(id) ? id : undefined;
+}
+
+/** Whether a child should be running, according to the files of its spec. */
+export function isWanted({ final, holdFile, needsFile, stopFile }: ChildSpec): boolean {
+  const isHeld = [holdFile, stopFile, final?.file].some((file) => file !== undefined && existsSync(file));
+  return !isHeld && (needsFile === undefined || existsSync(needsFile));
 }
 
 /** Pid files are padded to this length, so that one overwrites another completely. */

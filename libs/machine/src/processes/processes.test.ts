@@ -26,8 +26,8 @@ describe("processes", () => {
   it("starts nats, store and control on a server, containerd, agent and dns on a node", () => {
     const names = (machine: Machine): string[] =>
       childrenOf(fileOf(machine), machine, programs).map((child) => child.name);
-    expect(names(server2)).toEqual(["nats", "store", "control"]);
-    expect(names(node1)).toEqual(["containerd", "agent", "dns", "ingress", "relay", "udp-relay"]);
+    expect(names(server2)).toEqual(["nats", "store", "control", "monitor"]);
+    expect(names(node1)).toEqual(["containerd", "agent", "dns", "ingress", "relay", "udp-relay", "monitor"]);
   });
 
   it("never lets a store found a cluster, and starts only that of a joining server without a log", () => {

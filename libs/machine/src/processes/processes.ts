@@ -137,7 +137,14 @@ export function jobSocketOf(host: Pick<Machine, "dir">): string {
 export function childrenOf(file: HostFile, host: Machine, programs: Programs): ChildSpec[] {
   const server = host.role === "server" ? serverChildren(file, host, programs) : [];
   const node = isNode(host) && file.phase === "joined" ? nodeChildren(file, host, programs) : childrenBeforeJoin(host);
-  return [...server, ...node];
+  return [...server, ...node, ...(file.phase === "joined" ? [monitor(host, programs)] : [])];
+}
+
+/** The monitor has a high priority, so that a busy machine still responds. */
+function monitor(host: Machine, { node, bundles }: Programs): ChildSpec {
+  const flags = [`--dir=${host.dir}`, `--address=${host.address}`];
+  const command = [node, ...SUPERVISOR_NODE_FLAGS, `${bundles}/monitor.mjs`, ...flags];
+  return { ...child(host, "monitor", command), nice: STORE_NICE };
 }
 
 /** Returns the processes to run before a host has joined. Nodes start containerd early so that it can load images. */
@@ -277,7 +284,7 @@ export function criSocketOf(host: Pick<Machine, "dir">): string {
   return `${host.dir}/containerd/containerd.sock`;
 }
 
-/** The supervisor holds little state, so keep its heap small. */
+/** The supervisor and the monitor hold little state, so keep their heaps small. */
 const SUPERVISOR_NODE_FLAGS = ["--max-old-space-size=48", "--max-semi-space-size=1", "--v8-pool-size=1"];
 
 /** Returns the command that supervises the processes in a spec file. */

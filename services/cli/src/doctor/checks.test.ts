@@ -103,6 +103,7 @@ describe("checkFacts on an installed machine", () => {
   const installation: Installation = {
     ...{ dir: DATA_DIR, file, servers: file.servers, unit: "trireme-server", weight: undefined },
     ...{ isSupervised: true, running: new Map([["agent", 7]]), hasPods: true },
+    status: { down: [], restarting: [], hasPods: true },
   };
   const silent = [{ name: "a", address: "10.0.0.11", problem: "timeout" }];
   const failing = (path: string, ...chains: string[]): Partial<Facts> => ({
@@ -159,5 +160,17 @@ describe("checkFacts on an installed machine", () => {
     const results = checkFacts({ ...healthy, hasRules: true, ...facts, installation: { ...installation, ...changes } });
     expect(results.flatMap(({ command }) => command ?? [])).toEqual(commands);
     expect(results.map(formatResult).join("")).not.toContain("server remove");
+  });
+
+  it.each<[Partial<Installation["status"]>, string]>([
+    [{ down: ["store"] }, "store on a is failing: store is not running"],
+    [{ restarting: ["store"] }, "store on a is failing: store keeps restarting"],
+    [{ disk: { folder: "run", fault: "Stalled" } }, "the disk of a has stalled"],
+  ])("fails for the status %j", (change, message) => {
+    const status = { ...installation.status, ...change };
+    const results = checkFacts({ ...healthy, installation: { ...installation, status } });
+    expect(results.filter(({ level }) => level === "fail")).toMatchObject([
+      { message: expect.stringContaining(message) },
+    ]);
   });
 });

@@ -228,8 +228,9 @@ function checkIngressPorts({ network, takenIngressPorts }: Facts): CheckResult[]
   });
 }
 
-function checkFsync({ fsyncMs, isRoot }: Facts): CheckResult {
+function checkFsync({ fsyncMs, installation, isRoot }: Facts): CheckResult {
   const check = "disk sync";
+  if (fsyncMs === undefined && installation?.status.disk) return { level: "skip", check, message: "the disk fails" };
   if (fsyncMs === undefined && !isRoot) return { level: "skip", check, message: "needs root" };
   if (fsyncMs === undefined)
     return { level: "fail", check, message: "cannot write to the data directory", remedy: "check --data-dir" };

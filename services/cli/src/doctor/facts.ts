@@ -109,7 +109,8 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     system: readSystem(),
     takenPorts: await takenPorts(dir, requiredPorts(role), address),
     takenIngressPorts: role === "server" ? [] : await takenIngressPorts(dir, address),
-    fsyncMs: timeSync(dir),
+    // A write to a stalled disk would block this command.
+    fsyncMs: installation?.status.disk?.fault === "Stalled" ? undefined : timeSync(dir),
     freeBytes: freeBytes(dir),
     routes: has("ip") ? await readRoutes() : undefined,
     fencedPods: isRoot && isRunning ? countFencedPods(dir) : 0,

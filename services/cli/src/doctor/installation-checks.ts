@@ -1,7 +1,9 @@
+import { statusFindings } from "@trireme/health";
 import { DATA_DIR, type Ranges, isNode } from "@trireme/machine";
 import { canMove, moveCommands } from "../addresses/move.ts";
 import { type Route, overlapsOf, rangeOptions } from "../addresses/ranges.ts";
 import type { Installation } from "./installation.ts";
+import { failureOf } from "./monitor.ts";
 import { type CheckResult, fail, ok, warn } from "./result.ts";
 
 export function dataDirFlag(dir: string): string {
@@ -23,7 +25,7 @@ export function checkInstallation(installation: Installation, hasRules: boolean)
   // The fix for an address also starts the machine.
   if (installation.moved !== undefined) return [checkMoved(installation, installation.moved.current)];
   const { file, weight } = installation;
-  const results = [ok("address", file.address), checkProcesses(installation, hasRules)];
+  const results = [ok("address", file.address), ...checkProcesses(installation, hasRules)];
   if (!isNode(file)) return results;
   if (weight === undefined) return [...results, ok("CPU weight", "pods do not outweigh the system")];
   const { path, value, normal } = weight;
@@ -40,10 +42,11 @@ function checkMoved({ dir, file, servers }: Installation, current: string | unde
     : fail("address", message, `${remedy}:\n${commands}`);
 }
 
-function checkProcesses(installation: Installation, hasRules: boolean): CheckResult {
-  const { dir, file, hasPods, isSupervised, running, unit } = installation;
+function checkProcesses(installation: Installation, hasRules: boolean): CheckResult[] {
+  const { dir, file, hasPods, isSupervised, running, status, unit } = installation;
   const names = [...running.keys()];
-  if (isSupervised) return ok("processes", names.join(", "));
+  const failures = statusFindings(file.name, status, isNode(file)).map(failureOf);
+  if (isSupervised) return failures.length > 0 ? failures : [ok("processes", names.join(", "))];
   const left = [...names, ...(hasPods ? ["pods"] : [])];
   const message = [
     `${file.role} "${file.name}" is stopped`,
@@ -52,7 +55,7 @@ function checkProcesses(installation: Installation, hasRules: boolean): CheckRes
   ].join("; ");
   const log = unit === undefined ? `${dir}/log/supervisor.log` : `journalctl -u ${unit}`;
   const remedy = `start it (if that fails, see ${log}), or remove it with tri uninstall${dataDirFlag(dir)}`;
-  return fail("processes", message, remedy, restartCommand(installation));
+  return [fail("processes", message, remedy, restartCommand(installation))];
 }
 
 export function leftovers(dir: string): CheckResult {

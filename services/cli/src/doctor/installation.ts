@@ -1,11 +1,13 @@
 import { existsSync, statSync } from "node:fs";
 import { pollUntil, sleep } from "@trireme/base";
+import type { MachineStatus } from "@trireme/health";
 import {
   type ExcessWeight,
   type HostFile,
   type Machine,
   excessWeight,
   isNode,
+  isWanted,
   processesIn,
   readLivePid,
   readSupervisorSpec,
@@ -14,6 +16,7 @@ import {
 } from "@trireme/machine";
 import type { ServerAddress } from "@trireme/pki";
 import { tryProgram } from "@trireme/system";
+import { queryMonitor } from "./monitor.ts";
 import { listenError } from "./ports.ts";
 
 /** Observed state of a machine that has joined a cluster. */
@@ -28,6 +31,8 @@ export interface Installation {
   readonly isSupervised: boolean;
   /** The pids of the machine's processes that are running, by name. */
   readonly running: ReadonlyMap<string, number>;
+  /** The processes that are down or keep restarting, and the fault of a disk. */
+  readonly status: MachineStatus;
   readonly hasPods: boolean;
   readonly weight: ExcessWeight | undefined;
 }
@@ -55,12 +60,16 @@ export async function readInstallation(
     .find((part) => part.startsWith(flag))
     ?.slice(flag.length);
   const pids = children.map((child) => [child.name, readLivePid(child.pidFile)?.pid] as const);
+  const running = new Map(pids.flatMap(([child, pid]) => (pid === undefined ? [] : [[child, pid]])));
+  const { disk, restarting = [] } =
+    (running.has("monitor") && !hasMoved ? await queryMonitor(file.address) : undefined) ?? {};
+  const down = children.filter((one) => isWanted(one) && !running.has(one.name) && !restarting.includes(one.name));
+  const hasPods = pods !== undefined && processesIn(pods).size > 0;
   return {
-    ...{ dir, file, servers, unit },
+    ...{ dir, file, servers, unit, running, hasPods },
     moved: hasMoved ? { current: await defaultAddress() } : undefined,
     isSupervised: readLivePid(supervisorFile(dir)) !== undefined,
-    running: new Map(pids.flatMap(([child, pid]) => (pid === undefined ? [] : [[child, pid]]))),
-    hasPods: pods !== undefined && processesIn(pods).size > 0,
+    status: { disk, restarting, down: down.map((one) => one.name), hasPods },
     weight: pods !== undefined && isNode(file) ? excessWeight(pods) : undefined,
   };
 }

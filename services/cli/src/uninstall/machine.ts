@@ -34,7 +34,18 @@ const POLL_MS = 50;
 
 const UNITS = ["trireme-backup.timer", "trireme-backup.service", "trireme-agent.service", "trireme-server.service"];
 /** The supervisor comes first, so that nothing is restarted, and the store after its clients. */
-const PROCESSES = ["supervisor", "agent", "dns", "ingress", "relay", "udp-relay", "control", "store", "nats"];
+const PROCESSES = [
+  "supervisor",
+  "monitor",
+  "agent",
+  "dns",
+  "ingress",
+  "relay",
+  "udp-relay",
+  "control",
+  "store",
+  "nats",
+];
 
 /** Stops and disables the units. Returns their cgroups, in which a node's processes keep running. */
 export async function stopUnits(): Promise<string[]> {

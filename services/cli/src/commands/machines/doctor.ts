@@ -10,6 +10,7 @@ import { checkFacts } from "../../doctor/checks.ts";
 import { checkContext, checkNodes } from "../../doctor/cluster.ts";
 import { collectFacts } from "../../doctor/facts.ts";
 import { dataDirFlag } from "../../doctor/installation-checks.ts";
+import { checkMachines } from "../../doctor/monitor.ts";
 import { containerObstacle } from "../../doctor/privileges.ts";
 import { checkQuorum, isMember, probeMembers } from "../../doctor/quorum.ts";
 import { type CheckResult, fail, formatResult } from "../../doctor/result.ts";
@@ -144,6 +145,7 @@ async function checkCluster(options: DoctorOptions): Promise<void> {
       local === undefined
         ? `ssh root@${node} '${command}'`
         : `tri host exec ${node} --cluster ${local.shape.name} -- sh -c '${command}'`;
+    report(await checkMachines(access.client));
     report(await checkWebhooks(access.client));
     report(await checkNodes(access.client, hasOutside, (node) => ({ onNode: (command) => onNode(node, command) })));
   });

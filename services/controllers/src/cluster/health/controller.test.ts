@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import { beforeEach, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
-import { HealthController } from "./controller.ts";
+import { HealthController, type HealthSources } from "./controller.ts";
 
 const READY = { phase: "Running", conditions: [{ type: "Ready", status: "True" }] };
 const labels = { app: "web" };
@@ -22,6 +22,7 @@ let controller: HealthController;
 let queued: string[];
 let probes: string[];
 let status: string;
+let report: Parameters<HealthSources["watchEvidence"]>[0];
 
 function putPod(annotations = {}): void {
   const ownerReferences = [{ kind: "Deployment", name: "web", controller: true }];
@@ -46,7 +47,8 @@ beforeEach(() => {
   const raw = async (_: string, path: string) => (probes.push(path), { status: 200, body: Buffer.from(status) });
   Object.assign(cluster.context.client, { raw });
   const usage = { node: () => undefined, traffic: () => undefined };
-  controller = new HealthController(cluster.context, { usage, certificates: () => [] });
+  const watchEvidence: HealthSources["watchEvidence"] = (listener) => ((report = listener), () => undefined);
+  controller = new HealthController(cluster.context, { usage, certificates: () => [], watchEvidence });
   controller.watch((key) => queued.push(key));
   cluster.put(NAMESPACES, { metadata: { name: "blog" } });
   cluster.put(NODES, { metadata: { name: "node1" }, status: READY } as KubeObject);
@@ -89,6 +91,13 @@ it("backs off from a port that does not use HTTP, and spares a pod that opts out
   putPod({ "trireme.dev/health-probe": "false" });
   await run(60);
   expect(probes).toHaveLength(6);
+});
+
+it("does not blame a pod on a machine that only this server cannot reach", async () => {
+  await run(1);
+  status = "";
+  report(new Map([["node1", { isSilent: true, offsetMs: 0, arePodsReachable: true, brokenPaths: [] }]]));
+  expect((await run(60))?.applications).toMatchObject([{ state: "Healthy" }]);
 });
 
 it("writes nothing into a namespace that is being deleted", async () => {

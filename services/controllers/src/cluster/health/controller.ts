@@ -19,7 +19,14 @@ import { ignoring } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Change, Informer } from "@trireme/controller";
 import { SETTINGS_CONFIGMAP, isSettingsConfigMap, copyMarkOf } from "@trireme/extensions";
-import { CLUSTER_NAMESPACE, type Certificate, type HealthFacts, type Memory, decideReport } from "@trireme/health";
+import {
+  CLUSTER_NAMESPACE,
+  type Certificate,
+  type Evidence,
+  type HealthFacts,
+  type Memory,
+  decideReport,
+} from "@trireme/health";
 import {
   type ControllerContext,
   type Outcome,
@@ -33,6 +40,8 @@ import { routesOf } from "./routes.ts";
 export interface HealthSources {
   readonly usage: Pick<UsageCache, "node" | "traffic">;
   readonly certificates: (namespace: string) => readonly Certificate[];
+  /** Passes the evidence of all machines to a listener, until the returned function is called. */
+  readonly watchEvidence: (listener: (evidence: ReadonlyMap<string, Evidence>) => void) => () => void;
 }
 
 /** The changes of this time share one decision and one write for each namespace. It grows with the number of pods. */
@@ -53,6 +62,7 @@ export class HealthController implements ReconcilerSpec {
   private readonly memories = new Map<string, Memory>();
   /** Cached until a node changes. */
   private nodes: ReadonlyMap<string, Node> | undefined;
+  private evidence: ReadonlyMap<string, Evidence> = new Map();
   private enqueue: (namespace: string) => void = () => undefined;
 
   constructor(context: ControllerContext, sources: HealthSources) {
@@ -94,6 +104,11 @@ export class HealthController implements ReconcilerSpec {
         this.nodes = undefined;
         markAll();
       }),
+      this.sources.watchEvidence((evidence) => {
+        const hasChanged = (name: string): boolean => !isSameEvidence(evidence.get(name), this.evidence.get(name));
+        if (evidence.keys().some(hasChanged)) markAll();
+        this.evidence = evidence;
+      }),
       caches.endpointSlices.onChange(({ key }) => key === "default/kubernetes" && mark()),
       caches.configMaps.onChange(({ object }) => isSettingsConfigMap(object) && markAll()),
       // Alerts refer to those of the cluster.
@@ -104,6 +119,7 @@ export class HealthController implements ReconcilerSpec {
         cancel?.();
         this.enqueue = () => undefined;
         this.nodes = undefined;
+        this.evidence = new Map();
         this.memories.clear();
         this.prober.clear();
       },
@@ -144,6 +160,7 @@ export class HealthController implements ReconcilerSpec {
   private factsOf(namespace: string): HealthFacts {
     const { caches, clock } = this.context;
     const { certificates, usage } = this.sources;
+    const { evidence, prober } = this;
     const list = <T extends KubeObject>(resource: Resource<T>, informer: Informer<T>): T[] =>
       informer.list(namespace).map((one) => (one.kind === resource.kind ? one : withKind(resource, one)));
     const nodes = (this.nodes ??= new Map(caches.nodes.list().map((node) => [node.metadata.name, node])));
@@ -171,9 +188,10 @@ export class HealthController implements ReconcilerSpec {
       events: caches.warnings.list(namespace),
       project: caches.projects.get(namespace, namespace),
       clones: caches.clones.list(namespace),
-      routes: routesOf({ caches, usage, prober: this.prober }, namespace, () => this.enqueue(namespace)),
+      routes: routesOf({ caches, usage, prober, evidence }, namespace, () => this.enqueue(namespace)),
       certificates: certificates(namespace),
       nodes,
+      evidence,
       settings: caches.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name),
       clusterAlerts: caches.healthReports.get(CLUSTER_NAMESPACE, CLUSTER_NAMESPACE)?.alerts ?? [],
       ...(namespace === CLUSTER_NAMESPACE && {
@@ -192,6 +210,11 @@ function recheckMs({ certificates, cluster, events, routes, volumes }: HealthFac
     return RECHECK_MS.failing;
   if (cluster !== undefined || routes.length > 0 || certificates.length > 0) return RECHECK_MS.samples;
   return volumes.length + events.length > 0 ? RECHECK_MS.other : Infinity;
+}
+
+/** Offsets of clocks vary, and are read with the other samples. */
+function isSameEvidence(a: Evidence | undefined, b: Evidence | undefined): boolean {
+  return JSON.stringify({ ...a, offsetMs: 0 }) === JSON.stringify({ ...b, offsetMs: 0 });
 }
 
 /** Nodes also write their status when nothing has changed. */

@@ -1,6 +1,6 @@
 import { HEALTH_PROBE, INGRESSES, type Pod, SERVICES, isPodReady } from "@trireme/api";
 import type { UsageCache } from "@trireme/bus";
-import type { Route } from "@trireme/health";
+import type { Evidence, Route } from "@trireme/health";
 import type { Informers } from "../../shared/informers.ts";
 import { withKind } from "../../shared/ownership.ts";
 import { type Probe, probesFor, publishedEndpoints } from "../../workloads/project/endpoints.ts";
@@ -13,10 +13,12 @@ export interface RouteSources {
   readonly caches: Informers;
   readonly usage: Pick<UsageCache, "traffic">;
   readonly prober: Prober;
+  readonly evidence: ReadonlyMap<string, Evidence>;
 }
 
 /** Returns the routes of a namespace. Those of a project are probed, and others while they have errors. */
-export function routesOf({ caches, usage, prober }: RouteSources, namespace: string, onChange: () => void): Route[] {
+export function routesOf(sources: RouteSources, namespace: string, onChange: () => void): Route[] {
+  const { caches, evidence, prober, usage } = sources;
   const services = caches.services.list(namespace).map((one) => withKind(SERVICES, one));
   const ingresses = caches.ingresses.list(namespace).map((one) => withKind(INGRESSES, one));
   const endpoints = publishedEndpoints([...ingresses, ...services]);
@@ -28,7 +30,10 @@ export function routesOf({ caches, usage, prober }: RouteSources, namespace: str
   const probed = endpoints.filter(
     ({ service }) => isProject || routes.some((one) => one.service === service && one.traffic?.errors),
   );
-  const pods = probed.length === 0 ? [] : caches.pods.list(namespace).filter(mayProbe).toSorted(byAge);
+  // A request to a machine that this server cannot reach says nothing about the pod.
+  const isReachable = ({ spec }: Pod): boolean => !evidence.get(spec.nodeName ?? "")?.isSilent;
+  const pods =
+    probed.length === 0 ? [] : caches.pods.list(namespace).filter(mayProbe).filter(isReachable).toSorted(byAge);
   const groups = probed
     .map((endpoint) => {
       const own = services.filter(({ metadata }) => metadata.name === endpoint.service);

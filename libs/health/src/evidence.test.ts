@@ -1,0 +1,98 @@
+import { describe, expect, it } from "vitest";
+import { World, node, pod, route } from "../testing/world.ts";
+import type { Evidence } from "./facts.ts";
+import type { MachineStatus } from "./monitor-protocol.ts";
+
+const DAY_MS = 86_400_000;
+const WELL: MachineStatus = { down: [], restarting: [], hasPods: true };
+const STALLED = { status: { ...WELL, disk: { folder: "run", fault: "Stalled" } } } as const;
+const LOST = new Map([node("node1", "Unknown"), node("node2")]);
+
+/** Returns the evidence of machines that are well, except for the given fields. */
+function machines(changes: Record<string, Partial<Evidence>>) {
+  const well = { status: WELL, isSilent: false, offsetMs: 0, arePodsReachable: true, brokenPaths: [] };
+  return { evidence: new Map(Object.entries(changes).map(([name, change]) => [name, { ...well, ...change }])) };
+}
+
+const cluster = (): World =>
+  new World().run(0, { workloads: [], pods: [], routes: [], cluster: { servers: [], disks: new Map(), volumes: [] } });
+const alertsOf = (changes: Record<string, Partial<Evidence>>) => cluster().run(20, machines(changes)).report.alerts!;
+const summariesOf = (changes: Record<string, Partial<Evidence>>) => alertsOf(changes).map(({ summary }) => summary);
+
+describe("alerts", () => {
+  it("name the failing process of a server, and end by themselves", () => {
+    const world = cluster().run(10, machines({ server3: { status: { ...WELL, restarting: ["store"] } } }));
+    expect(world.report.alerts).toMatchObject([{ id: "processes/server3", reason: "store keeps restarting" }]);
+    expect(world.run(10, machines({ server3: {} })).report.alerts).toEqual([]);
+  });
+
+  it("ignore a restart, a short loss of pings, and a machine of release 0.3.0", () => {
+    const world = cluster().run(9, machines({ node1: { status: { ...WELL, down: ["dns"] }, brokenPaths: ["node2"] } }));
+    expect(world.run(600, machines({ node1: {}, node2: { status: undefined } })).begun).toEqual([]);
+  });
+
+  it("report a monitor that has stopped responding, unless its machine is down", () => {
+    const silent = machines({ node1: { status: undefined, isSilent: true, arePodsReachable: false } });
+    expect(cluster().run(20, silent).begun).toEqual(["monitor/node1"]);
+    expect(cluster().run(20, { ...silent, nodes: LOST }).begun).toEqual(["node/node1"]);
+  });
+
+  it("name both ends of a broken path, or the node that several have in common", () => {
+    expect(summariesOf({ b: { brokenPaths: ["a"] }, a: { brokenPaths: ["b"] } })).toEqual([
+      "the network between a and b is broken",
+    ]);
+    const paths = { a: { brokenPaths: ["c"] }, b: { brokenPaths: ["c"] }, d: { brokenPaths: ["e"] } };
+    expect(alertsOf(paths).map(({ id }) => id)).toEqual(["network/c", "network/d/e"]);
+  });
+
+  it("name the odd clock, also that of the controller, and of two clocks both", () => {
+    const [ahead, behind] = [{ offsetMs: 40 * DAY_MS }, { offsetMs: -40 * DAY_MS }];
+    expect(summariesOf({ a: {}, b: ahead, c: { offsetMs: 900 } })).toEqual(["the clock of b is ahead of the others"]);
+    expect(summariesOf({ a: {}, b: behind, c: behind })).toEqual(["the clock of a is ahead of the others"]);
+    expect(summariesOf({ a: {}, b: behind })).toEqual(["the clocks of a and b differ"]);
+  });
+
+  it.each([
+    ["clock/node1", { offsetMs: -DAY_MS }],
+    ["disk/node1", STALLED],
+    ["processes/node1", { status: { ...WELL, down: ["agent"] } }],
+  ])("give a node without heartbeats the cause %s, and its fix", (cause, node1) => {
+    const { alerts } = cluster().run(20, { ...machines({ node1, node2: {}, server1: {} }), nodes: LOST }).report;
+    expect(alerts).toMatchObject([
+      { id: cause },
+      { summary: "node node1 does not report", cause, fix: alerts![0]!.fix },
+    ]);
+  });
+});
+
+describe("applications", () => {
+  it("a database on a stalled disk degrades a site that still responds", () => {
+    const clusterAlerts = alertsOf({ node1: STALLED });
+    const world = new World().run(0).run(0, { clusterAlerts });
+    expect(world.state).toBe("Degraded: its database runs on node1, and the disk of node1 has stalled");
+    expect(world.begun).toEqual(["application/blog<disk/node1"]);
+    expect(world.run(10, { clusterAlerts: [] }).report).toMatchObject({
+      applications: [{ state: "Healthy" }],
+      alerts: [],
+    });
+  });
+
+  it("the fix for a site behind a broken path is not a restart", () => {
+    const clusterAlerts = alertsOf({ node1: { brokenPaths: ["node2"] } });
+    expect(new World().run(60, { clusterAlerts, routes: [route([0])] }).report.alerts).toMatchObject([
+      { type: "ApplicationDown", cause: "network/node1/node2", fix: clusterAlerts[0]!.fix },
+    ]);
+  });
+
+  it("the fault of another machine does not affect it", () => {
+    expect(new World().run(60, { clusterAlerts: alertsOf({ node3: STALLED }) }).state).toBe("Healthy");
+  });
+
+  it("a node that only misses heartbeats does not make it down, unless its requests fail", () => {
+    const world = new World().run(60, { ...machines({ node1: {} }), nodes: LOST });
+    expect(world.state).toBe("Degraded: its database is on node1, which is running but does not report");
+    expect(world.run(15, { routes: [route([0])] }).state).toMatch(/^Down: its database is on node1/);
+    const rebooted = { ...machines({ node1: { arePodsReachable: false } }), nodes: LOST, pods: [pod("db", "node1")] };
+    expect(new World().run(0, rebooted).state).toBe("Down: its database was on node1");
+  });
+});

@@ -1,0 +1,69 @@
+/** The UDP datagrams of a machine's monitor, in JSON. services/supervisor/DESIGN.md explains why they use no TLS. */
+import { parseIpv4 } from "@trireme/api";
+import { isRecord, tryParseJson } from "@trireme/base";
+
+/** A query names at most `peers` addresses, and the monitor sends `count` pings to each. */
+export const PINGS = { peers: 8, count: 10 };
+
+const DISK_FAULTS = ["Stalled", "Full", "ReadOnly", "Failing"] as const;
+export type DiskFault = (typeof DISK_FAULTS)[number];
+
+/** What a monitor observes on its own machine. */
+export interface MachineStatus {
+  /** The first folder whose disk fails a synced write, relative to the data directory. */
+  readonly disk?: { readonly folder: string; readonly fault: DiskFault } | undefined;
+  /** The processes that should run and do not, and those that keep restarting. */
+  readonly down: readonly string[];
+  readonly restarting: readonly string[];
+  /** Whether the pods' bridge is up. Only then does the gateway address of the pods respond to pings. */
+  readonly hasPods: boolean;
+}
+
+/** Requests a {@link MonitorResponse}. A repeated query sends no further pings. */
+export interface MonitorQuery {
+  readonly type: "query";
+  /** Random, so that only the receiver can respond. */
+  readonly id: string;
+  readonly peers: readonly string[];
+  /** The id of the query whose pings the response counts. */
+  readonly previous?: string | undefined;
+}
+
+export interface MonitorResponse {
+  readonly type: "response";
+  readonly id: string;
+  /** The machine's clock, in milliseconds since the epoch. */
+  readonly time: number;
+  readonly status: MachineStatus;
+  /** The pongs from each peer of the query `previous`. Absent if the monitor has not received that query. */
+  readonly pongs?: readonly number[] | undefined;
+}
+
+export type MonitorMessage = MonitorQuery | MonitorResponse | { readonly type: "ping" | "pong"; readonly id: string };
+
+const MAX_DATAGRAM = 1200;
+
+/** Returns undefined for a malformed datagram. Names are restricted, since they become part of alerts. */
+export function parseMonitorMessage(text: string): MonitorMessage | undefined {
+  const message = text.length > MAX_DATAGRAM ? undefined : tryParseJson(text);
+  if (!isRecord(message) || !isName(message["id"])) return undefined;
+  const { type, peers, pongs = [], status, time } = message;
+  const isValid =
+    type === "query"
+      ? isList(peers, (one) => parseIpv4(one) !== undefined) && peers.length <= PINGS.peers
+      : type === "response"
+        ? Number.isSafeInteger(time) && isList(pongs, Number.isSafeInteger) && isStatus(status)
+        : type === "ping" || type === "pong";
+  return isValid ? (message as unknown as MonitorMessage) : undefined;
+}
+
+function isStatus(status: unknown): boolean {
+  if (!isRecord(status)) return false;
+  const { disk, down, hasPods, restarting } = status;
+  const isDisk = isRecord(disk) && isName(disk["folder"]) && DISK_FAULTS.includes(disk["fault"] as DiskFault);
+  return (disk === undefined || isDisk) && isList(down, isName) && isList(restarting, isName) && hasPods !== undefined;
+}
+
+const isName = (value: unknown): boolean => typeof value === "string" && /^[\w.-]{1,63}$/.test(value);
+const isList = (value: unknown, isItem: (item: unknown) => boolean): value is unknown[] =>
+  Array.isArray(value) && value.every((item) => isItem(item));

@@ -1,0 +1,64 @@
+/** The monitor of one machine. It never logs after its start, since the log is on the disk that it reports on. */
+import { createSocket } from "node:dgram";
+import { existsSync } from "node:fs";
+import { networkInterfaces } from "node:os";
+import { MONITOR_PORT, ipv4Contains, parseIpv4, parseIpv4Cidr } from "@trireme/api";
+import { assert, ignoringSync, systemClock as clock } from "@trireme/base";
+import { flag, parseConfigOrExit } from "@trireme/config";
+import { parseMonitorMessage } from "@trireme/health";
+import { POD_BRIDGE, isAlive, isNode, isWanted, knownServers, readHostFile, readPidFile } from "@trireme/machine";
+import { readSpec } from "../supervisor.ts";
+import { DiskProbe } from "./disks.ts";
+import { type ProcessHistory, failingProcesses, recordSamples } from "./processes.ts";
+import { Responder } from "./responder.ts";
+
+const INTERVAL_MS = { processes: 5_000, disks: 10_000 };
+/** For the pings and pongs of one round, while this process waits for a processor. */
+const RECEIVE_BYTES = 2 ** 20;
+
+const { dir, address } = parseConfigOrExit("monitor", {
+  dir: flag.string({ help: "Data directory of the machine." }),
+  address: flag.string({ help: "Address of the machine." }),
+});
+const file = readHostFile(dir);
+const podCidr = parseIpv4Cidr(file?.podCidr);
+assert(file !== undefined && podCidr !== undefined, "the machine has joined a cluster");
+
+const disks = new DiskProbe(dir, clock);
+let histories: ProcessHistory[] = [];
+let servers = file.servers;
+
+function sample(): void {
+  // A read from a stalled disk would block this thread, unless the file is cached.
+  if (disks.fault !== undefined && disks.fault.fault !== "Full") return;
+  servers = knownServers(dir, file!);
+  const supervisor = { name: "supervisor", pidFile: `${dir}/run/supervisor.pid` };
+  const wanted = readSpec(`${dir}/supervisor.json`).children.filter(isWanted);
+  const samples = [...(existsSync(supervisor.pidFile) ? [supervisor] : []), ...wanted].map(({ name, pidFile }) => {
+    const id = readPidFile(pidFile);
+    return { name, instance: `${id?.pid} ${id?.startTime}`, isAlive: id !== undefined && isAlive(id) };
+  });
+  histories = recordSamples(histories, samples, clock.monotonic());
+}
+
+const socket = createSocket({ type: "udp4", recvBufferSize: RECEIVE_BYTES });
+const responder = new Responder({
+  status: () => ({ disk: disks.fault, ...failingProcesses(histories), hasPods: POD_BRIDGE in networkInterfaces() }),
+  isServer: (from) => from === address || from.startsWith("127.") || servers.some((one) => one.address === from),
+  isInPodNetwork: (peer) => ipv4Contains(podCidr, parseIpv4(peer)!),
+  // A datagram that cannot be sent is lost, which is the evidence.
+  send: (message, to, port = MONITOR_PORT) => socket.send(JSON.stringify(message), port, to, () => undefined),
+  now: () => clock.now(),
+});
+socket.on("message", (data, from) => {
+  const message = parseMonitorMessage(data.toString());
+  if (message !== undefined && from.port !== 0) responder.receive(message, from.address, from.port);
+});
+// A node also receives at its addresses in the pod network.
+socket.bind(MONITOR_PORT, isNode(file) ? "0.0.0.0" : address);
+
+sample();
+void disks.probe();
+// The probe reports a disk that fails.
+setInterval(() => ignoringSync("EIO", sample), INTERVAL_MS.processes);
+setInterval(() => void disks.probe(), INTERVAL_MS.disks);

@@ -1,0 +1,48 @@
+import { randomUUID } from "node:crypto";
+import { type MachineStatus, type MonitorMessage, type MonitorQuery, PINGS } from "@trireme/health";
+
+export interface ResponderOptions {
+  readonly status: () => MachineStatus;
+  /** Whether an address may send queries. */
+  readonly isServer: (address: string) => boolean;
+  /** Whether an address may be pinged. */
+  readonly isInPodNetwork: (address: string) => boolean;
+  /** Sends to the monitor at `address`, or to `port` there. */
+  readonly send: (message: MonitorMessage, address: string, port?: number) => void;
+  readonly now: () => number;
+}
+
+/** The current and the previous query, of two leaders. */
+const MAX_ROUNDS = 4;
+
+/** Responds to the datagrams of servers and other monitors. */
+export class Responder {
+  private readonly options: ResponderOptions;
+  /** The pongs for recent queries, by the ids of their pings. Peers must not learn the id of a query. */
+  private rounds: { readonly query: string; readonly pongs: Map<string, number> }[] = [];
+
+  constructor(options: ResponderOptions) {
+    this.options = options;
+  }
+
+  receive(message: MonitorMessage, address: string, port: number): void {
+    const { isServer, now, send, status } = this.options;
+    const { id } = message;
+    if (message.type === "ping") send({ type: "pong", id }, address, port);
+    if (message.type === "pong") {
+      for (const { pongs } of this.rounds) if (pongs.has(id)) pongs.set(id, pongs.get(id)! + 1);
+    }
+    if (message.type !== "query" || !isServer(address)) return;
+    const pongs = this.rounds.find(({ query }) => query === message.previous)?.pongs;
+    send({ type: "response", id, time: now(), status: status(), pongs: pongs && [...pongs.values()] }, address, port);
+    this.ping(message);
+  }
+
+  private ping({ id, peers }: MonitorQuery): void {
+    const { isInPodNetwork, send } = this.options;
+    if (peers.length === 0 || !peers.every(isInPodNetwork) || this.rounds.some(({ query }) => query === id)) return;
+    const ids = peers.map(() => randomUUID());
+    this.rounds = [...this.rounds.slice(1 - MAX_ROUNDS), { query: id, pongs: new Map(ids.map((one) => [one, 0])) }];
+    for (let i = 0; i < PINGS.count; i++) peers.forEach((peer, index) => send({ type: "ping", id: ids[index]! }, peer));
+  }
+}
