@@ -53,7 +53,7 @@ terminate() {
 shut_down() {
   trap '' TERM INT
   terminate supervisor
-  terminate control agent dns
+  terminate monitor control agent dns
   terminate store nats containerd
   exit 0
 }

@@ -106,6 +106,6 @@ groups:
         expr: max by (namespace, id, type, severity) (tri_alert{job="kube-state-metrics", cause="", type!~"NodeLost|ServerLost"})
         annotations:
           summary: "{{ $labels.type }}: {{ $labels.id }} in namespace {{ $labels.namespace }}."
-          description: An application, release, scheduled job, backup, disk or certificate needs a person.
+          description: An application, release, scheduled job, backup, certificate, disk, process, network or clock needs a person.
           runbook: >-
             `tri status` shows the reason and the fix.

@@ -69,7 +69,7 @@ function nodeFinding(context: Context, cluster: ClusterFacts, faults: readonly F
 function recoveryOf({ evidence, nodes }: Context, { volumes }: ClusterFacts, name: string): string {
   const own = volumes.filter((volume) => homeOf(volume) === name && volume.status?.phase === "Bound");
   const savedAt = Math.min(...own.map((volume) => snapshotsOf(volume)[0]?.at ?? -Infinity));
-  if (!Number.isFinite(savedAt) || evidence.get(name)?.status || !nodes.values().some(isNodeReady)) return "";
+  if (!Number.isFinite(savedAt) || evidence.get(name)?.status || ![...nodes.values()].some(isNodeReady)) return "";
   const recover = sh`tri node recover ${name}`;
   return `; start it if you can. If it is lost, \`${recover}\` discards the writes since ${formatTime(savedAt)}`;
 }

@@ -4,7 +4,8 @@
  * pod CIDRs.
  */
 import { rmSync, writeFileSync } from "node:fs";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { MONITOR_PORT } from "@trireme/api";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { CLUSTER, KUBECTL_ENV, kubectlPath } from "../cluster.ts";
 import { fetchText } from "../http.ts";
 import { Machines } from "../machines.ts";
@@ -98,6 +99,26 @@ describe("between nodes of different subnets", () => {
     const address = await kubectl("get", "service", "far", "-o", "jsonpath={.spec.clusterIP}");
     const wget = ["busybox", "timeout", "30", "wget", "-qO-", `http://${address}`];
     expect((await must("ip", ["netns", "exec", `tri-${NAME}-node1`, ...wget])).trim()).toBe("far");
+  });
+
+  it("the pings of monitors pass the tunnel, and a firewall that drops by default", async () => {
+    const on = (host: string, ...command: string[]) => must("ip", ["netns", "exec", `tri-${NAME}-${host}`, ...command]);
+    const chain =
+      "chain input { type filter hook input priority 0; policy drop; iif lo accept; meta l4proto tcp accept; }";
+    for (const host of ["node1", "node2"]) {
+      await on(host, "nft", `table inet firewall { ${chain}; }`);
+      onTestFinished(async () => void (await on(host, "nft", "delete table inet firewall")));
+    }
+    const cidr = await kubectl("get", "node", "node2", "-o", "jsonpath={.spec.podCIDR}");
+    const ping = `
+      const socket = dgram.createSocket("udp4", (data) => console.log(String(data))).unref();
+      const query = (fields) => socket.send(JSON.stringify({ type: "query", peers: [], ...fields }), ${MONITOR_PORT});
+      query({ id: String(process.pid), peers: ["${cidr.replace(/0\/\d+$/, "1")}"] });
+      setTimeout(query, 1000, { id: "result", previous: String(process.pid) });
+      setTimeout(process.exit, 2000);`;
+    await eventually("all pongs", async () =>
+      expect(await on("node1", process.execPath, "-e", ping)).toContain('"pongs":[10]'),
+    );
   });
 
   it("policies see the addresses of pods and nodes", async () => {

@@ -142,7 +142,7 @@ export function childrenOf(file: HostFile, host: Machine, programs: Programs): C
 
 /** The monitor has a high priority, so that a busy machine still responds. */
 function monitor(host: Machine, { node, bundles }: Programs): ChildSpec {
-  const flags = [`--dir=${host.dir}`, `--address=${host.address}`];
+  const flags = [`--dir=${host.dir}`, `--address=${host.address}`, ...(isNode(host) ? ["--on-node"] : [])];
   const command = [node, ...SUPERVISOR_NODE_FLAGS, `${bundles}/monitor.mjs`, ...flags];
   return { ...child(host, "monitor", command), nice: STORE_NICE };
 }

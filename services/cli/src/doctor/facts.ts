@@ -99,6 +99,8 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
   const ranges = file ?? options.ranges;
   // Other addresses do not matter: systemd-resolved has port 53 on one of them.
   const address = file?.address ?? options.address ?? (await options.defaultAddress());
+  // The checks that write to a stalled disk would block.
+  const isStalled = installation?.status.disk?.fault === "Stalled";
   const has = (program: string): boolean => findProgram(program) !== undefined;
   return {
     ...{ dir, isRoot, obstacle, programs, ranges, installation },
@@ -109,8 +111,7 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     system: readSystem(),
     takenPorts: await takenPorts(dir, requiredPorts(role), address),
     takenIngressPorts: role === "server" ? [] : await takenIngressPorts(dir, address),
-    // A write to a stalled disk would block this command.
-    fsyncMs: installation?.status.disk?.fault === "Stalled" ? undefined : timeSync(dir),
+    fsyncMs: isStalled ? undefined : timeSync(dir),
     freeBytes: freeBytes(dir),
     routes: has("ip") ? await readRoutes() : undefined,
     fencedPods: isRoot && isRunning ? countFencedPods(dir) : 0,
@@ -121,7 +122,8 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     certificates: readCertificates(`${dir}/pki`),
     removed,
     isStoreLost,
-    network: isRunning && role !== "server" ? await ownNetwork(installation, options.hasOutside) : undefined,
+    network:
+      isRunning && !isStalled && role !== "server" ? await ownNetwork(installation, options.hasOutside) : undefined,
   };
 }
 

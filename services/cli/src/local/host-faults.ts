@@ -122,7 +122,7 @@ function ownDisk({ name, disk }: HostPlan): Disk {
 }
 
 /** The Node processes of a host. The supervisor is first, since the others inherit its environment. */
-const NODE_PROCESSES = ["supervisor", "store", "control", "agent", "dns"];
+const NODE_PROCESSES = ["supervisor", "monitor", "store", "control", "agent", "dns"];
 
 /**
  * Sets the wall clock of a host's own processes to an offset from the machine's. The first call restarts them.

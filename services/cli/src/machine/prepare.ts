@@ -219,7 +219,7 @@ function reconnect(host: Machine, file: HostFile, servers: readonly string[]): P
 async function stopForNewAddresses(host: Machine): Promise<void> {
   if (!existsSync(specFileOf(host))) return;
   await stopSupervisor(host);
-  await stopProcesses(host.dir, ["agent", "dns", "control", "store", "nats"]);
+  await stopProcesses(host.dir, ["monitor", "agent", "dns", "control", "store", "nats"]);
   const agent = readSupervisorSpec(host).children.find(({ name }) => name === "agent");
   if (agent === undefined || agent.command.includes(`--address=${host.address}`)) return;
   const pods = `${host.cgroup}/pods`;

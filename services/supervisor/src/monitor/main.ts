@@ -6,7 +6,7 @@ import { MONITOR_PORT, ipv4Contains, parseIpv4, parseIpv4Cidr } from "@trireme/a
 import { assert, ignoringSync, systemClock as clock } from "@trireme/base";
 import { flag, parseConfigOrExit } from "@trireme/config";
 import { parseMonitorMessage } from "@trireme/health";
-import { POD_BRIDGE, isAlive, isNode, isWanted, knownServers, readHostFile, readPidFile } from "@trireme/machine";
+import { POD_BRIDGE, isAlive, isWanted, knownServers, readHostFile, readPidFile } from "@trireme/machine";
 import { readSpec } from "../supervisor.ts";
 import { DiskProbe } from "./disks.ts";
 import { type ProcessHistory, failingProcesses, recordSamples } from "./processes.ts";
@@ -16,9 +16,10 @@ const INTERVAL_MS = { processes: 5_000, disks: 10_000 };
 /** For the pings and pongs of one round, while this process waits for a processor. */
 const RECEIVE_BYTES = 2 ** 20;
 
-const { dir, address } = parseConfigOrExit("monitor", {
+const { dir, address, onNode } = parseConfigOrExit("monitor", {
   dir: flag.string({ help: "Data directory of the machine." }),
   address: flag.string({ help: "Address of the machine." }),
+  onNode: flag.boolean({ help: "Listen on all addresses, which include those of the pod network.", default: false }),
 });
 const file = readHostFile(dir);
 const podCidr = parseIpv4Cidr(file?.podCidr);
@@ -54,8 +55,7 @@ socket.on("message", (data, from) => {
   const message = parseMonitorMessage(data.toString());
   if (message !== undefined && from.port !== 0) responder.receive(message, from.address, from.port);
 });
-// A node also receives at its addresses in the pod network.
-socket.bind(MONITOR_PORT, isNode(file) ? "0.0.0.0" : address);
+socket.bind(MONITOR_PORT, onNode ? "0.0.0.0" : address);
 
 sample();
 void disks.probe();

@@ -152,7 +152,7 @@ async function restoreState({ root, ...source }: Source, server: Machine, force:
   await withUnpacked(source, `${dir}.restoring`, async (backup) => {
     if (existing !== undefined || existsSync(`${dir}/${UNFINISHED}`)) {
       // The processes of the node also receive new certificates. Its containers keep running.
-      await stopProcesses(dir, ["agent", "dns", "control", "store", "nats"]);
+      await stopProcesses(dir, ["monitor", "agent", "dns", "control", "store", "nats"]);
       deleteServerData(dir);
     }
     mkdirPrivate(dir);

@@ -186,7 +186,7 @@ function stopCommand(): Command {
           fix: `systemctl stop ${unit}`,
         });
       }
-      await stopProcesses(dir, ["supervisor", "control", "store", "nats"]);
+      await stopProcesses(dir, ["supervisor", "monitor", "control", "store", "nats"]);
       process.stdout.write(`server "${name}" is stopped\n`);
     });
 }

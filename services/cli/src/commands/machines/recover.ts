@@ -81,7 +81,7 @@ async function recoverMachine({ dataDir, cgroup, yes }: RecoverOptions, progress
   await recover(host, yes, progress, async () => {
     // Also without a supervisor, because systemd may be about to restart it.
     if (unit !== undefined) await runProgram(["systemctl", "stop", unit]);
-    await stopProcesses(dir, ["supervisor", "control", "store", "nats"]);
+    await stopProcesses(dir, ["supervisor", "monitor", "control", "store", "nats"]);
   });
   if (!(await isLocalAddress(host.address))) {
     process.stdout.write(`start it at its new address: tri server --address NEW${dataDirFlag(dir)} --install\n`);

@@ -106,7 +106,7 @@ export class HealthController implements ReconcilerSpec {
       }),
       this.sources.watchEvidence((evidence) => {
         const hasChanged = (name: string): boolean => !isSameEvidence(evidence.get(name), this.evidence.get(name));
-        if (evidence.keys().some(hasChanged)) markAll();
+        if ([...evidence.keys()].some(hasChanged)) markAll();
         this.evidence = evidence;
       }),
       caches.endpointSlices.onChange(({ key }) => key === "default/kubernetes" && mark()),

@@ -45,6 +45,8 @@ export class Survey {
   private entries = new Map<string, Entry>();
   private byId = new Map<string, Entry>();
   private rounds = 0;
+  /** How many more broken paths this round may record. */
+  private room = 0;
 
   /** Begins a round. Responses to earlier queries are then ignored. `newId` returns a random id. */
   startRound(machines: readonly SurveyedMachine[], now: Instant, newId: () => string): void {
@@ -69,6 +71,7 @@ export class Survey {
       entry.current = { query, peers, sentAt: now };
     }
     this.byId = new Map(entries.map((entry) => [entry.current!.query.id, entry]));
+    this.room = entries.reduce((room, { broken }) => room - broken.size, MAX_BROKEN);
     this.rounds += 1;
   }
 
@@ -108,9 +111,8 @@ export class Survey {
     if (pongs >= PINGS.count) from.broken.delete(to.machine.name);
     // Lost pings say nothing about the path if either end was too slow for the controller as well.
     const isConclusive = from.previous!.response && to.previous?.response?.status.hasPods && to.machine.node?.isReady;
-    if (!isConclusive || pongs > PINGS.count - LOST_PINGS) return;
-    const total = this.entries.values().reduce((sum, { broken }) => sum + broken.size, 0);
-    if (total < MAX_BROKEN) from.broken.add(to.machine.name);
+    if (!isConclusive || pongs > PINGS.count - LOST_PINGS || from.broken.has(to.machine.name)) return;
+    if (this.room-- > 0) from.broken.add(to.machine.name);
   }
 }
 
