@@ -1,5 +1,6 @@
-/** Replaces files and runs programs. The linter rejects the functions of Node that these replace. */
+/** Replaces files, runs programs and probes ports. The linter rejects the functions of Node that these replace. */
 export { replaceFile, replaceFileSync, syncDirectory } from "./files.ts";
+export { probePort } from "./ports.ts";
 export {
   type ProgramResult,
   type RunOptions,
