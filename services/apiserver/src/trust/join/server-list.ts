@@ -8,6 +8,7 @@ import {
   formatMicroTime,
 } from "@trireme/api";
 import { type Clock, errorFrom, ignoring, untilNextPeriod } from "@trireme/base";
+import { probePort } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { deepEqual } from "../../registry/equality.ts";
@@ -18,12 +19,17 @@ import { JOIN_CALLER } from "./record-host.ts";
 
 /** Interval between Lease renewals. */
 const RENEW_MS = 4_000;
-/** A server is marked not ready if its Lease is unchanged for this long: three missed renewals plus some slack. */
+/** A server whose Lease is unchanged for this long is probed, so an idle cluster sends no probes. */
+const OVERDUE_MS = RENEW_MS + 500;
+/** Enough for two SYNs. */
+const PROBE_MS = 1500;
+/** A server that accepts connections is marked not ready if its Lease is unchanged for this long: three missed renewals plus some slack. */
 const NOT_READY_AFTER_MS = 13_000;
 
 const NAMESPACE = "kube-system";
 /** Name prefix and labels for apiserver identity Leases, as in Kubernetes. */
 const LEASE_PREFIX = "apiserver-";
+const LEASE_PATH = `${NAMESPACE}/${LEASE_PREFIX}`;
 const LEASE_LABELS = { "apiserver.kubernetes.io/identity": "kube-apiserver" };
 const SLICE = { resource: ENDPOINTSLICES as Resource, namespace: "default", name: "kubernetes" };
 
@@ -39,14 +45,37 @@ export interface ServerListParts {
   readonly onRemoved: () => void;
 }
 
+/** The last observed version of a server's Lease. */
+interface Renewal {
+  readonly version: string;
+  readonly atMs: number;
+  /** False for the version that was found at the start, whose age is unknown. */
+  readonly isNew: boolean;
+  /** Whether the server's port has refused or ignored a connection since. */
+  isUnreachable: boolean;
+}
+
+/**
+ * Returns whether a server is ready, or undefined if its endpoint must stay as it is. Only a renewal makes it ready, so
+ * servers whose probes disagree do not overwrite each other. Pure.
+ */
+export function readinessOf(
+  { atMs, isNew, isUnreachable }: Omit<Renewal, "version">,
+  now: number,
+): boolean | undefined {
+  if (isUnreachable || now - atMs >= NOT_READY_AFTER_MS) return false;
+  return isNew && now - atMs < OVERDUE_MS ? true : undefined;
+}
+
 /**
  * Maintains the `default/kubernetes` EndpointSlice, which nodes, components and pods use to discover the servers. Each
- * server has one endpoint, which is ready as long as the server renews its Lease. Runs on every server.
+ * server has one endpoint, which is ready until its Lease is overdue and its port is unreachable, or until the Lease
+ * expires. Runs on every server.
  */
 export class ServerList {
   private readonly parts: ServerListParts;
-  /** When each Lease was last observed to change. Uses the local clock to be immune to clock skew. */
-  private readonly seen = new Map<string, { readonly version: string; readonly atMs: number }>();
+  /** By the name of the server. Uses the local clock to be immune to clock skew. */
+  private readonly seen = new Map<string, Renewal>();
   private cancel: (() => void) | undefined;
   private stopped = false;
 
@@ -55,7 +84,7 @@ export class ServerList {
   }
 
   start(): void {
-    const { cache, log } = this.parts;
+    const { cache } = this.parts;
     const count = (): number => cachedHosts(cache).filter(({ role }) => role === "server").length;
     let known = count();
     // List a new server immediately. Otherwise machines that have it in their configuration would drop it again.
@@ -63,8 +92,12 @@ export class ServerList {
       const before = known;
       known = count();
       if (known <= before || this.stopped) return;
-      this.reconcile().catch((err: unknown) => log.debug("failed to reconcile server list", { err }));
+      void this.tryReconcile();
     });
+    const onEvent = ({ path }: { readonly path: string }): void => {
+      if (path.startsWith(LEASE_PATH)) this.observe(path.slice(LEASE_PATH.length));
+    };
+    cache.subscribe(LEASES, { onEvent, onReset: () => undefined });
     void this.turn();
   }
 
@@ -106,6 +139,10 @@ export class ServerList {
     await pipeline.create(JOIN_CALLER, target, { metadata, spec } as Lease, {});
   }
 
+  private tryReconcile(): Promise<void> {
+    return this.reconcile().catch((err: unknown) => this.parts.log.debug("failed to reconcile server list", { err }));
+  }
+
   private async reconcile(): Promise<void> {
     const { cache, log, name, pipeline, reads, restPort } = this.parts;
     const servers = (await freshHosts(cache, reads)).filter((host) => host.role === "server");
@@ -119,23 +156,40 @@ export class ServerList {
     }
     const { object } = await pipeline.get(JOIN_CALLER, SLICE, "0");
     const slice = object as EndpointSlice;
-    const endpoints = endpointsOf(servers, (name) => this.isAlive(name));
+    const endpoints = endpointsOf(servers, (server) => this.isReady(server, slice));
     if (deepEqual(slice.endpoints ?? [], endpoints) && slice.ports?.[0]?.port === restPort) return;
     const ports = [{ name: "https", port: restPort, protocol: "TCP" as const }];
     await pipeline.update(JOIN_CALLER, SLICE, { ...slice, endpoints, ports }, {});
   }
 
-  private isAlive(name: string): boolean {
-    const { cache, clock } = this.parts;
-    const lease = cache.of(LEASES as Resource).get(`${NAMESPACE}/${LEASE_PREFIX}${name}`)?.object;
-    if (lease === undefined) return name === this.parts.name;
-    const version = lease.metadata.resourceVersion ?? "";
+  private isReady(name: string, { endpoints }: EndpointSlice): boolean {
+    const renewal = this.observe(name);
+    if (renewal === undefined) return name === this.parts.name;
+    const wasReady = endpoints?.find(({ hostname }) => hostname === name)?.conditions?.ready === true;
+    return readinessOf(renewal, this.parts.clock.monotonic()) ?? wasReady;
+  }
+
+  /** Returns the last renewal of a server's Lease, and schedules a probe for the time at which the next is overdue. */
+  private observe(name: string): Renewal | undefined {
+    const { cache, clock, name: own } = this.parts;
+    const version = cache.of(LEASES as Resource).get(LEASE_PATH + name)?.object.metadata.resourceVersion;
+    if (version === undefined) return void this.seen.delete(name);
     const before = this.seen.get(name);
-    if (before?.version !== version) {
-      this.seen.set(name, { version, atMs: clock.monotonic() });
-      return true;
-    }
-    return clock.monotonic() - before.atMs < NOT_READY_AFTER_MS;
+    if (before?.version === version) return before;
+    const isNew = before !== undefined || name === own;
+    const renewal = { version, atMs: clock.monotonic(), isNew, isUnreachable: false };
+    this.seen.set(name, renewal);
+    if (name !== own) clock.after(OVERDUE_MS, () => void this.probe(name, renewal));
+    return renewal;
+  }
+
+  private async probe(name: string, renewal: Renewal): Promise<void> {
+    const { cache, restPort } = this.parts;
+    if (this.stopped || this.seen.get(name) !== renewal) return;
+    const host = cachedHosts(cache).find((one) => one.name === name);
+    const state = host && (await probePort(host.address, restPort, PROBE_MS));
+    renewal.isUnreachable = state === "silent" || state === "refused";
+    if (renewal.isUnreachable && !this.stopped) await this.tryReconcile();
   }
 }
 
