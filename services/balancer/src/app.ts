@@ -39,6 +39,7 @@ export class Balancer {
       certFile: config.certFile,
       keyFile: config.keyFile,
       hasClients: () => this.https.connections + this.grpc.connections > 0,
+      hasSent: (name, ms) => this.https.hasSent(name, ms) || this.grpc.hasSent(name, ms),
       listener: {
         onChange: (server, inRotation) => {
           log.info(inRotation ? "server added to rotation" : "server removed from rotation", { server: server.name });

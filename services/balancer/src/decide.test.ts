@@ -79,6 +79,12 @@ describe("decideHealth", () => {
   it("resets connections after 10 s without a response, if another server is ready", () => {
     expect(after(["ready", ...timeouts(19), "ready", ...timeouts(19)])).toBe("out");
     expect(after(["ready", ...timeouts(20)])).toBe("out, reset at 20");
-    expect(after(["ready", ...timeouts(50)], false)).toBe("out");
+    expect(after(["ready", ...timeouts(50)], false)).toBe("in");
+  });
+
+  it("keeps the connections of a late server that sends data, and the last server in the rotation", () => {
+    expect(after(["ready", ...timeouts(19), "slow", ...timeouts(19)])).toBe("out");
+    expect(after(["ready", "slow", "timeout"], false)).toBe("in");
+    expect(after(["notReady", "timeout"], false)).toBe("out");
   });
 });

@@ -1,7 +1,7 @@
 import { type Node, type Service, internalIpv4, isNodeReady } from "@trireme/api";
 
-/** The result of one health check. */
-export type CheckResult = "ready" | "notReady" | "refused" | "timeout";
+/** The result of one health check. A `slow` server has not responded in time either, but has sent data to its clients. */
+export type CheckResult = "ready" | "notReady" | "refused" | "slow" | "timeout";
 
 /** Health state of one server. */
 export interface ServerHealth {
@@ -13,11 +13,11 @@ export interface ServerHealth {
 /** Initial state of a server, before its first health check. */
 export const UNKNOWN_HEALTH: ServerHealth = { inRotation: false, timeouts: 0 };
 
-/** Consecutive 500 ms timeouts after which a server is considered hung. A merely slow server responds within these 10 s. */
+/** Consecutive timeouts after which a server is considered hung: 10 s, or up to 40 s if it has been slow recently. */
 const MAX_TIMEOUTS = 20;
 
 /**
- * Returns the new state after a health check. A server receives new connections only if it responds in time.
+ * Returns the new state after a health check. A late server leaves the rotation only if another one remains in it.
  * `resetConnections` is set for a hung server if another server is ready, so that clients fail over. Other failures
  * need no reset: an unready server still serves its watches, and one that refuses connections has none left open.
  */
@@ -32,10 +32,12 @@ export function decideHealth(
     case "notReady":
     case "refused":
       return { health: { inRotation: false, timeouts: 0 }, resetConnections: false };
+    case "slow":
     case "timeout": {
-      const timeouts = health.timeouts + 1;
+      const timeouts = result === "slow" ? 0 : health.timeouts + 1;
       const resetConnections = timeouts >= MAX_TIMEOUTS && isAnotherReady;
-      return { health: { inRotation: false, timeouts: resetConnections ? 0 : timeouts }, resetConnections };
+      const inRotation = health.inRotation && !isAnotherReady;
+      return { health: { inRotation, timeouts: resetConnections ? 0 : timeouts }, resetConnections };
     }
   }
 }

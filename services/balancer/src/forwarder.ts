@@ -1,5 +1,7 @@
 import { once } from "node:events";
 import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
+import { sleep } from "@trireme/base";
+import { probePort } from "@trireme/system";
 
 /** A backend that a connection may be forwarded to. */
 export interface Target {
@@ -24,14 +26,23 @@ const MAX_CONNECTIONS = 8_192;
 /** Connect timeout for the last target. Longer, since there is no fallback and the machine may just be busy. */
 const LAST_CONNECT_TIMEOUT_MS = 10_000;
 
+/** A backend that has connections and sends no data for this long is probed. */
+const QUIET_MS = 2000;
+/** A backend's connections are reset if its kernel ignores a probe for this long. */
+const SILENCE_MS = 4000;
+/** No host of a local cluster listens on this port, so a probe does not disturb a program. */
+const PROBE_PORT = 9;
+
 /**
  * A TCP forwarder on one local port. Nothing is read from the client until a target accepts, so that the next target
- * can be tried without losing data. Half-closed connections are supported.
+ * can be tried without losing data. Half-closed connections are supported. Connections to a dead machine are reset.
  */
 export class Forwarder {
   private readonly server: Server;
   private readonly options: ForwarderOptions;
   private readonly pairs = new Map<Socket, { readonly key: string; readonly upstream: Socket }>();
+  /** The backends that have connections, by key. */
+  private readonly backends = new Map<string, { dataAt: number }>();
   private clients = 0;
 
   constructor(options: ForwarderOptions) {
@@ -48,6 +59,11 @@ export class Forwarder {
   /** Number of open client connections. */
   get connections(): number {
     return this.clients;
+  }
+
+  /** Whether a backend has sent data within the last `ms` milliseconds. */
+  hasSent(key: string, ms: number): boolean {
+    return performance.now() - (this.backends.get(key)?.dataAt ?? -Infinity) < ms;
   }
 
   /** Listens on `port`, or on any free port if it is 0, and returns the port. Rejects if the port is taken. */
@@ -80,7 +96,9 @@ export class Forwarder {
     }
     const upstream = connect({ host: target.host, port: target.port, allowHalfOpen: true, noDelay: true });
     const timeoutMs = rest.length > 0 ? this.options.connectTimeoutMs : LAST_CONNECT_TIMEOUT_MS;
-    const timeout = setTimeout(() => upstream.destroy(new Error("connect timeout")), timeoutMs);
+    // If this process was stalled, the connection may be established already. It is reported before an immediate runs.
+    const expire = (): unknown => upstream.connecting && upstream.destroy(new Error("connect timeout"));
+    const timeout = setTimeout(() => setImmediate(expire), timeoutMs);
     const failed = (): void => {
       clearTimeout(timeout);
       this.options.onConnectFailure?.(target);
@@ -91,22 +109,43 @@ export class Forwarder {
     upstream.once("connect", () => {
       clearTimeout(timeout);
       upstream.removeListener("error", failed);
-      this.join(client, upstream, target.key);
+      this.join(client, upstream, target);
     });
   }
 
-  private join(client: Socket, upstream: Socket, key: string): void {
+  /** Probes a backend while it has connections. A dead machine sends no reset, so its clients would wait for ever. */
+  private async watch({ host, key }: Target): Promise<void> {
+    do {
+      await sleep(QUIET_MS);
+      if (this.hasSent(key, QUIET_MS)) continue;
+      const state = await probePort(host, PROBE_PORT, SILENCE_MS);
+      if (state === "silent" && !this.hasSent(key, SILENCE_MS)) this.resetConnections(key);
+    } while ([...this.pairs.values()].some((pair) => pair.key === key));
+    this.backends.delete(key);
+  }
+
+  private join(client: Socket, upstream: Socket, target: Target): void {
     if (client.destroyed) {
       upstream.destroy();
       return;
     }
+    const { key } = target;
+    // A machine that has rebooted between two probes responds to a keepalive with a reset.
+    upstream.setKeepAlive(true, SILENCE_MS);
+    const backend = this.backends.get(key) ?? { dataAt: -Infinity };
+    if (!this.backends.has(key)) void this.watch(target);
+    this.backends.set(key, backend);
     this.pairs.set(client, { key, upstream });
     const end = (): void => {
       this.pairs.delete(client);
       drop(client, upstream);
     };
     client.on("error", end);
-    upstream.on("error", end);
+    upstream.on("error", () => {
+      // Pass a reset on, so that the client does not mistake a partial response for a complete one.
+      client.resetAndDestroy();
+      end();
+    });
     client.on("close", end);
     upstream.on("close", () => {
       // Data that the target sent before it closed must still reach the client.
@@ -114,7 +153,7 @@ export class Forwarder {
       else end();
     });
     client.pipe(upstream);
-    upstream.pipe(client);
+    upstream.on("data", () => (backend.dataAt = performance.now())).pipe(client);
     client.resume();
   }
 }

@@ -54,6 +54,7 @@ describe("HealthChecker", () => {
       port,
       caFile,
       hasClients: () => true,
+      hasSent: () => false,
       listener: {
         onChange: ({ name }, isIn) => name === "s" && report(isIn ? "in" : "out"),
         onUnresponsive: ({ name }) => report(`${name} hangs`),
@@ -88,6 +89,7 @@ describe("HealthChecker", () => {
       port,
       caFile,
       hasClients: () => hasClients,
+      hasSent: () => false,
       idleAfterMs: 100,
       listener: { onChange: () => {}, onUnresponsive: () => {} },
     });

@@ -1,19 +1,16 @@
 import { readFileSync } from "node:fs";
 import { Agent, get } from "node:https";
 import { createSecureContext } from "node:tls";
-import { sleep } from "@trireme/base";
+import { PingTimeout, sleep, systemClock } from "@trireme/base";
 import type { TlsFiles } from "@trireme/pki";
 import { type CheckResult, type ServerHealth, UNKNOWN_HEALTH, decideHealth } from "./decide.ts";
 
 /** Interval between health checks. These are HTTP requests, since a frozen server still accepts TCP connections. */
 const CHECK_INTERVAL_MS = 250;
-/** A pending check reports a timeout each time this interval elapses. */
-const CHECK_TIMEOUT_MS = 500;
-/**
- * Deadline for a health check request. Much longer than CHECK_TIMEOUT_MS: on a busy machine, a TLS handshake that was
- * restarted at every timeout might never complete.
- */
-const ABORT_AFTER_MS = 3_000;
+/** A pending check reports a timeout each time this interval elapses. It grows while the server's responses are slow. */
+const CHECK_TIMEOUT_MS = { min: 500, max: 2000 };
+/** A check is started again after this many timeouts, since TCP retransmits ever more rarely during a partition. */
+const ABORT_AFTER_TIMEOUTS = 10;
 /** Checks pause this long after the last client has disconnected. */
 const IDLE_AFTER_MS = 5_000;
 /** After a pause, how long to wait for other servers once one is ready, so that a burst of clients is balanced. */
@@ -40,6 +37,8 @@ export class HealthChecker {
   private readonly port: number;
   private readonly listener: HealthListener;
   private readonly hasClients: () => boolean;
+  private readonly hasSent: (name: string, ms: number) => boolean;
+  private readonly timeouts = new WeakMap<WatchedServer, PingTimeout>();
   private readonly idleAfterMs: number;
   private usedAt = performance.now();
   /** Servers without a running or scheduled check. */
@@ -58,8 +57,11 @@ export class HealthChecker {
     readonly keyFile?: string;
     readonly listener: HealthListener;
     readonly hasClients: () => boolean;
+    /** Whether a server has sent data to a client within the last `ms` milliseconds. */
+    readonly hasSent: (name: string, ms: number) => boolean;
     readonly idleAfterMs?: number;
   }) {
+    this.hasSent = options.hasSent;
     this.hasClients = options.hasClients;
     this.idleAfterMs = options.idleAfterMs ?? IDLE_AFTER_MS;
     this.port = options.port;
@@ -94,6 +96,7 @@ export class HealthChecker {
     for (const server of servers) {
       if (this.watched.has(server.name)) continue;
       this.watched.set(server.name, server);
+      this.timeouts.set(server, new PingTimeout(systemClock, CHECK_TIMEOUT_MS.min, CHECK_TIMEOUT_MS.max));
       this.watch(server);
     }
   }
@@ -129,14 +132,16 @@ export class HealthChecker {
     const report = (result: CheckResult): void => {
       if (!isWatched()) return;
       const before = this.health.get(server.name) ?? UNKNOWN_HEALTH;
-      const isAnotherReady = [...this.watched.keys()].some((name) => name !== server.name && this.isReady(name));
+      const isAnotherReady = [...this.watched.keys()].some(
+        (name) => name !== server.name && this.isReady(name) && this.health.get(name)?.timeouts === 0,
+      );
       const { health, resetConnections } = decideHealth(before, result, isAnotherReady);
       this.health.set(server.name, health);
       this.markCurrent(server.name);
       if (health.inRotation !== before.inRotation) this.listener.onChange(server, health.inRotation);
       if (resetConnections) this.listener.onUnresponsive(server);
     };
-    this.check(server, report, () => {
+    void this.check(server, report).then(() => {
       if (!isWatched()) return;
       if (this.hasClients()) this.usedAt = performance.now();
       if (performance.now() - this.usedAt < this.idleAfterMs) {
@@ -148,35 +153,24 @@ export class HealthChecker {
     });
   }
 
-  /**
-   * Runs one check. Reports `timeout` periodically while waiting, then the result unless aborted. Calls `done` last.
-   */
-  private check(server: WatchedServer, report: (result: CheckResult) => void, done: () => void): void {
-    const started = performance.now();
-    let ended = false;
-    const end = (result?: CheckResult): void => {
-      clearInterval(timeout);
-      if (ended) return;
-      ended = true;
-      if (result !== undefined) report(result);
-      done();
-    };
+  /** Runs one check. Reports each timeout while waiting, and then the result unless the check was aborted. */
+  private async check(server: WatchedServer, report: (result: CheckResult) => void): Promise<void> {
+    const timeout = this.timeouts.get(server)!;
+    const { promise: result, resolve } = Promise.withResolvers<CheckResult>();
     const target = { host: server.address, port: this.port, path: "/readyz", agent: this.agent };
     const request = get(target, (response) => {
       response.resume();
-      response.once("end", () => end(response.statusCode === 200 ? "ready" : "notReady"));
-      response.once("error", () => end("refused"));
+      response.once("end", () => resolve(response.statusCode === 200 ? "ready" : "notReady"));
+      response.once("error", () => resolve("refused"));
     });
-    const timeout = setInterval(() => {
-      // On a busy machine this timer may fire late, so let pending responses be processed first.
-      setImmediate(() => {
-        if (ended) return;
-        report("timeout");
-        if (performance.now() - started <= ABORT_AFTER_MS) return;
-        end();
-        request.destroy();
-      });
-    }, CHECK_TIMEOUT_MS);
-    request.on("error", () => end("refused"));
+    request.on("error", () => resolve("refused"));
+    let isAborted = false;
+    const hasEnded = result.then(() => !isAborted);
+    for (let count = 0; count < ABORT_AFTER_TIMEOUTS; count++) {
+      if (await timeout.wait(hasEnded)) return report(await result);
+      report(this.hasSent(server.name, timeout.ms) ? "slow" : "timeout");
+    }
+    isAborted = true;
+    request.destroy();
   }
 }
