@@ -109,6 +109,8 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   ProjectClone: "A copy of the project of its namespace, started from backups. The copy has the name of this object.",
   ProjectCloneSpec: "The requested copy.",
   "ProjectCloneSpec.at": "The copy starts from the newest backups before this time.",
+  "ProjectCloneSpec.timeoutSeconds":
+    "Maximum time for the services to start, once the volumes are filled. Default: an hour.",
   "ProjectCloneSpec.ttlSeconds": "Time from the creation of this object until the copy is removed. Default: a day.",
   "ProjectCloneSpec.allow": "What the copy may do although it is a copy: egress, schedules or certificates.",
   "ProjectCloneSpec.verify": "If true, the copy is checked and then removed.",

@@ -1,6 +1,8 @@
 /** Follows a ProjectClone. */
-import { PROJECTCLONES, type ProjectClone } from "@trireme/api";
+import { CLONE_TIMEOUT_SECONDS, PROJECTCLONES, type ProjectClone } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { Option } from "commander";
+import { parseDuration } from "../access/duration.ts";
 import { printable } from "../colour.ts";
 import { type CliError, cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
@@ -8,6 +10,12 @@ import type { Progress } from "../progress.ts";
 
 /** How long a request may wait for the controller. Enough for an election. */
 const ACCEPT_MS = 90_000;
+
+/** Returns the option for `spec.timeoutSeconds`. Its value is in milliseconds. */
+export function timeoutOption(): Option {
+  const option = new Option("--timeout <duration>", "maximum time to wait for the services of the copy");
+  return option.argParser(parseDuration).default(CLONE_TIMEOUT_SECONDS * 1000, "1h");
+}
 
 /** Prints the steps of a copy, and returns it once it is ready, verified, refused or has failed. */
 export async function awaitClone(client: ApiClient, clone: ProjectClone, progress: Progress): Promise<ProjectClone> {

@@ -13,6 +13,7 @@ function validate({ metadata: { name, namespace }, spec }: ProjectClone, problem
   problems.each("metadata.name", name, dnsLabelProblems(name));
   if (name === namespace) problems.invalid("metadata.name", name, "must differ from the name of the project");
   inRange("spec.ttlSeconds", spec.ttlSeconds, 1, 365 * DAY_SECONDS, problems);
+  inRange("spec.timeoutSeconds", spec.timeoutSeconds, 0, DAY_SECONDS, problems);
   for (const [index, value] of (spec.allow ?? []).entries()) {
     const path = `spec.allow[${index}]`;
     if (!CLONE_ALLOWANCES.some((one) => one === value)) problems.notSupported(path, value, CLONE_ALLOWANCES);

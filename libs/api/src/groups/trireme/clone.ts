@@ -9,8 +9,15 @@ export const ProjectCloneSpec = trireme("ProjectCloneSpec", {
   ttlSeconds: int32(2),
   verify: bool(3),
   allow: list(4, "string"),
+  timeoutSeconds: int32(5),
 });
 export interface ProjectCloneSpec extends Infer<typeof ProjectCloneSpec> {}
+
+/**
+ * The default of `spec.timeoutSeconds`. It is long because a copy serves nobody yet, and a service that fails or stays
+ * unready ends the wait earlier. The rest of the time is for tasks and pulls that are still running.
+ */
+export const CLONE_TIMEOUT_SECONDS = 3600;
 
 /** The values of `spec.allow`. */
 export const CLONE_ALLOWANCES = ["egress", "schedules", "certificates"] as const;

@@ -13,12 +13,11 @@ import {
 import { ignoring } from "@trireme/base";
 import { dnsLabel } from "@trireme/compose";
 import { copyMarkFor, expiryOf } from "@trireme/extensions";
-import { DEFAULT_TIMEOUT_MS } from "@trireme/release";
 import { Command, Option } from "commander";
 import type { Access } from "../../access/access.ts";
 import { parseDuration, parseMoment } from "../../access/duration.ts";
 import { deleteClone } from "../../clones/copies.ts";
-import { awaitClone, cloneError } from "../../clones/follow.ts";
+import { awaitClone, cloneError, timeoutOption } from "../../clones/follow.ts";
 import { cliError } from "../../errors/problem.ts";
 import { publishedUrls } from "../../manifests/urls.ts";
 import { printLine } from "../../objects/output.ts";
@@ -37,6 +36,7 @@ It cannot open connections to the outside, runs no schedules and orders no certi
 interface CloneOptions extends AccessOptions {
   readonly at?: number;
   readonly ttl: number;
+  readonly timeout: number;
   readonly allow?: string[];
   readonly file?: string[];
 }
@@ -49,6 +49,7 @@ export function cloneCommand(): Command {
     .argument("<name>", "the name of the copy", (text) => dnsLabel(text))
     .option("--at <time>", "use the last backups before this time, such as 2h or 2026-01-31T12:00:00Z", parseMoment)
     .addOption(ttl.argParser(parseDuration).default(86_400_000, "1d"))
+    .addOption(timeoutOption())
     .option("--allow <list>", `lift restrictions: ${CLONE_ALLOWANCES.join(", ")}`, (text) => text.split(",").toSorted())
     .option("-f, --file <file>", "then apply this compose file to the copy; repeatable", collect)
     .addHelpText("after", HELP);
@@ -56,7 +57,7 @@ export function cloneCommand(): Command {
 }
 
 async function clone(project: string, name: string, options: CloneOptions): Promise<void> {
-  const files = options.file && { ...options, projectName: name, namespace: name, timeout: DEFAULT_TIMEOUT_MS };
+  const files = options.file && { ...options, projectName: name, namespace: name };
   if (files && readFiles(files).projectName === undefined)
     throw cliError("usage", "-f needs a compose file", { fix: `apply manifests with \`tri apply -n ${name}\`` });
   const progress = createProgress();
@@ -84,8 +85,13 @@ async function request(
   options: CloneOptions,
 ): Promise<ProjectClone> {
   const clones = client.resource<ProjectClone>(PROJECTCLONES, project);
-  const { allow, at, ttl } = options;
-  const spec: ProjectCloneSpec = { ttlSeconds: ttl / 1000, ...(allow && { allow }), ...(at && { at: formatTime(at) }) };
+  const { allow, at, timeout, ttl } = options;
+  const spec: ProjectCloneSpec = {
+    ttlSeconds: ttl / 1000,
+    timeoutSeconds: Math.ceil(timeout / 1000),
+    ...(allow && { allow }),
+    ...(at && { at: formatTime(at) }),
+  };
   const present = await ignoring("NotFound", clones.get(name));
   const isUseless = present?.status?.completionTime && !isConditionTrue(present.status, "Restored");
   if (present && isUseless) await deleteClone(client, copyMarkFor(present));

@@ -11,27 +11,29 @@ import { reportingInterrupt } from "../../project/release.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 import { readCopyMark } from "../../clones/copies.ts";
-import { awaitClone, cloneError } from "../../clones/follow.ts";
+import { awaitClone, cloneError, timeoutOption } from "../../clones/follow.ts";
 
 export function verifyCommand(): Command {
   const command = new Command("verify")
     .description("start an isolated copy of a project from its backups, check it, and remove it")
-    .argument("[project]", "the project (default: that of -n or of the kubeconfig, or else all with volumes)");
+    .argument("[project]", "the project (default: that of -n or of the kubeconfig, or else all with volumes)")
+    .addOption(timeoutOption());
   return withScope(command).action((given: string | undefined) => {
-    const options = command.optsWithGlobals<ScopeOptions>();
+    const options = command.optsWithGlobals<ScopeOptions & { timeout: number }>();
     return withClient(options, async (access) => {
       const { client } = access;
       const project = given ?? namedNamespace(access, options);
-      await verifyBackups(client, project === undefined ? await projectsWithData(client) : [project]);
+      await verifyBackups(client, project === undefined ? await projectsWithData(client) : [project], options.timeout);
     });
   });
 }
 
 /** Verifies the backups of projects, one at a time. Throws unless all are verified. */
-async function verifyBackups(client: ApiClient, projects: readonly string[]): Promise<void> {
+async function verifyBackups(client: ApiClient, projects: readonly string[], timeoutMs: number): Promise<void> {
   const problems: Problem[] = [];
   for (const project of projects) {
     const request = verificationOf(project, randomUUID().slice(0, 5));
+    request.spec.timeoutSeconds = Math.ceil(timeoutMs / 1000);
     const created = await client.resource<ProjectClone>(PROJECTCLONES, project).create(request);
     const state = `the verification continues in the cluster; see \`tri get projectclones -n ${project}\``;
     const clone = await reportingInterrupt(state, () => awaitClone(client, created, createProgress()));

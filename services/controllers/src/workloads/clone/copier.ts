@@ -1,4 +1,5 @@
 import {
+  CLONE_TIMEOUT_SECONDS,
   CONFIGMAPS,
   type ConfigMap,
   type KubeObject,
@@ -156,7 +157,8 @@ export class Copier {
     const cause = `copy of ${mark.source}, revision ${clone.status?.revision}`;
     const body = { metadata: { uid: clone.status?.namespaceUID, annotations: { [COPY_RESTORING]: null } } };
     await client.resource(NAMESPACES).patch(mark.name, { type: "merge", body });
-    await this.create(PROJECTS, projectManifest(mark.name, { source, cause }));
+    const timeoutSeconds = clone.spec.timeoutSeconds || CLONE_TIMEOUT_SECONDS;
+    await this.create(PROJECTS, projectManifest(mark.name, { source, cause, timeoutSeconds }));
   }
 
   /** Gives the users of the project the same roles in the copy, for as long as they have them. */

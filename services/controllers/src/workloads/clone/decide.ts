@@ -60,8 +60,8 @@ export interface Decision {
 
 /** The id of the request that fills a volume. */
 export const RESTORE_ID = "copy";
-/** How long a claim may wait for its volume. */
-const BIND_MS = 120_000;
+/** How long a claim may wait for its volume. It includes an outage of the controllers or of a node. */
+const BIND_MS = 600_000;
 const MAX_MESSAGE_LENGTH = 8000;
 
 export function decideClone(observed: Observed): Decision {
