@@ -6,6 +6,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "/apis/autoscaling/v2": ["horizontalpodautoscalers"],
   "/apis/batch/v1": ["cronjobs", "jobs"],
   "/apis/coordination.k8s.io/v1": ["leases"],
+  "/apis/discovery.k8s.io/v1": ["endpointslices"],
   "/apis/networking.k8s.io/v1": ["ingresses"],
   "/apis/policy/v1": ["poddisruptionbudgets"],
 };

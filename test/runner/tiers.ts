@@ -23,6 +23,7 @@ const files = (suite: string, ...names: string[]): Command => [
 const CAMPAIGNS = files(
   "e2e",
   "failures/fencing",
+  "failures/silence",
   "observability/faults",
   "observability/health",
   "observability/notifications",

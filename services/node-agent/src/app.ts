@@ -28,6 +28,7 @@ import { AgentMetrics, registerGauges } from "./metrics.ts";
 import { agentPages } from "./node/metrics/pages.ts";
 import { BridgePorts } from "./traffic/network/bridge-ports.ts";
 import { ConntrackShares } from "./traffic/network/conntrack-shares.ts";
+import { LostNodes } from "./traffic/lost-nodes.ts";
 import { Network } from "./traffic/network.ts";
 import { PacketFilter } from "./traffic/packet-filter.ts";
 import { NetworkChecker } from "./node/network-check/network-checker.ts";
@@ -216,6 +217,8 @@ export class Agent {
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
     void this.run(new ConntrackShares({ pods: () => policies.localPods(), warn, clock, log }));
+    const lostNodes = new LostNodes({ node: name, nodes: informers.nodes, cri, warn, clock, log });
+    this.run(lostNodes).catch((err: unknown) => log.error("failed to reset connections of earlier pods", { err }));
     // The rules of running pods may have been removed while no agent ran.
     ports.repair().catch((err: unknown) => log.error("failed to bind ports of running pods", { err }));
     this.networkChecker.start();

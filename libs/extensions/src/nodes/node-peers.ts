@@ -6,8 +6,8 @@ export function otherNodesSelector(node: string): string {
 }
 
 /**
- * Returns what agents read of other nodes: addresses, pod CIDR, WireGuard key, agent level and readiness. Each change
- * of these fields is sent to all nodes, so add none that changes periodically.
+ * Returns what agents read of other nodes: addresses, pod CIDR, WireGuard key, agent level, boot ID and readiness. Each
+ * change of these fields is sent to all nodes, so add none that changes periodically.
  */
 export function peerView({ metadata, spec, status }: Node): Node {
   const { name, uid, resourceVersion, creationTimestamp, annotations = {} } = metadata;
@@ -18,6 +18,6 @@ export function peerView({ metadata, spec, status }: Node): Node {
     kind: "Node",
     metadata: { name, uid, resourceVersion, creationTimestamp, annotations: Object.fromEntries(shared) },
     spec: { podCIDR: spec?.podCIDR },
-    status: { addresses: status?.addresses, conditions },
+    status: { addresses: status?.addresses, conditions, nodeInfo: { bootID: status?.nodeInfo?.bootID } },
   } as Node;
 }

@@ -1,0 +1,18 @@
+import type { Node } from "@trireme/api";
+import { peerView } from "@trireme/extensions";
+import { expect, it } from "vitest";
+import { hasReturned } from "./lost-nodes.ts";
+
+const node = (status: string, bootID?: string): Node =>
+  peerView({
+    metadata: { name: "a" },
+    status: { conditions: [{ type: "Ready", status }], nodeInfo: { bootID } },
+  } as Node);
+
+it("detects a node that is ready again, or that has rebooted before its loss was noticed", () => {
+  expect(hasReturned(node("Unknown", "a"), node("True", "a"))).toBe(true);
+  expect(hasReturned(node("True", "a"), node("True", "b"))).toBe(true);
+  expect(hasReturned(node("True", "a"), node("Unknown", "a"))).toBe(false);
+  // Release 0.3.0 omits the boot ID of other nodes.
+  expect(hasReturned(node("True"), node("True", "a"))).toBe(false);
+});
