@@ -10,7 +10,7 @@ import { type AddressInfo, type Socket, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Namespace, PersistentVolume } from "@trireme/api";
-import { reasonOf } from "@trireme/base";
+import { errorFrom, reasonOf } from "@trireme/base";
 import { RESTORE_SOURCE, backupOwnerOf, clusterSettings } from "@trireme/extensions";
 import { Repository } from "@trireme/machine";
 import { afterAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
@@ -28,6 +28,7 @@ const [offSite, cacheDir] = [join(work, "off-site"), join(work, "cache")];
 const credentials = new Map([["RESTIC_PASSWORD", Buffer.from("secret")]]);
 const nodes = await Promise.all(["node", "a", "b"].map((name) => startHolder(name, join(work, name))));
 const holders = nodes.map(({ holder }) => holder);
+const unready: string[] = [];
 const warnings: string[] = [];
 let data: Record<string, string>;
 let project: Namespace;
@@ -35,7 +36,8 @@ let volume: PersistentVolume;
 const store = directoryStore(work, {
   settings: () => clusterSettings(data),
   namespace: () => project,
-  holders: () => holders,
+  holders: () => holders.filter(({ node }) => !unready.includes(node)),
+  unready: () => unready,
   warn: (_, message) => void warnings.push(message),
 });
 
@@ -102,6 +104,16 @@ it("a missing directory neither stops the copy to another node, nor is hidden", 
   expect(warnings).toEqual([expect.stringContaining(offSite)]);
   expect(await restored(saved.id)).toBe("one");
   fs.mkdirSync(offSite);
+});
+
+it("a snapshot on a node that is not ready is unavailable, not absent", async () => {
+  data["backup.repository"] = "";
+  unready.push(holding()[0]!.holder.node);
+  const errors = await Promise.all([restored(ids.first), listed()].map((one) => one.catch(errorFrom)));
+  const message = `node ${unready.pop()} is not ready, and may hold backups`;
+  expect(errors).toMatchObject([{ message }, { message }]);
+  expect(errors.map(reasonOf)).toEqual(["HolderUnavailable", "HolderUnavailable"]);
+  expect(await restored(ids.first)).toBe("one");
 });
 
 it("a node's restic cannot delete a snapshot, and another password opens nothing", async () => {

@@ -52,6 +52,7 @@ const ERROR_REASONS = [
   "WrongPassword",
   // Restores, imports and moves of volumes.
   "NoCommonSnapshot",
+  "HolderUnavailable",
   "NoKeptData",
   "NoMoveNeeded",
   "NoSnapshot",

@@ -5,9 +5,10 @@ import { type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders, cre
 import { Agent, type RequestOptions, request } from "node:https";
 import type { AddressInfo } from "node:net";
 import type { ConnectionOptions } from "node:tls";
-import { TriremeError, errorFrom, hasCode, readAtMost } from "@trireme/base";
+import { TriremeError, errorFrom, hasCode, readAtMost, repeat, systemClock } from "@trireme/base";
 import { errorFromResponse } from "@trireme/client";
 import { REPOSITORIES_PATH, isPeerPath } from "@trireme/extensions";
+import { probePort } from "@trireme/system";
 import { Repository, type RepositoryOptions, type Snapshot } from "./restic.ts";
 import type { RestoreBase } from "./unchanged-files.ts";
 
@@ -17,10 +18,13 @@ export const WRITER_HEADER = "trireme-writer";
 export const UNTIL_HEADER = "trireme-until";
 
 const AGENT_PORT = 10_250;
-const CALL_MS = 10_000;
-const IDLE_MS = 60_000;
+/** After this time without data, the holder's machine is probed. It has as long again to respond. */
+const QUIET_MS = 5000;
+/** The time without data after which a request fails although the machine responds. */
+const STALL_MS = 120_000;
 /** Any node can claim to hold a repository, and keep restic busy for hours with the parameters of a key. */
-const LISTING_MS = 120_000;
+const LISTING_MS = 300_000;
+const CONNECTION_ERRORS = new Set(["ECONNREFUSED", "ECONNRESET", "EHOSTUNREACH", "ENETUNREACH", "EPIPE", "ETIMEDOUT"]);
 /** The headers that restic needs. Others, such as Trailer, make `writeHead` throw. */
 const RELAYED = ["content-length", "content-range", "content-type"];
 const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
@@ -52,10 +56,12 @@ export interface HeldOptions extends Pick<RepositoryOptions, "path" | "cacheDir"
 export class Holder {
   readonly node: string;
   private readonly target: Target;
+  private readonly quietMs: number;
 
-  /** `target` has the address of the node's agent, and the options for mutual TLS. */
-  constructor(node: string, target: Target) {
+  /** `target` has the address of the node's agent, and the options for mutual TLS. Tests shorten `quietMs`. */
+  constructor(node: string, target: Target, quietMs = QUIET_MS) {
     this.node = node;
+    this.quietMs = quietMs;
     this.target = { port: AGENT_PORT, ...target };
   }
 
@@ -134,7 +140,7 @@ export class Holder {
     const failure = new AbortController();
     // Node skips the identity check when it resumes a TLS session.
     const { checkServerIdentity } = this.target;
-    const agent = new Agent({ keepAlive: true, maxCachedSessions: 0, timeout: IDLE_MS, checkServerIdentity });
+    const agent = new Agent({ keepAlive: true, maxCachedSessions: 0, checkServerIdentity });
     const server = createServer({ requestTimeout: 0, keepAliveTimeout: 0 }, (incoming, response) => {
       const {
         method,
@@ -148,7 +154,7 @@ export class Holder {
       const outgoing = this.send(url.slice(1), { method, agent, headers: { ...headers, ...own } });
       const fail = (error: unknown): void => {
         // restic cancels the downloads that it no longer needs.
-        if (!response.destroyed) failure.abort(errorFrom(error));
+        if (!response.destroyed) failure.abort(classified(error));
       };
       response.once("close", () => response.writableFinished || outgoing.destroy());
       incoming
@@ -168,7 +174,8 @@ export class Holder {
       const root = `rest:http://${login}@127.0.0.1:${(server.address() as AddressInfo).port}`;
       const credentials = new Map([["RESTIC_PASSWORD", Buffer.from(options.password)]]);
       const signal = AbortSignal.any([failure.signal, ...(options.signal ? [options.signal] : [])]);
-      return await work(new Repository({ ...options, root, credentials, signal }));
+      // restic shows no progress while it waits for the holder, so the request must time out first.
+      return await work(new Repository({ ...options, root, credentials, signal, stallMs: STALL_MS + 4 * QUIET_MS }));
     } finally {
       server.close().closeAllConnections();
       agent.destroy();
@@ -176,15 +183,10 @@ export class Holder {
   }
 
   private async call<T>(method: string, path: string, headers: OutgoingHttpHeaders = {}): Promise<T> {
-    const outgoing = this.send(path, {
-      method,
-      headers,
-      agent: false,
-      timeout: CALL_MS,
-      signal: AbortSignal.timeout(IDLE_MS),
-    });
+    const outgoing = this.send(path, { method, headers, agent: false, signal: AbortSignal.timeout(LISTING_MS) });
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      outgoing.on("error", reject).once("response", resolve).end();
+      outgoing.on("error", (error) => reject(classified(error)));
+      outgoing.once("response", resolve).end();
     });
     const body = await readAtMost(response, MAX_RESPONSE_BYTES);
     if (response.statusCode !== 200) throw errorFromResponse(response.statusCode!, body);
@@ -192,7 +194,39 @@ export class Holder {
   }
 
   private send(path: string, options: RequestOptions): ClientRequest {
-    const outgoing = request({ ...this.target, timeout: IDLE_MS, ...options, path: REPOSITORIES_PATH + path });
-    return outgoing.on("timeout", () => outgoing.destroy(new TriremeError("Timeout", "its agent does not respond")));
+    const outgoing = request({ ...this.target, ...options, path: REPOSITORIES_PATH + path });
+    // A machine that has rebooted between two probes responds to a keepalive with a reset.
+    outgoing.setSocketKeepAlive(true, QUIET_MS);
+    this.watch(outgoing);
+    return outgoing;
   }
+
+  /** Fails a request once the holder's machine is silent, or after a long time without data. A busy holder is awaited. */
+  private watch(outgoing: ClientRequest): void {
+    const { host = "", port = AGENT_PORT } = this.target;
+    const bytes = (): number => (outgoing.socket?.bytesRead ?? 0) + (outgoing.socket?.bytesWritten ?? 0);
+    const fail = (message: string): void =>
+      void outgoing.destroy(new TriremeError("Timeout", message, { reason: "HolderUnavailable" }));
+    let [before, quiet] = [0, 0];
+    const check = async (): Promise<void> => {
+      quiet = bytes() === before ? quiet + 1 : 0;
+      before = bytes();
+      if (quiet >= STALL_MS / QUIET_MS) return fail(`its agent has not responded for ${STALL_MS / 1000} s`);
+      const isSilent = quiet > 0 && (await probePort(host, port, QUIET_MS)) === "silent";
+      if (isSilent && bytes() === before) fail("its machine does not respond");
+    };
+    const closed = new AbortController();
+    outgoing.once("close", () => closed.abort());
+    repeat(systemClock, closed.signal, () => this.quietMs, check);
+  }
+}
+
+/** Gives a network error, such as that of a restarting agent, the reason HolderUnavailable. */
+function classified(cause: unknown): TriremeError {
+  const { code = "", message } = cause as NodeJS.ErrnoException;
+  if (!CONNECTION_ERRORS.has(code)) return errorFrom(cause);
+  return new TriremeError("ServiceUnavailable", `its agent is unreachable: ${message}`, {
+    cause,
+    reason: "HolderUnavailable",
+  });
 }

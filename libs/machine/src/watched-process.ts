@@ -1,5 +1,5 @@
 import type { ChildProcess } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { type ProgramResult, tryProgram } from "@trireme/system";
 
 const MAX_ERROR_BYTES = 4096;
@@ -9,6 +9,8 @@ const TIMEOUT_MS = 12 * 3600_000;
 const PROGRESS_BYTES = 64 * 1024;
 /** Makes half a second of CPU time count as progress. */
 const BYTES_PER_TICK = PROGRESS_BYTES / 50;
+/** Makes five seconds of waiting for a CPU count as progress: a process that cannot run is slow, not hung. */
+const BYTES_PER_WAITED_NS = PROGRESS_BYTES / 5e9;
 
 interface WatchOptions {
   readonly cwd: string;
@@ -54,8 +56,17 @@ function workOf(pid: number | undefined): number {
   try {
     const counters = readFileSync(`/proc/${pid}/io`, "utf8").match(/\d+/g) ?? [];
     const [user, system] = readFileSync(`/proc/${pid}/stat`, "utf8").split(" ").slice(13, 15).map(Number);
-    return counters.reduce((sum, text) => sum + Number(text), (user! + system!) * BYTES_PER_TICK);
+    const time = (user! + system!) * BYTES_PER_TICK + waitedNs(pid) * BYTES_PER_WAITED_NS;
+    return counters.reduce((sum, text) => sum + Number(text), time);
   } catch {
     return NaN;
   }
+}
+
+/** Returns how long the threads of a process have waited for a CPU, or 0 if the kernel does not count that. */
+function waitedNs(pid: number | undefined): number {
+  if (!existsSync(`/proc/${pid}/schedstat`)) return 0;
+  const waited = (thread: string): string =>
+    readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8").split(" ")[1]!;
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + Number(waited(thread)), 0);
 }

@@ -20,6 +20,7 @@ import {
   backupTask,
   clusterSettings,
   hasBackups,
+  isInOutage,
   savedFolderOf,
   snapshotsOfClaim,
 } from "@trireme/extensions";
@@ -99,7 +100,7 @@ export async function requestBackup(client: Api, namespace: string, name: string
       const reason = isCompleted ? "the request was removed before a backup was made" : "the backup is still running";
       throw problemError("backup-failed", reason, { place });
     }
-    if (polls % POLLS_PER_NODE_CHECK === 0) await ignoring("Forbidden", checkNodes(client, now));
+    if (polls % POLLS_PER_NODE_CHECK === 0) await ignoring("Forbidden", checkNodes(client, now, true));
     await sleep(POLL_MS);
   }
 }
@@ -144,20 +145,21 @@ async function checkFolderRequest(client: Api, { metadata, spec }: PersistentVol
     throw problemError("invalid-request", `${subject}, which is read-only or excluded from backups`, { fix });
 }
 
-async function checkNodes(client: Api, claim: PersistentVolumeClaim): Promise<void> {
+/** Throws if the volume's node is not ready. A backup that has been requested outlasts a short outage. */
+async function checkNodes(client: Api, claim: PersistentVolumeClaim, isRequested = false): Promise<void> {
   const { name, namespace = "" } = claim.metadata;
   const volumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
   const volume = await ignoring("NotFound", volumes.get(claim.spec.volumeName ?? ""));
   // The controller selects its node, or refuses the request.
   if (volume?.spec.csi ?? volume?.spec.nfs) return;
   const node = volume?.metadata.labels?.[HOSTNAME_LABEL] ?? "";
-  const ready = (await client.resource<Node>(NODES).list()).items
-    .filter(isNodeReady)
-    .map(({ metadata }) => metadata.name);
-  if (!ready.includes(node)) {
+  const { items } = await client.resource<Node>(NODES).list();
+  const ready = items.filter(isNodeReady).map(({ metadata }) => metadata.name);
+  const own = items.find(({ metadata }) => metadata.name === node);
+  if (!ready.includes(node) && !(isRequested && isInOutage(own, Date.now()))) {
     throw new TriremeError(
       "ServiceUnavailable",
-      `node "${node}" is not available; to restore the last backup on another one: ` +
+      `node "${node}" is not available; start it, or discard the writes since the last backup and restore that: ` +
         `tri volume restore ${name} -n ${namespace} --node NAME (${ready.join(", ")})`,
     );
   }

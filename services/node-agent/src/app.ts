@@ -160,7 +160,7 @@ export class Agent {
       dir,
       tls,
       cluster: this.cluster,
-      settings: () => settings.current,
+      settings,
       hasRoom: (bytes) => hasRoom(dir, settings.current, bytes),
     });
     this.metricsServer = this.createMetricsServer(registry, proxyRegistry);

@@ -8,6 +8,8 @@ export function directoryStore(root: string, changes: Partial<SnapshotStoreOptio
     node: "node",
     namespace: (name) => ({ metadata: { name, uid: "project" } }),
     holders: () => [],
+    unready: () => [],
+    synced: async () => {},
     passwordOf: async (path) => `password of ${path}`,
     warn: () => {},
     settings: () => clusterSettings({ "backup.repository": root }),

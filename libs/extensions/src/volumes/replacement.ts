@@ -5,6 +5,7 @@
 import {
   HOSTNAME_LABEL,
   type KubeObject,
+  type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
   REPLACED_CONDITION,
@@ -12,6 +13,8 @@ import {
   REPLACE_REQUEST,
   VOLUME_REPLACEMENT,
   findCondition,
+  isNodeReady,
+  parseTime,
 } from "@trireme/api";
 import { type ErrorReason, parseReason, tryParseJson } from "@trireme/base";
 import { backupNodeOf } from "./driver-volumes.ts";
@@ -52,6 +55,16 @@ export const REPLACEMENT_PHASES = {
   Done: { text: "done" },
   Failed: { text: "failed" },
 } as const satisfies Record<string, PhaseRule>;
+
+/** How long a transfer waits for a node that is rebooting or too busy to report, unless pods are stopped for it. */
+export const OUTAGE_MS = 120_000;
+
+/** Whether a node has not been ready for less than {@link OUTAGE_MS}. `now` is in milliseconds since the epoch. */
+export function isInOutage(node: Node | undefined, now: number): boolean {
+  const since = parseTime(findCondition(node?.status, "Ready")?.lastTransitionTime ?? "");
+  // A time far in the future comes from a wrong clock.
+  return node !== undefined && !isNodeReady(node) && Math.abs(now - (since ?? Infinity)) < OUTAGE_MS;
+}
 
 export type ReplacementPhase = keyof typeof REPLACEMENT_PHASES;
 

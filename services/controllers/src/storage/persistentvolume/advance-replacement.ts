@@ -10,6 +10,7 @@ import {
   type ReplacementPhase,
   VOLUME_HAS_DATA,
   activeReplacementOf,
+  isInOutage,
   isKeptForUndo,
   isPinnedElsewhere,
   isSingleWriter,
@@ -123,6 +124,8 @@ function nextPhase(
   if (request === undefined) return failed(current, "the request was withdrawn");
   if (isRestoredBetween(current.revision, Number(members[0]!.metadata.resourceVersion)))
     return failed(current, "the request is from before the restore of the cluster");
+  const isAway = (name: string): boolean => isInOutage(observed.node(name), observed.now ?? 0);
+  if (!phaseRule(phase).blocks && [node, current.from ?? node].some(isAway)) return undefined;
   const problem = nodeProblem(observed, current) ?? podProblem(observed, members);
   if (problem !== undefined) return failed(current, problem);
   if ((observed.now ?? 0) - since > (phase === "Stopping" ? STOP_TIMEOUT_MS : PHASE_TIMEOUT_MS))

@@ -19,6 +19,7 @@ class World {
   readonly volumes: Record<string, PersistentVolume> = {};
   pods: Pod[];
   ignoresDeletions = false;
+  now = 0;
 
   constructor() {
     const ownerReferences = [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "s", controller: true }];
@@ -68,6 +69,7 @@ class World {
       node,
       volumes: Object.values(this.volumes),
       classes: [],
+      now: this.now,
     });
     for (const action of actions) {
       if (action.type === "writeClaim") this.claims[name] = action.claim;
@@ -154,6 +156,21 @@ describe("a replacement", () => {
       ]);
     },
   );
+
+  it("waits for a node that is briefly not ready, unless the pods are stopped", () => {
+    const away = (phase: string): World => {
+      const world = new World().request(MOVE).run(phase);
+      const conditions = [{ type: "Ready", status: "Unknown", lastTransitionTime: "1970-01-01T00:00:00Z" }];
+      world.nodes.set("n2", { ...nodeNamed("n2"), status: { conditions } });
+      return world.run();
+    };
+    const [returning, lost] = [away("Preparing"), away("Preparing")];
+    expect([returning.phases, returning.pods.length]).toEqual([["Preparing", "Preparing"], 1]);
+    returning.nodes.set("n2", nodeNamed("n2"));
+    expect(returning.run().phases).toEqual(["Done", "Done"]);
+    lost.now = x.OUTAGE_MS;
+    for (const world of [lost.run(), away("Confirming")]) expect(world.outcome()).toContain("NodeUnavailable");
+  });
 
   it("keeps half-switched volumes blocked until a restore completes", () => {
     const world = new World().request({}).run("Switching");

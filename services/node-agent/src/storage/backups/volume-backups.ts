@@ -54,6 +54,8 @@ const RETRY_PER_PAUSE = 50;
 /** Retry interval for a backup that cannot start yet, and the number of attempts before it counts as failed. */
 const START_CHECK_MS = 1_000;
 const CHECKS_BEFORE_EVENT = 30;
+/** Retries before an unavailable holder counts as a failure: about half a minute, in which an agent can restart. */
+const HOLDER_RETRIES = 5;
 /** Maximum number of snapshots listed in a volume's annotation. Unlisted snapshots remain in the repository. */
 const MAX_LISTED = 200;
 /** Concurrent backups of groups. Each runs one restic, and no project can occupy them all. */
@@ -294,11 +296,17 @@ export class VolumeBackups {
     const { name } = volume.metadata;
     const isNews = isRequested(volume) || Math.floor(at / EVENT_MS) > (snapshotsOf(volume)[0]?.at ?? 0) / EVENT_MS;
     // The snapshot is recorded even if the listing fails or lacks it. Otherwise the backup would be repeated.
-    const listed = await store.list(volume).catch((err: unknown) => {
-      log.warn("failed to list snapshots", { volume: name, err });
-      return snapshotsOf(volume);
-    });
-    await this.report(volume, [saved, ...listed.filter((other) => other.id !== id)], problem);
+    // The snapshots of a destination that cannot be read stay listed.
+    let earlier: readonly VolumeSnapshot[] = [];
+    const keepEarlier = (err: unknown): [] => {
+      log.warn("failed to list all snapshots", { volume: name, err });
+      earlier = snapshotsOf(volume);
+      return [];
+    };
+    const listed = await store.list(volume, keepEarlier).catch(keepEarlier);
+    const others = new Map([...earlier, ...listed].map((one) => [one.id, one]));
+    others.delete(id);
+    await this.report(volume, [saved, ...[...others.values()].toSorted((a, b) => b.at - a.at)], problem);
     log.info("volume backed up", { volume: name, snapshot: id, pausedMs: Math.ceil(pausedMs) });
     const scope = isDriverVolume(volume) && isMultiNode(volume.spec.accessModes) ? ` on ${node} only` : "";
     const message = `saved the volume to ${places.join(" and ")}, with a pause of ${Math.ceil(pausedMs)} ms${scope}: snapshot ${id}`;
@@ -325,9 +333,9 @@ export class VolumeBackups {
     // A request that has arrived during the attempt has no backoff.
     if (!isRequested(latest) || detailsOf(latest).action === detailsOf(volume).action)
       this.retries.set(name, { failures, notBefore: clock.monotonic() + (isEarly ? START_CHECK_MS : backoff) });
-    if (isEarly) return;
-    log.warn("failed to back up volume", { volume: name, err: error });
     const reason = reasonOf(error);
+    if (isEarly || (reason === "HolderUnavailable" && failures <= HOLDER_RETRIES)) return;
+    log.warn("failed to back up volume", { volume: name, err: error });
     const eventReason = reason === "BackupsDisabled" ? reason : "VolumeBackupFailed";
     events.warning(claimOf(volume), eventReason, error.message, detailsOf(volume));
     const failure = error.message.slice(0, MAX_FAILURE_LENGTH);

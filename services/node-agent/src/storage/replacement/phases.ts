@@ -152,8 +152,9 @@ export class Phase {
     if (source === "kept") return { message: `returned to the earlier data on node ${node}` };
     if (source !== "snapshot") return { message: `${source === "move" ? "moved" : "imported"} to node ${node}` };
     const lists = [];
-    for (const volume of this.volumes) lists.push(await store.list(volume));
-    const snapshots = selectSnapshots(this.volumes, lists, this.replacement, clock.now());
+    const problems: TriremeError[] = [];
+    for (const volume of this.volumes) lists.push(await store.list(volume, (error) => problems.push(error)));
+    const snapshots = selectSnapshots(this.volumes, lists, this.replacement, clock.now(), problems[0]);
     const ids = snapshots.map((one) => one.id).join(", ");
     return { snapshots, message: `restored snapshot ${ids} of ${formatTime(snapshots[0]!.at)} on node ${node}` };
   }

@@ -1,8 +1,9 @@
 import { HOSTNAME_LABEL, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
-import { errorFrom, reasonOf, sleep } from "@trireme/base";
+import { type TriremeError, errorFrom, reasonOf, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import {
+  OUTAGE_MS,
   type PhaseReport,
   REPLACEMENT_REPORT,
   type Replacement,
@@ -22,10 +23,8 @@ import { entriesOf, find } from "./workspace.ts";
 
 const SWEEP_MS = 5000;
 const RETRY_MS = 250;
-/** How long a phase is retried while pods end, or while the servers have not yet authorized this node for the volume. */
-const RETRY_FOR_MS = 30_000;
-/** How long a switch is retried. Giving up leaves the volume blocked. */
-const SWITCH_RETRY_FOR_MS = 600_000;
+/** Each attempt to reach a holder may start restic. */
+const HOLDER_RETRY_MS = 3000;
 /** Concurrent transfers whose pods are still running. Each takes the memory of one restic. */
 const MAX_TRANSFERS = { total: 3, perGroup: 2 };
 const MAX_MESSAGE = 1000;
@@ -45,7 +44,18 @@ interface Job {
   readonly abort: AbortController;
 }
 
+const isTransfer = (phase: Replacement["phase"]): boolean => phase === "Sending" || phase === "Preparing";
 const keyOf = (of: Replacement | undefined): string => `${of?.volumes[0]} ${of?.id} ${of?.phase}`;
+
+/** Returns how long a phase is retried after its first failure. Pure. */
+export function retryMsOf(phase: Replacement["phase"], error: TriremeError): number {
+  // Giving up a switch leaves the volume blocked.
+  if (phase === "Switching") return error.code === "NotFound" ? 0 : 600_000;
+  // A transfer outlasts a reboot of the holder, but only while the pods run.
+  if (reasonOf(error) === "HolderUnavailable") return isTransfer(phase) ? OUTAGE_MS : 30_000;
+  // Pods are ending, the servers have not yet authorized this node for the volume, or no server is reachable.
+  return ["Conflict", "Forbidden"].includes(error.code) || reasonOf(error) === "ServerUnreachable" ? 30_000 : 0;
+}
 
 /** Runs the phases that the controller assigns to this node, and cleans up after them. A volume has one job at a time. */
 export class Replacer {
@@ -122,7 +132,7 @@ export class Replacer {
     const { clock, isSaving, log } = this.options;
     const { id, phase, volumes } = replacement;
     while (volumes.some(isSaving) && !signal.aborted) await sleep(RETRY_MS);
-    const deadline = clock.monotonic() + (phase === "Switching" ? SWITCH_RETRY_FOR_MS : RETRY_FOR_MS);
+    let failedAt: number | undefined;
     const namespace = members[0]?.spec.claimRef?.namespace ?? "";
     const run = (): ReturnType<Phase["run"]> => {
       signal.throwIfAborted();
@@ -130,20 +140,18 @@ export class Replacer {
     };
     for (;;) {
       try {
-        const isTransfer = phase === "Sending" || phase === "Preparing";
-        const result = await (isTransfer ? this.transfers.run(namespace, run, signal) : run());
+        const result = await (isTransfer(phase) ? this.transfers.run(namespace, run, signal) : run());
         log.info("replacement phase completed", { volume: volumes[0], id, phase });
         return { ...result, id, phase };
       } catch (thrown) {
         const err = errorFrom(thrown);
-        const isTransient =
-          phase === "Switching" ? err.code !== "NotFound" : ["Conflict", "Forbidden"].includes(err.code);
-        if (!isTransient || signal.aborted || clock.monotonic() > deadline) {
+        failedAt ??= clock.monotonic();
+        if (signal.aborted || clock.monotonic() - failedAt >= retryMsOf(phase, err)) {
           log.warn("replacement phase failed", { volume: volumes[0], id, phase, err });
           return { id, phase, hasFailed: true, message: err.message.slice(0, MAX_MESSAGE), reason: reasonOf(err) };
         }
+        await sleep(reasonOf(err) === "HolderUnavailable" ? HOLDER_RETRY_MS : RETRY_MS);
       }
-      await sleep(RETRY_MS);
     }
   }
 

@@ -1,5 +1,5 @@
 import { type PersistentVolume, formatTime, parseTime } from "@trireme/api";
-import { type ErrorReason, TriremeError } from "@trireme/base";
+import { type ErrorReason, TriremeError, reasonOf } from "@trireme/base";
 import {
   RESTORE_SOURCE,
   type Replacement,
@@ -17,19 +17,25 @@ const option = ({ id, at }: VolumeSnapshot): string => `--snapshot ${id} (${form
 
 /**
  * Returns the snapshot that restores each volume, from the readable ones in `lists`. Pure. Throws Invalid if there is
- * no set, or if the request names none and the newest may not be the intended one.
+ * no set, or if the request names none and the newest may not be the intended one. `unread` is the error of a
+ * destination that the lists lack. It replaces the claim that a snapshot does not exist.
  */
 export function selectSnapshots(
   volumes: readonly PersistentVolume[],
   lists: readonly (readonly VolumeSnapshot[])[],
   { node, ref }: Pick<Replacement, "node" | "ref">,
   now: number,
+  unread?: TriremeError,
 ): VolumeSnapshot[] {
   const [volume, listed] = [volumes[0]!, lists[0]!];
   const snapshots = snapshotSet(lists, ref);
   if (snapshots === undefined) {
     const which = ref === undefined ? "" : ` "${ref}"`;
     const subject = volumes.map(({ spec }) => spec.claimRef?.name).join(", ");
+    if (unread)
+      throw new TriremeError(unread.code, `cannot read all backups of ${subject}: ${unread.message}`, {
+        reason: reasonOf(unread),
+      });
     if (lists.length > 1) throw invalid(`${subject} have no snapshot${which} of one instant`, "NoCommonSnapshot");
     throw invalid(
       `${subject} has no snapshot${which}${listed.length === 0 ? `. ${grantAdvice(volume)}` : ""}`,
@@ -44,7 +50,7 @@ export function selectSnapshots(
   if (newest !== undefined && newest.at > chosen.at)
     throw invalid(
       `the newest snapshot ${newest.id} cannot be read: start the node that holds it, or ${advice}`,
-      "NoSnapshot",
+      reasonOf(unread) === "HolderUnavailable" ? "HolderUnavailable" : "NoSnapshot",
     );
   const [past] = pastSnapshots(listed, now);
   if (past !== undefined && past.at < chosen.at)

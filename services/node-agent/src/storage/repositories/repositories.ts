@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
-import { PERSISTENTVOLUMECLAIMS, internalIpv4, isNodeReady } from "@trireme/api";
+import { type Node, PERSISTENTVOLUMECLAIMS, internalIpv4, isNodeReady } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import { errorFromResponse } from "@trireme/client";
 import { type ClusterSettings, type FindNamespace, REPOSITORY_PASSWORD_PATH, ownersOnNode } from "@trireme/extensions";
@@ -9,6 +9,7 @@ import { checkAgent } from "@trireme/pki";
 import type { Logger, ServingTls } from "@trireme/telemetry";
 import type { ClusterConnection } from "../../cluster/cluster-connection.ts";
 import { ApiConfigSource } from "../../cluster/config-source.ts";
+import type { LiveConfig } from "../../cluster/live-config.ts";
 import { callerOf } from "../../cluster/peer-identity.ts";
 import { HeldRepositories } from "./held-repositories.ts";
 import { SnapshotStore } from "./snapshot-store.ts";
@@ -18,7 +19,7 @@ interface RepositoriesOptions {
   readonly dir: string;
   readonly cluster: ClusterConnection;
   readonly tls: ServingTls;
-  readonly settings: () => ClusterSettings;
+  readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "synced">;
   readonly hasRoom: (bytes: number) => Promise<boolean>;
   readonly clock: Clock;
   readonly log: Logger;
@@ -41,17 +42,22 @@ export function createRepositories(options: RepositoriesOptions): Repositories {
       return node === undefined ? "server" : ownersOnNode(node, informers.volumes.list(), namespace);
     },
   });
+  // The status of this node is out of date after its own reboot.
+  const isReady = (node: Node): boolean => node.metadata.name === options.node || isNodeReady(node);
   const store = new SnapshotStore({
     ...options,
     namespace,
+    settings: () => options.settings.current,
+    synced: () => Promise.all([options.settings.synced, informers.nodes.synced, informers.namespaces.synced]),
     config: new ApiConfigSource(client),
     cacheDir: join(options.dir, "restic"),
     holders: () =>
       informers.nodes.list().flatMap((node) => {
         const [{ name }, host, { ca, cert, key }] = [node.metadata, internalIpv4(node), options.tls];
-        if (host === undefined || !isNodeReady(node)) return [];
+        if (host === undefined || !isReady(node)) return [];
         return new Holder(name, { host, ca, cert, key, checkServerIdentity: (...peer) => checkAgent(name, ...peer) });
       }),
+    unready: () => informers.nodes.list().flatMap((node) => (isReady(node) ? [] : node.metadata.name)),
     async passwordOf(path) {
       const { body, status } = await client.raw("GET", `${REPOSITORY_PASSWORD_PATH}?path=${path}`);
       if (status !== 200) throw errorFromResponse(status, body);

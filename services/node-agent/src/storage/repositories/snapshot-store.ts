@@ -47,6 +47,10 @@ export interface SnapshotStoreOptions {
   readonly namespace: FindNamespace;
   /** Returns the ready nodes, including this one. */
   readonly holders: () => readonly Holder[];
+  /** Returns the names of the other nodes. Their backups are unknown, not absent. */
+  readonly unready: () => readonly string[];
+  /** Resolves once the settings and the nodes have been read. Before that, no destination would have a snapshot. */
+  readonly synced: () => Promise<unknown>;
   readonly passwordOf: (path: string) => Promise<string>;
   /** Reports a repository that cannot be read, while another one can. */
   readonly warn: (volume: PersistentVolume, message: string) => void;
@@ -124,6 +128,7 @@ export class SnapshotStore {
   /** Uploads to each destination. Throws if none has the snapshot. */
   async save(volume: PersistentVolume, source: SnapshotSource, options: SaveOptions): Promise<SavedSnapshot> {
     const { at, bytes, isDraft, isScheduled, signal } = options;
+    await this.options.synced();
     const { "backup.peers": peers, "backup.repository": root } = this.options.settings();
     const owner = this.ownerOf(volume);
     const tags = [TAGS.project + owner.project, TAGS.bytes + bytes, ...(isScheduled ? [TAGS.scheduled] : [])];
@@ -164,14 +169,19 @@ export class SnapshotStore {
     return { ...draft, ...failures.resultOf(published) };
   }
 
-  /** Returns the snapshots that the volume's project may restore, newest first. */
-  async list(volume: PersistentVolume): Promise<readonly VolumeSnapshot[]> {
+  /**
+   * Returns the snapshots that the volume's project may restore, newest first. Throws if there is none and a
+   * destination cannot be read. Otherwise `onPartial` receives that error.
+   */
+  async list(volume: PersistentVolume, onPartial?: (error: TriremeError) => void): Promise<readonly VolumeSnapshot[]> {
+    await this.options.synced();
     const search = { owner: this.ownerOf(volume), signal: undefined, failures: new Failures() };
     const onPeers = await this.findOnPeers(search);
     if (onPeers.length === 0) this.hung = undefined;
     const copies = [...onPeers, ...(await this.findOffSite(search))].filter(isComplete);
     if (search.failures.all.length > 0) {
       if (copies.length === 0) throw search.failures.error();
+      onPartial?.(search.failures.error());
       this.options.warn(volume, `some backups may not be listed: ${search.failures.error().message}`);
     }
     const snapshots = [...Map.groupBy(copies, idOf)].map(([id, all]) => {
@@ -183,7 +193,7 @@ export class SnapshotStore {
     return snapshots.toSorted((a, b) => b.at - a.at);
   }
 
-  /** Fills the new folder `target` and verifies it. Throws NotFound for an id that `list` lacks. */
+  /** Fills the new folder `target` and verifies it. Throws NotFound only if all destinations were read. */
   async restore(
     volume: PersistentVolume,
     id: string,
@@ -191,6 +201,7 @@ export class SnapshotStore {
     signal?: AbortSignal,
     { base, isDraft }: RestoreOptions = {},
   ): Promise<void> {
+    await this.options.synced();
     const failures = new Failures(signal);
     const search = { owner: this.ownerOf(volume), signal, failures };
     this.hung = undefined;
@@ -245,8 +256,11 @@ export class SnapshotStore {
       if (saved !== undefined) return saved;
     }
     const isAlone = others.length === 0;
+    const reason = this.options.unready().length > 0 ? "HolderUnavailable" : undefined;
     failures.all.push(
-      isAlone ? new TriremeError("ServiceUnavailable", "no other node is ready to hold a copy") : refusals.error(),
+      isAlone
+        ? new TriremeError("ServiceUnavailable", "no other node is ready to hold a copy", { reason })
+        : refusals.error(),
     );
     return undefined;
   }
@@ -255,6 +269,10 @@ export class SnapshotStore {
   private async findOnPeers({ owner, signal, failures }: Search): Promise<Copy[]> {
     if (this.options.settings()["backup.peers"] !== "on") return [];
     const calls = new Semaphore(MAX_CALLS);
+    for (const node of this.options.unready()) {
+      const message = `node ${node} is not ready, and may hold backups`;
+      failures.all.push(new TriremeError("ServiceUnavailable", message, { reason: "HolderUnavailable" }));
+    }
     const find = async (holder: Holder, place: string): Promise<(Copy & HeldSnapshot)[]> => {
       const copies: (Copy & HeldSnapshot)[][] = [];
       const all = await Promise.all(claimsOf(owner).map((claim) => holder.repositories(claim)));
@@ -351,10 +369,12 @@ class Failures {
     };
   }
 
+  /** The reason is HolderUnavailable only if no destination has another, since callers then wait. */
   error(): TriremeError {
+    const reasons = this.all.flatMap((one) => reasonOf(one) ?? []);
     return new TriremeError("ServiceUnavailable", this.all.map(({ message }) => message).join("; "), {
       cause: this.all[0],
-      reason: this.all.map(reasonOf).find(Boolean),
+      reason: reasons.find((one) => one !== "HolderUnavailable") ?? reasons[0],
     });
   }
 }
