@@ -1,6 +1,7 @@
 Temporary files, locks and markers of its own:
   - libs/machine/src/processes/{containerd-drop-ins,process-id}.ts
   - libs/machine/src/{cgroups,holder,unchanged-files}.ts
+  - libs/system/src/state-file.ts
   - libs/telemetry/src/profiling.ts
   - libs/testkit/src/*.ts
   - services/cli/src/cluster/{actions,release,ssh}.ts
@@ -22,7 +23,7 @@ Configuration, caches and credentials that are generated again:
   - services/cli/src/{commands/develop/release,machine/install,machine/prepare,setup/build,setup/install}.ts
   - services/cli/src/uninstall/{machine,network}.ts
   - services/node-agent/src/pods/{images/registry-config,manifest-store}.ts
-  - services/node-agent/src/storage/volumes/atomic-files.ts
+  - services/node-agent/src/{runtime/runtime-repair,storage/volumes/atomic-files}.ts
   - services/node-agent/src/traffic/**/*.ts
 
 Logs, events and histories, which expire by design:

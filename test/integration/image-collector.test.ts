@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { ManualClock } from "@trireme/base";
 import { createCri } from "@trireme/cri";
 import { ImageCollector, PullRecords } from "@trireme/node-agent";
+import { StateFile } from "@trireme/system";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type NodeHost, createNodeHost, smallImage } from "./node-host.ts";
@@ -37,14 +38,14 @@ describe("image garbage collection", () => {
   });
 
   it("removes unused images that the registry has, least recently used first", async () => {
-    const records = new PullRecords(`${host.dir}/pulls.json`, clock, silentLogger);
+    const records = new PullRecords(new StateFile(`${host.dir}/pulls.json`), clock, silentLogger);
     const pulled: string[] = [];
     for (const path of ["old:1", "used:1", "new:1", "last:1"]) {
       await load(`local.test/${path}`);
       const name = await registry.push(host.ctr, `local.test/${path}`, path);
       host.ctr("images", "rm", `local.test/${path}`);
       const id = await cri.pullImage(name, registry.credentials);
-      records.succeeded(name, id, SECRET);
+      await records.succeeded(name, id, SECRET);
       clock.advance(1000);
       pulled.push(name);
     }

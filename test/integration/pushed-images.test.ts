@@ -69,6 +69,7 @@ describe("pushed images", () => {
       file: `${host.dir}/pushed.json`,
       clock,
       log,
+      syncBlobs: async () => undefined,
       hasDiskPressure: () => false,
     });
     images.start();

@@ -8,7 +8,7 @@ const OTHER_NAMES = [
   /^trireme\.dev\/(?:ingress|local-path|revision\.v1|serves)$|^trireme\.io\/Announced$/, // values of fields
   /^trireme\.dev\/(?:server|servers|sessions)$/, // in audit events, kubeconfigs and tokens
   /^trireme\.io\/(?:certificate-authority|client-certificate|host-id)$/, // extras of users
-  /^trireme\.io\/(?:crash-step|diff-id|image|project|pushed|root-id)$/, // in containerd
+  /^trireme\.io\/(?:crash-step|diff-id|image|project|pushed|synced|root-id)$/, // in containerd
 ];
 
 /** A name, or a prefix with its own subdomain, or a name that a template computes. */

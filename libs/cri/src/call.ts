@@ -1,5 +1,5 @@
 import { Metadata, status as grpcStatus } from "@grpc/grpc-js";
-import type { CallOptions, ClientUnaryCall, ServiceError } from "@grpc/grpc-js";
+import type { CallOptions, ClientReadableStream, ClientUnaryCall, ServiceError } from "@grpc/grpc-js";
 import { TriremeError } from "@trireme/base";
 import type { ErrorCode } from "@trireme/base";
 
@@ -25,6 +25,17 @@ const CODES: Readonly<Record<number, ErrorCode>> = {
 /** Converts a gRPC error. Keeps the runtime's message, which contains the cause. */
 export function fromServiceError(error: ServiceError): TriremeError {
   return new TriremeError(CODES[error.code] ?? "InternalError", error.details || error.message, { cause: error });
+}
+
+/** Yields the responses of a streaming call, and throws a TriremeError if it fails. */
+export async function* readStream<A>(stream: ClientReadableStream<A>): AsyncGenerator<A> {
+  try {
+    yield* stream as AsyncIterable<A>;
+  } catch (thrown) {
+    throw fromServiceError(thrown as ServiceError);
+  } finally {
+    stream.cancel();
+  }
 }
 
 /** Timeout for read-only calls (list, status). */

@@ -9,7 +9,7 @@ import {
 import { ImagesClient } from "@trireme/proto/containerd/services/images/v1/images";
 import { LeasesClient } from "@trireme/proto/containerd/services/leases/v1/leases";
 import type { Descriptor } from "@trireme/proto/containerd/types/descriptor";
-import { READ_TIMEOUT_MS, createCall, fromServiceError, metadataOf, methodsOf } from "./call.ts";
+import { READ_TIMEOUT_MS, createCall, fromServiceError, metadataOf, methodsOf, readStream } from "./call.ts";
 
 /** Lease duration. Once it expires, containerd deletes any content left by an abandoned transfer. */
 const LEASE_MS = 24 * 60 * 60 * 1000;
@@ -57,13 +57,19 @@ export class ContentStore {
   /** Reads a blob from an offset. */
   async *read(digest: string, offset = 0): AsyncGenerator<Buffer> {
     const stream = this.content.read({ digest, offset: BigInt(offset), size: 0n }, metadataOf());
-    try {
-      for await (const { data } of stream as AsyncIterable<{ readonly data: Buffer }>) yield data;
-    } catch (thrown) {
-      throw fromServiceError(thrown as ServiceError);
-    } finally {
-      stream.cancel();
-    }
+    for await (const { data } of readStream(stream)) yield data;
+  }
+
+  /** Returns the records of all blobs. */
+  async list(): Promise<{ readonly digest: string; readonly labels: Readonly<Record<string, string>> }[]> {
+    const blobs = [];
+    for await (const { info } of readStream(this.content.list({ filters: [] }, metadataOf()))) blobs.push(...info);
+    return blobs;
+  }
+
+  /** Removes a blob. Idempotent. */
+  async remove(digest: string): Promise<void> {
+    await ignoreNotFound(this.call("delete", READ_TIMEOUT_MS, methodsOf(this.content)("delete"), { digest }));
   }
 
   /**
@@ -96,6 +102,13 @@ export class ContentStore {
     await ignoreNotFound(this.call("delete", READ_TIMEOUT_MS, methodsOf(this.leases)("delete"), { id, sync: false }));
   }
 
+  /** Deletes the files of removed blobs and snapshots now. containerd offers this only with the deletion of something. */
+  async collectGarbage(): Promise<void> {
+    const id = "collect-garbage";
+    await this.createLease(id);
+    await this.call("delete", READ_TIMEOUT_MS, methodsOf(this.leases)("delete"), { id, sync: true });
+  }
+
   /** Returns the named image's manifest descriptor, or undefined if there is no such image. */
   async manifestOf(name: string): Promise<Descriptor | undefined> {
     return (await ignoreNotFound(this.call("get", READ_TIMEOUT_MS, methodsOf(this.images)("get"), { name })))?.image
@@ -104,9 +117,13 @@ export class ContentStore {
 
   /** Returns the names of the images that have the given label. */
   async namesWith(label: string): Promise<readonly string[]> {
-    const filters = [`labels.${JSON.stringify(label)}`];
+    return (await this.listImages([`labels.${JSON.stringify(label)}`])).map(({ name }) => name);
+  }
+
+  /** Returns each name of an image with the digest of its manifest. */
+  async listImages(filters: string[] = []): Promise<{ readonly name: string; readonly digest: string }[]> {
     const { images } = await this.call("list", READ_TIMEOUT_MS, methodsOf(this.images)("list"), { filters });
-    return images.map(({ name }) => name);
+    return images.map(({ name, target }) => ({ name, digest: target?.digest ?? "" }));
   }
 
   /** Points an image name at a manifest and replaces its labels. The image appears in CRI shortly afterwards. */

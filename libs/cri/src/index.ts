@@ -27,3 +27,4 @@ export {
   Protocol,
   SecurityProfile_ProfileType,
 } from "@trireme/proto/runtime/v1/api";
+export { type Snapshot, SnapshotStore } from "./snapshot-store.ts";

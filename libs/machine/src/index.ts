@@ -74,7 +74,7 @@ export {
   unmountKubeletDir,
 } from "./mounts/kubelet-dir.ts";
 export { mountPoints, mountsBelow, unmountBelow } from "./mounts/unmount.ts";
-export { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
+export { CNI_RESULTS, blobFolderOf, containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 export { restartOutdated, runsCurrentSpecs, stopProcesses } from "./processes/outdated.ts";
 export {
   commandOf,

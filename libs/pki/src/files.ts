@@ -1,6 +1,6 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { replaceFileSync } from "@trireme/system";
+import { dirname, join, resolve } from "node:path";
+import { replaceFileSync, syncDirectorySync } from "@trireme/system";
 import { type Ca, type KeyPair, caFromPem } from "./ca.ts";
 
 /** Writes a file atomically with mode 0600. A file of root gets the owner of its directory, which must read it. */
@@ -15,9 +15,11 @@ export function writeChanged(path: string, content: string): void {
   if (!existsSync(path) || readFileSync(path, "utf8") !== content) writePrivateFile(path, content);
 }
 
-/** Creates a directory and its parents with mode 0700. */
+/** Creates a directory and its parents with mode 0700, and syncs their names. */
 export function mkdirPrivate(path: string): void {
-  mkdirSync(path, { recursive: true, mode: 0o700 });
+  const first = mkdirSync(resolve(path), { recursive: true, mode: 0o700 });
+  for (let made = resolve(path); first && made.startsWith(first); made = dirname(made))
+    syncDirectorySync(dirname(made));
   chmodSync(path, 0o700);
 }
 

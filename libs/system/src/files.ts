@@ -75,7 +75,8 @@ export async function syncDirectory(dir: string): Promise<void> {
   await ignoring("EINVAL", handle.sync()).finally(() => handle.close());
 }
 
-function syncDirectorySync(dir: string): void {
+/** Like {@link syncDirectory}, but blocks the thread. */
+export function syncDirectorySync(dir: string): void {
   const descriptor = fs.openSync(dir, "r");
   try {
     ignoringSync("EINVAL", () => fs.fsyncSync(descriptor));

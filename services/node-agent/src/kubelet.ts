@@ -9,6 +9,7 @@ import { type Cri, watchRuntimeEvents } from "@trireme/cri";
 import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { findKubeletDir } from "@trireme/machine";
+import { StateFile } from "@trireme/system";
 import type { AgentConfig } from "./config.ts";
 import type { Drainer } from "./traffic/drain/drainer.ts";
 import { EvictionManager, type EvictionManagerOptions } from "./node/eviction/eviction-manager.ts";
@@ -38,6 +39,7 @@ import { PodHost } from "./runtime/pod-host.ts";
 import { PodPauses } from "./runtime/pod-pauses.ts";
 import { PodSet } from "./pods/pod-set.ts";
 import { RuntimeIndex } from "./runtime/runtime-index.ts";
+import { RuntimeRepair } from "./runtime/runtime-repair.ts";
 import { sandboxSeccompFile } from "./runtime/sandbox-seccomp.ts";
 import { UserNamespaces } from "./runtime/user-namespaces.ts";
 import { Prober } from "./pods/probes/prober.ts";
@@ -132,6 +134,7 @@ export class Kubelet {
   private readonly logFiles: LogFiles;
   private readonly rotation: LogRotation;
   private readonly shutdown: NodeShutdown;
+  private readonly repair: RuntimeRepair;
   private readonly logRoot: string;
   private unwatch: (() => void) | undefined;
 
@@ -161,7 +164,7 @@ export class Kubelet {
       log,
     });
     this.cgroups = new PodCgroups(cgroupParent, () => this.settings.current["pods.pids-limit"]);
-    this.pullRecords = new PullRecords(join(dir, "image-pulls.json"), clock, log);
+    this.pullRecords = new PullRecords(new StateFile(join(dir, "image-pulls.json")), clock, log);
     this.puller = new ImagePuller({
       ...options,
       secrets: api.secrets,
@@ -187,10 +190,11 @@ export class Kubelet {
     });
     this.live = new LiveFiles({ watcher: api.watcher, volumes: this.volumes, host: this.host, clock, log });
     this.index = new RuntimeIndex(cri, this.volumes);
+    this.repair = new RuntimeRepair({ ...options, ...config });
     this.pauses = new PodPauses(cgroupParent);
     this.prober = new Prober({ cri, events, clock, pauses: this.pauses });
     const { host, settings } = this;
-    const archive = new PodArchive({ dir: join(dir, "records/pods"), node: name, host, settings, clock, log });
+    const archive = new PodArchive({ ...options, dir: join(dir, "records/pods"), node: name, host, settings });
     this.archive = archive;
     this.logFiles = new LogFiles({ host, archive, linkRoot: join(dir, "containers"), log });
     this.rotation = new LogRotation({ cri, index: this.index, files: this.logFiles, clock, log });
@@ -271,6 +275,7 @@ export class Kubelet {
       onEvent: (event) => this.pods.onEvent(event),
       onGap: () => this.pods.relist(),
     });
+    await this.repair.start();
     await this.pods.start();
     // These components need the node's complete pod list, so they cannot start earlier.
     this.collector.start();
@@ -286,6 +291,7 @@ export class Kubelet {
   /** Stops the kubelet and leaves pods running. */
   stop(): void {
     this.unwatch?.();
+    this.repair.stop();
     this.rotation.stop();
     this.archive.stop();
     this.collector.stop();

@@ -2,7 +2,8 @@
  * firewalld locks its table against other processes, and its rules cannot match marks. It gets two policies in its
  * permanent configuration instead, which also survive its reloads. It accepts translated connections by itself.
  */
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
+import { replaceFileSync } from "@trireme/system";
 import { POD_BRIDGE } from "../machine.ts";
 import { runTool, tryTool } from "../tool.ts";
 import { type ClusterTraffic, OPEN_PORTS } from "./marks.ts";
@@ -51,7 +52,7 @@ function xml(root: string, attributes: string, lines: readonly string[]): string
 /** Returns whether the file was written. */
 function writeIfChanged(path: string, text: string): boolean {
   if (existsSync(path) && readFileSync(path, "utf8") === text) return false;
-  writeFileSync(path, text);
+  replaceFileSync(path, text, { mode: 0o644 });
   return true;
 }
 

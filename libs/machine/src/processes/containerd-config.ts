@@ -7,6 +7,14 @@ import { USERNS_HANDLER, usernsRuntimeOf } from "./userns-runtime.ts";
 /** The pod sandbox image, built by deploy/images. */
 export const PAUSE_IMAGE = "trireme.local/pause:1";
 
+/** The CNI library of each runtime on the machine caches its results here. */
+export const CNI_RESULTS = "/var/lib/cni/results";
+
+/** Returns the folder of a node's blobs. containerd creates it with the first one. It syncs a blob, but not the folder. */
+export function blobFolderOf({ dir }: Pick<Machine, "dir">): string {
+  return `${dir}/containerd/root/io.containerd.content.v1.content/blobs/sha256`;
+}
+
 /**
  * The plugins that a node does not use, under their ids in all versions; containerd ignores an id that it lacks. It has
  * no allow-list, so test/integration/containerd.test.ts compares the remaining plugins with one.

@@ -35,10 +35,14 @@ export function commandOf(pid: number): string[] {
   }
 }
 
-/** Reads a pid file; undefined if it does not exist or is incomplete. */
+/** Start times count from the boot, and two boots can start different processes with the same pid at the same time. */
+const bootId = (): string => readFileSync("/proc/sys/kernel/random/boot_id", "latin1").slice(0, 8);
+
+/** Reads a pid file; undefined if it does not exist, is incomplete, or is from an earlier boot. */
 export function readPidFile(path: string): ProcessId | undefined {
   try {
-    const parsed = JSON.parse(readFileSync(path, "utf8")) as Partial<ProcessId>;
+    const parsed = JSON.parse(readFileSync(path, "utf8")) as Partial<ProcessId> & { boot?: string };
+    if (parsed.boot !== undefined && parsed.boot !== bootId()) return undefined;
     if (typeof parsed.pid !== "number" || typeof parsed.startTime !== "string") return undefined;
     return { pid: parsed.pid, startTime: parsed.startTime };
   } catch {
@@ -63,7 +67,7 @@ const PID_FILE_BYTES = 64;
 
 /** Writes a pid file atomically. On a full disk, it overwrites the previous file, which needs no new block. */
 export function writePidFile(path: string, id: ProcessId): void {
-  const text = `${JSON.stringify(id).padEnd(PID_FILE_BYTES - 1)}\n`;
+  const text = `${JSON.stringify({ ...id, boot: bootId() }).padEnd(PID_FILE_BYTES - 1)}\n`;
   try {
     // No process outlives a power failure.
     replaceFileSync(path, text, { sync: "none" });

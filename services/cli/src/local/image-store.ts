@@ -6,7 +6,7 @@ import { dirname } from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { containerdConfig, findRuntime } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
-import { runProgram, startProgram } from "@trireme/system";
+import { runProgram, startProgram, syncDirectory } from "@trireme/system";
 import { builtinImages, loadImages } from "../machine/images.ts";
 import type { Progress } from "../progress.ts";
 import type { HostPlan } from "./cluster-plan.ts";
@@ -63,7 +63,9 @@ async function copyAtomically(from: string, to: string): Promise<void> {
   mkdirSync(dirname(to), { recursive: true });
   try {
     await runProgram(["cp", "--archive", "--no-target-directory", from, temporary]);
+    await runProgram(["find", temporary, "!", "-type", "l", "-exec", "sync", "{}", "+"]);
     if (!existsSync(to)) renameSync(temporary, to);
+    await syncDirectory(dirname(to));
   } finally {
     rmSync(temporary, { recursive: true, force: true });
   }

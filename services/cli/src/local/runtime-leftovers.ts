@@ -4,10 +4,9 @@ import { readFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { basename } from "node:path";
 import { ignoring, sleep } from "@trireme/base";
-import { commandOf } from "@trireme/machine";
+import { CNI_RESULTS, commandOf } from "@trireme/machine";
 
 const SHIM_SOCKETS = "/run/containerd/s";
-const CNI_RESULTS = "/var/lib/cni/results";
 
 /** A starting shim refuses connections between bind and listen, so a socket must refuse twice, this far apart. */
 const LISTEN_MS = 50;

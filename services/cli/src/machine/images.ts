@@ -1,8 +1,8 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pollUntil } from "@trireme/base";
-import { type Machine, criSocketOf } from "@trireme/machine";
-import { runProgram, tryProgram } from "@trireme/system";
+import { type Machine, blobFolderOf, criSocketOf } from "@trireme/machine";
+import { runProgram, syncDirectory, tryProgram } from "@trireme/system";
 import { repoRoot } from "./programs.ts";
 
 /** containerd usually starts in a few hundred milliseconds, but takes much longer on a busy machine. */
@@ -11,9 +11,6 @@ const POLL_MS = 50;
 
 /** The containerd namespace that holds CRI images. */
 const NAMESPACE = "k8s.io";
-
-/** containerd's content store, relative to a host's directory. It is created with the first image. */
-const BLOBS = "containerd/root/io.containerd.content.v1.content/blobs";
 
 /** An image archive, and the digest that containerd reports for each image name. */
 export interface ImageArchive {
@@ -43,12 +40,15 @@ export function builtinImages(): ImageArchive {
 /** Waits for a node's containerd, and loads an archive unless the node has all its images with the same digests. */
 export async function loadImages(host: Machine, { archive, digests }: ImageArchive): Promise<void> {
   const there = await listImages(host);
-  if ([...digests].some(([name, digest]) => there.get(name) !== digest)) await importImages(host, archive);
+  if ([...digests].every(([name, digest]) => there.get(name) === digest)) return;
+  // A starting agent discards unconfirmed layers, which would fail the import. The first container unpacks them.
+  await importImages(host, archive, ["--no-unpack"]);
 }
 
 /** Loads an image archive (OCI or docker) onto a node. */
-export async function importImages(host: Pick<Machine, "dir">, archive: string): Promise<void> {
-  await runProgram(["ctr", "-a", criSocketOf(host), "-n", NAMESPACE, "images", "import", archive]);
+export async function importImages(host: Pick<Machine, "dir">, archive: string, flags: string[] = []): Promise<void> {
+  await runProgram(["ctr", "-a", criSocketOf(host), "-n", NAMESPACE, "images", "import", ...flags, archive]);
+  await syncDirectory(blobFolderOf(host));
 }
 
 /** Returns the digests of the images on a node, by image name. */
@@ -57,7 +57,7 @@ async function listImages(host: Machine): Promise<ReadonlyMap<string, string>> {
   const list = async (): Promise<ReadonlyMap<string, string> | false> => {
     if (!existsSync(socket)) return false;
     // Skip running ctr on a new node, which has no images.
-    if (!existsSync(`${host.dir}/${BLOBS}`)) return new Map();
+    if (!existsSync(blobFolderOf(host))) return new Map();
     const { code, stdout } = await tryProgram(["ctr", "-a", socket, "-n", NAMESPACE, "images", "list"]);
     return code === 0 && parseImageList(stdout);
   };

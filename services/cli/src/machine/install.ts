@@ -1,9 +1,9 @@
-import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { TriremeError, pollUntil } from "@trireme/base";
 import { type Machine, readLivePid, stopProcesses, waitReady } from "@trireme/machine";
 import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
-import { runProgram, startProgram } from "@trireme/system";
+import { replaceFile, runProgram, startProgram } from "@trireme/system";
 import type { Progress } from "../progress.ts";
 import { repoRoot } from "./programs.ts";
 import { type Environment, environmentPath, readServiceEnvironment } from "../service-settings.ts";
@@ -123,7 +123,7 @@ export async function updateUnits(host: Machine): Promise<void> {
 async function writeUnits(host: Machine): Promise<void> {
   for (const [path, text] of unitsOf(host, repoRoot())) {
     mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, text);
+    await replaceFile(path, text, { mode: 0o644 });
   }
 }
 

@@ -51,7 +51,7 @@ for script in ${STAGING}/new/attributes-*; do . "$script"; done
 sync -f .`;
 
 /** Removes the staging folder, and keeps the time of the root folder. */
-export const FINISH = `time=$(stat -c %Y .); rm -rf ${STAGING}; touch -d "@$time" .`;
+export const FINISH = `time=$(stat -c %Y .); rm -rf ${STAGING}; touch -d "@$time" .; sync .`;
 
 const LINES_PER_SCRIPT = 1000;
 /** As in a new volume. Applies if the source has no entry for its root. */

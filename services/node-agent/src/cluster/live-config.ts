@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import type { ConfigMap } from "@trireme/api";
-import { writeIfChanged } from "@trireme/machine";
+import { StateFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import type { ConfigWatcher, WatchedConfig } from "./config-watch.ts";
 
@@ -40,16 +40,13 @@ export class LiveConfig<T> {
   }
 
   start(): void {
-    const { configMap, file, parse, watcher } = this.options;
+    const { configMap, file, log, parse, watcher } = this.options;
     const { name, namespace } = configMap;
+    const cache = new StateFile(file);
     this.watch = watcher.watch({ kind: "ConfigMap", name }, namespace, () => {
       const entries = [...(this.watch?.data ?? [])].map(([key, value]) => [key, Buffer.from(value).toString()]);
       const data = Object.fromEntries(entries) as Record<string, string>;
-      try {
-        writeIfChanged(file, JSON.stringify(data));
-      } catch (err) {
-        this.options.log.warn("failed to cache config", { file, err });
-      }
+      cache.save(JSON.stringify(data)).catch((err: unknown) => log.warn("failed to cache config", { file, err }));
       this.value = parse(data);
       for (const listener of this.listeners) listener();
       this.onSynced();

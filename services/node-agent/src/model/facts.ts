@@ -127,6 +127,8 @@ export interface PodFacts {
   readonly prepared: boolean;
   /** Whether the step `unmount` has succeeded. */
   readonly unmounted?: boolean;
+  /** Whether the step `release` has succeeded. */
+  readonly released?: boolean;
   /** Pull state by image name. */
   readonly images: Readonly<Record<string, ImageFact>>;
   /** Failed steps by container name. Pod-level failures use the empty key. */

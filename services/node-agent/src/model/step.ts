@@ -39,6 +39,8 @@ export type Step =
   | { readonly type: "removeSandbox"; readonly id: string }
   /** Unmount the NFS and CSI volumes of a pod that has ended, so that other nodes can use them. */
   | { readonly type: "unmount" }
+  /** Release the addresses, mounts and cgroup of a pod that has ended. Its files stay. */
+  | { readonly type: "release" }
   /** Free the disk space of an evicted pod. */
   | { readonly type: "discard" }
   | { readonly type: "end"; readonly end: EndFact }

@@ -171,6 +171,9 @@ function entriesOf(path: string): string[] {
 }
 
 function removeGroup(path: string): void {
+  // The runtime leaves the cgroups of containers whose shim was killed.
+  const entries = ignoringSync("ENOENT", () => readdirSync(path, { withFileTypes: true })) ?? [];
+  for (const entry of entries) if (entry.isDirectory()) removeGroup(join(path, entry.name));
   // A cgroup that still has processes is removed the next time the agent starts.
   ignoringSync(["ENOENT", "EBUSY", "ENOTEMPTY"], () => rmdirSync(path));
 }

@@ -33,12 +33,14 @@ const TOOLS = "/.compose/bin";
  *
  * A marker file identifies an interrupted copy. It is named after the container ($0), because services that share a
  * volume have different sources. A new version starts with the files that the service has added to the earlier ones.
+ * The files are synced before the marker is removed or the version appears, so a power cut only repeats the copy.
  */
 const SCRIPT = `PATH=${TOOLS}
 fill() {
   [ ! -d "$from" ] || busybox cp -af "$from/." "$1"
   case $from in /.compose/*) busybox find "$1" -type d -exec busybox chmod 777 {} + ;; esac
   if [ -n "$owner" ] && [ -O "$1" ]; then busybox chown -hR "$owner" "$1"; fi
+  busybox sync -f "$1"
 }
 while [ $# -gt 0 ]; do
   from=$1 to=$2 owner=$3 version=$4
@@ -60,9 +62,11 @@ while [ $# -gt 0 ]; do
   marker="$to/.$0"
   if [ ! -e "$marker" ] && busybox ls -A "$to" | busybox grep -qvxE 'lost[+]found|[.]populate-.*'; then continue; fi
   : > "$marker"
+  busybox sync "$to"
   [ ! -d "$to/lost+found" ] || busybox rmdir "$to/lost+found"
   fill "$to"
   busybox rm -f "$marker"
+  busybox sync "$to"
 done
 `;
 

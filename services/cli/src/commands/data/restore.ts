@@ -1,8 +1,9 @@
-import { existsSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, rmSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { type Machine, readHostFile, stopProcesses } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
+import { replaceFileSync } from "@trireme/system";
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
 import { serverAccess } from "../../access/server-access.ts";
@@ -106,7 +107,7 @@ async function restoreCluster(
       const plan = found ?? (await choosePlan({ cluster, ...shapeOf(backup.manifest) }));
       if (!isResumed) await progress.step("restore servers", () => restoreServers(plan, backup, findPrograms()));
       const server = plan.servers[0]!;
-      if (root !== undefined) writeFileSync(`${server.dir}/${UNFINISHED}`, "");
+      if (root !== undefined) replaceFileSync(`${server.dir}/${UNFINISHED}`, "");
       await up({ cluster }, progress);
       if (root !== undefined) await finish(adminAccess(plan), { root, server, hosts: plan.nodes });
       process.stdout.write(`cluster ${cluster} is restored ${sourceOf(backup.manifest)}\n`);
@@ -157,7 +158,7 @@ async function restoreState({ root, ...source }: Source, server: Machine, force:
     }
     mkdirPrivate(dir);
     // A store without a host file is not from this command, so a repetition must not delete it.
-    if (root !== undefined && !existsSync(`${dir}/store`)) writeFileSync(`${dir}/${UNFINISHED}`, "");
+    if (root !== undefined && !existsSync(`${dir}/store`)) replaceFileSync(`${dir}/${UNFINISHED}`, "");
     const withNode = server.withNode ?? existing?.withNode ?? (backup.manifest.facts["withNode"] === true || undefined);
     const { externalAddress, tlsSans } = existing ?? {};
     const host = { ...server, externalAddress, tlsSans, withNode };

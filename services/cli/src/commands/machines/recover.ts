@@ -1,4 +1,4 @@
-import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import {
   type Machine,
@@ -9,7 +9,7 @@ import {
   stopProcesses,
   waitReady,
 } from "@trireme/machine";
-import { runProgram } from "@trireme/system";
+import { replaceFileSync, runProgram } from "@trireme/system";
 import { Command } from "commander";
 import { describeRecovery, finishRecovery, isRecovered, recoverServer, serversIn } from "../../backup/recover.ts";
 import { newestServer, withStoreFiles } from "../../backup/store-files.ts";
@@ -106,7 +106,7 @@ async function recoverLocal(cluster: string, yes: boolean, progress: Progress): 
       });
     }
     await recover(host, yes, progress, () => {
-      writeFileSync(`${host.dir}/${IN_PROGRESS}`, "");
+      replaceFileSync(`${host.dir}/${IN_PROGRESS}`, "");
       return killHost(host);
     });
     prepareHosts(plan, programs);

@@ -136,7 +136,7 @@ describe("nextStep", () => {
     ],
     ["evicted: removes its containers", facts({ ...evicted, containers: [exited()] }), "removeSandbox s0"],
     ["evicted: removes its volumes", facts({ ...evicted, sandboxes: [] }), "discard"],
-    ["evicted, without files", facts({ ...evicted, sandboxes: [], prepared: false }), "wait"],
+    ["evicted, without files", facts({ ...evicted, sandboxes: [], prepared: false }), "release"],
     ["another image, running", facts({ containers: [container({ image: "img:0" })] }), "kill c-0 30s"],
     [
       "another image of a sidecar, running",
@@ -246,8 +246,9 @@ describe("nextStep", () => {
     [
       "terminated, without sandbox",
       facts({ ended: { phase: "Failed" }, sandboxes: [sandbox({ ready: false })] }),
-      "wait",
+      "release",
     ],
+    ["terminated and released", { ...facts({ ended: { phase: "Failed" }, sandboxes: [] }), released: true }, "wait"],
     [
       "liveness failed",
       facts({ containers: [container()], probes: { "c-0": { started: true, ready: true, failed: "liveness" } } }),

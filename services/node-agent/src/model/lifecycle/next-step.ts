@@ -82,7 +82,7 @@ function teardown(facts: PodFacts, grace: number, now: number): Step {
 }
 
 /**
- * Returns the next step for a terminal pod: stop any remaining containers, then release its IP. Exited containers are
+ * Returns the next step for a terminal pod: stop any remaining containers, then release what it holds. Exited containers are
  * kept for their logs unless the pod was evicted.
  */
 function release(pod: Pod, facts: PodFacts, now: number): Step {
@@ -97,7 +97,8 @@ function release(pod: Pod, facts: PodFacts, now: number): Step {
   const dead = facts.ended?.reason === "Evicted" ? facts.runtime.sandboxes[0] : undefined;
   if (dead !== undefined) return { type: "removeSandbox", id: dead.id };
   const isLeft = facts.ended?.reason === "Evicted" && facts.prepared;
-  return isLeft ? { type: "discard" } : (unmount(facts) ?? { type: "wait", until: NEVER });
+  if (isLeft) return { type: "discard" };
+  return unmount(facts) ?? (facts.released ? { type: "wait", until: NEVER } : { type: "release" });
 }
 
 function unmount({ pod, unmounted }: PodFacts): Step | undefined {

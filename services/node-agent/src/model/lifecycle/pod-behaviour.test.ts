@@ -325,6 +325,7 @@ describe("podBehaviour", () => {
     expect(actor.steps).toEqual(["stopSandbox"]);
     expect(actor.done().steps).toEqual(["removeSandbox"]);
     expect(actor.done().steps).toEqual(["discard"]);
+    expect(actor.done().steps).toEqual(["release"]);
     expect(actor.done().steps).toEqual([]);
     expect(actor.state.status?.containerStatuses?.[0]?.state).toMatchObject({ terminated: { exitCode: 137 } });
   });
@@ -348,7 +349,7 @@ describe("podBehaviour", () => {
   it("never reverts a phase, even if the runtime lost all containers", () => {
     const status = { phase: "Succeeded" };
     const actor = new Driven().send({ type: "boot", pod: { ...pod, status }, runtime: empty });
-    expect(actor.steps).toEqual([]);
+    expect(actor.steps).toEqual(["release"]);
     expect(actor.state.status?.phase).toBe("Succeeded");
     const again = started().send({ type: "runtime", runtime: empty, seenAt: 5000 }, 5000);
     expect(again.state.status?.phase).toBe("Running");

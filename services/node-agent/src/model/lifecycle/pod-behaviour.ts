@@ -234,6 +234,7 @@ function finished(state: PodState, step: Step, result: StepResult, at: number): 
       prepared: step.type === "prepare" || (facts.prepared && step.type !== "discard"),
       finalized: facts.finalized || step.type === "finalize",
       ...(step.type === "unmount" && { unmounted: true }),
+      ...(step.type === "release" && { released: true }),
       ...(step.type === "allocate" && withAllocation(facts, step.desired, result.refusal, at)),
       ...(step.type === "resize" && withApplied(facts, step.containers)),
       ...(result.ended === undefined ? {} : { ended: result.ended, endedAt: at }),

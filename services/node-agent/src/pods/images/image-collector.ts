@@ -57,7 +57,7 @@ export class ImageCollector {
     const { clock, cri, events, log, node, records } = this.options;
     const listedAt = clock.now();
     const images = await cri.listImages();
-    records.prune(new Set(images.map(({ id }) => id)), listedAt);
+    await records.prune(new Set(images.map(({ id }) => id)), listedAt);
     const needed = bytesToFree(await this.readDisk());
     if (needed === 0) return;
     const unreachable = new Set<string>();

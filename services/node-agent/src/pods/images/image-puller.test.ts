@@ -1,8 +1,7 @@
-import { mkdtempSync, rmSync } from "node:fs";
 import type { Pod } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
 import { silentLogger } from "@trireme/telemetry";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import type { ContainerFact, ImageFact } from "../../model/facts.ts";
 import { ImagePuller } from "./image-puller.ts";
 import { PullRecords } from "./pull-records.ts";
@@ -11,7 +10,6 @@ const pod: Pod = { metadata: { name: "p", namespace: "ns", uid: "u" }, spec: { c
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe("ImagePuller", () => {
-  let dir: string;
   let clock: ManualClock;
   let events: string[];
   /** Callbacks that complete or fail the in-flight pulls, by image. */
@@ -24,7 +22,6 @@ describe("ImagePuller", () => {
   let puller: ImagePuller;
 
   beforeEach(() => {
-    dir = mkdtempSync("/tmp/image-puller-");
     [clock, events, running, calls, local, isRuntimeDown] = [new ManualClock(0), [], new Map(), [], new Map(), false];
     pushed = new Map();
     const record = (_: unknown, reason: string, message: string): void => void events.push(`${reason}: ${message}`);
@@ -54,7 +51,7 @@ describe("ImagePuller", () => {
       },
       secrets: async () => undefined,
       nodeCredentials: (image) => (image.startsWith("private") ? [{ username: "node", password: "expired" }] : []),
-      records: new PullRecords(`${dir}/pulls.json`, clock, silentLogger),
+      records: new PullRecords({ path: "", save: async () => undefined }, clock, silentLogger),
       pushed: {
         includes: (name) => name.startsWith("pushed"),
         provide: async (name) => {
@@ -67,7 +64,6 @@ describe("ImagePuller", () => {
       clock,
     });
   });
-  afterEach(() => rmSync(dir, { recursive: true }));
 
   const ensure = (image: string, failures = 0, policy = "IfNotPresent"): Promise<ImageFact | undefined> =>
     puller.ensure(pod, { type: "pullImage", image, policy, failures }, []);

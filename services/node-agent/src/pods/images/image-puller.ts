@@ -267,12 +267,12 @@ export class ImagePuller {
       ...(credentials.length === 0 ? [{}] : []),
     ];
     const before = await cri.imageStatus(image);
-    records.begin(image);
+    await records.begin(image);
     let failure: TriremeError | undefined;
     for (const attempt of attempts) {
       try {
         const id = await cri.pullImage(image, attempt.credentials, signal);
-        records.succeeded(image, id, attempt.secret);
+        await records.succeeded(image, id, attempt.secret);
         return id;
       } catch (error) {
         if (signal.aborted) {
@@ -284,7 +284,7 @@ export class ImagePuller {
         if (hasCode(failure, "Timeout") || hasCode(failure, "ServiceUnavailable")) break;
       }
     }
-    records.failed(image);
+    await records.failed(image);
     throw failure!;
   }
 
@@ -292,7 +292,7 @@ export class ImagePuller {
   private async recordCancelled(image: string, previousId: string | undefined): Promise<void> {
     const { cri, records } = this.options;
     try {
-      if ((await cri.imageStatus(image))?.id === previousId) records.failed(image);
+      if ((await cri.imageStatus(image))?.id === previousId) await records.failed(image);
     } catch {
       // The next successful pull removes the intent.
     }

@@ -2,6 +2,8 @@ import { type Node, isConditionTrue } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import { ContentStore, type Cri } from "@trireme/cri";
 import { IMAGES_PATH, PROJECT_IMAGES_PATH } from "@trireme/extensions";
+import { blobFolderOf } from "@trireme/machine";
+import { syncDirectory } from "@trireme/system";
 import type { Logger, PathHandler, ServingTls } from "@trireme/telemetry";
 import type { ConfigWatcher } from "../../cluster/config-watch.ts";
 import { BlobUploads } from "./blob-uploads.ts";
@@ -14,6 +16,8 @@ import { PushedImages } from "./pushed-images.ts";
 
 export interface ImageSharingOptions {
   readonly node: string;
+  /** The node's data directory. */
+  readonly dir: string;
   readonly criSocket: string;
   readonly cri: Pick<Cri, "imageStatus" | "listContainers" | "listDownloads">;
   readonly resolve: ImagePuller["resolve"];
@@ -40,7 +44,8 @@ export class ImageSharing {
     this.store = store;
     this.uploads = new BlobUploads(store, clock);
     const hasDiskPressure = (): boolean => isConditionTrue(nodes.get("", options.node)?.status, "DiskPressure");
-    this.images = new PushedImages({ ...options, store, hasDiskPressure, peers: new Peers(options) });
+    const syncBlobs = (): Promise<void> => syncDirectory(blobFolderOf(options));
+    this.images = new PushedImages({ ...options, store, syncBlobs, hasDiskPressure, peers: new Peers(options) });
     const { images, uploads } = this;
     this.projects = new ProjectUploads({ store, images, clock });
     const inspector = new ImageInspector({ ...options, store, images });

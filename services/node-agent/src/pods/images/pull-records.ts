@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { type Clock, errorFrom } from "@trireme/base";
 import { referenceOf, repositoryOf } from "@trireme/extensions";
-import { writePrivateFile } from "@trireme/pki";
+import type { StateFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import type { SecretIdentity } from "./keyring.ts";
 
@@ -35,7 +35,7 @@ interface StoredRecords {
  * Survives restarts of the agent.
  */
 export class PullRecords {
-  private readonly file: string;
+  private readonly file: Pick<StateFile, "path" | "save">;
   private readonly clock: Clock;
   private readonly log: Logger;
   private readonly images = new Map<string, PullRecord>();
@@ -44,11 +44,11 @@ export class PullRecords {
    */
   private readonly pulling = new Map<string, number>();
 
-  constructor(file: string, clock: Clock, log: Logger) {
+  constructor(file: PullRecords["file"], clock: Clock, log: Logger) {
     this.file = file;
     this.clock = clock;
     this.log = log;
-    if (existsSync(file)) this.read();
+    if (existsSync(file.path)) this.read();
   }
 
   /** Whether a pod with these Secrets may use the image without a pull. */
@@ -82,20 +82,20 @@ export class PullRecords {
   /**
    * Removes the records of images missing from `ids`, unless they were used since that list was taken at `listedAt`.
    */
-  prune(ids: ReadonlySet<string>, listedAt: number): void {
+  async prune(ids: ReadonlySet<string>, listedAt: number): Promise<void> {
     const stale = [...this.images].filter(([id, { usedAt }]) => !ids.has(id) && usedAt < listedAt);
     for (const [id] of stale) this.images.delete(id);
-    if (stale.length > 0) this.write();
+    if (stale.length > 0) await this.write();
   }
 
-  /** Records the intent to pull an image. Must be called before the pull starts. */
-  begin(image: string): void {
+  /** Records the intent to pull an image. Must resolve before the pull starts. */
+  begin(image: string): Promise<void> {
     this.pulling.set(image, (this.pulling.get(image) ?? 0) + 1);
-    this.write();
+    return this.write();
   }
 
   /** Records a successful pull. `secret` is the Secret used, or undefined for an anonymous pull. */
-  succeeded(image: string, id: string, secret: SecretIdentity | undefined): void {
+  succeeded(image: string, id: string, secret: SecretIdentity | undefined): Promise<void> {
     this.pulling.delete(image);
     const access = new Map(this.images.get(id)?.access);
     const repository = repositoryOf(image);
@@ -103,19 +103,19 @@ export class PullRecords {
     if (secret === undefined || known === "everyone") access.set(repository, "everyone");
     else access.set(repository, [...known.filter((one) => !isSameSecret(one, secret)), secret].slice(-MAX_SECRETS));
     this.images.set(id, { access, usedAt: this.clock.now() });
-    this.write();
+    return this.write();
   }
 
-  failed(image: string): void {
+  failed(image: string): Promise<void> {
     const count = (this.pulling.get(image) ?? 1) - 1;
     if (count === 0) this.pulling.delete(image);
     else this.pulling.set(image, count);
-    this.write();
+    return this.write();
   }
 
   private read(): void {
     try {
-      const stored = JSON.parse(readFileSync(this.file, "utf8")) as StoredRecords;
+      const stored = JSON.parse(readFileSync(this.file.path, "utf8")) as StoredRecords;
       for (const { id, access, usedAt } of stored.images) this.images.set(id, { access: new Map(access), usedAt });
       // The interrupted pull may have completed, so deny access to its image until another pull succeeds.
       for (const image of stored.pulling) this.pulling.set(image, 1);
@@ -124,10 +124,10 @@ export class PullRecords {
     }
   }
 
-  private write(): void {
+  private write(): Promise<void> {
     const images = [...this.images].map(([id, { access, usedAt }]) => ({ id, access: [...access], usedAt }));
     const stored: StoredRecords = { pulling: [...this.pulling.keys()], images };
-    writePrivateFile(this.file, JSON.stringify(stored));
+    return this.file.save(JSON.stringify(stored));
   }
 }
 

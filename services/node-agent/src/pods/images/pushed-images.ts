@@ -35,6 +35,8 @@ export interface PushedImagesOptions {
   readonly cri: Pick<Cri, "imageStatus" | "listContainers">;
   readonly store: ContentStore;
   readonly peers: Pick<Peers, "list" | "read">;
+  /** Makes the names of all blobs durable. */
+  readonly syncBlobs: () => Promise<void>;
   readonly hasDiskPressure: () => boolean;
   readonly watcher: ConfigWatcher;
   /** Path of the file that caches the list of pushed images. */
@@ -182,6 +184,7 @@ export class PushedImages {
     const { manifest, size } = await readManifest(store, digest);
     const blobs = [manifest.config, ...manifest.layers];
     for (const blob of blobs) await this.fetch(blob.digest, blob.size, digest);
+    await this.options.syncBlobs();
     for (const blob of blobs) await store.label(blob.digest, SHARED);
     await store.label(digest, { ...SHARED, ...referenceLabels(manifest) });
     await store.tag(name, { mediaType: manifest.mediaType, digest, size: BigInt(size) }, SHARED);

@@ -122,6 +122,9 @@ export class PodRunner {
       case "unmount":
         await this.options.volumes.unmount(facts.runtime);
         return {};
+      case "release":
+        await this.release(facts);
+        return {};
       case "discard":
         await this.options.volumes.remove(facts.runtime);
         return {};
@@ -155,6 +158,14 @@ export class PodRunner {
     // Containers may start with the new resources before the `resize` step.
     this.options.cgroups.raiseMemory(desired);
     return {};
+  }
+
+  private async release({ runtime }: PodFacts): Promise<void> {
+    const { cgroups, sandboxes, volumes } = this.options;
+    // A sandbox that has died keeps its address until it is stopped.
+    for (const { id } of runtime.sandboxes) await sandboxes.stop(id, runtime.namespace);
+    await volumes.release(runtime);
+    cgroups.remove(runtime.uid);
   }
 
   private async cleanUp({ runtime }: PodFacts): Promise<void> {

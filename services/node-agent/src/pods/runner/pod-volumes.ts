@@ -80,6 +80,13 @@ export class PodVolumes {
     return this.options.volumes.unmount(uid);
   }
 
+  /** Unmounts the tmpfs and subPaths of a pod that has ended. */
+  async release({ uid }: RuntimePod): Promise<void> {
+    // First, or the next update would write its Secrets to the disk.
+    await this.options.live.drop(uid);
+    await this.options.volumes.release(uid);
+  }
+
   /** Returns the block volumes of a container. */
   devices(pod: Pod, container: Container): BlockDevice[] {
     return (container.volumeDevices ?? []).map(({ name, devicePath }) => {

@@ -1,5 +1,5 @@
 import { lstat, mkdir, chmod, realpath, stat } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import {
   HOSTNAME_LABEL,
   type Node,
@@ -23,6 +23,7 @@ import {
   volumeBlockedReason,
 } from "@trireme/extensions";
 import { claimNameOf, foreignClaimProblem, isBound, nodeCanAccessVolume } from "@trireme/scheduling";
+import { syncDirectory } from "@trireme/system";
 import { isInside } from "./folders.ts";
 
 /** Resolves PersistentVolumeClaims to their bound PersistentVolumes. */
@@ -119,6 +120,8 @@ export async function makeLocalPath(path: string): Promise<void> {
   if (found?.isDirectory()) return;
   await mkdir(path, { recursive: true });
   await chmod(path, 0o777);
+  // Once the volume is reported to have data, a missing folder blocks its pods.
+  for (const dir of [path, dirname(path), dirname(dirname(path))]) await syncDirectory(dir);
 }
 
 /** Returns the path of a local volume that an administrator created, or throws NotFound. */

@@ -16,7 +16,7 @@ import type { ConfigSource } from "../../cluster/config-source.ts";
 import { isInside, resolveFolder } from "./folders.ts";
 import { type LocalOptions, LocalPlugin } from "./local-plugin.ts";
 import { MemoryBudget } from "./memory-budget.ts";
-import { mountTmpfs, removeTree } from "./mounts.ts";
+import { mountTmpfs, removeTree, unmountAll } from "./mounts.ts";
 import { giveToGroup, setGroup } from "./ownership.ts";
 import type { ConfigLookup } from "./payload.ts";
 import { configRefs, isProjected, payloadOf, tokenProjections } from "./payload.ts";
@@ -112,6 +112,11 @@ export class Volumes {
     } finally {
       await handle.close();
     }
+  }
+
+  /** Unmounts everything in the directory of a pod. */
+  release(uid: string): Promise<void> {
+    return this.tasks.run(uid, () => unmountAll(this.dirOf(uid)));
   }
 
   /** Removes the directory of a pod. */
