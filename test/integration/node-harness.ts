@@ -51,6 +51,7 @@ const events = {
 };
 
 const kubelet = new Kubelet({
+  cutoff: (ms) => Date.now() - ms,
   config: {
     name: "n1",
     address,

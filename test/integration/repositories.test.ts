@@ -14,6 +14,7 @@ import { errorFrom, reasonOf } from "@trireme/base";
 import { RESTORE_SOURCE, backupOwnerOf, clusterSettings } from "@trireme/extensions";
 import { Repository } from "@trireme/machine";
 import { afterAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
+import { policyOf } from "../../services/apiserver/src/backups/retention.ts";
 import { Sweep } from "../../services/apiserver/src/backups/sweep.ts";
 import { directoryStore } from "../../services/node-agent/testing/directory-store.ts";
 import { startHolder } from "../../services/node-agent/testing/holder.ts";
@@ -64,8 +65,7 @@ async function sweep(days: number): Promise<string[]> {
   const owners = [backupOwnerOf(volume, () => project)!];
   const { signal } = new AbortController();
   const pass = new Sweep({
-    now: NOW + days * DAY,
-    keepDays: 30,
+    ...policyOf(30, (ms) => NOW + days * DAY - ms),
     owners,
     namespace: () => project,
     minExpired: 1,

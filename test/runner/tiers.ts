@@ -24,6 +24,7 @@ const CAMPAIGNS = files(
   "e2e",
   "failures/fencing",
   "failures/silence",
+  "failures/wrong-clock",
   "observability/faults",
   "observability/health",
   "observability/notifications",

@@ -53,6 +53,7 @@ export { RunningClock } from "./running-clock.ts";
 export { KeyedMutex, Semaphore } from "./semaphore.ts";
 export { Throttle } from "./throttle.ts";
 export { KUBERNETES_MINOR, KUBERNETES_VERSION, VERSION } from "./version.ts";
+export { type Cutoff, isFuture, msUntilExpired, onClockStep } from "./wall-time.ts";
 export { whenClosed } from "./when-closed.ts";
 export { untilAborted } from "./until-aborted.ts";
 export { withoutStacks } from "./without-stacks.ts";

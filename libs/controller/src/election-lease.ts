@@ -1,4 +1,4 @@
-import { LEASES } from "@trireme/api";
+import { LEASES, type Lease, parseTime } from "@trireme/api";
 import { TriremeError, ignoring } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
 
@@ -38,6 +38,13 @@ export const ELECTION_NAMESPACE = "kube-system";
 /** Returns the name of an election's Lease. */
 export function electionLeaseName(election: string): string {
   return `trireme-${election}`;
+}
+
+/** Returns the time on the clock of the node or leader that has just renewed a Lease. Undefined for other changes. */
+export function clockReadingOf(lease: Lease | undefined, before: Lease | undefined): number | undefined {
+  const isOfMachine = [ELECTION_NAMESPACE, "kube-node-lease"].includes(lease?.metadata.namespace ?? "");
+  const time = lease?.spec.renewTime ?? "";
+  return isOfMachine && before !== undefined && time !== before.spec.renewTime ? parseTime(time) : undefined;
 }
 
 /**

@@ -19,7 +19,14 @@
  */
 export { type Controller, type KeySource, createController } from "./controller.ts";
 export { ELECTION_TIMING } from "./election-core.ts";
-export { ELECTION_NAMESPACE, type LeaseObject, type LeasePort, electionLeaseName, leasesOf } from "./election-lease.ts";
+export {
+  ELECTION_NAMESPACE,
+  type LeaseObject,
+  type LeasePort,
+  clockReadingOf,
+  electionLeaseName,
+  leasesOf,
+} from "./election-lease.ts";
 export { type Election, createElection } from "./election.ts";
 export { type ApiReads, type InformerFactory, createInformerFactory, listWatchOf } from "./informer-factory.ts";
 export {

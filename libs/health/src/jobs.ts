@@ -19,26 +19,27 @@ export function jobFindings(context: Context, { object, jobs, pods }: Workload):
   const { name, namespace } = object.metadata;
   const lost = pods.flatMap((pod) => (pod.status?.phase === "Succeeded" ? [] : (lostNodeOf(context, pod) ?? [])))[0];
   const base = { id: `job/${name}`, severity: "Warning", cause: lost && `node/${lost}`, delayMs: 15_000 } as const;
-  const failed = failedRunOf(cronJob, jobs);
+  const failed = failedRunOf(cronJob, jobs, context.now);
   if (failed !== undefined) {
     const { message, lastTransitionTime: since } = finishedCondition(failed.status)!;
     const summary = `the scheduled job ${name} is failing`;
     return [{ ...base, type: "JobFailed", summary, reason: quoted(message), fix: whyCommand(failed), since }];
   }
   const late = { ...base, type: "JobLate", summary: `the scheduled job ${name} is late` };
+  const { timers } = context;
   const active = jobs.filter(({ status }) => !finishedCondition(status));
   const waiting = pods.filter(({ status }) => status?.phase === "Pending").map(({ metadata }) => metadata);
-  const isStuck = waiting.some((one) => context.timers.hasPassed(Date.parse(one.creationTimestamp ?? "") + START_MS));
+  const isStuck = waiting.some((one) => timers.hasPassed(timers.timeOf(one.creationTimestamp) + START_MS));
   if (isStuck && active[0]) return [{ ...late, reason: "its pod does not start", fix: whyCommand(active[0]) }];
-  if (!context.timers.hasPassed(dueAt(cronJob) + (active[0] ? OVERLAP_MS : START_MS))) return [];
+  if (!timers.hasPassed(dueAt(cronJob, timers) + (active[0] ? OVERLAP_MS : START_MS))) return [];
   if (active[0]) return [{ ...late, reason: "its previous run has not ended", fix: whyCommand(active[0]) }];
   return [{ ...late, reason: "its run was not started", fix: sh`tri describe cronjob ${name} -n ${namespace}` }];
 }
 
-function dueAt({ metadata, spec, status }: CronJob): number {
+function dueAt({ metadata, spec, status }: CronJob, timers: Context["timers"]): number {
   const schedule = parseCronSchedule(spec.schedule);
   const offsetAt = timeZoneOffsets(spec.timeZone ?? "UTC");
   if (typeof schedule === "string" || offsetAt === undefined) return Infinity;
-  const last = Date.parse(status?.lastScheduleTime ?? metadata.creationTimestamp ?? "");
+  const last = timers.timeOf(status?.lastScheduleTime ?? metadata.creationTimestamp);
   return nextStart(schedule, offsetAt, last) ?? Infinity;
 }

@@ -41,7 +41,8 @@ export function podState(context: Context, pod: Pod): PodState {
   const crashes = containers.map((one) => crashLoopOf(context, one));
   if (crashes.includes("failing")) return "failing";
   if (isPodReady(pod)) return crashes.includes("unstable") ? "unstable" : "serving";
-  const since = Date.parse(findCondition(status, "Ready")?.lastTransitionTime ?? metadata.creationTimestamp ?? "");
+  const unready = findCondition(status, "Ready")?.lastTransitionTime ?? metadata.creationTimestamp;
+  const since = context.timers.timeOf(unready);
   if (containers.some((one) => hasFailed(pod, one, since))) return "failing";
   return context.timers.hasPassed(since + patienceMs(context, pod)) ? "failing" : "starting";
 }
@@ -64,7 +65,7 @@ function mayStillServe({ evidence, nodes }: Context, { spec: { nodeName = "" }, 
 function awaitsDrainedNode({ nodes, timers }: Context, pod: Pod, name: string): boolean {
   const { spec, status } = nodes.get(name) ?? {};
   if (!spec?.unschedulable || (pod.spec.nodeName && controllerOf(pod)?.kind !== "DaemonSet")) return false;
-  return !timers.hasPassed(Date.parse(findCondition(status, "Ready")?.lastTransitionTime ?? "") + MAINTENANCE_MS);
+  return !timers.hasPassed(timers.timeOf(findCondition(status, "Ready")?.lastTransitionTime) + MAINTENANCE_MS);
 }
 
 export function isLost({ nodes }: Context, name: string): boolean {
@@ -89,7 +90,7 @@ function crashLoopOf({ timers }: Context, { lastState, restartCount, state }: Co
   if (last === undefined || restartCount < 2 || last.reason?.endsWith("Unknown") || !state?.running) return undefined;
   const ranMs = Date.parse(last.finishedAt ?? "") - Date.parse(last.startedAt ?? "");
   if (ranMs > RUN_MS.unstable || (ranMs > RUN_MS.failing && restartCount < 3)) return undefined;
-  if (timers.hasPassed(Date.parse(state.running.startedAt ?? "") + 2 * ranMs + RECOVERY_MS)) return undefined;
+  if (timers.hasPassed(timers.timeOf(state.running.startedAt) + 2 * ranMs + RECOVERY_MS)) return undefined;
   return ranMs > RUN_MS.failing ? "unstable" : "failing";
 }
 

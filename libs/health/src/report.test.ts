@@ -127,6 +127,11 @@ describe("scheduled jobs", () => {
     expect(world.run(10, { workloads: [cronJob, run(0, "Failed"), run(60, "Complete")] }).report.alerts).toEqual([]);
   });
 
+  it("is late although its last run is dated in the future", () => {
+    const workloads = [{ ...cronJob, status: { lastScheduleTime: at(40 * 86_400) } }];
+    expect(empty().run(900, { workloads }).report.alerts).toMatchObject([{ type: "JobLate" }]);
+  });
+
   it("is late five minutes after its time", () => {
     const world = empty().run(470, { workloads: [cronJob] });
     expect([world.report.alerts, world.run(30).report.alerts]).toMatchObject([[], [{ type: "JobLate" }]]);

@@ -9,6 +9,7 @@ import {
   findCondition,
   finishedCondition,
 } from "@trireme/api";
+import { isFuture } from "@trireme/base";
 import { isVolumeFailing } from "@trireme/diagnosis";
 import { isStopped } from "@trireme/extensions";
 import type { Context } from "./facts.ts";
@@ -32,7 +33,10 @@ export function assessService(context: Context, workload: Workload): Service {
   if (object.metadata.deletionTimestamp !== undefined || isStopped(object)) return { ...base, state: "Stopped" };
   if (object.kind === "CronJob") {
     const isIdle = (object as CronJob).spec.suspend;
-    return { ...base, state: isIdle ? "Stopped" : failedRunOf(object as CronJob, jobs) ? "Degraded" : "Healthy" };
+    return {
+      ...base,
+      state: isIdle ? "Stopped" : failedRunOf(object as CronJob, jobs, context.now) ? "Degraded" : "Healthy",
+    };
   }
   if (object.kind === "Job") {
     const end = finishedCondition((object as Job).status)?.type;
@@ -47,10 +51,10 @@ export function assessService(context: Context, workload: Workload): Service {
 }
 
 /** Returns the last run that has ended, if it has failed. */
-export function failedRunOf({ status }: CronJob, jobs: readonly Job[]): Job | undefined {
+export function failedRunOf({ status }: CronJob, jobs: readonly Job[], now: number): Job | undefined {
   const createdAt = ({ metadata }: Job): string => metadata.creationTimestamp ?? "";
   const last = jobs
-    .filter((job) => finishedCondition(job.status))
+    .filter((job) => finishedCondition(job.status) && !isFuture(Date.parse(createdAt(job)), now))
     .toSorted((a, b) => createdAt(a).localeCompare(createdAt(b)))
     .at(-1);
   const end = finishedCondition(last?.status);

@@ -1,3 +1,5 @@
+import { isFuture } from "@trireme/base";
+
 /** Problems that begin soon after a server's start get a grace period. Absent nodes count as lost 40 s after it. */
 const RESTART = { failsWithinMs: 60_000, graceMs: 150_000 };
 
@@ -22,6 +24,12 @@ export class Timers {
     const at = Math.min(this.before.get(key) ?? Infinity, this.now);
     this.started.set(key, at);
     return at;
+  }
+
+  /** Parses a stored time. One in the future counts from when it was first read. */
+  timeOf(text = ""): number {
+    const time = Date.parse(text);
+    return isFuture(time, this.now) ? this.since(`time ${text}`) : time;
   }
 
   hasLasted(key: string, ms: number): boolean {

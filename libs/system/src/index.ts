@@ -10,4 +10,5 @@ export {
   tryProgram,
   tryProgramSync,
 } from "./programs.ts";
+export { RetentionClock } from "./retention-clock.ts";
 export { StateFile } from "./state-file.ts";

@@ -13,10 +13,11 @@ import {
 } from "@trireme/api";
 import { type Clock, sleep, systemClock } from "@trireme/base";
 import { type Bus, UsageCache } from "@trireme/bus";
-import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
+import { ELECTION_NAMESPACE, clockReadingOf, electionLeaseName } from "@trireme/controller";
 import { ConnectionGuard, InFlightLimits, RequestPacer } from "@trireme/overload";
 import { CONNECTION_BOUNDS, LiveIdentity, clientAuthoritiesOf, sharedFolderOf } from "@trireme/pki";
 import type { StoreClient } from "@trireme/store-client";
+import { RetentionClock } from "@trireme/system";
 import {
   type Logger,
   MetricsServer,
@@ -153,6 +154,7 @@ interface Context {
   readonly certificate: ProxyCertificate;
   readonly core: Core;
   readonly history: History;
+  readonly retention: RetentionClock;
   readonly readiness: Readiness;
   readonly registry: MetricsRegistry;
   readonly aggregated: AggregatedApis;
@@ -178,21 +180,11 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
   const aggregated = new AggregatedApis({ cache, access: pipeline.access, connections: core.webhooks, certificate });
   const availability = new Availability({ apis: aggregated, pipeline, cache, clock, log });
   const aggregation = { aggregated, availability, certificate };
-  const history = new History({ ...core, ...encryption, dir: config.historyDir, registry, clock, log });
-  const context: Context = {
-    config,
-    deps,
-    clock,
-    log,
-    encryption,
-    tokenKeys,
-    authorities,
-    core,
-    history,
-    readiness,
-    registry,
-    ...aggregation,
-  };
+  const retention = createRetentionClock(config.historyDir, cache, clock, log);
+  const { cutoff } = retention;
+  const history = new History({ ...core, ...encryption, dir: config.historyDir, cutoff, registry, clock, log });
+  const parts = { encryption, tokenKeys, authorities, core, history, retention, readiness };
+  const context: Context = { config, deps, clock, log, registry, ...parts, ...aggregation };
   const usage = new UsageCache(clock);
   const servers = createServers(context, usage);
   const tasks = createTasks(context, usage);
@@ -243,6 +235,22 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
       log.info("apiserver stopped");
     },
   };
+}
+
+/** Creates a retention clock that also observes the clocks of the other machines. */
+function createRetentionClock(
+  dir: string | undefined,
+  cache: Core["cache"],
+  clock: Clock,
+  log: Logger,
+): RetentionClock {
+  const retention = new RetentionClock({ file: dir && `${dir}/retention-clock.json`, clock, log });
+  cache.subscribe(LEASES, {
+    onEvent: ({ current, previous }) =>
+      retention.observe(clockReadingOf(current?.object as Lease, previous?.object as Lease) ?? clock.now()),
+    onReset: () => undefined,
+  });
+  return retention;
 }
 
 /** Creates the HTTPS, gRPC and metrics servers. */
@@ -363,7 +371,7 @@ function createRoutes(
 
 /** Creates the background tasks, in the order in which they start and stop. */
 function createTasks(
-  { config, deps, clock, log, core, readiness, registry, availability }: Context,
+  { config, deps, clock, log, core, readiness, registry, retention, availability }: Context,
   usage: UsageCache,
 ): Task[] {
   const { cache, pipeline, reads } = core;
@@ -374,9 +382,10 @@ function createTasks(
     pipeline.endWatches();
   };
   return [
+    retention,
     new EventExpiry(pipeline, cache, clock, log),
     new DefinitionCleanup(pipeline, cache, clock, log),
-    startable(() => new PushedList(core).removeWithNamespaces(clock, log)),
+    startable(() => new PushedList(core).removeWithNamespaces(clock, retention.cutoff, log)),
     startable(() => restoreDefaults({ pipeline, cache, serviceCidr: config.serviceCidr }, clock, log)),
     availability,
     new Pruner({
@@ -384,6 +393,7 @@ function createTasks(
       name,
       cacheDir: join(pkiDir, "../prune-cache"),
       offSite: deps.pruneOffSite ?? pruneOffSite,
+      cutoff: retention.cutoff,
       clock,
       log,
     }),

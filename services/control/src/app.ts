@@ -106,6 +106,9 @@ export function workerSpec(name: string, config: ControlConfig): WorkerSpec {
     ...(config.natsUrls.length === 0 ? [] : [`--nats-urls=${config.natsUrls.join(",")}`]),
     ...(config.serversFile === undefined ? [] : [`--servers-file=${config.serversFile}`]),
     ...(name === "controllers" ? [`--service-cidr=${config.serviceCidr}`, `--cluster-name=${config.clusterName}`] : []),
+    ...(name === "controllers" && config.historyDir !== undefined
+      ? [`--retention-file=${config.historyDir}/controllers-clock.json`]
+      : []),
   ];
   return { name, program, argv };
 }

@@ -1,5 +1,5 @@
 import { setFlagsFromString } from "node:v8";
-import { collectWhenIdle, errorFrom, systemClock } from "@trireme/base";
+import { collectWhenIdle, errorFrom, onClockStep, systemClock } from "@trireme/base";
 import { parseConfigOrExit } from "@trireme/config";
 import { createLogger, serveProfiles } from "@trireme/telemetry";
 import { createControl } from "./app.ts";
@@ -19,6 +19,11 @@ const exitWithError = (thrown: unknown): never => {
   process.exit(1);
 };
 
+// Timers were computed from wall-clock times, such as the next run of a CronJob. The supervisor starts the next process.
+onClockStep(systemClock, (stepMs) => {
+  log.warn("clock was set, restarting", { stepMs });
+  process.kill(process.pid, "SIGTERM");
+});
 const control = await createControl(config, log).catch(exitWithError);
 
 for (const signal of ["SIGTERM", "SIGINT"] as const) {

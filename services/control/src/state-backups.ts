@@ -1,7 +1,7 @@
 /** Runs `tri backup` whenever the cluster's state in the repository is outdated. */
 import { CONFIGMAPS, type ConfigMap, PERSISTENTVOLUMES, type PersistentVolume, SECRETS } from "@trireme/api";
 import type { ConnectedApiserver } from "@trireme/apiserver";
-import { systemClock as clock } from "@trireme/base";
+import { isFuture, systemClock as clock } from "@trireme/base";
 import * as extensions from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { runBackupJob } from "./backup-job/client.ts";
@@ -47,7 +47,8 @@ export function startStateBackups(config: ControlConfig, apiserver: ConnectedApi
     const { namespace, name } = extensions.SETTINGS_CONFIGMAP;
     const settings = apiserver.cached(CONFIGMAPS, `${namespace}/${name}`)[0]?.object as ConfigMap | undefined;
     if (extensions.clusterSettings(settings?.data)["backup.repository"] === "") return;
-    const savedAt = Date.parse(settings?.metadata.annotations?.[extensions.CLUSTER_SAVED] ?? "") || 0;
+    const recorded = Date.parse(settings?.metadata.annotations?.[extensions.CLUSTER_SAVED] ?? "") || 0;
+    const savedAt = isFuture(recorded, clock.now()) ? 0 : recorded;
     const current = outlineOf(apiserver);
     if (current !== outline && changedAt <= savedAt) changedAt = clock.now();
     outline = current;

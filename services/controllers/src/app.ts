@@ -5,12 +5,14 @@ import {
   type ComponentClients,
   type Controller,
   Leadership,
+  clockReadingOf,
   createController,
   createEventRecorder,
   createInformerFactory,
   waitForFreshCaches,
 } from "@trireme/controller";
 import { type ControllerAccount, controllerUser } from "@trireme/extensions";
+import { RetentionClock } from "@trireme/system";
 import type { Page } from "@trireme/telemetry";
 import { AcmeController } from "./network/acme/controller.ts";
 import { ClusterDnsController } from "./network/clusterdns/controller.ts";
@@ -57,6 +59,8 @@ import { readState, statePage } from "./cluster/statemetrics/page.ts";
 
 export interface ControllersOptions extends Omit<ComponentClients, "disconnect"> {
   readonly clusterName?: string;
+  /** The file of the {@link RetentionClock}. */
+  readonly retentionFile?: string | undefined;
   readonly serviceCidr: string;
   readonly rootCa: RootCa;
   readonly defaultTolerationSeconds: number;
@@ -75,27 +79,26 @@ export interface ControllersApp {
 
 /** Creates a server's controllers. Call `start` to run them. */
 export function createControllersApp(options: ControllersOptions): ControllersApp {
-  const { bus, clock, log, registry, identity, prng } = options;
+  const { bus, clock, defaultTolerationSeconds, log, registry, identity, prng } = options;
   const client = options.connect(() => leadership.fence());
   const factory = createInformerFactory({ client, ...(bus === undefined ? {} : { bus }), clock, log, registry });
   const informers = createInformers(factory);
   addIndexes(informers);
   const events = createEventRecorder({ client, component: "trireme-controllers", host: identity, clock, log });
   const usage = new UsageCache(clock);
+  const retention = createRetentionClock(informers, options);
   // Each controller writes as its own ServiceAccount and records events under the upstream component name.
   const contextOf = (account: ControllerAccount, component: string = account): ControllerContext => ({
     client: client.as(controllerUser(account)),
     caches: informers,
     catchUp: (sources) => waitForFreshCaches(client, sources, undefined, clock, MAX_CACHE_LAG_MS),
     clock,
+    cutoff: retention.cutoff,
     prng,
     events: events.withComponent(component),
     log,
   });
-  const nodes = new NodeController(contextOf("node-controller"), {
-    bus,
-    defaultTolerationSeconds: options.defaultTolerationSeconds,
-  });
+  const nodes = new NodeController(contextOf("node-controller"), { bus, defaultTolerationSeconds });
   const custom = new CustomResources({ client, definitions: informers.definitions, clock, log });
   const system = new ActorSystem({ component: "controllers", clock, log, registry });
   const host: ActorHost = { system, onFenced: () => leadership.fenced() };
@@ -138,6 +141,7 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
       () => readState(informers, factory.reads()),
     ),
     start() {
+      retention.start();
       cleanups.push(nodes.trackHealth());
       if (bus !== undefined) cleanups.push(usage.subscribe(bus, registry));
       standBy();
@@ -150,8 +154,19 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
       events.stop();
       factory.stop();
       client.close();
+      await retention.stop();
     },
   };
+}
+
+/** Creates a retention clock that also observes the clocks of the other machines. */
+function createRetentionClock(
+  { leases }: Informers,
+  { clock, log, retentionFile }: ControllersOptions,
+): RetentionClock {
+  const retention = new RetentionClock({ file: retentionFile, clock, log });
+  leases.onChange(({ object, old }) => retention.observe(clockReadingOf(object, old) ?? clock.now()));
+  return retention;
 }
 
 /** Returns the caches that may lack writes before `revision`, except CRDs, whose list can have tens of megabytes. */

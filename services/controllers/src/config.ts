@@ -4,6 +4,7 @@ import { componentFlags } from "@trireme/controller";
 export const controllersFlags = {
   ...componentFlags,
   clusterName: flag.string({ help: "Name of the cluster, for notifications.", default: "local" }),
+  retentionFile: flag.string({ help: "File that keeps the progress of retention periods.", optional: true }),
   serviceCidr: flag.string({
     help: "Address range of Services. The cluster DNS uses its tenth address.",
     default: "10.96.0.0/16",

@@ -85,6 +85,7 @@ export class FakeCluster {
     this.context = {
       client: client as unknown as ApiClient,
       caches,
+      cutoff: (periodMs) => this.clock.now() - periodMs,
       catchUp: async () => this.deliver(),
       clock: this.clock,
       prng: createPrng(1),

@@ -8,6 +8,7 @@ import { delegatedAuthorizer } from "@trireme/client";
 import { type Cri, createCri } from "@trireme/cri";
 import { hasBackups } from "@trireme/extensions";
 import { findKubeletDir, findVarLog, mountLogs } from "@trireme/machine";
+import { RetentionClock } from "@trireme/system";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";
 import { ClusterConnection } from "./cluster/cluster-connection.ts";
 import type { AgentConfig } from "./config.ts";
@@ -85,6 +86,7 @@ export class Agent {
   private readonly metricsServer: MetricsServer;
   private readonly running: Component[] = [];
   private readonly staging: Staging;
+  private readonly retention: RetentionClock;
   private reclaimer: Reclaimer | undefined;
   private replacer: Replacer | undefined;
   private isReady = false;
@@ -128,11 +130,13 @@ export class Agent {
       this.kubelet.pauses.untilRunning(pod.metadata.uid ?? "").then(() => this.fencer.permit(pod));
     this.staging = new Staging(join(dir, "staging"), () => diskThresholds(dir, this.kubelet.settings.current));
     this.varLog = findVarLog(dir);
+    this.retention = new RetentionClock({ file: join(dir, "retention-clock.json"), clock, log });
     const isOrphan = (uid: string): boolean => this.kubelet.pods.isGone(uid);
     this.volumeManager = new VolumeManager({ node, dir, cluster: this.cluster, isOrphan, clock, log });
     this.kubelet = new Kubelet({
       ...shared,
       varLog: this.varLog,
+      cutoff: this.retention.cutoff,
       permit,
       discardVolumes: (isEnough) => this.discardVolumes(isEnough),
       plugins: this.volumeManager.plugins,
@@ -179,6 +183,7 @@ export class Agent {
     const { bus, client, events, informers, tls } = cluster;
     const { host, index, volumes } = kubelet;
     await mkdir(dir, { recursive: true });
+    this.run(this.retention);
     this.run(this.repositories.held);
     await metricsServer.listen(config.httpsPort, address);
     await mountLogs(dir, this.varLog).catch((err: unknown) => log.warn("failed to mount container logs", { err }));
@@ -294,6 +299,7 @@ export class Agent {
       node: config.name,
       localPathRoot: join(config.dir, "local-path"),
       store: this.repositories.store,
+      cutoff: this.retention.cutoff,
       isSaving: (volume) => backups.isSaving(volume),
       hasBackups: () => hasBackups(kubelet.settings.current),
       hasRoom: async (path, bytes) => {

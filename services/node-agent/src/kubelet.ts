@@ -3,7 +3,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import type { ActorSystem } from "@trireme/actor";
 import type { Node, Pod, Service } from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import type { Clock, Cutoff } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { type Cri, watchRuntimeEvents } from "@trireme/cri";
 import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
@@ -109,6 +109,7 @@ export interface KubeletOptions {
   readonly actors: Pick<ActorSystem, "spawn">;
   readonly events: PodEvents;
   readonly metrics: AgentMetrics;
+  readonly cutoff: Cutoff;
   readonly clock: Clock;
   readonly log: Logger;
 }

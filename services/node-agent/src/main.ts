@@ -1,4 +1,4 @@
-import { collectWhenIdle, systemClock } from "@trireme/base";
+import { collectWhenIdle, onClockStep, systemClock } from "@trireme/base";
 import { parseConfigOrExit } from "@trireme/config";
 import { createLogger, createRegistry, serveProfiles } from "@trireme/telemetry";
 import { Agent } from "./app.ts";
@@ -9,6 +9,11 @@ const STOP_MS = 5000;
 
 const config = parseConfigOrExit("node-agent", agentFlags);
 const log = createLogger("node-agent", { keys: { node: config.name, cluster: config.clusterName } });
+// Deadlines and backoffs in memory are wall-clock times. The supervisor starts the next process.
+onClockStep(systemClock, (stepMs) => {
+  log.warn("clock was set, restarting", { stepMs });
+  process.kill(process.pid, "SIGTERM");
+});
 const agent = new Agent(config, log, createRegistry());
 await agent.start();
 collectWhenIdle(systemClock);

@@ -21,7 +21,7 @@
       code: "!tags.includes(SNAPSHOT_TAGS.scheduled)"
       without: "false"
     - it: keeps the newest
-      code: "keepDays !== -1 &&"
+      code: "keepDays === -1 ? 0 :"
       without: ""
 
 - file: services/apiserver/src/backups/sweep.ts
@@ -64,4 +64,14 @@
   guards:
     - it: cannot delete
       code: '"--append-only", '
+      without: ""
+- file: libs/system/src/retention-clock.ts
+  destroys: everything that expires by age
+  test: libs/system/src/retention-clock.test.ts
+  guards:
+    - it: keeps data for its period
+      code: "this.readings.find(({ at }) => at >= start)!"
+      without: "this.readings.at(-1)!"
+    - it: begins all periods anew
+      code: "start < 0 ? 0 :"
       without: ""

@@ -7,6 +7,7 @@ import {
   nextStart,
   parseCronSchedule,
 } from "@trireme/api";
+import { isFuture } from "@trireme/base";
 import { copyMarkOf } from "../compose/copy-mark.ts";
 import { type ClusterSettings, clusterSettings } from "../settings/settings.ts";
 import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
@@ -77,7 +78,8 @@ export function backupNotice(
 
 /** Reports that no server has saved the cluster's state for a while, although there is a repository. */
 export function stateNotice({ data, metadata }: ConfigMap, now: number): BackupNotice | undefined {
-  const age = now - Date.parse(metadata.annotations?.[CLUSTER_SAVED] ?? "");
+  const savedAt = Date.parse(metadata.annotations?.[CLUSTER_SAVED] ?? "");
+  const age = isFuture(savedAt, now) ? Number.NaN : now - savedAt;
   if (clusterSettings(data)["backup.repository"] === "" || age < MAX_GRACE_MS) return undefined;
   const state = Number.isNaN(age) ? "no backup" : `a late backup (${humanDuration(age)} old)`;
   return { message: `cluster state has ${state}`, command: "tri backup" };

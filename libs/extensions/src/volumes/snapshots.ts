@@ -1,10 +1,8 @@
 import { type PersistentVolume, type PersistentVolumeClaim, SNAPSHOTS, formatTime, parseTime } from "@trireme/api";
+import { isFuture } from "@trireme/base";
 
 /** Claim condition whose message is a copy of {@link SNAPSHOTS}, for users who cannot read volumes. */
 export const BACKED_UP_CONDITION = "BackedUp";
-
-/** How far the clocks of two machines may differ. */
-const CLOCK_SKEW_MS = 5 * 60_000;
 
 /** A backup of a volume. */
 export interface VolumeSnapshot {
@@ -21,7 +19,7 @@ export function snapshotsOf({ metadata }: PersistentVolume): readonly VolumeSnap
 
 /** Leaves out the snapshots that a wrong clock has dated after `now`, which would be the newest until that date. */
 export function pastSnapshots(snapshots: readonly VolumeSnapshot[], now: number): VolumeSnapshot[] {
-  return snapshots.filter(({ at }) => at <= now + CLOCK_SKEW_MS);
+  return snapshots.filter(({ at }) => !isFuture(at, now));
 }
 
 export function snapshotsOfClaim({ status }: PersistentVolumeClaim): readonly VolumeSnapshot[] {

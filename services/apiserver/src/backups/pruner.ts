@@ -11,7 +11,7 @@ import {
   internalIpv4,
   isNodeReady,
 } from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import type { Clock, Cutoff } from "@trireme/base";
 import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
 import {
   BACKUP_SECRET,
@@ -28,6 +28,7 @@ import { APISERVER } from "../request/user.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import type { pruneOffSite } from "./off-site.ts";
 import { type PasswordParts, namespacesIn, passwordOf, volumesIn } from "./passwords.ts";
+import { policyOf } from "./retention.ts";
 import { Sweep } from "./sweep.ts";
 
 /** The first sweep is early, since a local cluster may never run for an hour. */
@@ -47,6 +48,7 @@ interface PrunerOptions extends PasswordParts {
   readonly reads: ConsistentReads;
   readonly settings: () => ClusterSettings;
   readonly clock: Clock;
+  readonly cutoff: Cutoff;
   readonly log: Logger;
 }
 
@@ -95,13 +97,13 @@ export class Pruner {
   }
 
   private async sweep(): Promise<readonly string[]> {
-    const { cache, cacheDir, clock, objects, offSite, settings } = this.options;
+    const { cache, cacheDir, cutoff, objects, offSite, settings } = this.options;
     const { "backup.keep-days": keepDays, "backup.peers": peers, "backup.repository": root } = settings();
     const { signal } = this.stopping;
     const namespace = namespacesIn(cache);
     const owners = volumesIn(cache).flatMap((volume) => backupOwnerOf(volume, namespace) ?? []);
     const minExpired = this.sweeps++ % SWEEPS_PER_DAY === 0 ? 1 : MIN_EXPIRED;
-    const policy = { now: clock.now(), keepDays, owners, minExpired };
+    const policy = { ...policyOf(keepDays, cutoff), owners, minExpired };
     const sweep = new Sweep({ ...policy, namespace, signal });
     if (peers === "on") {
       await sweep.peers(this.holders(), async (path) => ({

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { expiredSnapshots, isNewestCopy } from "./retention.ts";
+import { expiredSnapshots, isNewestCopy, policyOf } from "./retention.ts";
 
 const MINUTE = 60_000;
 const DAY = 1440 * MINUTE;
@@ -7,7 +7,12 @@ const snapshot = (at: number, arrivedAt = at, tags = ["scheduled"]) => ({ at, ar
 type Volume = ReturnType<typeof snapshot>[];
 
 function kept(volumes: Volume[], now: number, keepDays = 30): Volume[] {
-  const expired = new Set(expiredSnapshots(volumes, { now, keepDays }).flat());
+  const expired = new Set(
+    expiredSnapshots(
+      volumes,
+      policyOf(keepDays, (ms) => now - ms),
+    ).flat(),
+  );
   return volumes.map((all) => all.filter((one) => !expired.has(one)));
 }
 

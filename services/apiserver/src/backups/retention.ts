@@ -1,4 +1,5 @@
 /** Decides which backups are deleted. Pure. */
+import type { Cutoff } from "@trireme/base";
 import { SNAPSHOT_TAGS } from "@trireme/extensions";
 import type { HeldSnapshot } from "@trireme/machine";
 
@@ -19,10 +20,22 @@ const DRAFT_MS = 12 * HOUR;
 
 type Dated = Pick<HeldSnapshot, "at" | "arrivedAt" | "tags">;
 
+/** The cutoffs of all periods, in milliseconds since the epoch. */
 export interface Policy {
-  readonly now: number;
-  /** -1: no limit. */
-  readonly keepDays: number;
+  readonly expiredBefore: number;
+  readonly draftsBefore: number;
+  /** The start of each of {@link TIERS}. */
+  readonly tiersFrom: readonly number[];
+}
+
+/** `keepDays` is -1 for no limit. */
+export function policyOf(keepDays: number, cutoff: Cutoff): Policy {
+  const before = (periodMs: number): number => Math.max(0, cutoff(periodMs));
+  return {
+    expiredBefore: keepDays === -1 ? 0 : before(keepDays * DAY),
+    draftsBefore: before(DRAFT_MS),
+    tiersFrom: TIERS.map(({ age }) => before(age)),
+  };
 }
 
 /**
@@ -30,7 +43,6 @@ export interface Policy {
  * kept by all, so sets stay whole. Each interval keeps its first arrival, which no later snapshot can displace.
  */
 export function expiredSnapshots<T extends Dated>(volumes: readonly (readonly T[])[], policy: Policy): T[][] {
-  const { now } = policy;
   const complete = volumes.map((all) =>
     all.filter((one) => !isDraft(one)).toSorted((a, b) => a.arrivedAt - b.arrivedAt),
   );
@@ -43,13 +55,15 @@ export function expiredSnapshots<T extends Dated>(volumes: readonly (readonly T[
     kept.add(snapshots.findLast(({ arrivedAt }) => isExpired(arrivedAt, policy))?.at);
     kept.add(current.at(-1)?.at);
     for (const { at, tags } of current) if (!tags.includes(SNAPSHOT_TAGS.scheduled)) kept.add(at);
-    for (const group of Map.groupBy(current, ({ at }) => intervalOf(at, now)).values()) {
+    for (const group of Map.groupBy(current, ({ at }) => intervalOf(at, policy)).values()) {
       kept.add(group[0]!.at);
       // The first instant may lack a volume whose upload failed.
       kept.add(group.reduce(larger).at);
     }
   }
-  return volumes.map((all) => all.filter((one) => (isDraft(one) ? now - one.arrivedAt > DRAFT_MS : !kept.has(one.at))));
+  return volumes.map((all) =>
+    all.filter((one) => (isDraft(one) ? one.arrivedAt < policy.draftsBefore : !kept.has(one.at))),
+  );
 }
 
 /** Whether a repository has the newest snapshot among the copies of one volume on all nodes. */
@@ -59,12 +73,12 @@ export function isNewestCopy(snapshots: readonly Dated[], copies: readonly (read
   return copies.every((other) => newest(other) <= newest(snapshots));
 }
 
-export function isExpired(time: number, { now, keepDays }: Policy): boolean {
-  return keepDays !== -1 && now - time > keepDays * DAY;
+export function isExpired(time: number, { expiredBefore }: Policy): boolean {
+  return time < expiredBefore;
 }
 
-function intervalOf(at: number, now: number): string {
-  const { interval } = TIERS.find(({ age }) => now - at <= age)!;
+function intervalOf(at: number, { tiersFrom }: Policy): string {
+  const { interval } = TIERS.at(tiersFrom.findIndex((from) => at >= from))!;
   return `${interval} ${Math.floor(at / interval)}`;
 }
 

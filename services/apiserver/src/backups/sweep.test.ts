@@ -1,12 +1,12 @@
 import type { Holder, Repository } from "@trireme/machine";
 import { expect, it } from "vitest";
+import { policyOf } from "./retention.ts";
 import { Sweep } from "./sweep.ts";
 
 const DAY = 86_400_000;
 const sweep = (): Sweep =>
   new Sweep({
-    now: 100 * DAY,
-    keepDays: 30,
+    ...policyOf(30, (ms) => 100 * DAY - ms),
     owners: [{ claim: "shop/db", project: "live", since: 0, granted: "shop/granted" }],
     namespace: (name) => ({ metadata: { name, uid: "live" } }),
     minExpired: 1,

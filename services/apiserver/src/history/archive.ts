@@ -1,6 +1,6 @@
 import { mkdir, readFile, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { type Clock, ignoring } from "@trireme/base";
+import { type Clock, type Cutoff, ignoring } from "@trireme/base";
 import type { ClusterSettings } from "@trireme/extensions";
 import { replaceFile } from "@trireme/system";
 import type { Sealer } from "../trust/sealing/sealer.ts";
@@ -33,20 +33,22 @@ export class Archive {
   private readonly dir: string;
   private readonly settings: () => ClusterSettings | undefined;
   private readonly clock: Clock;
+  private readonly cutoffOf: Cutoff;
   private writing: Promise<unknown> = Promise.resolve();
 
   /** `settings` returns undefined while they are unknown. Nothing is removed then, since defaults may be stricter. */
-  constructor(dir: string, sealer: Sealer, settings: () => ClusterSettings | undefined, clock: Clock) {
+  constructor(dir: string, sealer: Sealer, settings: () => ClusterSettings | undefined, clock: Clock, cutoff: Cutoff) {
     this.dir = dir;
     this.settings = settings;
     this.clock = clock;
+    this.cutoffOf = cutoff;
     this.keys = new DataKeys(join(dir, "keys.json"), sealer);
     this.segments = new Segments(dir, this.keys);
   }
 
   /** Entries before this time have expired. */
   get cutoff(): number {
-    return Math.max(0, this.clock.now() - (this.settings()?.["history.keep-days"] ?? Infinity) * DAY_MS);
+    return Math.max(0, this.cutoffOf((this.settings()?.["history.keep-days"] ?? Infinity) * DAY_MS));
   }
 
   /** Loads the files. Removes them if they cannot be decrypted, as after the restore of another cluster's backup. */

@@ -1,4 +1,4 @@
-import { type Clock, errorFrom } from "@trireme/base";
+import { type Clock, type Cutoff, errorFrom } from "@trireme/base";
 import type { ClusterSettings } from "@trireme/extensions";
 import type { Logger, Registry } from "@trireme/telemetry";
 import type { LiveCatalog } from "../storage/catalog.ts";
@@ -30,6 +30,7 @@ interface HistoryParts {
   readonly servers: Pick<ServerPeers, "others" | "call">;
   readonly registry: Registry;
   readonly clock: Clock;
+  readonly cutoff: Cutoff;
   readonly log: Logger;
 }
 
@@ -46,7 +47,13 @@ export class History {
 
   constructor(parts: HistoryParts) {
     const { dir = "", cache, catalog, keys, servers, registry, clock, log } = parts;
-    const archive = new Archive(dir, keys.sealer, () => (cache.synced ? parts.settings() : undefined), clock);
+    const archive = new Archive(
+      dir,
+      keys.sealer,
+      () => (cache.synced ? parts.settings() : undefined),
+      clock,
+      parts.cutoff,
+    );
     const dropped = registry.counter("apiserver_history_dropped_total", "Writes that this server failed to record.");
     this.parts = parts;
     this.archive = archive;

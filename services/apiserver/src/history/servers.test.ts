@@ -62,7 +62,8 @@ async function start(name: string, raw = store) {
   const core = createCore({ config: CONFIG, store: sealed, tokenKeys: KEYS, rootCa: () => undefined, clock, log });
   const servers = { others: async () => [...running.keys()].filter((other) => other !== name), call: callPeer };
   const registry = createRegistry({ processMetrics: false });
-  const history = new History({ ...core, settings: () => SETTINGS, dir, keys, servers, registry, clock, log });
+  const cutoff = (ms: number): number => clock.now() - ms;
+  const history = new History({ ...core, cutoff, settings: () => SETTINGS, dir, keys, servers, registry, clock, log });
   await history.start();
   await core.cache.start();
   const { archive } = history;

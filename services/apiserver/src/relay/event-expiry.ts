@@ -51,7 +51,7 @@ export class EventExpiry {
 
   private async sweep(): Promise<void> {
     const resource = EVENTS as Resource;
-    const now = this.clock.now();
+    const now = this.clock.monotonic();
     const expired = this.samples.findLast(({ at }) => at <= now - EVENT_LIFE_MS);
     const old = new Map<string, ObjectMeta[]>();
     let newest = 0;

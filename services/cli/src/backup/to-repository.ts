@@ -65,13 +65,13 @@ function passwordOf({ raw }: RecoveryPublic): string {
   return createHash("sha256").update("trireme cluster repository\0").update(raw).digest("hex");
 }
 
-/** Saves a cluster backup so that the recovery key alone opens it, and prunes expired ones. */
+/** Saves a cluster backup so that the recovery key alone opens it, and prunes expired ones. Returns the time of the oldest one left. */
 export function saveStateFile(
   place: RepositoryPlace,
   key: RecoveryPublic,
   keepDays: number,
   write: WriteBackup,
-): Promise<void> {
+): Promise<number> {
   return withRepository(place, async (repository, folder) => {
     await write(join(folder, FILE), `${place.root}/cluster`);
     const keys = JSON.parse(await repository.run(["key", "list", "--json"])) as { id: string; userName: string }[];
@@ -86,12 +86,16 @@ export function saveStateFile(
       await writeFile(source, passwordOf(key));
       await repository.run(["key", "add", `--user=${user}`, `--new-password-file=${source}`], { mount: { source } });
     }
-    await repository.save(folder, FILE, { rereadsAll: true });
+    // A restore selects the latest date, and a wrong clock may have dated the previous backup, or would date this one.
+    const newest = (await repository.list())[0]?.at ?? 0;
+    await repository.save(folder, FILE, { rereadsAll: true, at: Math.max(Date.now(), newest + 1000) });
     // Restic tries at most 20 keys.
     for (const { id } of keys.filter(({ userName }) => userName.startsWith(DERIVED) && userName !== user))
       await repository.run(["key", "remove", id]);
-    const keep = [`--keep-last=${RECENT_STATES}`, `--keep-within-daily=${keepDays === -1 ? "100y" : `${keepDays}d`}`];
+    // Counts the days that have a backup, so that a step of the clock costs one of them.
+    const keep = [`--keep-last=${RECENT_STATES}`, `--keep-daily=${keepDays === -1 ? 36_500 : keepDays + 1}`];
     await repository.run(["forget", "--quiet", "--prune", "--group-by=host", ...keep]);
+    return (await repository.list()).at(-1)!.at;
   });
 }
 

@@ -28,7 +28,7 @@ async function save(sizes: readonly number[]): Promise<{ reads: number; problems
   const repository = { list: async () => [], save: async () => "" } as unknown as Repository;
   const folder = mkdtempSync(join(tmpdir(), "trireme-images-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  const problems = await saveImages(client, repository, folder, 1);
+  const problems = await saveImages(client, repository, folder, 1, Infinity);
   return { reads, problems: problems.map(({ message }) => message) };
 }
 

@@ -31,12 +31,13 @@ export function expiredImages(
   return unlisted.filter(({ at }) => keepDays !== -1 && now - at > keepDays * DAY_MS).map(({ id }) => id);
 }
 
-/** Saves the images that the repository lacks, one at a time through `folder`. Returns the failures. */
+/** Saves the images that the repository lacks, one at a time through `folder`. Returns the failures. An image that was saved after `oldestState` is kept whatever the clock shows. */
 export async function saveImages(
   client: Access["client"],
   repository: Repository,
   folder: string,
   keepDays: number,
+  oldestState: number,
 ): Promise<Problem[]> {
   const names = new Map([...(await listPushedImages(client))].map(([name, digest]) => [digest, name]));
   const nodes = (await client.resource<Node>(NODES).list()).items.filter(isNodeReady);
@@ -54,7 +55,12 @@ export async function saveImages(
     }
     await rm(join(folder, BLOBS), { recursive: true, force: true });
   }
-  const expired = expiredImages(saved, [...names.keys()], keepDays, Date.now());
+  const expired = expiredImages(
+    saved,
+    [...names.keys()],
+    keepDays,
+    Math.min(Date.now(), oldestState + keepDays * DAY_MS),
+  );
   if (expired.length > 0) await repository.run(["forget", "--quiet", "--prune", ...expired]);
   return problems;
 }

@@ -31,9 +31,9 @@ export async function saveState(
     const dir = join(dataDir, "backup.tmp");
     await rm(dir, { recursive: true, force: true });
     mkdirPrivate(dir);
-    await saveStateFile({ root, credentials, dir }, key, keepDays, write);
+    const oldestState = await saveStateFile({ root, credentials, dir }, key, keepDays, write);
     const problems = await withRepository({ root, credentials, dir, path: "images" }, (repository, folder) =>
-      saveImages(client, repository, folder, keepDays),
+      saveImages(client, repository, folder, keepDays, oldestState),
     );
     if (problems.length > 0) throw new CliError(problems, { outcome: "the state is saved, but these images are not" });
     await patchSettings(client, { metadata: { annotations: { [CLUSTER_SAVED]: startedAt } } });

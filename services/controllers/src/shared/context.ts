@@ -1,5 +1,5 @@
 import type { KubeObject, Resource } from "@trireme/api";
-import type { Clock, Prng } from "@trireme/base";
+import type { Clock, Cutoff, Prng } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { CachedResource, EventDetails, EventRecorder, Informer } from "@trireme/controller";
 import { claimNamesOf } from "@trireme/scheduling";
@@ -14,6 +14,7 @@ export interface ControllerContext {
   /** Waits until the given caches hold all changes committed before the call. Throws Timeout. */
   readonly catchUp: (sources: readonly CachedResource[]) => Promise<void>;
   readonly clock: Clock;
+  readonly cutoff: Cutoff;
   readonly prng: Prng;
   readonly events: EventRecorder;
   readonly log: Logger;

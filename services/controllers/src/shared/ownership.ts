@@ -11,6 +11,7 @@ import {
   isPodTerminal,
   labelSelectorMatches,
 } from "@trireme/api";
+import { isFuture } from "@trireme/base";
 
 export { controllerOf, isPodReady as isReady } from "@trireme/api";
 
@@ -84,7 +85,7 @@ export function msUntilAvailable(pod: Pod, minReadySeconds: number, now: number)
   // A container without probes can restart so quickly that its pod is never reported as unready.
   const starts = (pod.status?.containerStatuses ?? []).flatMap(({ state }) => state?.running?.startedAt ?? []);
   const since = Math.max(...[ready.lastTransitionTime, ...starts].map((time) => Date.parse(time)));
-  return Math.max(0, since + minReadySeconds * 1000 - now);
+  return isFuture(since, now) ? 0 : Math.max(0, since + minReadySeconds * 1000 - now);
 }
 
 /** Orders objects by creation time, oldest first, and then by name. */

@@ -47,7 +47,11 @@ it.each([
     },
   };
   const clock = { now: () => Date.now(), after: () => undefined };
-  new PushedList(parts as unknown as PushedListParts).removeWithNamespaces(clock as unknown as Clock, {} as Logger);
+  new PushedList(parts as unknown as PushedListParts).removeWithNamespaces(
+    clock as unknown as Clock,
+    (ms) => Date.now() - ms,
+    {} as Logger,
+  );
   await new Promise(setImmediate);
   expect(data.size).toBe(entries);
 });

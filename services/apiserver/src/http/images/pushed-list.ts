@@ -1,5 +1,5 @@
 import { CONFIGMAPS, type ConfigMap, type KubeObject, NAMESPACES, type Resource } from "@trireme/api";
-import { type Clock, Semaphore, TriremeError, hasCode } from "@trireme/base";
+import { type Clock, type Cutoff, Semaphore, TriremeError, hasCode } from "@trireme/base";
 import { pushedImageKey } from "@trireme/client";
 import {
   PUSHED_IMAGES_CONFIGMAP,
@@ -77,11 +77,11 @@ export class PushedList {
    * Keeps the images of a deleted namespace as long as its volumes, and then removes them. Runs on every server. Returns
    * a function that stops it.
    */
-  removeWithNamespaces(clock: Clock, log: Logger): () => void {
+  removeWithNamespaces(clock: Clock, cutoff: Cutoff, log: Logger): () => void {
     const turns = new Semaphore(1);
     const sweep = (deleted?: KubeObject): void => {
       turns
-        .run(() => this.sweep(Math.floor(clock.now()), deleted))
+        .run(() => this.sweep(Math.floor(clock.now()), cutoff, deleted))
         .catch((err: unknown) => log.warn("failed to remove the images of deleted namespaces", { err }));
     };
     let cancel = clock.after(SWEEP_MS, function tick() {
@@ -100,7 +100,7 @@ export class PushedList {
     };
   }
 
-  private async sweep(now: number, deleted: KubeObject | undefined): Promise<void> {
+  private async sweep(now: number, cutoff: Cutoff, deleted: KubeObject | undefined): Promise<void> {
     const { cache, pipeline } = this.parts;
     const images = deleted === undefined ? [] : await this.of(deleted.metadata.name);
     // Those of a copy expire at once. They would displace the images of deleted projects.
@@ -114,7 +114,7 @@ export class PushedList {
     const settings = settingsOf({ get: (kind, namespace, name) => cache.of(kind).get(`${namespace}/${name}`)?.object });
     for (let attempt = 1; ; attempt++) {
       const list = await this.stored();
-      const data = sweepKept(list?.data ?? {}, identityOf, now - 1000 * settings["volumes.keep-deleted-seconds"]);
+      const data = sweepKept(list?.data ?? {}, identityOf, cutoff(1000 * settings["volumes.keep-deleted-seconds"]));
       if (Object.keys(data).length === 0) return;
       // The precondition protects an image that has just been pushed again.
       const body = { metadata: { resourceVersion: list!.metadata.resourceVersion }, data };

@@ -257,6 +257,7 @@ class VolumeController implements ReconcilerSpec {
       namespace: this.context.caches.namespaces.get("", claimRef?.namespace ?? ""),
       retention: {
         now: this.context.clock.now(),
+        cutoff: this.context.cutoff,
         revision: this.context.caches.volumes.revision,
         keepMs: settings["volumes.keep-deleted-seconds"] * 1000,
         kept: () => this.context.caches.volumes.byIndex(KEPT_IN, claimRef?.namespace ?? ""),

@@ -8,6 +8,7 @@ import {
   formatTime,
   parseTime,
 } from "@trireme/api";
+import { type Cutoff, msUntilExpired } from "@trireme/base";
 import {
   BACKUP_NODE,
   LOCAL_PATH_FINALIZER,
@@ -49,6 +50,7 @@ export interface VolumeObserved {
 
 interface Retention {
   readonly now: number;
+  readonly cutoff: Cutoff;
   /** The current revision of the store. */
   readonly revision: number;
   readonly keepMs: number;
@@ -123,8 +125,9 @@ function markBound(volume: PersistentVolume, claim: PersistentVolumeClaim, names
   if (annotations[PROVISIONED_BY] !== LOCAL_PATH_PROVISIONER && requested === undefined) return {};
   if (namespace === undefined || ["Pod", "PersistentVolumeClaim"].includes(controllerOf(claim)?.kind ?? "")) return {};
   if (annotations[VOLUME_NAMESPACE] !== undefined && annotations[VOLUME_REQUESTED] === requested) return {};
-  // The cached claim may be of an earlier namespace of this name.
-  if ((namespace.metadata.creationTimestamp ?? "") > (claim.metadata.creationTimestamp ?? "")) return {};
+  // The cached claim may be of an earlier namespace of this name. Revisions overrule the times of a wrong clock.
+  const isEarlier = (namespace.metadata.creationTimestamp ?? "") > (claim.metadata.creationTimestamp ?? "");
+  if (isEarlier && !(Number(claim.metadata.resourceVersion) > Number(namespace.metadata.resourceVersion))) return {};
   const marked = {
     ...annotations,
     [VOLUME_NAMESPACE]: namespaceIdentity(namespace),
@@ -156,7 +159,7 @@ function keepForUndo({ volume, hasNode, retention }: VolumeObserved): VolumeDeci
       event: { type: "Warning", reason: "VolumeRetained", message },
     };
   }
-  const requeueAfterMs = releasedAt + retention.keepMs - retention.now;
+  const requeueAfterMs = msUntilExpired(releasedAt, retention.keepMs, retention.cutoff);
   const newer = retention.kept().filter((other) => releaseOrder(other) > releaseOrder(volume));
   return requeueAfterMs > 0 && newer.length < MAX_KEPT_PER_NAMESPACE ? { status, requeueAfterMs } : undefined;
 }

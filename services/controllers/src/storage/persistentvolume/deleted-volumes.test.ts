@@ -56,12 +56,13 @@ function claim(annotations: object, metadata: object = {}, spec: object = {}): P
 }
 
 describe("a released local volume", () => {
+  const at = (now: number) => ({ now, cutoff: (ms: number) => now - ms });
   const decide = (of: PersistentVolume, now: number, more: Partial<VolumeObserved> = {}) =>
     decideVolume({
       volume: of,
       claim: undefined,
       hasNode: true,
-      retention: { now, revision: 9, keepMs: DAY, kept: () => [] },
+      retention: { ...at(now), revision: 9, keepMs: DAY, kept: () => [] },
       ...more,
     });
 
@@ -83,10 +84,25 @@ describe("a released local volume", () => {
     expect(decide(volume(KEPT), DAY).action).toEqual({ type: "delete" });
   });
 
+  it("is kept while the clock is ahead", () => {
+    const retention = { ...at(1000), now: 40 * DAY, revision: 9, keepMs: DAY, kept: () => [] };
+    expect(decide(volume(KEPT), 0, { retention }).action).toBeUndefined();
+  });
+
+  it("has recorded a namespace that a wrong clock dated after the claim", () => {
+    const bound = claim(
+      {},
+      { uid: "old", resourceVersion: "9", creationTimestamp: formatTime(0) },
+      { volumeName: NAME },
+    );
+    const namespace = { metadata: { ...SHOP.metadata, resourceVersion: "8", creationTimestamp: formatTime(40 * DAY) } };
+    expect(decide(volume({}), 0, { claim: bound, namespace }).action).toMatchObject({ type: "write" });
+  });
+
   it("is retained after a restore of the cluster, since a later undo may have bound it", () => {
     const saved = volume(KEPT);
     saved.metadata.resourceVersion = "7";
-    const retention = { now: 0, revision: 1_000_000_007, keepMs: DAY, kept: () => [] };
+    const retention = { ...at(0), revision: 1_000_000_007, keepMs: DAY, kept: () => [] };
     expect(decide(saved, 0, { retention }).action).toMatchObject({
       volume: { spec: { persistentVolumeReclaimPolicy: "Retain" } },
     });
@@ -96,8 +112,8 @@ describe("a released local volume", () => {
   it("is deleted early without a period, a node or its data, and after 100 newer ones", () => {
     const newer = Array.from({ length: 100 }, (_, i) => volume(KEPT, `pvc-1${i}`));
     const decisions = [
-      decide(volume(KEPT), 0, { retention: { now: 0, revision: 9, keepMs: 0, kept: () => [] } }),
-      decide(volume(KEPT), 0, { retention: { now: 0, revision: 9, keepMs: DAY, kept: () => newer } }),
+      decide(volume(KEPT), 0, { retention: { ...at(0), revision: 9, keepMs: 0, kept: () => [] } }),
+      decide(volume(KEPT), 0, { retention: { ...at(0), revision: 9, keepMs: DAY, kept: () => newer } }),
       decide(volume(KEPT), 0, { hasNode: false }),
       decide(volume({ ...KEPT, [VOLUME_DISCARDED]: "true" }), 0),
     ];

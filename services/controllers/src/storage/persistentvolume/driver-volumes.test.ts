@@ -125,7 +125,13 @@ class World {
   /** Also reports the phase of an agent. */
   private reconcileVolume(volume: PersistentVolume): void {
     const claim = this.claims.get(volume.spec.claimRef!.name!);
-    const retention = { now: this.now, revision: 9, keepMs: DAY, kept: () => [] };
+    const retention = {
+      now: this.now,
+      cutoff: (ms: number) => this.now - ms,
+      revision: 9,
+      keepMs: DAY,
+      kept: () => [],
+    };
     const { action, status } = decideVolume({ volume, claim, namespace, hasNode: true, retention });
     const next = { ...(action && "volume" in action ? action.volume : volume), ...(status && { status }) };
     const report = x.actingNode(next) && JSON.stringify(x.replacementOf(next));

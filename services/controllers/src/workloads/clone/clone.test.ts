@@ -112,6 +112,7 @@ describe("the steps", () => {
       source: "blog",
       clone,
       namespace: marked("copy", clone),
+      cutoff: (ms) => (state.now ?? NOW) - ms,
       ...empty,
       ...state,
     });
@@ -144,6 +145,11 @@ describe("the steps", () => {
     const siblings = [cloneOf({}, undefined, "c0"), cloneOf({}, undefined, "c2")];
     expect(step(cloneOf(), { namespace: undefined, siblings })).toBe("Refused");
     expect(step(cloneOf(), { namespace: undefined, siblings: siblings.slice(1) })).toBe("plan");
+  });
+
+  it("deletes a verification that a wrong clock has dated in the future", () => {
+    const clone = cloneOf({ verify: true }, { phase: "Verified", completionTime: "2027-01-01T10:00:00Z" });
+    expect(step(clone, { namespace: undefined, siblings: [clone] })).toBe("deleteClone");
   });
 
   it("counts a copy until its namespace is gone, which a finalizer of a tenant can delay forever", () => {

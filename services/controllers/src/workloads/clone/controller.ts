@@ -92,7 +92,7 @@ export class CloneController implements ReconcilerSpec {
     const clones = client.resource<ProjectClone>(PROJECTCLONES, source);
     const clone = await ignoring("NotFound", clones.get(name));
     const decision = decideClone({
-      ...{ source, clone, namespace, now: clock.now() },
+      ...{ source, clone, namespace, now: clock.now(), cutoff: this.context.cutoff },
       volumes: caches.volumes.byIndex(BY_CLONE, key),
       claims: boundClaims(caches, name),
       project: caches.projects.get(name, name),

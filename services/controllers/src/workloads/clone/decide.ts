@@ -11,6 +11,7 @@ import {
   isConditionTrue,
   parseTime,
 } from "@trireme/api";
+import { type Cutoff, isFuture, msUntilExpired } from "@trireme/base";
 import {
   REPLACE_REQUEST,
   RESTORE_SOURCE,
@@ -40,6 +41,7 @@ export interface Observed {
   readonly copies: readonly Namespace[];
   readonly maxCopies: number;
   readonly now: number;
+  readonly cutoff: Cutoff;
 }
 
 export type Action =
@@ -80,9 +82,15 @@ export function decideClone(observed: Observed): Decision {
   }
   if (clone === undefined) return { actions };
   if (isFinishedVerification(clone))
-    return { actions: isSuperseded(clone, siblings) ? [...actions, deletion(clone)] : actions };
-  const step = now < expiryOf(clone) ? nextStep(observed, clone) : end(clone, "it did not finish in time", now);
-  return { requeueAfterMs: Math.max(0, expiryOf(clone) - now), ...step, actions: [...actions, ...step.actions] };
+    return { actions: isSuperseded(clone, siblings, now) ? [...actions, deletion(clone)] : actions };
+  const ttlMs = (clone.spec.ttlSeconds ?? 0) * 1000;
+  const leftMs = msUntilExpired(expiryOf(clone) - ttlMs, ttlMs, observed.cutoff);
+  const step = leftMs > 0 ? nextStep(observed, clone) : end(clone, "it did not finish in time", now);
+  return {
+    ...step,
+    requeueAfterMs: Math.min(leftMs, step.requeueAfterMs ?? leftMs),
+    actions: [...actions, ...step.actions],
+  };
 }
 
 /** Whether a clone still needs its copy. A restored copy stays until it expires; a verification's until it ends. */
@@ -93,8 +101,9 @@ function needsCopy({ metadata, spec, status }: ProjectClone): boolean {
 
 const deletion = (object: ProjectClone): Action => ({ type: "deleteClone", object });
 
-/** A project keeps its last verification. A refusal does not erase an outcome. */
-function isSuperseded(clone: ProjectClone, siblings: readonly ProjectClone[]): boolean {
+/** A project keeps its last verification. A refusal does not erase an outcome, and one from the future is not the last. */
+function isSuperseded(clone: ProjectClone, siblings: readonly ProjectClone[], now: number): boolean {
+  if (isFuture(parseTime(clone.status?.completionTime ?? "") ?? 0, now)) return true;
   const finished = finishedVerifications(siblings);
   const kept = [finished[0], finished.find(({ status }) => status?.phase !== "Refused")];
   const isThis = (one: ProjectClone | undefined): boolean => one?.metadata.uid === clone.metadata.uid;
@@ -176,7 +185,7 @@ function restore({ claims, now, source }: Observed, clone: ProjectClone): Decisi
     else if (!progress && !claim.metadata.annotations?.[REPLACE_REQUEST])
       actions.push({ type: "restore", volume: planned });
   }
-  if (left > 0) return { actions, requeueAfterMs: Math.min(BIND_MS, expiryOf(clone) - now) };
+  if (left > 0) return { actions, requeueAfterMs: BIND_MS };
   return { ...enter(clone, "Starting", "", now), actions: [{ type: "release" }] };
 }
 

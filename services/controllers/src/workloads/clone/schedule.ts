@@ -1,5 +1,6 @@
 /** Selects the project whose backups are verified next. Pure. */
 import { type PersistentVolume, type Project, type ProjectClone, parseTime } from "@trireme/api";
+import { isFuture } from "@trireme/base";
 import type { Sample } from "@trireme/bus";
 import { backupNodeOf, isFinishedVerification, snapshotsOf } from "@trireme/extensions";
 
@@ -27,8 +28,10 @@ export function nextVerification(scheduling: Scheduling): string | undefined {
   const { clones, days, now, projects } = scheduling;
   const verifications = clones.filter(({ spec }) => spec.verify);
   const waitMs = verifications.every(isFinishedVerification) ? 0 : DAY_MS;
-  const createdAt = ({ metadata }: Project | ProjectClone): number =>
-    parseTime(metadata.creationTimestamp ?? "") ?? now;
+  const createdAt = ({ metadata }: Project | ProjectClone): number => {
+    const time = parseTime(metadata.creationTimestamp ?? "") ?? now;
+    return isFuture(time, now) ? 0 : time;
+  };
   const dueAt = (project: Project): number => {
     const own = verifications.filter(({ metadata }) => metadata.namespace === project.metadata.name);
     // The cause of a failure or a refusal may have been repaired.

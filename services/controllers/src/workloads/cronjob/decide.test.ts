@@ -71,6 +71,16 @@ describe("a CronJob", () => {
     expect([within.start?.scheduled, reasons(within.events)]).toEqual([at("11:41:00"), []]);
   });
 
+  it("resumes after a wrong clock has left its times in the future", () => {
+    const future = "2027-01-01T10:00:00Z";
+    const jobs = [job("future", "Complete", future), job("recent", "Complete")];
+    const before = cronJob({ successfulJobsHistoryLimit: 1 }, { lastScheduleTime: future, lastSuccessfulTime: future });
+    const { status, outdated, requeueAfterMs } = decideCronJob({ cronJob: before, jobs }, at("10:05:30"));
+    expect([status.lastSuccessfulTime, outdated, requeueAfterMs]).toEqual(["2026-11-22T10:01:30Z", [jobs[0]], 30_100]);
+    const next = decideCronJob({ cronJob: { ...before, status }, jobs }, at("10:06:00"));
+    expect(next.start?.scheduled).toBe(at("10:06:00"));
+  });
+
   it("starts nothing after the starting deadline", () => {
     const spec = { startingDeadlineSeconds: 20 };
     const decision = decideCronJob({ cronJob: cronJob(spec), jobs: [] }, at("10:01:30"));

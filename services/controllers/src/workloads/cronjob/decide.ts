@@ -18,6 +18,7 @@ import {
   passedStarts,
   timeZoneOffsets,
 } from "@trireme/api";
+import { isFuture } from "@trireme/base";
 
 /** Annotation that records a Job's scheduled time. */
 const SCHEDULED_TIMESTAMP = "batch.kubernetes.io/cronjob-scheduled-timestamp";
@@ -48,8 +49,8 @@ export interface CronJobDecision {
 
 /** Returns the Jobs to create and delete for a CronJob, and its new status, as Kubernetes' controller does. */
 export function decideCronJob({ cronJob, jobs }: CronJobObserved, now: number): CronJobDecision {
-  const { status, events } = updateStatus(cronJob, jobs);
-  const outdated = outdatedJobs(cronJob, jobs);
+  const { status, events } = updateStatus(cronJob, jobs, now);
+  const outdated = outdatedJobs(cronJob, jobs, now);
   const idle: CronJobDecision = {
     events,
     replaced: [],
@@ -62,7 +63,7 @@ export function decideCronJob({ cronJob, jobs }: CronJobObserved, now: number): 
   const timetable = timetableOf(cronJob);
   const withEvents = (...more: EventSpec[]): CronJobDecision => ({ ...idle, events: [...events, ...more] });
   if ("reason" in timetable) return withEvents(timetable);
-  const due = dueStart(cronJob, timetable, now);
+  const due = dueStart({ ...cronJob, status }, timetable, now);
   if ("reason" in due) return withEvents(due);
   const waiting = { requeueAfterMs: due.requeueAfterMs };
   const { scheduled } = due;
@@ -98,8 +99,12 @@ export function withStarted(status: CronJobStatus, job: Job, scheduled: number):
 }
 
 /** Updates the status from the CronJob's Jobs. */
-function updateStatus(cronJob: CronJob, jobs: readonly Job[]): { status: CronJobStatus; events: EventSpec[] } {
-  const before = cronJob.status ?? {};
+function updateStatus(
+  cronJob: CronJob,
+  jobs: readonly Job[],
+  now: number,
+): { status: CronJobStatus; events: EventSpec[] } {
+  const before = withoutFuture(cronJob, now);
   const listed = new Map((before.active ?? []).map((one) => [one.uid, one]));
   const events: EventSpec[] = [];
   let { lastSuccessfulTime } = before;
@@ -115,7 +120,7 @@ function updateStatus(cronJob: CronJob, jobs: readonly Job[]): { status: CronJob
       events.push({ type: "Normal", reason: "SawCompletedJob", message });
     }
     const completed = end === "Complete" ? status?.completionTime : undefined;
-    if (completed !== undefined && timeOf(completed) > timeOf(lastSuccessfulTime)) lastSuccessfulTime = completed;
+    if (pastTimeOf(completed, now) > timeOf(lastSuccessfulTime)) lastSuccessfulTime = completed;
   }
   const present = new Set(jobs.map(({ metadata }) => metadata.uid));
   for (const [uid, { name = "" }] of listed) {
@@ -125,6 +130,14 @@ function updateStatus(cronJob: CronJob, jobs: readonly Job[]): { status: CronJob
   }
   const status = statusWith(before, [...listed.values()]);
   return { status: lastSuccessfulTime === undefined ? status : { ...status, lastSuccessfulTime }, events };
+}
+
+/** Returns the status without the times that a wrong clock has left in the future. The schedule continues from `now`. */
+function withoutFuture({ metadata, status = {} }: CronJob, now: number): CronJobStatus {
+  const { lastSuccessfulTime, ...rest } = status;
+  const kept = isFuture(timeOf(lastSuccessfulTime), now) ? rest : status;
+  const last = timeOf(status.lastScheduleTime ?? metadata.creationTimestamp);
+  return isFuture(last, now) ? { ...kept, lastScheduleTime: formatTime(now) } : kept;
 }
 
 interface Timetable {
@@ -200,20 +213,21 @@ function jobOf({ metadata, spec: { jobTemplate } }: CronJob, name: string, times
   };
 }
 
-/** Returns the oldest finished Jobs beyond the history limits. */
-function outdatedJobs({ spec }: CronJob, jobs: readonly Job[]): Job[] {
+/** Returns the oldest finished Jobs beyond the history limits. Jobs from the future count as oldest. */
+function outdatedJobs({ spec }: CronJob, jobs: readonly Job[], now: number): Job[] {
   const beyond = (end: string, limit: number | undefined): Job[] => {
     if (limit === undefined) return [];
     const ended = jobs.filter(({ metadata, status }) => {
       return endOf(status) === end && metadata.deletionTimestamp === undefined;
     });
-    return ended.toSorted(byStart).slice(0, Math.max(0, ended.length - limit));
+    return ended.toSorted((a, b) => byStart(a, b, now)).slice(0, Math.max(0, ended.length - limit));
   };
   return [...beyond("Complete", spec.successfulJobsHistoryLimit), ...beyond("Failed", spec.failedJobsHistoryLimit)];
 }
 
-function byStart(a: Job, b: Job): number {
-  const start = ({ status }: Job): number => (status?.startTime === undefined ? Infinity : timeOf(status.startTime));
+function byStart(a: Job, b: Job, now: number): number {
+  const start = ({ status }: Job): number =>
+    status?.startTime === undefined ? Infinity : pastTimeOf(status.startTime, now);
   const [left, right] = [start(a), start(b)];
   if (left !== right) return left < right ? -1 : 1;
   return a.metadata.name < b.metadata.name ? -1 : 1;
@@ -231,6 +245,10 @@ function statusWith(status: CronJobStatus, active: readonly ObjectReference[]): 
 
 function timeOf(text: string | undefined): number {
   return (text === undefined ? undefined : parseTime(text)) ?? -Infinity;
+}
+
+function pastTimeOf(text: string | undefined, now: number): number {
+  return isFuture(timeOf(text), now) ? -Infinity : timeOf(text);
 }
 
 /** Formats a time like `Sun, 22 Nov 2026 10:00:00 +0000`. */

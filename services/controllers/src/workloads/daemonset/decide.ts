@@ -1,4 +1,5 @@
 import { type DaemonSet, type DaemonSetStatus, type Node, type Pod, isPodTerminal } from "@trireme/api";
+import { isFuture } from "@trireme/base";
 import { resolveCount } from "../int-or-percent.ts";
 import { byAge, claim, isReady, msUntilAvailable, podFinishTime } from "../../shared/ownership.ts";
 import { REVISION_LABEL } from "../revisions.ts";
@@ -84,7 +85,9 @@ function nodePodsOf(observed: DaemonSetObserved, node: Node, pods: readonly Pod[
   const fit = fitOf(daemonSet, node);
   const present = pods.filter(isPresent).toSorted(byAge);
   const running = present.filter((pod) => !isPodTerminal(pod));
-  const ended = present.filter(isPodTerminal).map((pod) => ({ pod, since: now - podFinishTime(pod) }));
+  const ended = present
+    .filter(isPodTerminal)
+    .map((pod) => ({ pod, since: isFuture(podFinishTime(pod), now) ? Infinity : now - podFinishTime(pod) }));
   const toReplace = ended.filter(({ since }) => since >= REPLACE_FINISHED_AFTER_MS).map((one) => one.pod);
   const recentlyFinished = ended.filter(({ since }) => since < REPLACE_FINISHED_AFTER_MS).map(({ since }) => since);
   const waitOf = (pod: Pod): number | undefined =>

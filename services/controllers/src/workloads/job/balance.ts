@@ -1,5 +1,5 @@
 import { type Job, type Pod, isPodTerminal } from "@trireme/api";
-import { backoffDelay } from "@trireme/base";
+import { backoffDelay, isFuture } from "@trireme/base";
 import { isActive, podFinishTime } from "../../shared/ownership.ts";
 import { rankForDeletion } from "../replicaset/rank.ts";
 import { type Attempt, indexOf, isIndexed } from "./indexes.ts";
@@ -82,7 +82,11 @@ function needsPod({ spec }: Job, { completedIndexes, failedIndexes }: Results, i
 }
 
 function remainingBackoff(pods: readonly Pod[], now: number): number {
-  const ended = (phase: string): number[] => pods.filter((pod) => pod.status?.phase === phase).map(podFinishTime);
+  const ended = (phase: string): number[] =>
+    pods
+      .filter((pod) => pod.status?.phase === phase)
+      .map(podFinishTime)
+      .filter((time) => !isFuture(time, now));
   const lastSuccess = latest(ended("Succeeded"));
   const failures = ended("Failed").filter((time) => time > lastSuccess);
   if (failures.length === 0) return 0;

@@ -18,7 +18,8 @@ export class JobController extends PodController<Job> {
   }
 
   protected async sync(job: Job, pods: readonly Pod[]): Promise<SyncResult> {
-    const decision = decideJob({ job, pods, isLost: this.isNodeLost }, this.context.clock.now());
+    const { clock, cutoff } = this.context;
+    const decision = decideJob({ job, pods, isLost: this.isNodeLost, cutoff }, clock.now());
     const { actions, status, requeueAfterMs } = decision;
     await this.updateOwnerReferences(job, actions);
     const [finalizerError] = await inParallel(actions, async (action) => {

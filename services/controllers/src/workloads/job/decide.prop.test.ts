@@ -78,7 +78,10 @@ class JobModel implements Model {
 
   private reconcile(): Reconciliation {
     const { job, world } = this;
-    const { actions, status, requeueAfterMs } = decideJob({ job, pods: world.pods, isLost: () => false }, world.now);
+    const { actions, status, requeueAfterMs } = decideJob(
+      { job, pods: world.pods, isLost: () => false, cutoff: (ms) => world.now - ms },
+      world.now,
+    );
     return { writes: [...actions.map((action) => () => this.apply(action)), () => this.store(status)], requeueAfterMs };
   }
 

@@ -52,7 +52,8 @@ function pod(name: string, phase: string, { ago = 0, deleting = false, index, re
   };
 }
 
-const decide = (of: Job, pods: Pod[] = [], now = NOW) => decideJob({ job: of, pods, isLost: () => false }, now);
+const decide = (of: Job, pods: Pod[] = [], now = NOW) =>
+  decideJob({ job: of, pods, isLost: () => false, cutoff: (ms) => now - ms }, now);
 const created = (of: Job, pods: Pod[] = []): number =>
   decide(of, pods).actions.filter(({ type }) => type === "create").length;
 const conditionsOf = ({ status }: { status: JobStatus }): string[] =>

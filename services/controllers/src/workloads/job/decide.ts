@@ -8,6 +8,7 @@ import {
   formatTime,
   isConditionTrue,
 } from "@trireme/api";
+import { type Cutoff, msUntilExpired } from "@trireme/base";
 import { claim, isActive, isReady } from "../../shared/ownership.ts";
 import { type Balance, type NewPod, balance, hasStopped } from "./balance.ts";
 import { formatIndexes } from "./indexes.ts";
@@ -24,6 +25,7 @@ export interface JobObserved {
   readonly pods: readonly Pod[];
   /** Whether a node's agent has stopped reporting. */
   readonly isLost: (node: string) => boolean;
+  readonly cutoff: Cutoff;
 }
 
 export type JobAction =
@@ -42,13 +44,13 @@ export interface JobDecision {
 
 /** Returns the changes to a Job's pods for this reconciliation, and its new status. */
 export function decideJob(observed: JobObserved, now: number): JobDecision {
-  const { job } = observed;
+  const { cutoff, job } = observed;
   const status = job.status ?? {};
   const { selector, managedBy = BUILT_IN_CONTROLLER } = job.spec;
-  if (selector === undefined || managedBy !== BUILT_IN_CONTROLLER) return decideExpiry(job, status, now);
+  if (selector === undefined || managedBy !== BUILT_IN_CONTROLLER) return decideExpiry(job, status, cutoff);
   const { owned, adopt, release } = claim(job, selector, observed.pods);
   if (finishTime(job) !== undefined || job.metadata.deletionTimestamp !== undefined) {
-    const expiry = decideExpiry(job, status, now);
+    const expiry = decideExpiry(job, status, cutoff);
     return { ...expiry, actions: [...each("untrack", [...owned, ...release].filter(isTracked)), ...expiry.actions] };
   }
   // Ownership changes first, because the counts depend on it. The writes requeue the key.
@@ -146,13 +148,13 @@ function hasRestartedTooOften({ spec }: Job, active: readonly Pod[]): boolean {
 }
 
 /** Applies `ttlSecondsAfterFinished`, also to Jobs that another controller manages. */
-function decideExpiry(job: Job, status: JobStatus, now: number): JobDecision {
+function decideExpiry(job: Job, status: JobStatus, cutoff: Cutoff): JobDecision {
   const ttl = job.spec.ttlSecondsAfterFinished;
   const finished = finishTime(job);
   if (ttl === undefined || finished === undefined || job.metadata.deletionTimestamp !== undefined) {
     return { actions: [], status };
   }
-  const left = finished + ttl * 1000 - now;
+  const left = msUntilExpired(finished, ttl * 1000, cutoff);
   return left > 0 ? { actions: [], status, requeueAfterMs: left } : { actions: [{ type: "expire" }], status };
 }
 

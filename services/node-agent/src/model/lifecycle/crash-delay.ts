@@ -1,5 +1,5 @@
 import type { Container } from "@trireme/api";
-import { backoffDelay } from "@trireme/base";
+import { backoffDelay, isFuture } from "@trireme/base";
 import type { ContainerFact, PodFacts } from "../facts.ts";
 import { restartsForResize } from "./resize.ts";
 
@@ -31,7 +31,9 @@ export function restartOf(
   facts: Spec,
   container: Container,
   ended: ContainerFact,
+  now: number,
 ): { readonly at: number; readonly step: number } {
+  if (isFuture(ended.finishedAt, now)) return { at: now, step: ended.crashStep + 1 };
   // Restart without backoff, since the change may fix the crash.
   if (isOutdated(facts, container, ended)) return { at: ended.finishedAt, step: 0 };
   const from = ended.startedAt || ended.createdAt;

@@ -481,7 +481,12 @@ describe("crash delays", () => {
   it("follow Kubernetes' backoff, which is reset after ten minutes", () => {
     expect([0, 1, 2, 3, 4, 5, 6, 50].map(crashDelayMs)).toEqual([0, 1e4, 2e4, 4e4, 8e4, 16e4, 3e5, 3e5]);
     const long = exited({ crashStep: 4, startedAt: NOW - 600_000 });
-    expect(restartOf({ pod: undefined }, { name: "c", image: "img:1" }, long)).toEqual({ at: NOW, step: 1 });
+    expect(restartOf({ pod: undefined }, { name: "c", image: "img:1" }, long, NOW)).toEqual({ at: NOW, step: 1 });
+  });
+
+  it("do not count from an exit in the future", () => {
+    const now = NOW - 40 * 86_400_000;
+    expect(restartOf({ pod: undefined }, { name: "c", image: "img:1" }, exited({}), now).at).toBe(now);
   });
 });
 

@@ -209,7 +209,7 @@ function stepOf(pod: Pod, facts: PodFacts, container: Container, role: Role, now
   let next = { attempt: last === undefined ? firstAttempt(pod, container) : last.attempt + 1, crashStep: 0 };
   if (last?.state === "exited" && last.sandboxId === sandbox.id) {
     if (!restarts({ ...facts, pod }, last, role)) return undefined;
-    const again = restartOf(facts, container, last);
+    const again = restartOf(facts, container, last, now);
     if (again.at > now) return { type: "wait", until: again.at };
     next = { ...next, crashStep: again.step };
   }

@@ -207,7 +207,7 @@ function stateOf(
   const over = facts.ended !== undefined || facts.endingSince !== 0;
   if (newest?.state === "exited") {
     if (over || !restarts(facts, newest, role)) return { terminated: terminated(newest) };
-    const again = restartOf(facts, container, newest);
+    const again = restartOf(facts, container, newest, now);
     if (again.at > now) {
       const seconds = Math.round((again.at - newest.finishedAt) / 1000);
       const message = `back-off ${seconds}s restarting failed container=${container.name} pod=${podNameOf(facts.pod)}`;

@@ -28,6 +28,7 @@ function open(settings: Record<string, string> = {}, laterMs = 0): PodArchive {
     node: "n1",
     host: { logDirectory },
     settings: { current },
+    cutoff: (ms) => clock.now() - ms,
     clock,
     log,
   });

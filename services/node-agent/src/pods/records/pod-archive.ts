@@ -2,7 +2,7 @@
 import { mkdir, readFile, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
-import { type Clock, Semaphore, parseJson } from "@trireme/base";
+import { type Clock, type Cutoff, Semaphore, parseJson } from "@trireme/base";
 import type { ClusterSettings } from "@trireme/extensions";
 import { type PodIdentity, type PostMortem, identityOf } from "@trireme/history";
 import { replaceFile } from "@trireme/system";
@@ -32,6 +32,7 @@ export interface PodArchiveOptions {
   readonly node: string;
   readonly host: Pick<PodHost, "logDirectory">;
   readonly settings: { readonly current: ClusterSettings };
+  readonly cutoff: Cutoff;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -263,8 +264,8 @@ export class PodArchive {
 
   /** Returns the files that exceed a bound. */
   private excess(): ArchivedFile[] {
-    const { clock, settings } = this.options;
-    const oldest = clock.now() - settings.current["logs.keep-days"] * DAY_MS;
+    const { cutoff, settings } = this.options;
+    const oldest = cutoff(settings.current["logs.keep-days"] * DAY_MS);
     const budget = settings.current["logs.keep-mib"] * MIB;
     const kindOf = (file: ArchivedFile) => (file.time < oldest ? "expired" : isLog(file) ? "logs" : "postMortems");
     const { expired = [], logs = [], postMortems = [] } = Object.groupBy(this.files(), kindOf);

@@ -34,6 +34,7 @@ describe("the due task of a volume", () => {
     ["after a backup", volume({ "backup.trireme.dev/snapshots": "a@2026-12-02T02:01:00Z" }), "02T09:00", undefined],
     ["a day later", volume({ "backup.trireme.dev/snapshots": "a@2026-12-02T02:01:00Z" }), "03T02:00", "backup"],
     ["after a wrong clock", volume({ "backup.trireme.dev/snapshots": "a@2036-12-02T02:01:00Z" }), "03T02:00", "backup"],
+    ["created by a wrong clock", volume({}, { creationTimestamp: "2036-12-02T02:01:00Z" }), "03T02:00", "backup"],
     ["on a new node", volume(MOVED), "01T13:01", "backup"],
     [
       "once there",

@@ -1,4 +1,5 @@
 import { type CronSchedule, type PersistentVolume, nextStart, parseTime } from "@trireme/api";
+import { isFuture } from "@trireme/base";
 import {
   type VolumeTask,
   backupNodeOf,
@@ -37,6 +38,7 @@ export function dueTask(
   if (volume.spec.hostPath !== undefined && savedFolderOf(volume) === undefined) return undefined;
   const last = pastSnapshots(snapshotsOf(volume), now)[0]?.at ?? parseTime(volume.metadata.creationTimestamp ?? "");
   if (last === undefined) return undefined;
+  if (isFuture(last, now)) return { type: "backup", request: "" };
   // The node that a volume has moved to may be the one that holds its copies. Snapshots are dated in whole seconds.
   const { movedAt = 0 } = replacementOf(volume) ?? {};
   const next = movedAt >= last + 1000 && movedAt <= now ? movedAt : nextStart(schedule, () => 0, last);

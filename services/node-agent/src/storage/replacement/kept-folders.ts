@@ -3,7 +3,7 @@
 import { mkdir, rename, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type PersistentVolume, formatTime } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { type Cutoff, TriremeError } from "@trireme/base";
 import { isPinnedElsewhere, replacementOf } from "@trireme/extensions";
 import { ifAbsent } from "../volumes/claim-links.ts";
 import { workspacePath } from "../volumes/claims.ts";
@@ -28,8 +28,8 @@ interface Kept {
 }
 
 /** Returns the folders that stay. The oldest does: after several wrong restores, only it has data without a backup. */
-function retained(kept: readonly Kept[], now: number): Kept[] {
-  const young = kept.filter(({ at }) => now - at < KEEP_MS).toSorted((a, b) => a.at - b.at);
+function retained(kept: readonly Kept[], cutoff: Cutoff): Kept[] {
+  const young = kept.filter(({ at }) => at > cutoff(KEEP_MS)).toSorted((a, b) => a.at - b.at);
   return young.filter((_, index) => index === 0 || index > young.length - MAX_KEPT);
 }
 
@@ -46,8 +46,8 @@ export async function takesRoomIn(root: string, volume: string): Promise<boolean
   return false;
 }
 
-/** Removes a volume's temporary files, and the folders that have expired at `now`. */
-export async function expire(root: string, volume: string, now: number): Promise<void> {
+/** Removes a volume's temporary files, and the folders that have expired. */
+export async function expire(root: string, volume: string, cutoff: Cutoff): Promise<void> {
   const parent = workspacePath(root, volume, "");
   const ids = await entriesOf(parent);
   const kept: Kept[] = [];
@@ -56,7 +56,7 @@ export async function expire(root: string, volume: string, now: number): Promise
     const at = (await find(join(await workspaceOf(root, volume, id), OLD)))?.ctimeMs;
     if (at !== undefined) kept.push({ id, at });
   }
-  const staying = retained(kept, now).map(({ id }) => id);
+  const staying = retained(kept, cutoff).map(({ id }) => id);
   for (const id of ids) await clean(root, volume, id, staying.includes(id));
   if (staying.length === 0 && (await find(parent))) await rmdir(parent);
 }

@@ -112,11 +112,11 @@ describe.each([
       expect(sh(`stat -c %i ${path}`) === inode).toBe(staysInPlace);
       if (steps < 2) return;
 
-      await expire(options.localPathRoot, "pv", Date.now());
+      await expire(options.localPathRoot, "pv", (ms) => Date.now() - ms);
       await run(ALL, { id: "undo", source: "kept", ref: "r" });
       const kept = await workspaceOf(options.localPathRoot, "pv", "undo");
       expect([dataOf(path), dataOf(`${kept}/old`), dataOf()]).toEqual(["old", "new", "old"]);
-      await expire(options.localPathRoot, "pv", Date.now() + 2 * DAY_MS);
+      await expire(options.localPathRoot, "pv", (ms) => Date.now() + 2 * DAY_MS - ms);
       expect([workspace, kept].filter((one) => existsSync(one))).toEqual([]);
     },
   );
@@ -202,7 +202,7 @@ it("does not follow a link that a pod has put in place of a folder", async () =>
 
 it("keeps the oldest and the two newest folders for a day", async () => {
   sh("for id in 1 2 3 4 5; do mkdir -p root/_replaced/pv/$id/old; sleep 0.02; done");
-  await expire(options.localPathRoot, "pv", Date.now() + DAY_MS - 60_000);
+  await expire(options.localPathRoot, "pv", (ms) => Date.now() + DAY_MS - 60_000 - ms);
   expect(readdirSync(join(dir, "root/_replaced/pv"))).toEqual(["1", "4", "5"]);
 });
 
@@ -218,7 +218,7 @@ it.each([
   users = [];
   await setAside(options, { ...moved, metadata: { ...moved.metadata, annotations } }, 0);
   expect([existsSync(join(dir, "root/pv")), dataOf("root")]).toEqual([false, "old"]);
-  await expire(options.localPathRoot, "pv", Infinity);
+  await expire(options.localPathRoot, "pv", () => Infinity);
   expect(dataOf("root || :")).toBe(afterDays);
 });
 
@@ -245,7 +245,7 @@ it("a short disk frees no folder on another disk", async () => {
   await run(ALL);
   await freeDisk({ hasSynced: true, get: () => undefined });
   expect(dataOf("disk/.tri-db_r")).toBe("old");
-  await expire(options.localPathRoot, "pv", Date.now());
+  await expire(options.localPathRoot, "pv", (ms) => Date.now() - ms);
   expect(sh("cd disk/.tri-db_r; stat -c %a .; cat .gitignore")).toBe("755\n*");
 });
 

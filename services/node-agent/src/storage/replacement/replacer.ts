@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
-import { type TriremeError, errorFrom, reasonOf, sleep } from "@trireme/base";
+import { type Cutoff, type TriremeError, errorFrom, reasonOf, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import {
@@ -35,6 +35,7 @@ export interface ReplacerOptions extends PhaseOptions {
   /** Whether a backup of the volume is running. */
   readonly isSaving: (volume: string) => boolean;
   readonly hasBackups: () => boolean;
+  readonly cutoff: Cutoff;
   readonly log: Logger;
 }
 
@@ -87,7 +88,7 @@ export class Replacer {
     for (const name of await volumesWithWorkspaces(this.options.localPathRoot)) {
       if (await isEnough()) return;
       if (!(await takesRoomIn(this.options.localPathRoot, name))) continue;
-      if (await this.tidy(name, Infinity))
+      if (await this.tidy(name, () => Infinity))
         this.options.log.warn("discarded replaced data to free the disk", { volume: name });
     }
   }
@@ -194,13 +195,13 @@ export class Replacer {
   }
 
   /** Cleans up the folders of a volume, and records that it has data. Returns false if they are still needed. */
-  private async tidy(name: string, expiresAt = this.options.clock.now()): Promise<boolean> {
+  private async tidy(name: string, cutoff = this.options.cutoff): Promise<boolean> {
     const { clock, informer, localPathRoot: root, node } = this.options;
     const volume = informer.get("", name);
     const isNeeded = volume && (activeReplacementOf(volume) ?? replacementOf(volume)?.isTorn);
     if (this.stopped || !informer.hasSynced || this.jobs.has(name) || isNeeded) return false;
     await this.own([name], "", async () => {
-      await expire(root, name, expiresAt);
+      await expire(root, name, cutoff);
       if (volume === undefined) return;
       await setAside(this.options, volume, clock.now());
       // Without backups, deleting a folder of the machine is the usual way to start again, as with Docker.

@@ -1,5 +1,5 @@
 import { type Pod, SERVICEACCOUNTS, type ServiceAccountTokenProjection, type TokenRequest } from "@trireme/api";
-import { type Clock, TriremeError } from "@trireme/base";
+import { type Clock, TriremeError, isFuture } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Logger } from "@trireme/telemetry";
 
@@ -65,7 +65,10 @@ export class ApiTokenSource implements TokenSource {
     const { namespace, name, uid } = pod.metadata;
     const key = [uid, projection.audience ?? "", projection.expirationSeconds ?? ""].join("/");
     const cached = this.cache.get(key);
-    if (cached !== undefined && !isDue(cached, this.clock.now())) return cached;
+    const now = this.clock.now();
+    // The token of a server whose clock is ahead is not valid yet for the other servers.
+    const isEarly = isFuture((cached?.expiresMs ?? 0) - Number(projection.expirationSeconds ?? Infinity) * 1000, now);
+    if (cached !== undefined && !isDue(cached, now) && !isEarly) return cached;
     try {
       const issued = await this.request(pod, projection);
       this.cache.delete(key);
