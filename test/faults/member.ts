@@ -113,7 +113,10 @@ export class Member {
     if (store === undefined) throw new Error("supervisor spec has no store process");
     // These members found their cluster at their first start, as those of etcd do.
     const state = `--initial-cluster-state=${this.initialCluster.state}`;
-    const own = store.command.map((word) => (word.startsWith("--initial-cluster-state=") ? state : word));
+    // The scenarios add and remove members themselves, unless they pass --host-dir.
+    const own = store.command
+      .filter((word) => !word.startsWith("--host-dir="))
+      .map((word) => (word.startsWith("--initial-cluster-state=") ? state : word));
     const command = [...own, ...this.flags, ...(start.flags ?? [])];
     const log = openSync(store.logFile, "a");
     this.child = spawn("nsenter", [`--net=/run/netns/${this.host.netns}`, ...command], {

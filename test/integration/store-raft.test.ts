@@ -300,7 +300,7 @@ describe("three stores", () => {
     rmSync(lost.dataDir, { recursive: true });
     lost.start();
     expect(await lost.ended()).toBe(1);
-    expect(lost.log()).toMatch(/member [0-9a-f]+ has already been bootstrapped.*must be replaced/);
+    expect(lost.log()).toMatch(/member [0-9a-f]+ has already been bootstrapped.*must not use its old ID/);
     await cluster.leader(cluster.others(lost));
     expect(await outcome(all[0]!.put("lost", "1"))).toMatch(/^ok/);
   });

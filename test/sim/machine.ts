@@ -42,9 +42,11 @@ const COUNTED_LINES: ReadonlyMap<string, Counted> = new Map([
   ["truncated a torn record at the end of the WAL", "torn tails"],
   ["snapshot written", "snapshots written"],
   ["snapshot installed", "snapshots installed"],
+  ["replacement complete, member votes again", "members replaced"],
 ]);
 
-const VIOLATION_MESSAGES: ReadonlySet<string> = new Set(["members have different data", "failed to read snapshot"]);
+/** Messages that only a machine with a damaged disk may log. */
+const DAMAGE_MESSAGES: ReadonlySet<string> = new Set(["failed to read snapshot", "store is damaged, stopping"]);
 
 const silent = { inc: () => undefined, dec: () => undefined, set: () => undefined, observe: () => undefined };
 const NO_METRICS: Registry = {
@@ -63,11 +65,15 @@ export class Machine {
   id = 0n;
   /** Set when the member was removed from the cluster. */
   removed = false;
+  /** Set once a fault has damaged the disk. */
+  isDamaged = false;
+  /** Called with the Raft core of each new process, before it receives a message. */
+  onStarted: (raft: Raft) => void = () => undefined;
   private isDestroyed = false;
   private readonly world: World;
   private readonly oracle: Oracle;
   private readonly coverage: Coverage;
-  private readonly config: StoreConfig;
+  private config: StoreConfig;
   /** Returns the incarnation of the member with this id, undefined while it is down. */
   private readonly incarnationOf: (id: bigint) => number | undefined;
   private readonly onOwnRemoval: () => void;
@@ -105,6 +111,7 @@ export class Machine {
       name,
       dataDir: `/data/${name}`,
       address: this.host.address,
+      hostDir: undefined,
       initialCluster,
       initialClusterState: joins ? "existing" : "new",
     };
@@ -112,6 +119,10 @@ export class Machine {
 
   get clientAddress(): string {
     return `${this.host.address}:${SETTINGS.clientPort}`;
+  }
+
+  get segmentBytes(): number {
+    return this.config.walSegmentBytes;
   }
 
   get peerUrl(): string {
@@ -134,6 +145,11 @@ export class Machine {
 
   get isLeader(): boolean {
     return this.raft?.status().role === "leader";
+  }
+
+  /** Gives later processes the flags of a server that has been a member, which replaces itself if it is damaged. */
+  enableReplacement(): void {
+    this.config = { ...this.config, hostDir: "/host", initialClusterState: "existing" };
   }
 
   /** Starts the process unless it is running. */
@@ -171,6 +187,7 @@ export class Machine {
       clock: clockOf(),
       onFatal: (error) => this.fatal(error),
       onRemoved: () => this.markRemoved(),
+      onDamaged: () => this.restart(0),
     });
   }
 
@@ -222,6 +239,7 @@ export class Machine {
       incarnationOf: this.incarnationOf,
       onOwnRemoval: this.onOwnRemoval,
     });
+    this.onStarted(raft);
     const replaceWith = store.replaceWith.bind(store);
     store.replaceWith = (other) => {
       replaceWith(other);
@@ -280,7 +298,8 @@ export class Machine {
       (message: string, keys: LogKeys = {}): void => {
         const counted = COUNTED_LINES.get(message);
         if (counted !== undefined) this.coverage.add(counted);
-        if (VIOLATION_MESSAGES.has(message)) world.fail(new Error(`${message}: ${describe(keys)}`));
+        if (message === "members have different data" || (DAMAGE_MESSAGES.has(message) && !this.isDamaged))
+          world.fail(new Error(`${message}: ${describe(keys)}`));
         // A function missing from a simulated module would otherwise look like a network error.
         const unknown = keys["err"] instanceof Error && / is not a (function|constructor)/.test(keys["err"].message);
         if (unknown) world.fail(new Error(`module replacement is incomplete: ${describe(keys)}`));

@@ -1,5 +1,5 @@
 import { existsSync, mkdirSync, readFileSync, readdirSync } from "node:fs";
-import { TriremeError } from "@trireme/base";
+import { STORE_DAMAGE_FILE, type StoreDamage, TriremeError, ignoringSync } from "@trireme/base";
 import { type ServerAddress, createSigningKey, mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import { signalProcess } from "./cgroups.ts";
 import { type HostFile, hasHadStore } from "./host-file.ts";
@@ -40,6 +40,13 @@ export function hasLog(dir: string): boolean {
 export function hasLostStore(dir: string): boolean {
   const file = readHostFile(dir);
   return file !== undefined && hasHadStore(file) && !hasLog(dir);
+}
+
+/** Returns the damage that the store of a server has recorded, or that it will find because its files are missing. */
+export function storeDamage(dir: string): StoreDamage | undefined {
+  const text = ignoringSync("ENOENT", () => readFileSync(`${dir}/store/${STORE_DAMAGE_FILE}`, "utf8"));
+  if (text !== undefined) return JSON.parse(text) as StoreDamage;
+  return hasLostStore(dir) ? { cause: `${dir}/store is missing or empty`, state: "Replacing" } : undefined;
 }
 
 /** Returns the last known server list, falling back to the list from the join response. */

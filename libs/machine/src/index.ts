@@ -22,6 +22,7 @@ export {
 } from "./cgroups.ts";
 export {
   hasLostStore,
+  storeDamage,
   knownServers,
   readHostFile,
   readSupervisorSpec,

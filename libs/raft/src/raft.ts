@@ -405,6 +405,11 @@ export class Raft {
     return this.core.conf;
   }
 
+  /** The index of the last entry, durable or not. */
+  get lastIndex(): number {
+    return this.core.log.last;
+  }
+
   /** The term of the entry at `index`; undefined when it is compacted or does not exist. */
   termAt(index: number): number | undefined {
     return this.core.log.term(index);

@@ -1,7 +1,7 @@
 import { randomInt } from "node:crypto";
 import { once } from "node:events";
 import { Server } from "@grpc/grpc-js";
-import { type Clock, TriremeError, assert, createPrng, errorFrom, systemClock } from "@trireme/base";
+import { type Clock, assert, createPrng, errorFrom, systemClock } from "@trireme/base";
 import { WatchHub } from "@trireme/mvcc";
 import {
   AlarmRequest_AlarmAction,
@@ -17,7 +17,6 @@ import { Raft } from "@trireme/raft";
 import { type Logger, type Registry, createRegistry } from "@trireme/telemetry";
 import { type Bootstrapped, bootstrap } from "./bootstrap.ts";
 import type { StoreConfig } from "./config.ts";
-import { REPLACE_MEMBER } from "./errors.ts";
 import { clusterService } from "./grpc/cluster-service.ts";
 import { countBytes } from "./grpc/count-bytes.ts";
 import { healthService } from "./grpc/health.ts";
@@ -32,6 +31,7 @@ import { StreamCounter, createUnary } from "./grpc/unary.ts";
 import { watchService } from "./grpc/watch.ts";
 import { LeaseKeeper } from "./leases/lease-keeper.ts";
 import { GrpcListener } from "./listener.ts";
+import { clearDamage, writeDamage } from "./membership/damage.ts";
 import { Membership } from "./membership/membership.ts";
 import { type StoreMetrics, type StoreStats, createStoreMetrics } from "./metrics.ts";
 import { createOpsServer } from "./ops-server.ts";
@@ -51,6 +51,8 @@ export interface StoreOptions {
   readonly onFatal: (error: unknown) => void;
   /** Called when this member has been removed from the cluster. The callback should stop the member permanently. */
   readonly onRemoved?: () => void;
+  /** Called when a running member has recorded that its data is damaged. Must exit: the next start replaces it. */
+  readonly onDamaged: () => void;
 }
 
 /** gRPC server options: unlimited message sizes, and keepalive pings that release the streams of dead clients. */
@@ -110,7 +112,15 @@ export class StoreApp {
     member.reserve.start();
     corruption.start();
     membership.publish().catch((error: unknown) => log.warn("failed to publish member", { err: errorFrom(error) }));
+    if (config.hostDir !== undefined) this.finishReplacement(state.isCatchingUp).catch(onFatal);
     log.info("serving client requests", { address: `${config.address}:${config.clientPort}`, member: config.name });
+  }
+
+  private async finishReplacement(isCatchingUp: boolean): Promise<void> {
+    const { membership, transport } = this.recovered();
+    if (!(await membership.settle()) || !isCatchingUp || transport.isSilent) return;
+    await clearDamage(this.options.config.dataDir);
+    this.options.log.info("replacement complete, member votes again");
   }
 
   /** Transfers leadership, drains in-flight requests and closes the WAL. */
@@ -165,6 +175,12 @@ function createMember(
     electionTicks,
   });
   const request: PeerTransport["request"] = (id, body, timeoutMs) => transport.request(id, body, timeoutMs);
+  const onDamaged = (cause: string): void => {
+    if (transport.isSilent) return;
+    transport.isSilent = true;
+    log.error("store is damaged, stopping", { cause });
+    writeDamage(config.dataDir, { cause, isFinal: true, state: "Replacing" }).then(options.onDamaged, options.onFatal);
+  };
   const leases = new LeaseKeeper({ store, self, electionMs, clock, log, request });
   const corruption = new CorruptionCheck({
     store,
@@ -177,11 +193,11 @@ function createMember(
     raiseAlarm: (memberID) =>
       requests.setAlarm({ action: AlarmRequest_AlarmAction.ACTIVATE, memberID, alarm: AlarmType.CORRUPT }),
     ready: () => replica.readBarrier(),
-    onSelfCorrupt: () => options.onFatal(new TriremeError("InternalError", CORRUPT_TEXT)),
+    onSelfCorrupt: () => onDamaged("the data differs from that of the majority"),
   });
   const replica = new Replica({
     ...{ raft, store, wal, self, snapshotDir, heartbeatMs, electionMs, snapshotBytes, trailingEntries },
-    ...{ clock, log, metrics, snapshot },
+    ...{ clock, log, metrics, snapshot, onDamaged },
     hub: new WatchHub(store),
     onApplied: (command, outcome) => {
       leases.applied(command, outcome);
@@ -191,7 +207,10 @@ function createMember(
     onLeadership: (isLeader) => leases.setLeader(isLeader),
     onRemoved: () => options.onRemoved?.(),
   });
-  const transport = new PeerTransport({ cluster, tls: tls.peer, log, clock, metrics: metrics.peers, handler: replica });
+  const transport = new PeerTransport({
+    ...{ cluster, tls: tls.peer, log, clock, metrics: metrics.peers, handler: replica, onDamaged },
+    recovered: { term: initial.hardState.term, index: raft.lastIndex },
+  });
   const clientUrl = `https://${config.address}:${config.clientPort}`;
   const membership = new Membership({ cluster, replica, transport, electionMs, clientUrl, clock, log });
   transport.setRequestHandler(handlePeerRequests({ cluster, store, leases, membership, corruption }));
@@ -200,8 +219,6 @@ function createMember(
   const requests = new Requests(replica, cluster, quotaBytes, reserve);
   return { replica, transport, leases, compactor, corruption, membership, requests, reserve };
 }
-
-const CORRUPT_TEXT = `the data of this member differs from the majority, so it is not served. ${REPLACE_MEMBER}`;
 
 /** Creates the gRPC server for clients, with etcd's services and the session service. */
 function createClientServer(member: Member, metrics: StoreMetrics, electionMs: number): Server {

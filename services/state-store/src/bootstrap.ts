@@ -1,12 +1,14 @@
 import path from "node:path";
 import { type Clock, TriremeError, assert, sleep } from "@trireme/base";
-import { type MemberInfo, MvccStore, takeSnapshot } from "@trireme/mvcc";
+import { MvccStore, takeSnapshot } from "@trireme/mvcc";
 import { type InitialState, type SnapshotMeta, bootstrapState, joiningState } from "@trireme/raft";
 import type { Logger } from "@trireme/telemetry";
 import type { StoreConfig } from "./config.ts";
-import { REPLACE_MEMBER } from "./errors.ts";
+import { DamageError } from "./errors.ts";
+import { clearDamage, readDamage } from "./membership/damage.ts";
 import { type InitialCluster, deriveInitialCluster } from "./membership/initial-cluster.ts";
 import { checkNotBootstrapped, findSelf, hasNewMember, listRunningClusters } from "./membership/join.ts";
+import { type NewMember, replaceSelf } from "./membership/replace.ts";
 import { Cluster, hex } from "./peers/cluster.ts";
 import { loadNewest, openSnapshotDir } from "./snapshot/snapshot-dir.ts";
 import { writeSnapshotFile } from "./snapshot/snapshot-file.ts";
@@ -30,6 +32,8 @@ export interface Bootstrapped {
   readonly initial: InitialState;
   /** The newest snapshot on disk. */
   readonly snapshot: SnapshotMeta | undefined;
+  /** Whether this is the learner that has replaced a damaged member, and still needs its promotion. */
+  readonly isCatchingUp: boolean;
 }
 
 export interface BootstrapOptions {
@@ -44,23 +48,48 @@ export interface BootstrapOptions {
 /**
  * Recovers a member from its disk. Without a log this is the first start, and the flags define whether the member
  * creates a cluster or joins one. On later starts the log is authoritative, and outdated --initial-cluster flags are
- * ignored.
+ * ignored. With --host-dir, a member whose files are damaged or missing is replaced; otherwise this throws.
  */
 export async function bootstrap(options: BootstrapOptions): Promise<Bootstrapped> {
+  const { config, tls } = options;
+  const { dataDir, hostDir } = config;
+  const recorded = await readDamage(dataDir);
+  const isFinal = recorded?.isFinal === true;
+  try {
+    if (isFinal) throw new DamageError(recorded.cause);
+    const recovered = await recover(options, () => firstStart(options));
+    const isCatchingUp = recorded?.state === "CatchingUp";
+    // A person has put intact files back.
+    if (recorded !== undefined && !isCatchingUp) await clearDamage(dataDir);
+    return { ...recovered, isCatchingUp };
+  } catch (error) {
+    if (!(error instanceof DamageError) || hostDir === undefined) throw error;
+    const member = await replaceSelf({ ...options, hostDir, tls: tls.peer }, { cause: error.message, isFinal });
+    return { ...(await recover(options, async () => member)), isCatchingUp: true };
+  }
+}
+
+/** Opens the files of a member. Calls `newMember` if there is no log. Throws {@link DamageError} if they are unusable. */
+async function recover(
+  options: BootstrapOptions,
+  newMember: () => Promise<NewMember>,
+): Promise<Omit<Bootstrapped, "isCatchingUp">> {
   const { config, log, clock, onSync, onFatal } = options;
   const walDir = path.join(config.dataDir, "wal");
   const snapshotDir = path.join(config.dataDir, "snap");
   const started = clock.monotonic();
   await openSnapshotDir(snapshotDir);
   const existing = await readIdentity(walDir);
-  const { identity, members } =
-    existing === undefined ? await firstStart(options) : { identity: existing, members: [] };
+  const { identity, members } = existing === undefined ? await newMember() : { identity: existing, members: [] };
   const segmentBytes = config.walSegmentBytes;
   const reserve = new Reserve(config.dataDir, config.reserveBytes, log);
   const makeRoom = (bytes: number): Promise<void> => reserve.makeRoom(bytes);
   const { wal, contents } = await Wal.open({ dir: walDir, identity, segmentBytes, onSync, onFatal, makeRoom });
   if (contents.tornBytes > 0) log.warn("truncated a torn record at the end of the WAL", { bytes: contents.tornBytes });
-  const loaded = await loadNewest(snapshotDir, contents.snapshots, log);
+  const loaded = await loadState(snapshotDir, contents, log).catch(async (error: unknown) => {
+    await wal.close();
+    throw error;
+  });
   const recovered: Recovered = loaded ?? stateWithoutSnapshot(config, identity, contents);
   const { store } = recovered;
   const initial = initialState(recovered, contents, config.trailingEntries);
@@ -93,10 +122,9 @@ export async function bootstrap(options: BootstrapOptions): Promise<Bootstrapped
 }
 
 /** Determines the identity of a new member: a founding member, or one that was added to an existing cluster. */
-async function firstStart(
-  options: BootstrapOptions,
-): Promise<{ readonly identity: LogIdentity; readonly members: readonly MemberInfo[] }> {
+async function firstStart(options: BootstrapOptions): Promise<NewMember> {
   const { config, tls, log } = options;
+  if (config.hostDir !== undefined) throw new DamageError(`${config.dataDir} is missing or empty`);
   if (config.initialClusterState === "existing") {
     const { clusterId, self, members } = await findCluster(options);
     log.info("joining existing cluster", { cluster: hex(clusterId), id: hex(self) });
@@ -124,6 +152,19 @@ interface Recovered {
   readonly meta: SnapshotMeta;
   readonly store: MvccStore;
   readonly founding?: InitialCluster;
+}
+
+/** Loads the newest readable snapshot. Throws {@link DamageError} unless the log continues it to the recorded end. */
+async function loadState(dir: string, contents: LogContents, log: Logger): Promise<Recovered | undefined> {
+  const { entries, snapshots, hardState } = contents;
+  const loaded = await loadNewest(dir, snapshots, log);
+  if (loaded === undefined) return undefined;
+  const { index } = loaded.meta;
+  const [first = index, last = index] = [entries[0]?.index, entries.at(-1)?.index];
+  if (first > index + 1 || Math.max(last, index) < Math.max(snapshots.at(-1)!.index, hardState?.commit ?? 0)) {
+    throw new DamageError(`the WAL does not continue the newest readable snapshot, which ends at entry ${index}`);
+  }
+  return loaded;
 }
 
 /**
@@ -157,13 +198,6 @@ export async function writeInitialSnapshot(wal: Wal, dir: string, meta: Snapshot
 /** Builds Raft's initial state from the newest snapshot, the log entries after it, and the hard state. */
 function initialState({ meta, founding }: Recovered, contents: LogContents, trailingEntries: number): InitialState {
   const { entries } = contents;
-  if (entries[0] !== undefined && entries[0].index > meta.index + 1) {
-    throw new TriremeError(
-      "InternalError",
-      `the WAL starts at entry ${entries[0].index}, but the newest readable snapshot ends at ${meta.index}. ` +
-        REPLACE_MEMBER,
-    );
-  }
   const last = entries.at(-1)?.index ?? 0;
   const defaults = founding === undefined && meta.index === 0 ? joiningState() : bootstrapState([]);
   const hardState = contents.hardState ?? defaults.hardState;

@@ -13,6 +13,10 @@ export const storeFlags = {
     default: "new",
   }),
   clusterToken: flag.string({ help: "Distinguishes this cluster from others with the same names and addresses." }),
+  hostDir: flag.string({
+    help: "Data directory of a server that has been a member. With it, a damaged or empty member replaces itself.",
+    optional: true,
+  }),
   pkiDir: flag.string({ help: "Directory with the certificates." }),
   heartbeatMs: flag.int({ help: "Heartbeat interval of the leader in ms.", default: 100, min: 10, max: 10_000 }),
   electionMs: flag.int({ help: "Election timeout in ms.", default: 1000, min: 50, max: 50_000 }),

@@ -28,10 +28,12 @@ export const SERVER_ERRORS = {
   unhealthy: ["ServiceUnavailable", "etcdserver: unhealthy cluster"],
 } as const satisfies Record<string, readonly [ErrorCode, string]>;
 
-/** The fix for a member whose files are unusable. The commands depend on the other servers. */
-export const REPLACE_MEMBER =
-  "This member must be replaced: move only the folder `store` out of the server's data directory and keep it, " +
-  "then run `tri doctor` there for the commands";
+/** The files of this member lack what it has acknowledged, or may lack it. It must not run under its ID again. */
+export class DamageError extends TriremeError {
+  constructor(cause: string) {
+    super("InternalError", cause);
+  }
+}
 
 export function serverError(kind: keyof typeof SERVER_ERRORS): TriremeError {
   const [code, message] = SERVER_ERRORS[kind];

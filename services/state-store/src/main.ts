@@ -53,6 +53,7 @@ const app = new StoreApp({
     process.exit(1);
   },
   onRemoved: () => process.exit(EXIT_REMOVED),
+  onDamaged: () => process.exit(1),
 });
 await app.start().catch((error: unknown) => {
   const { code, message } = errorFrom(error);

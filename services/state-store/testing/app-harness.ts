@@ -34,9 +34,11 @@ export class StoreHarness {
   readonly apps = new Map<string, StoreApp>();
   /** Names of the members whose `onRemoved` callback has fired. */
   readonly removed: string[] = [];
+  /** Names of the members whose `onDamaged` callback has fired. */
+  readonly damaged: string[] = [];
   /** For each removed member, the cluster size that each other member saw at the time of removal. */
   readonly memberCountsAtRemoval = new Map<string, readonly number[]>();
-  private readonly clock: Clock;
+  readonly clock: Clock;
   private readonly operator: KeyPair;
   private readonly opened: { close(): void }[] = [];
 
@@ -72,6 +74,7 @@ export class StoreHarness {
       initialCluster: new Map([[name, `${address}:${peerPort}`]]),
       initialClusterState: "new",
       clusterToken: "test",
+      hostDir: undefined,
       pkiDir: "unused",
       heartbeatMs: 50,
       electionMs: 500,
@@ -102,6 +105,7 @@ export class StoreHarness {
       onFatal: (error) => {
         throw error;
       },
+      onDamaged: () => this.damaged.push(name),
       onRemoved: () => {
         this.removed.push(name);
         const others = [...this.apps].filter(([other]) => other !== name);

@@ -1,11 +1,4 @@
-import {
-  addressToFollow,
-  hasLostStore,
-  isLocalAddress,
-  readHostFile,
-  removedReason,
-  replacementOf,
-} from "@trireme/machine";
+import { addressToFollow, isLocalAddress, readHostFile, removedReason, replacementOf } from "@trireme/machine";
 import type { Log } from "./supervisor.ts";
 
 /** Node has no event for addresses, so they are polled. */
@@ -22,8 +15,8 @@ export function watchMachine(dir: string, log: Log, restart: () => void): void {
     // Twice in a row, because an interface that is being configured gets its addresses one by one.
     const hasMoved = (isReplaced && wasReplaced) || (await addressToFollow(dir)) !== undefined;
     wasReplaced = isReplaced;
-    if (!hasMoved && removedReason({ dir }) === undefined && !hasLostStore(dir)) return;
-    log(hasMoved ? "address changed, restarting" : "server was removed or has lost its store, restarting", {});
+    if (!hasMoved && removedReason({ dir }) === undefined) return;
+    log(hasMoved ? "address changed, restarting" : "server was removed, restarting", {});
     restart();
   };
   setInterval(() => check().catch((thrown) => log("failed to check machine", { err: String(thrown) })), POLL_MS);

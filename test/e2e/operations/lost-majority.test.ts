@@ -3,10 +3,10 @@
  * keeps its container and its volume, watches must list again, and the old servers stop when they return. Method: hosts
  * that share only the network; the commands are read from the page.
  */
-import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { removedReason } from "@trireme/machine";
+import { removedReason, storeDamage } from "@trireme/machine";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Any, CLUSTER, ROOT, kubectlPath } from "../cluster.ts";
 import { Machines, readmeCommands } from "../machines.ts";
@@ -87,14 +87,12 @@ describe("a cluster that loses its majority", { timeout: 400_000 }, () => {
     expect(done.code).not.toBe(0);
   });
 
-  it("does not start the first server without its store", async () => {
+  it("replaces the member of the first server when its store is gone", async () => {
     await machines.tri("host", "kill", "server1");
-    renameSync(`${DIR}/server1/store`, `${DIR}/server1/away`);
+    rmSync(`${DIR}/server1/store`, { recursive: true });
     await machines.tri("host", "start", "server1");
-    const done = await machines.type({ host: "server1", command: "./tri server" });
-    expect([done.code, done.stderr]).toEqual([6, expect.stringContaining("--replace server1")]);
-    renameSync(`${DIR}/server1/away`, `${DIR}/server1/store`);
     expect((await start("server1")).stdout).toContain("serves at");
+    await within(WAIT_MS, "it votes again", async () => expect(storeDamage(`${DIR}/server1`)).toBeUndefined());
   });
 
   it("is diagnosed and backed up on the survivor", async () => {

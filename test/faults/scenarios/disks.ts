@@ -99,11 +99,12 @@ async function flip(trial: Trial): Promise<void> {
     code === 1 && /damaged/.test(text),
     `flipped a bit at ${offset} of the WAL of ${follower!.name}; it exited with ${code}`,
   );
-  trial.expect(/damaged.*must be replaced/.test(text), `the error does not name the fix: ${text.slice(0, 300)}`);
   await trial.writes(40);
-  // Recover as the error message instructs: remove the member and its data, then rejoin.
-  await cluster.removeMember(follower!);
-  await cluster.join(follower!);
+  // With the flag of a server, the member replaces itself.
+  follower!.initialCluster = { ...follower!.initialCluster, state: "existing" };
+  follower!.start({ flags: [`--host-dir=${follower!.dir}`] });
+  await trial.logged(follower!, "replacement complete, member votes again", { after: at });
+  follower!.reconnect();
   trial.healed();
 }
 
@@ -191,7 +192,7 @@ export const DISKS: readonly Scenario[] = [
     run: crashAtTheSync,
   },
   { id: "F9", title: "torn last record", holds: "repair S7", members: 3, run: tear },
-  { id: "F10", title: "bit flip in the middle of the log", holds: "refuses to start", members: 3, run: flip },
+  { id: "F10", title: "bit flip in the middle of the log", holds: "replaces itself", members: 3, run: flip },
   { id: "F11", title: "fsync fails with EIO once on the leader", holds: "exits, S7", members: 3, run: failSync },
   { id: "F12", title: "the leader's disk is full", holds: "no ack, others elect", members: 3, run: fill },
   { id: "F13", title: "the leader's disk hangs", holds: "new leader <=3 ET", members: 3, run: hang },

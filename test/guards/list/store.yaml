@@ -39,6 +39,14 @@
       code: if (wasSynced(buffer, at))
       without: if (false)
 
+- file: services/state-store/src/membership/damage.ts
+  destroys: the files that an earlier replacement has set aside
+  test: services/state-store/src/replacement.component.test.ts
+  guards:
+    - it: keeps only its latest files
+      code: if (name.endsWith(SET_ASIDE))
+      without: if (true)
+
 - file: services/state-store/src/restore.ts
   destroys: a member's data directory
   test: services/state-store/src/restore.component.test.ts

@@ -30,18 +30,17 @@ describe("processes", () => {
     expect(names(node1)).toEqual(["containerd", "agent", "dns", "ingress", "relay", "udp-relay", "monitor"]);
   });
 
-  it("never lets a store found a cluster, and starts only that of a joining server without a log", () => {
+  it("never lets a store found a cluster, and lets it replace its member once it has had one", () => {
     const founder = firstServerFile(server1, "local");
-    const wal = `${server1.dir}/store/wal`;
-    for (const [file, needsFile] of [
-      [founder, wal],
-      [{ ...founder, phase: "admitted" }, wal],
-      [fileOf(server1), wal],
-      [admittedFile(server1, founder), undefined],
+    for (const [file, replaces] of [
+      [founder, true],
+      [{ ...founder, phase: "admitted" }, true],
+      [fileOf(server1), true],
+      [admittedFile(server1, founder), false],
     ] as const) {
-      const [, store, control = store] = childrenOf(file, server1, programs);
+      const [, store] = childrenOf(file, server1, programs);
       expect(store!.command).toContain("--initial-cluster-state=existing");
-      expect([store!.needsFile, control!.needsFile]).toEqual([needsFile, needsFile]);
+      expect(store!.command.includes(`--host-dir=${server1.dir}`)).toBe(replaces);
     }
   });
 

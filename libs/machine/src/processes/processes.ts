@@ -1,5 +1,6 @@
 import { availableParallelism, totalmem } from "node:os";
-import { EXIT_REMOVED } from "@trireme/base";
+import { dirname } from "node:path";
+import { EXIT_REMOVED, REPLACEMENTS_FILE } from "@trireme/base";
 import { natsMonitorHost } from "@trireme/bus";
 import { CLIENT_AUTHORITIES_FILE, type ServerAddress } from "@trireme/pki";
 import { type HostFile, hasHadStore, initialStore } from "../host-file.ts";
@@ -94,8 +95,8 @@ const ACCESS: Partial<Record<keyof typeof USERS, Omit<Sandbox, "user" | "dir">>>
     outputs: ["admin.kubeconfig", "servers.json", "machines.json", "majority-lost.json"],
   },
   store: {
-    owns: ["store"],
-    inputs: ["pki/store-ca.crt", "pki/peer-ca.crt", ...pair("store-server"), ...pair("peer")],
+    owns: ["store", dirname(REPLACEMENTS_FILE)],
+    inputs: ["servers.json", "pki/store-ca.crt", "pki/peer-ca.crt", ...pair("store-server"), ...pair("peer")],
     // Once root has filled an ext4 disk, other users cannot reuse the blocks that they free, such as the WAL's reserve.
     capability: "sys_resource",
   },
@@ -190,8 +191,8 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
   ];
   // The certificates of a removed server stay valid, so its processes would still use the other servers' stores.
   const stopFile = removedFileOf(host);
-  // A server that has lost its store does not start until it has joined again.
-  const needsLog = hasHadStore(file) && { needsFile: walDirOf(host) };
+  // Until a join is complete, the command that runs it changes the members.
+  const store = [...storeFlags(file, host), ...(hasHadStore(file) ? [`--host-dir=${host.dir}`] : [])];
   const nats = {
     ...child(host, "nats", ["nats-server", "-c", `${host.dir}/nats/nats.conf`]),
     // Reload when the control plane renews the NATS certificate. Routes and clients stay connected.
@@ -201,8 +202,7 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
   return [
     ...(programs.withoutNats ? [] : [nats]),
     {
-      ...bundle(host, programs, "store", "state-store", storeFlags(file, host), STORE_NODE_FLAGS),
-      ...needsLog,
+      ...bundle(host, programs, "store", "state-store", store, STORE_NODE_FLAGS),
       env: STORE_ENVIRONMENT,
       nice: STORE_NICE,
       final: { code: EXIT_REMOVED, file: stopFile },
@@ -212,7 +212,8 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
       ? [
           {
             ...bundle(host, programs, "control", "control", control, CONTROL_NODE_FLAGS),
-            ...needsLog,
+            // A server that has lost its store may have been removed in the meantime.
+            needsFile: walDirOf(host),
             env: CONTROL_ENVIRONMENT,
             nice: CONTROL_NICE,
             stopFile,

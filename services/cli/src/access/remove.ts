@@ -55,8 +55,7 @@ export async function removeServer(
     await drainAndRemove(access, name, "server", force || node === undefined || !isNodeReady(node), progress);
     await progress.step(`remove ${name} from the server list`, () => waitUnlisted(access, record?.data?.["address"]));
     if (wasReady) await sleep(CLIENT_FAILOVER_MS);
-    if (member !== undefined)
-      await progress.step(`remove ${name} from the store`, () => removeMember(members, member.id));
+    if (member !== undefined) await progress.step(`remove ${name} from the store`, () => removeMember(members, name));
   } finally {
     members.close();
   }
@@ -66,21 +65,18 @@ export async function removeServer(
 export async function removeFromStore(at: StoreAccess, name: string): Promise<void> {
   const members = await openMembers(at.servers, at.pkiDir);
   try {
-    const member = (await members.list()).find((one) => one.name === name);
-    if (member !== undefined) await removeMember(members, member.id);
+    await removeMember(members, name);
   } finally {
     members.close();
   }
 }
 
-async function removeMember(members: Members, id: bigint): Promise<void> {
-  const isGone = async (): Promise<boolean> => !(await members.list()).some((one) => one.id === id);
+/** Removes by name, because a damaged server may replace its member in the meantime, and then briefly has two. */
+async function removeMember(members: Members, name: string): Promise<void> {
+  const named = async () => (await members.list()).filter((one) => one.name === name);
   const remove = async (): Promise<boolean> => {
-    // A previous attempt may have succeeded without a response.
-    await members.remove(id).catch(async (thrown: unknown) => {
-      if (!(await isGone())) throw thrown;
-    });
-    return isGone();
+    for (const { id } of await named()) await members.remove(id);
+    return (await named()).length === 0;
   };
   const message = "the store still lists the removed member";
   await pollUntil(remove, { intervalMs: RETRY_MS, timeoutMs: MEMBER_REMOVAL_TIMEOUT_MS, message, retryIf: () => true });

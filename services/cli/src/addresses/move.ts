@@ -8,7 +8,7 @@ export function canMove({ role, phase }: HostFile, servers: readonly ServerAddre
 
 type Place = Pick<Machine, "dir" | "address">;
 
-const dirOption = (dir: string): string => (dir === DATA_DIR ? "" : ` --data-dir ${dir}`);
+export const dirOption = (dir: string): string => (dir === DATA_DIR ? "" : ` --data-dir ${dir}`);
 const optionsOf = ({ dir, address }: Place): string => `--address ${address}${dirOption(dir)} --install`;
 
 /** Returns the commands that move a machine from the address in its host file to `place.address`. Pure. */
@@ -34,29 +34,5 @@ export function rejoinCommands(place: Place, file: HostFile, via: ServerAddress 
     `on ${via?.name ?? "a running server"}: tri token create --role server${grant}`,
     `here: systemctl stop trireme-server; cd ${place.dir} && rm -rf host.json store pki/* admin.kubeconfig`,
     `here: tri server ${options.join(" ")} ${optionsOf(place)}`,
-  ].join("\n");
-}
-
-/** Returns the fix for a machine's server that has lost its store. `via` is another server, if there is one. Pure. */
-export function lostStoreFix(dir: string, file: HostFile, via: ServerAddress | undefined): string {
-  const { name, address } = file;
-  return lostStoreSteps({
-    rejoin: via && rejoinCommands({ dir, address }, file, via, ` --replace ${name}`),
-    recover: "on the server with the newest data: tri server recover",
-    restoreOptions: `--name ${name} --address ${address}${dirOption(dir)}`,
-  });
-}
-
-/** Lists the ways to continue without a store, by the data that they lose. An only server has no `rejoin`. Pure. */
-export function lostStoreSteps(steps: { rejoin: string | undefined; recover: string; restoreOptions: string }): string {
-  const withOthers = [
-    "otherwise, while the other servers are a majority, join this one again:",
-    steps.rejoin,
-    `if no majority can be started, first run ${steps.recover}`,
-  ];
-  return [
-    "if the folder is intact and current, move it back or mount its disk",
-    ...(steps.rejoin === undefined ? [] : withOthers),
-    `if no server has a store: tri restore BACKUP --recovery-key-file KEY --force ${steps.restoreOptions}`,
   ].join("\n");
 }

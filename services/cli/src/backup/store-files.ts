@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
-import { type Machine, PORTS, type Programs, removedReason } from "@trireme/machine";
+import { type Machine, PORTS, type Programs, removedReason, storeDamage } from "@trireme/machine";
 import { tryProgram } from "@trireme/system";
 
 export type StoreHost = Pick<Machine, "dir" | "name" | "address">;
@@ -57,12 +57,14 @@ export async function withStoreFiles<T>(
   }
 }
 
-/** Returns the server with the most recent log, as Raft compares logs. Skips removed servers and those without a log. */
+/** Returns the server with the most recent log, as Raft compares logs. Skips removed and damaged servers. */
 export async function newestServer<H extends StoreHost>(
   hosts: readonly H[],
   programs: Programs,
 ): Promise<H | undefined> {
-  const candidates = hosts.filter((host) => existsSync(`${host.dir}/store/wal`) && removedReason(host) === undefined);
+  const candidates = hosts.filter(
+    (host) => existsSync(`${host.dir}/store/wal`) && (removedReason(host) ?? storeDamage(host.dir)) === undefined,
+  );
   if (candidates.length < 2) return candidates[0];
   const logs = [];
   for (const host of candidates) logs.push({ host, ...(await withStoreFiles(host, programs, (files) => files)) });

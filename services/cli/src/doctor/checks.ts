@@ -7,12 +7,13 @@ import {
   isOlder,
   versionOf,
 } from "@trireme/machine";
-import { lostStoreFix, rejoinCommands } from "../addresses/move.ts";
+import { rejoinCommands } from "../addresses/move.ts";
+import type { DamageReport } from "../addresses/store-damage.ts";
 import type { Route } from "../addresses/ranges.ts";
 import { checkFencing } from "./fencing.ts";
 import { checkInstallation, checkRanges, dataDirFlag, isUp, leftovers, restartCommand } from "./installation-checks.ts";
 import type { Installation } from "./installation.ts";
-import { type MemberFact, checkQuorum } from "./quorum.ts";
+import { type MemberFact, checkDamage, checkQuorum } from "./quorum.ts";
 import { type NetworkFact, checkNetwork } from "./network-checks.ts";
 import { type TakenPort, describeIngressPort, describePort } from "./ports.ts";
 import type { Obstacle } from "./privileges.ts";
@@ -72,7 +73,7 @@ export interface Facts {
   readonly network?: NetworkFact | undefined;
   /** Set on a server that was removed from its cluster. */
   readonly removed?: { readonly reason: string; readonly remedy: string } | undefined;
-  readonly isStoreLost?: boolean;
+  readonly damage?: DamageReport | undefined;
 }
 
 /** The oldest kernel with the required cgroup and nftables features, and the oldest tested one. */
@@ -97,8 +98,7 @@ const EXPIRY_WARN_DAYS = 30;
 export function checkFacts(facts: Facts): CheckResult[] {
   const { installation } = facts;
   // Servers do not respond to a machine that is down, and the fix for that is another one.
-  const isDown =
-    facts.removed !== undefined || facts.isStoreLost || (installation !== undefined && !isUp(installation));
+  const isDown = facts.removed !== undefined || (installation !== undefined && !isUp(installation));
   const servers = isDown ? [] : facts.servers;
   const quorum = checkQuorum(facts.members ?? [], `tri server recover${dataDirFlag(facts.dir)}`);
   return [
@@ -113,6 +113,7 @@ export function checkFacts(facts: Facts): CheckResult[] {
     checkSpace(facts),
     ...(facts.routes === undefined ? [] : checkRanges(facts.ranges, facts.routes, installation === undefined)),
     ...checkState(facts),
+    ...checkDamage(facts.damage),
     ...checkFencing(facts.fencedPods),
     ...servers.flatMap((server) => checkServer(server, installation, quorum.length === 0)),
     ...quorum,
@@ -121,16 +122,13 @@ export function checkFacts(facts: Facts): CheckResult[] {
   ];
 }
 
-function checkState({ dir, hasRules, installation, isStoreLost, removed, servers, takenPorts }: Facts): CheckResult[] {
+function checkState({ dir, hasRules, installation, removed, servers, takenPorts }: Facts): CheckResult[] {
   const file = installation?.file;
   const others = servers.filter(({ name }) => name !== file?.name);
   const via = others.find(({ readyStatus }) => readyStatus === 200);
   if (removed !== undefined) {
     const remedy = file && `join it again:\n${rejoinCommands({ dir, address: file.address }, file, via)}`;
     return [fail("membership", `${removed.reason}, or left out of its recovery`, remedy ?? removed.remedy)];
-  }
-  if (isStoreLost && file !== undefined) {
-    return [fail("membership", `${dir}/store is missing or empty`, lostStoreFix(dir, file, via ?? others[0]))];
   }
   if (installation !== undefined) return checkInstallation(installation, hasRules);
   const isOtherNode = takenPorts.some(({ listener }) => listener?.name === "node-agent" && !listener.isOwn);

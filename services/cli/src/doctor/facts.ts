@@ -21,13 +21,13 @@ import {
   findProgram,
   inspectKernel,
   inspectPrograms,
-  hasLostStore,
   knownServers,
   readHostFile,
   removedReason,
 } from "@trireme/machine";
 import type { HostRole, ServerAddress } from "@trireme/pki";
 import { readRoutes } from "../addresses/ranges.ts";
+import { machineDamage } from "../addresses/store-damage.ts";
 import type { Facts, ServerFact } from "./checks.ts";
 import { countFencedPods } from "./fencing.ts";
 import { isUp } from "./installation-checks.ts";
@@ -92,8 +92,8 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
   const servers = file === undefined ? [] : knownServers(dir, file);
   const installation = file && (await readInstallation(dir, file, servers, options.defaultAddress));
   const removed = removedReason({ dir });
-  const isStoreLost = hasLostStore(dir);
-  const isRunning = installation !== undefined && isUp(installation) && removed === undefined && !isStoreLost;
+  const damage = machineDamage(dir);
+  const isRunning = installation !== undefined && isUp(installation) && removed === undefined;
   const hasStarted = isRunning || installation?.hasPods === true;
   const programs = inspectPrograms(role);
   const ranges = file ?? options.ranges;
@@ -118,10 +118,10 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     hasRules: await hasServiceRules(),
     firewalls: isRunning && has("nft") ? await findFirewalls(ranges.podCidr) : [],
     servers: await Promise.all(servers.map((server) => probeServer(server, `${dir}/pki/ca.crt`))),
-    members: isRunning && isMember(dir) ? await probeMembers(servers, `${dir}/pki`) : undefined,
+    members: isRunning && isMember(dir) && damage === undefined ? await probeMembers(servers, `${dir}/pki`) : undefined,
     certificates: readCertificates(`${dir}/pki`),
     removed,
-    isStoreLost,
+    damage,
     network:
       isRunning && !isStalled && role !== "server" ? await ownNetwork(installation, options.hasOutside) : undefined,
   };

@@ -1,7 +1,8 @@
 import { readHostFile, removedReason, storeChannel } from "@trireme/machine";
 import type { ServerAddress } from "@trireme/pki";
+import type { DamageReport } from "../addresses/store-damage.ts";
 import { type MemberStatus, memberStatus } from "./member-status.ts";
-import { type CheckResult, fail } from "./result.ts";
+import { type CheckResult, fail, warn } from "./result.ts";
 
 /** Long enough for a TLS handshake with a busy machine, which must not be reported as lost. */
 const RESPONSE_TIMEOUT_MS = 10_000;
@@ -41,4 +42,11 @@ export function checkQuorum(members: readonly MemberFact[], recover: string): Ch
   const message = `the majority is lost: ${responding} of ${members.length} servers respond, so the API is down`;
   const remedy = `start ${lost.join(", ")}, which loses nothing; only if that is impossible, continue from one server's data`;
   return [fail("quorum", message, remedy, recover)];
+}
+
+/** Reports a damaged store: a warning while it replaces itself, and a failure while it waits. Pure. */
+export function checkDamage(damage: DamageReport | undefined, check = "store"): CheckResult[] {
+  if (damage === undefined) return [];
+  const { message, fix } = damage;
+  return [fix ? fail(check, message, fix.remedy, fix.command) : warn(check, message, "no action is needed")];
 }

@@ -93,10 +93,11 @@ export const MACHINE_ERRORS = {
     code: "Conflict",
     exit: EXIT.serverRemoved,
     title: "this server has lost its store",
-    fix: "join it again, or restore a backup; `tri doctor` prints the commands",
+    fix: "`tri doctor` prints the command that loses least",
     details:
-      "The folder `store` of its data directory is missing or empty. An empty store has lost its votes and " +
-      "acknowledged writes, so it does not start as the same member, and never founds the cluster again.",
+      "The folder `store` of its data directory is missing, damaged or outdated. While the other servers are a " +
+      "majority, the server replaces its member by itself. It never starts as the same member or founds the " +
+      "cluster again, because it has lost votes and acknowledged writes.",
   },
   "range-overlap": {
     code: "Conflict",

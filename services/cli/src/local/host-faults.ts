@@ -108,7 +108,9 @@ export function corruptFile(host: HostPlan, path: string): { file: string; offse
   const { dir } = ownDisk(host);
   const given = join(dir, path);
   const isFolder = statSync(given, { throwIfNoEntry: false })?.isDirectory() === true;
-  const named = isFolder ? join(given, readdirSync(given).sort().at(-1) ?? "") : given;
+  // Not the files that a store has set aside.
+  const names = isFolder ? readdirSync(given).filter((name) => !/\.(damaged|broken)$/.test(name)) : [];
+  const named = join(given, names.sort().at(-1) ?? "");
   const file = statSync(named, { throwIfNoEntry: false })?.isFile() === true ? realpathSync(named) : "";
   if (!file.startsWith(`${dir}/`)) throw new TriremeError("NotFound", `the disk of ${host.name} has no file ${named}`);
   return { file, offset: flipBit(file) };

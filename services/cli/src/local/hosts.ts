@@ -1,9 +1,19 @@
-import { existsSync, rmSync, writeFileSync } from "node:fs";
-import { TriremeError, pollUntil } from "@trireme/base";
-import { criSocketOf, hasLostStore, killGroup, signalProcess, unmountBelow, unmountKubeletDir } from "@trireme/machine";
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { STORE_DAMAGE_FILE, TriremeError, ignoringSync, pollUntil } from "@trireme/base";
+import {
+  criSocketOf,
+  killGroup,
+  PORTS,
+  removedReason,
+  signalProcess,
+  storeDamage,
+  unmountBelow,
+  unmountKubeletDir,
+} from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { tryProgram } from "@trireme/system";
-import { lostStoreSteps } from "../addresses/move.ts";
+import { type DamageReport, type OtherServer, damageText, describeDamage, fixText } from "../addresses/store-damage.ts";
+import { isMember } from "../doctor/quorum.ts";
 import { cliError } from "../errors/problem.ts";
 import { cancelShutdown } from "../machine/shutdown.ts";
 import { runScript } from "../shell.ts";
@@ -20,6 +30,8 @@ import { connectHost } from "./network/uplink.ts";
 /** Startup timeout for a host's supervisor, which usually starts within 100 ms. */
 const START_MS = 30_000;
 const POLL_MS = 20;
+/** How long `host start` waits for a store to read its files. */
+const STORE_MS = 5_000;
 
 /** Lets a host's processes and pods start again. */
 export function clearMarks(host: HostPlan): void {
@@ -62,22 +74,51 @@ export async function startHost(plan: ClusterPlan, host: HostPlan): Promise<void
   await pollUntil(() => hostPid(host, "supervisor"), { intervalMs: POLL_MS, timeoutMs: START_MS, message, fix });
 }
 
-/** Throws if one of these hosts is a server that has lost its store. Its supervisor does not start the store. */
+/** Returns the state of the store of a server if it is damaged. */
+export function localDamage(plan: ClusterPlan, host: HostPlan): DamageReport | undefined {
+  const damage = isMember(host.dir) ? storeDamage(host.dir) : undefined;
+  if (damage === undefined) return undefined;
+  const stateOf = (other: HostPlan): OtherServer["state"] => {
+    if ((storeDamage(other.dir)?.state ?? "CatchingUp") !== "CatchingUp") return "damaged";
+    return hostPid(other, "supervisor") === undefined ? "stopped" : "running";
+  };
+  const others = plan.hosts.filter(({ name, dir }) => name !== host.name && isMember(dir));
+  const server = { dir: host.dir, options: `--cluster ${plan.name}`, isLocal: true };
+  return describeDamage(damage, { ...server, others: others.map((one) => ({ name: one.name, state: stateOf(one) })) });
+}
+
+/** Whether the store's latest process has recorded a damage. An older record may be of files that were repaired since. */
+function hasFoundDamage({ dir }: HostPlan): boolean {
+  const [started, recorded] = [`${dir}/run/store.pid`, `${dir}/store/${STORE_DAMAGE_FILE}`].map(
+    (file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs,
+  );
+  return recorded !== undefined && started !== undefined && recorded >= started;
+}
+
+/** Throws if the store of one of these hosts is damaged, and waits for a command. */
 export function requireStores(plan: ClusterPlan, hosts: readonly HostPlan[]): void {
-  const lost = hosts.find(({ dir, isBare }) => isBare !== true && hasLostStore(dir));
-  if (lost === undefined) return;
-  const cluster = `--cluster ${plan.name}`;
-  const rejoin = [
-    `tri host kill ${lost.name} ${cluster}`,
-    `(cd ${lost.dir} && rm -rf host.json store pki admin.kubeconfig)`,
-    `tri up ${cluster}`,
-  ];
-  const fix = lostStoreSteps({
-    rejoin: plan.servers.length > 1 ? rejoin.join("\n") : undefined,
-    recover: `tri server recover ${cluster}`,
-    restoreOptions: cluster,
-  });
-  throw cliError("store-lost", `${lost.dir}/store is missing or empty`, { place: lost.name, fix });
+  for (const host of hosts.filter(hasFoundDamage)) {
+    const { message = "", fix } = localDamage(plan, host) ?? {};
+    if (fix?.command !== undefined) throw cliError("store-lost", message, { place: host.name, fix: fixText(fix) });
+  }
+}
+
+/** Waits briefly for the stores of hosts that have just started. Then warns of damage, or throws if it needs a command. */
+export async function reportStores(plan: ClusterPlan, hosts: readonly HostPlan[]): Promise<void> {
+  const servers = hosts.filter(({ dir, isBare }) => isBare !== true && isMember(dir));
+  const listening = new RegExp(`:0${PORTS.storePeer.toString(16)} 0+:0000 0A `, "i");
+  const isSettled = (host: HostPlan): boolean => {
+    if (removedReason(host) !== undefined) return true;
+    if (hasFoundDamage(host)) return storeDamage(host.dir)?.state !== "Replacing";
+    const sockets = `/proc/${hostPid(host, "store")}/net/tcp`;
+    return listening.test(ignoringSync(["ENOENT", "ESRCH"], () => readFileSync(sockets, "latin1")) ?? "");
+  };
+  await pollUntil(() => servers.every(isSettled), { intervalMs: POLL_MS, timeoutMs: STORE_MS });
+  requireStores(plan, servers);
+  for (const host of servers) {
+    const damage = localDamage(plan, host);
+    if (damage !== undefined) process.stderr.write(`warning: ${host.name}: ${damageText(damage)}\n`);
+  }
 }
 
 async function resetNamespace(plan: ClusterPlan, host: HostPlan): Promise<void> {

@@ -8,6 +8,7 @@ import type { Progress } from "../progress.ts";
 import { tryGet, withAdminClient } from "./api.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
 import { findElections } from "./elections.ts";
+import { requireStores } from "./hosts.ts";
 
 /** Startup usually takes seconds, but minutes on an overloaded machine. */
 const READY_TIMEOUT_MS = 120_000;
@@ -59,6 +60,7 @@ async function waitForServerRecord(plan: ClusterPlan, client: ApiClient): Promis
   let records: readonly ConfigMap[] = [];
   await poll(
     async () => {
+      requireStores(plan, plan.servers);
       records = (await tryGet<{ items: ConfigMap[] }>(client, path))?.items ?? [];
       return records.some((record) => record.data?.["role"] === "server");
     },

@@ -1,5 +1,7 @@
 import { PORTS, criSocketOf, isNode, readLivePid, removedReason } from "@trireme/machine";
+import { damageText } from "../addresses/store-damage.ts";
 import { type ClusterPlan, type HostPlan, apiAddressOf, kubeconfigPath } from "./cluster-plan.ts";
+import { localDamage } from "./hosts.ts";
 import { hostPid } from "./keeper.ts";
 
 /** The output of `tri status -o json`, a stable format. The pid of a stopped process is null. */
@@ -29,6 +31,8 @@ export interface ServerStatus {
   readonly pids: Readonly<Record<"supervisor" | "store" | "control" | "nats", number | null>>;
   /** Set if the server was removed from the cluster. Explains why its store is not running and how to fix it. */
   readonly removed?: string;
+  /** Set if its store is damaged: the cause, the state of the replacement, and the fix if it needs one. */
+  readonly damaged?: string;
   readonly endpoints: Readonly<Record<"etcd" | "https" | "grpc" | "metrics", string>>;
 }
 
@@ -59,6 +63,7 @@ export function statusOf(plan: ClusterPlan, observed: ObservedState): ClusterSta
       netns: host.netns,
       leader: observed.leaders.has(host.name),
       ...removedOf(host),
+      ...damagedOf(plan, host),
       pids: {
         supervisor: pid(host, "supervisor"),
         store: pid(host, "store"),
@@ -101,6 +106,11 @@ export function statusOf(plan: ClusterPlan, observed: ObservedState): ClusterSta
 function removedOf(host: HostPlan): { removed?: string } {
   const reason = removedReason(host);
   return reason === undefined ? {} : { removed: `${reason.reason}; ${reason.remedy}` };
+}
+
+function damagedOf(plan: ClusterPlan, host: HostPlan): { damaged?: string } {
+  const damage = localDamage(plan, host);
+  return damage === undefined ? {} : { damaged: damageText(damage) };
 }
 
 function isServer(host: HostPlan): boolean {

@@ -22,7 +22,7 @@ import { type UpOptions, choosePlan, isOffline } from "./choose-plan.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { shareCredentials } from "./docker-credentials.ts";
 import { hasNats, provideNats } from "./drivers/loopback.ts";
-import { clearMarks, clearVolatileState, requireStores, startKilledHosts } from "./hosts.ts";
+import { clearMarks, clearVolatileState, reportStores, startKilledHosts } from "./hosts.ts";
 import { endFaults } from "./host-faults.ts";
 import { createIdentities } from "./identities.ts";
 import { copyImageStore } from "./image-store.ts";
@@ -150,10 +150,10 @@ function enterClusterCgroup(plan: ClusterPlan): void {
 
 /** Waits for the API, joins missing hosts and waits for the nodes. */
 async function joinAndWait(plan: ClusterPlan, isNew: boolean, programs: Programs, progress: Progress): Promise<void> {
-  requireStores(plan, plan.servers);
   const recorded = await waitForApi(plan, isNew, progress);
   await joinHosts(plan, programs, recorded, progress);
   await waitForNodes(plan, progress);
+  await reportStores(plan, plan.servers);
 }
 
 /** Another program may have taken a port while the cluster was stopped. */

@@ -27,7 +27,8 @@ import {
   terminateGroups,
   writeHostFile,
 } from "@trireme/machine";
-import { canMove, lostStoreFix, moveCommands, rejoinCommands } from "../addresses/move.ts";
+import { canMove, moveCommands, rejoinCommands } from "../addresses/move.ts";
+import { damageText, fixText, machineDamage } from "../addresses/store-damage.ts";
 import { checkNewRanges, checkUnchanged, newRanges, overlapsOf, readRoutes } from "../addresses/ranges.ts";
 import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
@@ -65,11 +66,12 @@ export async function prepareMachine(host: Machine, request: StartRequest, progr
     throw cliError("server-removed", `server "${host.name}" was ${removed.reason}`, { fix });
   }
   if (found === undefined) return firstStart(host, request, progress);
-  if (hasLostStore(host.dir)) {
-    const via = knownServers(host.dir, found).find(({ name }) => name !== found.name);
-    const fix = lostStoreFix(host.dir, found, via);
-    throw cliError("store-lost", `${host.dir}/store is missing or empty`, { fix });
+  const damage = machineDamage(host.dir);
+  // Any other damaged store starts: it replaces itself, or finds that its files were repaired.
+  if (damage?.fix !== undefined && hasLostStore(host.dir) && knownServers(host.dir, found).length === 1) {
+    throw cliError("store-lost", damage.message, { fix: fixText(damage.fix) });
   }
+  if (damage !== undefined) progress.note(`warning: ${damageText(damage)}`);
   checkIdentity(host, found, request.cluster);
   checkUnchanged(request.ranges, found);
   const { withNode, externalAddress, tlsSans } = host;

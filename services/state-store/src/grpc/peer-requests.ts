@@ -43,6 +43,8 @@ export function handlePeerRequests(parts: {
         const hash = await corruption.hashBetween(toNumber(revision), toNumber(compactRevision));
         return { $case: "compactionHash", value: { known: hash !== undefined, hash: hash ?? 0 } };
       }
+      case "replaceMember":
+        return membership.replace(request.value);
       default:
         return membership.changeLocally(request);
     }

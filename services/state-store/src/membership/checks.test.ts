@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type MembershipView, checkAdd, checkPromote, checkRemove, checkUpdate } from "./checks.ts";
+import { type MembershipView, checkAdd, checkPromote, checkRemove, checkReplace, checkUpdate } from "./checks.ts";
 
 /*
  * Each letter is a member; the first one is the leader. v: running voter, d: voter that is down, f: voter that was just
@@ -130,5 +130,22 @@ describe("peer URLs", () => {
     expect(result(() => checkUpdate(view("vvv"), 2n, ["https://m2:2380"]))).toBe("ok");
     expect(result(() => checkUpdate(view("vvv"), 2n, ["https://m3:2380"]))).toBe("Peer URLs already exists");
     expect(result(() => checkUpdate(view("vvv"), 9n, NEW))).toBe("member not found");
+  });
+});
+
+describe("the replacement of a damaged member", () => {
+  const replace = (members: string, name = "m3") => checkReplace(view(members), name, "https://m3:2380");
+
+  it("needs no other member to be connected, since its commit proves a majority", () => {
+    expect(replace("vvdvd")).toEqual([3n]);
+  });
+
+  it.each([
+    ["a removed server", "vv", "m3", "member not found"],
+    ["another name", "vvd", "m4", "already exists"],
+    ["a member that is running", "vvv", "m3", "already exists"],
+    ["a second member at a time", "vvdvb", "m3", "too many learner"],
+  ])("is refused for %s", (_, members, name, error) => {
+    expect(() => replace(members, name)).toThrow(error);
   });
 });

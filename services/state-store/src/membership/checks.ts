@@ -57,6 +57,22 @@ export function checkRemove(view: MembershipView, id: bigint): void {
   if (active - 1 < 1 + Math.floor((voters.length - 1) / 2)) throw serverError("unhealthy");
 }
 
+/**
+ * Returns the members that a damaged server may replace with a new learner: those with its peer URL, a voter first.
+ * There are two after an interrupted replacement. Throws NotFound if there is none, so a removed server cannot return.
+ */
+export function checkReplace(view: MembershipView, name: string, peerUrl: string): bigint[] {
+  const own = view.members.filter(({ peerUrls }) => peerUrls.includes(peerUrl));
+  if (own.length === 0) throw serverError("memberNotFound");
+  if (own.some((member) => isStarted(member) && member.name !== name)) throw serverError("peerUrlExists");
+  // A damaged member does not listen, so a connection leads to another process.
+  if (own.some(({ id }) => id === view.self || view.isConnected(id))) throw serverError("peerUrlExists");
+  const ids = own.map(({ id }) => id);
+  const { voters, learners } = view.conf;
+  if (learners.some((id) => !ids.includes(id))) throw serverError("tooManyLearners");
+  return [...voters, ...learners].filter((id) => ids.includes(id));
+}
+
 /** Throws unless the learner can be promoted. */
 export function checkPromote(view: MembershipView, id: bigint): void {
   if (!view.members.some((each) => each.id === id)) throw serverError("memberNotFound");

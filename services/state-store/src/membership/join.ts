@@ -3,9 +3,8 @@ import type { MemberInfo } from "@trireme/mvcc";
 import { type MemberTable, PeerServiceClient } from "@trireme/proto/trireme/raft/v1/raft";
 import type { Logger } from "@trireme/telemetry";
 import { toMemberInfo } from "../apply/convert.ts";
-import { REPLACE_MEMBER } from "../errors.ts";
 import { hex } from "../peers/cluster.ts";
-import { sendPeerRequest } from "../peers/requests.ts";
+import { type PeerRequest, type PeerResponse, sendPeerRequest } from "../peers/requests.ts";
 import { PEER_CHANNEL_OPTIONS, REMOVED_TEXT } from "../peers/link.ts";
 import { type TlsFiles, channelCredentials } from "../tls.ts";
 import type { InitialCluster } from "./initial-cluster.ts";
@@ -23,24 +22,31 @@ export interface RunningCluster {
   readonly removed: readonly bigint[];
 }
 
+/** Sends one request to the peer at `address` (HOST:PORT), on behalf of a member that has no ID. */
+export function requestWithoutId(
+  address: string,
+  tls: TlsFiles,
+  question: PeerRequest,
+  timeoutMs: number,
+): Promise<PeerResponse> {
+  const client = new PeerServiceClient(address, channelCredentials(tls), PEER_CHANNEL_OPTIONS);
+  return sendPeerRequest(client, { hello: undefined, question }, timeoutMs).finally(() => client.close());
+}
+
 /** Fetches the member list from each peer. Peers that do not respond are skipped. */
 export async function listRunningClusters(
   addresses: readonly string[],
   tls: TlsFiles,
   log: Logger,
-): Promise<RunningCluster[]> {
+): Promise<(RunningCluster & { readonly address: string })[]> {
   const clusters = await Promise.all(
     addresses.map(async (address) => {
-      const client = new PeerServiceClient(address, channelCredentials(tls), PEER_CHANNEL_OPTIONS);
       try {
-        const request = { hello: undefined, question: { $case: "listMembers", value: {} } } as const;
-        const response = await sendPeerRequest(client, request, LIST_MEMBERS_MS);
-        return response.$case === "listMembers" ? [toRunning(response.value)] : [];
+        const response = await requestWithoutId(address, tls, { $case: "listMembers", value: {} }, LIST_MEMBERS_MS);
+        return response.$case === "listMembers" ? [{ ...toRunning(response.value), address }] : [];
       } catch (error) {
         log.debug("failed to list members", { peer: address, err: errorFrom(error) });
         return [];
-      } finally {
-        client.close();
       }
     }),
   );
@@ -109,6 +115,6 @@ export function checkNotBootstrapped({ clusterId, self }: InitialCluster, runnin
 function lostData(id: bigint): TriremeError {
   return new TriremeError(
     "Conflict",
-    `member ${hex(id)} has already been bootstrapped, but has no log, so it must not use its old ID. ${REPLACE_MEMBER}`,
+    `member ${hex(id)} has already been bootstrapped, but has no log, so it must not use its old ID: remove it and add it again`,
   );
 }

@@ -1,7 +1,8 @@
 import { randomUUID } from "node:crypto";
 import { type Clock, errorFrom, sleep } from "@trireme/base";
-import type { MemberInfo, MvccStore, Outcome } from "@trireme/mvcc";
+import type { MvccStore, Outcome } from "@trireme/mvcc";
 import type * as rpc from "@trireme/proto/etcdserverpb/rpc";
+import type { ReplaceMember } from "@trireme/proto/trireme/raft/v1/raft";
 import type { ConfOperation, Status } from "@trireme/raft";
 import type { Logger } from "@trireme/telemetry";
 import { type Request, fromMemberInfo } from "../apply/convert.ts";
@@ -9,7 +10,7 @@ import { serverError } from "../errors.ts";
 import type { Cluster } from "../peers/cluster.ts";
 import type { PeerRequest, PeerResponse } from "../peers/requests.ts";
 import type { PeerTransport } from "../peers/transport.ts";
-import { type MembershipView, checkAdd, checkPromote, checkRemove, checkUpdate } from "./checks.ts";
+import { type MembershipView, checkAdd, checkPromote, checkRemove, checkReplace, checkUpdate } from "./checks.ts";
 import { newMemberId } from "./initial-cluster.ts";
 
 /** Number of election timeouts that a member must be connected to count as healthy (3 s by default; etcd: 5 s). */
@@ -65,6 +66,7 @@ interface Change {
 export class Membership {
   private readonly options: MembershipOptions;
   private stopped = false;
+  private isReplacing = false;
 
   constructor(options: MembershipOptions) {
     this.options = options;
@@ -110,25 +112,11 @@ export class Membership {
     switch (change.$case) {
       case "memberAdd": {
         const { peerURLs, isLearner } = change.value;
-        const { cluster } = this.options;
-        const id = newMemberId(cluster.id, peerURLs, randomUUID());
-        const member: MemberInfo = { id, name: "", peerUrls: peerURLs, clientUrls: [] };
-        const wire = fromMemberInfo(member, isLearner);
-        await this.run({
-          check: (view) => checkAdd(view, peerURLs, isLearner),
-          operation: { op: isLearner ? "addLearner" : "addVoter", id },
-          request: { $case: "memberAdd", value: { member: wire } },
-        });
-        return { $case: "memberAdd", value: { header, member: wire, members: this.list() } };
+        const member = await this.add("", peerURLs, isLearner, (view) => checkAdd(view, peerURLs, isLearner));
+        return { $case: "memberAdd", value: { header, member, members: this.list() } };
       }
       case "memberRemove": {
-        const id = change.value.ID;
-        await this.transferBeforeRemoval(id);
-        await this.run({
-          check: (view) => checkRemove(view, id),
-          operation: { op: "remove", id },
-          request: { $case: "memberRemove", value: { id } },
-        });
+        await this.remove(change.value.ID);
         return { $case: "memberRemove", value: { header, members: this.list() } };
       }
       case "memberPromote": {
@@ -149,6 +137,75 @@ export class Membership {
         return { $case: "memberUpdate", value: { header, members: this.list() } };
       }
     }
+  }
+
+  /**
+   * Replaces the member of a damaged server with a new learner, and returns that. Throws "not leader" unless this
+   * member is the leader. The learner is added first: the server then has a member at every step, which distinguishes an
+   * interrupted replacement from a removal.
+   */
+  async replace({ name, peerUrl, dryRun }: ReplaceMember): Promise<MembershipResponse> {
+    const { cluster, replica } = this.options;
+    if (replica.currentLeader !== cluster.self) throw serverError("notLeader");
+    if (this.isReplacing) throw serverError("tooManyRequests");
+    this.isReplacing = true;
+    try {
+      const check = (view: MembershipView): bigint[] => checkReplace(view, name, peerUrl);
+      await replica.readBarrier();
+      const [, ...unused] = check(this.view());
+      if (dryRun) return { $case: "memberAdd", value: { header: undefined, member: undefined, members: [] } };
+      for (const id of unused) await this.remove(id);
+      const member = await this.add(name, [peerUrl], true, check);
+      for (const { id, peerUrls } of cluster.members()) {
+        if (id !== member.ID && peerUrls.includes(peerUrl)) await this.remove(id);
+      }
+      return { $case: "memberAdd", value: { header: undefined, member, members: this.list() } };
+    } finally {
+      this.isReplacing = false;
+    }
+  }
+
+  /**
+   * Makes this member a voter, and the only member at its address: if intact files return during a replacement, its
+   * learner would stay and block all others. Retries until done; returns false if the member stops or is replaced before.
+   */
+  async settle(): Promise<boolean> {
+    const { cluster, replica, electionMs, log } = this.options;
+    while (!this.stopped) {
+      try {
+        await replica.readBarrier();
+        const own = this.list().filter(({ peerURLs }) => peerURLs[0] === cluster.peerUrls[0]);
+        const ID = own.find(({ isLearner }) => isLearner)?.ID;
+        if (ID === undefined) return true;
+        if (ID === cluster.self) await this.change({ $case: "memberPromote", value: { ID } });
+        else if (!replica.status().conf.voters.includes(cluster.self)) return false;
+        else await this.change({ $case: "memberRemove", value: { ID } });
+      } catch (error) {
+        log.debug("failed to finish replacement, will retry", { err: errorFrom(error) });
+        await sleep(electionMs / 4);
+      }
+    }
+    return false;
+  }
+
+  private async add(name: string, peerUrls: string[], isLearner: boolean, check: Change["check"]): Promise<rpc.Member> {
+    const id = newMemberId(this.options.cluster.id, peerUrls, randomUUID());
+    const member = fromMemberInfo({ id, name, peerUrls, clientUrls: [] }, isLearner);
+    await this.run({
+      check,
+      operation: { op: isLearner ? "addLearner" : "addVoter", id },
+      request: { $case: "memberAdd", value: { member } },
+    });
+    return member;
+  }
+
+  private async remove(id: bigint): Promise<void> {
+    await this.transferBeforeRemoval(id);
+    await this.run({
+      check: (view) => checkRemove(view, id),
+      operation: { op: "remove", id },
+      request: { $case: "memberRemove", value: { id } },
+    });
   }
 
   /** Publishes the name and client URL of this member. Retries until they are applied. */

@@ -67,6 +67,10 @@ export interface LinkOptions {
   readonly onDown: () => void;
   /** Called when the peer reports that this member was removed from the cluster. */
   readonly onRemoved: () => void;
+  /** Called when the peer reports that another member has taken the place of this one. */
+  readonly onReplaced: () => void;
+  /** Called with the peer's response to each new connection, before a message is sent on it. */
+  readonly onConnected: (response: ConnectResponse) => void;
 }
 
 /** Substring of the grpc-js error message for a refused connection. */
@@ -74,6 +78,9 @@ const REFUSED_TEXT = "ECONNREFUSED";
 
 /** etcd's error for removed members, which stop when they receive it. */
 export const REMOVED_TEXT = "the member has been permanently removed from the cluster";
+
+/** The error for a removed member whose server has a new member: it runs from an old copy of its files. */
+export const REPLACED_TEXT = "the member has been replaced";
 
 /** Returns channel options that verify the certificate against the member's name instead of its address. */
 export function identityOptions(member: MemberInfo): Record<string, string> {
@@ -85,6 +92,8 @@ export function identityOptions(member: MemberInfo): Record<string, string> {
 
 /** The outgoing connection to one peer. Reconnects until it is closed. */
 export class PeerLink {
+  /** True until the first connection attempt has succeeded or failed. */
+  isFirstAttempt = true;
   private readonly options: LinkOptions;
   private client: PeerServiceClient | undefined;
   private stream: ClientDuplexStream<ConnectRequest, ConnectResponse> | undefined;
@@ -179,8 +188,11 @@ export class PeerLink {
       this.connectTimeoutMs = Math.min(MAX_CONNECT_TIMEOUT_MS, this.connectTimeoutMs * 2);
       this.fail(stream, "connection attempt timed out");
     });
-    stream.on("data", () => {
+    stream.on("data", (response: ConnectResponse) => {
       if (this.ready) return;
+      if (response.memberId !== member.id) return this.fail(stream, "another member has this address");
+      this.options.onConnected(response);
+      this.isFirstAttempt = false;
       this.cancelTimer?.();
       this.ready = true;
       this.readySince = this.options.clock.monotonic();
@@ -207,14 +219,16 @@ export class PeerLink {
 
   private fail(stream: ClientDuplexStream<ConnectRequest, ConnectResponse>, reason: string): void {
     if (this.closed || stream !== this.stream) return;
-    const { log, metrics, onBroken, onDown, onRemoved } = this.options;
+    const { log, metrics, onBroken, onDown, onRemoved, onReplaced } = this.options;
     if (this.ready) log.warn("lost connection to peer", { peer: this.name, reason });
     else log.debug("failed to connect to peer", { peer: this.name, reason });
     if (this.ready) metrics.sendFailures.inc({ To: this.label });
+    this.isFirstAttempt = false;
     this.disconnect();
     onBroken();
     if (reason.includes(REFUSED_TEXT)) onDown();
     if (reason.includes(REMOVED_TEXT)) onRemoved();
+    if (reason.includes(REPLACED_TEXT)) onReplaced();
     this.cancelTimer = this.options.clock.after(backoffDelay(RECONNECT_BACKOFF, this.reconnects++), () =>
       this.connect(),
     );

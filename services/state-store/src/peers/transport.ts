@@ -16,6 +16,7 @@ import {
   type ConnectResponse,
   type Hello,
   PeerServiceService,
+  type ReplaceMember,
   type SendSnapshotRequest,
   type SendSnapshotResponse,
 } from "@trireme/proto/trireme/raft/v1/raft";
@@ -28,7 +29,8 @@ import type { SnapshotSink } from "../snapshot/incoming.ts";
 import type { TlsFiles } from "../tls.ts";
 import { type Cluster, hex, peerAddressOf, splitHostPort } from "./cluster.ts";
 import { bytesOf, fromWire } from "./codec.ts";
-import { PeerLink, REMOVED_TEXT } from "./link.ts";
+import { type DurablePoint, DurablePoints, isBefore } from "./durable-points.ts";
+import { PeerLink, REMOVED_TEXT, REPLACED_TEXT } from "./link.ts";
 import { type PeerRequest, type PeerRequestHandler, type PeerResponse, toErrorResponse } from "./requests.ts";
 import { sendSnapshot } from "./snapshot-stream.ts";
 
@@ -61,6 +63,8 @@ interface Peer {
 
 /** All connections between this member and its peers. */
 export class PeerTransport {
+  /** Set when this member is damaged. It then sends and receives no Raft message. */
+  isSilent = false;
   private readonly cluster: Cluster;
   private readonly tls: TlsFiles;
   private readonly log: Logger;
@@ -72,6 +76,14 @@ export class PeerTransport {
   /** Streams opened by peers. */
   private readonly accepted = new Map<ServerDuplexStream<ConnectRequest, ConnectResponse>, bigint>();
   private readonly lingering = new Set<NodeJS.Timeout>();
+  private readonly durable = new DurablePoints();
+  /** The state of this member's files when it started. */
+  private readonly recovered: DurablePoint;
+  /** The peers whose record of this member agrees with {@link recovered}. */
+  private readonly agreeing = new Set<bigint>();
+  /** True until each peer has responded or failed once. */
+  private isStarting = true;
+  private readonly onDamaged: (cause: string) => void;
   private handleRequest: PeerRequestHandler = () => Promise.reject(serverError("stopped"));
 
   constructor(options: {
@@ -81,7 +93,12 @@ export class PeerTransport {
     clock: Clock;
     metrics: PeerMetrics;
     handler: PeerHandler;
+    recovered: DurablePoint;
+    /** Called when a peer proves that this member's files are outdated. Must set {@link isSilent}. */
+    onDamaged: (cause: string) => void;
   }) {
+    this.recovered = options.recovered;
+    this.onDamaged = options.onDamaged;
     this.cluster = options.cluster;
     this.tls = options.tls;
     this.log = options.log;
@@ -126,8 +143,27 @@ export class PeerTransport {
       onBroken: () => this.handler.connectionLost(member.id),
       onDown: () => this.handler.processDown(member.id),
       onRemoved: () => this.handler.removedBy(member.id),
+      onReplaced: () => this.onDamaged("the files are of an earlier member of this server"),
+      onConnected: (response) => this.compare(member, response),
     });
     return { link, address: peerAddressOf(member) };
+  }
+
+  /** Checks the files against the first response of a peer. Later responses may include messages of this process. */
+  private compare({ id, name }: MemberInfo, { durableTerm, durableIndex }: ConnectResponse): void {
+    if (this.agreeing.has(id)) return;
+    const { term, index } = this.recovered;
+    if (isBefore(this.recovered, { term: Number(durableTerm), index: Number(durableIndex) })) {
+      const seen = `${name} has seen term ${durableTerm} and entry ${durableIndex} on this member`;
+      this.onDamaged(`the files are outdated: they end in term ${term} at entry ${index}, but ${seen}`);
+    } else this.agreeing.add(id);
+  }
+
+  /** Whether Raft may receive messages from `sender`. Without them it cannot vote, acknowledge or be elected. */
+  private admits(sender: bigint): boolean {
+    if (this.isSilent || !this.agreeing.has(sender)) return false;
+    this.isStarting &&= [...this.peers.values()].some(({ link }) => link.isFirstAttempt);
+    return !this.isStarting;
   }
 
   /** Disconnects from a removed member after a delay, and reports the removal to it. */
@@ -135,7 +171,10 @@ export class PeerTransport {
     const timer = setTimeout(() => {
       this.lingering.delete(timer);
       link.close();
-      for (const [stream, sender] of this.accepted) if (sender === id) reject(stream, REMOVED_TEXT);
+      this.durable.delete(id);
+      this.agreeing.delete(id);
+      // The member receives the reason when it connects again.
+      for (const [stream, sender] of this.accepted) if (sender === id) reject(stream, "no longer a member");
     }, REMOVED_LINGER_MS);
     this.lingering.add(timer);
   }
@@ -167,6 +206,7 @@ export class PeerTransport {
 
   /** Sends messages, one batch per member. */
   send(messages: readonly Message[]): void {
+    if (this.isSilent) return;
     for (const message of messages) {
       if (message.type === "snap") this.sendSnapshot(message);
       else this.peers.get(message.to)?.link.send(message);
@@ -203,8 +243,9 @@ export class PeerTransport {
 
   private async acceptRequest(call: ServerUnaryCall<AskRequest, AskResponse>): Promise<AskResponse> {
     const { hello, question } = call.request;
-    // A joining member has no ID yet, so any peer certificate may list members or ping.
-    if (question?.$case !== "listMembers" && question?.$case !== "ping") this.authenticate(call, hello);
+    // A joining or damaged member has no ID. Any peer certificate may list members or ping.
+    if (question?.$case === "replaceMember") requireOwnCertificate(call, question.value);
+    else if (question?.$case !== "listMembers" && question?.$case !== "ping") this.authenticate(call, hello);
     if (question === undefined) throw new TriremeError("BadRequest", "unsupported request from peer");
     return { answer: await this.handleRequest(question) };
   }
@@ -223,7 +264,8 @@ export class PeerTransport {
           this.accepted.set(stream, sender);
           this.peers.get(sender)?.link.skipBackoff();
           received = this.metrics.receivedBytes.series({ From: hex(sender) });
-          stream.write({ memberId: this.cluster.self });
+          const { term, index } = this.durable.of(sender);
+          stream.write({ memberId: this.cluster.self, durableTerm: BigInt(term), durableIndex: BigInt(index) });
         }
         received?.inc(bytesOf(request.messages));
         messages = request.messages.map(fromWire);
@@ -243,7 +285,9 @@ export class PeerTransport {
     // In a forwarded request, `from` is the originating member, which may differ from the sender.
     if (message.to !== this.cluster.self || !this.cluster.has(message.from)) return;
     const forwarded = message.type === "prop" || message.type === "readIndex" || message.type === "transferLeader";
-    if (message.from === sender || forwarded) this.handler.receive(message);
+    if (message.from !== sender && !forwarded) return;
+    this.durable.received(message);
+    if (this.admits(sender)) this.handler.receive(message);
   }
 
   private async acceptSnapshot(stream: ServerReadableStream<SendSnapshotRequest, SendSnapshotResponse>): Promise<void> {
@@ -255,6 +299,7 @@ export class PeerTransport {
           const message = piece.message === undefined ? undefined : fromWire(piece.message);
           if (message?.type !== "snap" || message.from !== sender)
             throw new Error("the first message of a snapshot stream must contain its metadata");
+          if (!this.admits(sender)) throw new Error("the member is starting or damaged");
           sink = await this.handler.openSnapshot(message);
         }
         await sink.push(piece.data);
@@ -281,7 +326,10 @@ export class PeerTransport {
   private identify(stream: Caller, hello: Hello | undefined): bigint {
     if (hello === undefined) throw new Error("the first message from a peer must contain its identity");
     // Before the cluster ID: the members of the cluster that this one was restored from must stop, or they could form a quorum.
-    if (this.cluster.isRemoved(hello.memberId)) throw new Error(REMOVED_TEXT);
+    if (this.cluster.isRemoved(hello.memberId)) {
+      const hasSuccessor = this.cluster.members().some(({ peerUrls }) => peerUrls[0] === hello.peerUrls[0]);
+      throw new Error(hasSuccessor ? REPLACED_TEXT : REMOVED_TEXT);
+    }
     if (hello.clusterId !== this.cluster.id) throw new Error(`peer ${hello.name} belongs to another cluster`);
     if (hello.memberId === this.cluster.self) throw new Error(`peer ${hello.name} has the ID of this member`);
     const certificate = stream.getAuthContext()?.sslPeerCertificate;
@@ -335,6 +383,15 @@ type Caller = Pick<ServerReadableStream<unknown, unknown>, "getAuthContext" | "g
 function matchesMember(certificate: PeerCertificate, member: MemberInfo): boolean {
   if (certificate.subject.O === NATS_ROUTES_GROUP) return false;
   return member.name === "" ? matchesAddress(certificate, member) : certificate.subject.CN === member.name;
+}
+
+/** Throws Forbidden unless the caller's certificate is valid for this name and address. */
+function requireOwnCertificate(call: Caller, { name, peerUrl }: ReplaceMember): void {
+  const certificate = call.getAuthContext()?.sslPeerCertificate;
+  const member = { id: 0n, name, peerUrls: [peerUrl], clientUrls: [] };
+  if (name === "" || !certificate || !matchesMember(certificate, member) || !matchesAddress(certificate, member)) {
+    throw serverError("permissionDenied");
+  }
 }
 
 /** The member info that a peer reports about itself. */

@@ -79,6 +79,7 @@ export class CorruptionCheck {
 
   /** Hashes the keys after an applied compaction, before older history is trimmed. */
   applied(command: Command | undefined, outcome: Outcome): void {
+    if (command?.type === "alarm") this.checkAlarm();
     if (command?.type !== "compact" || outcome.error !== undefined) return;
     const { store, log } = this.options;
     const { revision } = command;
@@ -92,6 +93,12 @@ export class CorruptionCheck {
       },
       (error: unknown) => log.warn("failed to hash keys", { revision, err: errorFrom(error) }),
     );
+  }
+
+  /** Reports a CORRUPT alarm for this member. The alarm stops the cluster until the member is replaced. */
+  private checkAlarm(): void {
+    const { store, self, onSelfCorrupt } = this.options;
+    if (store.alarms.list().some(({ member, type }) => member === self && type === "corrupt")) onSelfCorrupt();
   }
 
   /** Returns the hash computed at the given compact revision, or undefined if none is stored. */
@@ -141,9 +148,11 @@ export class CorruptionCheck {
     }
   }
 
-  /** Compares hashes at the newest compaction that has not been verified on all members. No-op on followers. */
+  /** Compares hashes at the newest compaction that has not been verified on all members, on the leader. */
   async check(): Promise<void> {
     const { isLeader, log } = this.options;
+    // The alarm may have arrived in a snapshot.
+    this.checkAlarm();
     if (this.running || !isLeader()) return;
     this.running = true;
     try {

@@ -73,6 +73,8 @@ export interface ReplicaOptions {
   readonly onLeadership: (isLeader: boolean) => void;
   /** Called once, when this member has been removed from the cluster and can safely stop. */
   readonly onRemoved: () => void;
+  /** Called when the log lacks entries that this member has acknowledged. */
+  readonly onDamaged: (cause: string) => void;
 }
 
 /**
@@ -225,6 +227,10 @@ export class Replica implements PeerHandler, RaftNode {
 
   receive(message: Message): void {
     if (this.stopped || message.type === "snap") return;
+    // The commit index of a heartbeat never exceeds what this member has acknowledged.
+    if (message.type === "heartbeat" && message.commit > this.raft.lastIndex) {
+      return this.options.onDamaged(`the log lacks entry ${message.commit}, which this member has acknowledged`);
+    }
     this.raft.step(message);
     this.schedule();
   }
@@ -259,6 +265,7 @@ export class Replica implements PeerHandler, RaftNode {
 
   snapshotSent(id: bigint, ok: boolean): void {
     if (this.stopped) return;
+    if (!ok) this.snapshotter.verify();
     this.raft.reportSnapshot(id, ok);
     this.schedule();
   }

@@ -1,9 +1,10 @@
+import path from "node:path";
 import { type Clock, TriremeError, errorFrom } from "@trireme/base";
 import { type MvccStore, takeSnapshot } from "@trireme/mvcc";
 import type { Raft, SnapshotMeta } from "@trireme/raft";
 import type { Histogram, Logger } from "@trireme/telemetry";
 import { pruneSnapshots } from "../snapshot/snapshot-dir.ts";
-import { writeSnapshotFile } from "../snapshot/snapshot-file.ts";
+import { readSnapshotFile, snapshotName, writeSnapshotFile } from "../snapshot/snapshot-file.ts";
 import type { Wal } from "../wal/wal.ts";
 
 /**
@@ -54,6 +55,7 @@ export class Snapshotter {
   private notBefore = 0;
   private stopped = false;
   private requested = false;
+  private verifiedAt = -Infinity;
 
   constructor(options: SnapshotterOptions) {
     this.options = options;
@@ -89,6 +91,19 @@ export class Snapshotter {
   request(): void {
     this.requested = true;
     this.options.schedule();
+  }
+
+  /** Verifies the newest file after a failed transfer, and replaces it if it is damaged: no follower would accept it. */
+  verify(): void {
+    const { newest } = this;
+    const { clock, dir, log } = this.options;
+    if (newest === undefined || clock.monotonic() < this.verifiedAt + RETRY_MS) return;
+    this.verifiedAt = clock.monotonic();
+    readSnapshotFile(path.join(dir, snapshotName(newest)), () => undefined).catch((error: unknown) => {
+      if (this.newest !== newest) return;
+      log.error("failed to read snapshot", { index: newest.index, term: newest.term, err: errorFrom(error) });
+      this.request();
+    });
   }
 
   /** Waits for any snapshot in progress, then takes a new snapshot and compacts the log. */

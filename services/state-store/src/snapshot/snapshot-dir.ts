@@ -1,11 +1,11 @@
 import { mkdir, readdir, rm } from "node:fs/promises";
 import path from "node:path";
-import { TriremeError, errorFrom } from "@trireme/base";
+import { errorFrom, hasCode } from "@trireme/base";
 import type { MvccStore } from "@trireme/mvcc";
 import { SnapshotReader } from "@trireme/mvcc";
 import type { SnapshotMeta } from "@trireme/raft";
 import type { Logger } from "@trireme/telemetry";
-import { REPLACE_MEMBER } from "../errors.ts";
+import { DamageError } from "../errors.ts";
 import { readSnapshotFile, snapshotName } from "./snapshot-file.ts";
 
 /** Number of snapshots to retain: the newest, plus a fallback in case it is unreadable. */
@@ -29,14 +29,13 @@ export async function loadNewest(
       const meta = await readSnapshotFile(path.join(dir, snapshotName(record)), (frame) => reader.push(frame));
       return { meta, store: reader.finish() };
     } catch (error) {
+      // These errors say nothing about the file.
+      if (hasCode(error, ["EACCES", "EPERM", "EMFILE", "ENFILE", "ENOMEM"])) throw error;
       log.error("failed to read snapshot", { index: record.index, term: record.term, err: errorFrom(error) });
     }
   }
   if (records.length === 0) return undefined;
-  throw new TriremeError(
-    "InternalError",
-    `none of the ${records.length} snapshots recorded in the WAL is readable in ${dir}. ${REPLACE_MEMBER}`,
-  );
+  throw new DamageError(`none of the ${records.length} snapshots recorded in the WAL is readable in ${dir}`);
 }
 
 /** Deletes all but the newest {@link KEPT_SNAPSHOTS} snapshots. */

@@ -1,11 +1,12 @@
 import { type FileHandle, open, readFile, readdir, writeFile } from "node:fs/promises";
 import path from "node:path";
-import { TriremeError } from "@trireme/base";
+import { ignoring } from "@trireme/base";
 import type { Entry, HardState, SnapshotMeta } from "@trireme/raft";
-import { REPLACE_MEMBER } from "../errors.ts";
-import { FRAME, FRAME_HEADER_BYTES, frameBytes, readFrame } from "./frame.ts";
+import { DamageError } from "../errors.ts";
+import { FRAME, FRAME_HEADER_BYTES, type Frame, frameBytes, readFrame } from "./frame.ts";
 import {
   type LogIdentity,
+  initialCrc,
   readEntry,
   readHardState,
   readSegmentHeader,
@@ -45,24 +46,38 @@ export function segmentName(sequence: number): string {
 
 /** Reads the cluster and member ID of the WAL in `dir` from its first header; undefined when there is no WAL. */
 export async function readIdentity(dir: string): Promise<LogIdentity | undefined> {
-  const [first] = (await readdir(dir).catch(() => [])).filter((name) => /^[0-9a-f]{16}\.wal$/.test(name)).sort();
+  const [first] = segmentsAmong((await ignoring("ENOENT", readdir(dir))) ?? []);
   if (first === undefined) return undefined;
   const handle = await open(path.join(dir, first), "r");
   try {
     const { buffer, bytesRead } = await handle.read(Buffer.alloc(SECTOR_BYTES), 0, SECTOR_BYTES, 0);
-    const read = readFrame(buffer.subarray(0, bytesRead), 0, undefined);
-    if (read.kind !== "frame" || read.frame.type !== FRAME.segment) throw damaged(dir, `${first} has no header`);
-    const { clusterId, memberId } = readSegmentHeader(read.frame.payload);
+    const { clusterId, memberId } = readSegmentHeader(headerFrame(first, buffer.subarray(0, bytesRead)).payload);
     return { clusterId, memberId };
   } finally {
     await handle.close();
   }
 }
 
-/** Reads the WAL. Truncates a torn record at its end, or skips it if `readOnly`. Throws on any other inconsistency. */
-export async function readLog(dir: string, { readOnly = false } = {}): Promise<LogContents> {
-  const names = (await readdir(dir)).filter((name) => /^[0-9a-f]{16}\.wal$/.test(name)).sort();
-  const reader = new LogReader(readOnly);
+function segmentsAmong(names: readonly string[]): string[] {
+  return names.filter((name) => /^[0-9a-f]{16}\.wal$/.test(name)).sort();
+}
+
+/** Returns the first frame of a segment. It contains the initial CRC, with which its own one is checked. */
+function headerFrame(file: string, buffer: Buffer): Frame {
+  const read = readFrame(buffer, 0, undefined);
+  const crc = read.kind === "frame" && read.frame.type === FRAME.segment ? initialCrc(read.frame.payload) : undefined;
+  const checked = crc === undefined ? undefined : readFrame(buffer, 0, crc);
+  if (checked?.kind !== "frame") throw damaged(file, "no header");
+  return checked.frame;
+}
+
+/**
+ * Reads the WAL. Truncates a torn record at its end, or skips it if `readOnly`. `segmentBytes` is the size with which
+ * segments are created. Throws {@link DamageError} on any other inconsistency.
+ */
+export async function readLog(dir: string, { readOnly = false, segmentBytes = 0 } = {}): Promise<LogContents> {
+  const names = segmentsAmong(await readdir(dir));
+  const reader = new LogReader(readOnly, segmentBytes);
   for (const [at, name] of names.entries()) {
     const sequence = Number.parseInt(name, 16);
     if (at > 0 && sequence !== reader.segments[at - 1]!.sequence + 1) {
@@ -73,11 +88,8 @@ export async function readLog(dir: string, { readOnly = false } = {}): Promise<L
   return reader;
 }
 
-function damaged(file: string, what: string): TriremeError {
-  return new TriremeError(
-    "InternalError",
-    `the WAL is damaged: ${file}: ${what}. Acknowledged entries may be lost. ${REPLACE_MEMBER}`,
-  );
+function damaged(file: string, what: string): DamageError {
+  return new DamageError(`the WAL is damaged: ${file}: ${what}`);
 }
 
 class LogReader implements LogContents {
@@ -91,8 +103,10 @@ class LogReader implements LogContents {
   tornBytes = 0;
   private lastIndex = 0;
   private readonly readOnly: boolean;
+  private readonly segmentBytes: number;
 
-  constructor(readOnly: boolean) {
+  constructor(readOnly: boolean, segmentBytes: number) {
+    this.segmentBytes = segmentBytes;
     this.readOnly = readOnly;
   }
 
@@ -102,6 +116,11 @@ class LogReader implements LogContents {
     try {
       const at = await this.readFrames(file, sequence, new SegmentWindow(handle));
       if (last) this.end = at.offset;
+      // A crash does not shorten a preallocated file.
+      const { size } = await handle.stat();
+      if (size < this.segmentBytes && (at.stop !== undefined || at.offset + FRAME_HEADER_BYTES > size)) {
+        throw damaged(file, `it is truncated at byte ${size}`);
+      }
       if (at.stop !== undefined || (last && !(await isZeroFrom(handle, at.offset)))) {
         // Slow path: read the whole segment to distinguish a torn write from corruption.
         await this.repair(file, await readFile(file), at.offset, at.stop, last);
@@ -121,22 +140,17 @@ class LogReader implements LogContents {
     for (let offset = 0; ;) {
       await window.advance(offset);
       const { buffer } = window;
-      const read = readFrame(buffer, 0, offset === 0 ? undefined : this.crc);
+      if (offset === 0) this.checkHeader(file, headerFrame(file, buffer).payload, sequence);
+      const read = readFrame(buffer, 0, this.crc);
       if (read.kind === "end") return { offset, stop: undefined };
       if (read.kind === "bad") return { offset, stop: read.reason };
-      if (offset === 0) {
-        this.checkHeader(file, read.frame.payload, read.frame.type, sequence);
-        // The header contains the initial CRC, so its own CRC can be checked only now.
-        if (readFrame(buffer, 0, this.crc).kind === "bad") throw damaged(file, "invalid header");
-      }
       this.crc = read.frame.crc;
       this.handleFrame(file, read.frame.type, read.frame.payload);
       offset += read.frame.end;
     }
   }
 
-  private checkHeader(file: string, payload: Buffer, type: number, sequence: number): void {
-    if (type !== FRAME.segment) throw damaged(file, "no header");
+  private checkHeader(file: string, payload: Buffer, sequence: number): void {
     const header = readSegmentHeader(payload);
     if (this.segments.length > 0 && header.crc !== this.crc) {
       throw damaged(file, `it does not follow segment ${segmentName(sequence - 1)}`);

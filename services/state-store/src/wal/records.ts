@@ -30,6 +30,11 @@ export function writeSegmentHeader(writer: FrameWriter, header: SegmentHeader): 
   });
 }
 
+/** Returns the `crc` of a header that is not verified yet, or undefined if it is too short. */
+export function initialCrc(payload: Buffer): number | undefined {
+  return payload.length < 5 ? undefined : payload.readUInt32LE(1);
+}
+
 export function readSegmentHeader(payload: Buffer): SegmentHeader {
   assert(payload[0] === FORMAT, `unsupported WAL format ${payload[0]}`);
   return {

@@ -81,7 +81,7 @@ export class Wal {
   /** Opens or creates the WAL and returns its contents. */
   static async open(options: WalOptions): Promise<{ wal: Wal; contents: LogContents }> {
     await mkdir(options.dir, { recursive: true, mode: 0o700 });
-    let contents = await readLog(options.dir);
+    let contents = await readLog(options.dir, { segmentBytes: options.segmentBytes });
     if (contents.segments.length === 0) {
       const writer = new FrameWriter(0);
       writeSegmentHeader(writer, { ...options.identity, crc: 0 });

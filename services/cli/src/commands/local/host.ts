@@ -15,7 +15,7 @@ import {
   silence,
   skewClock,
 } from "../../local/host-faults.ts";
-import { killHost, requireStores, startHost } from "../../local/hosts.ts";
+import { killHost, reportStores, startHost } from "../../local/hosts.ts";
 import { readCluster } from "../../local/state.ts";
 import { SHUTDOWN_SECONDS, shutDownPods } from "../../machine/shutdown.ts";
 import { type ClusterOption, collect, withCluster } from "../options/cluster-option.ts";
@@ -92,7 +92,7 @@ export function hostCommand(): Command {
       const plan = readCluster(options.cluster);
       const hosts = names.map((host) => hostOf(plan, host));
       await Promise.all(hosts.map(async (host) => verb.act(plan, host, options)));
-      if (name === "start") requireStores(plan, hosts);
+      if (name === "start") await reportStores(plan, hosts);
       const done = (options.from ?? options.loss) === undefined ? verb.done : "drops packets";
       for (const host of hosts) process.stdout.write(`${host.name} ${done}\n`);
     });

@@ -5,6 +5,7 @@ import { type Verdict, hasBackupAlert, unknownVerdict } from "@trireme/health";
 import { Command } from "commander";
 import { describeApiStatus, readApiStatus } from "../../access/api-status.ts";
 import { formatVerdict, isFailure, readVerdict } from "../../access/verdict.ts";
+import { damageText, machineDamage } from "../../addresses/store-damage.ts";
 import { painter, plainLine } from "../../colour.ts";
 import { channelWarnings } from "../../access/failing-channels.ts";
 import { checkNodeEscapes } from "../../doctor/escapes.ts";
@@ -19,6 +20,7 @@ import { findCluster, readCluster } from "../../local/state.ts";
 import { type ClusterStatus, statusOf } from "../../local/status.ts";
 import { printLine } from "../../objects/output.ts";
 import { ignoreForbidden } from "../../objects/scope.ts";
+import { isDataDirDenied } from "../../service-settings.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { backupWarnings, verificationLines } from "../../volumes/backup-notice.ts";
 
@@ -56,6 +58,10 @@ export function statusCommand(): Command {
       const status = statusOf(plan, observed);
       return print(health, { ...status, actors }, `\n${describe(status)}`);
     }
+    // Before the request, which fails if the damage has stopped the API.
+    const isOwn = (options.context ?? options.kubeconfig) === undefined && !isDataDirDenied(options.dataDir);
+    const damage = isOwn ? machineDamage(options.dataDir) : undefined;
+    if (damage !== undefined) process.stderr.write(`warning: ${damageText(damage)}\n`);
     await withClient(options, async ({ client, namespace }) => {
       // The user of one project may not list the machines.
       const isLimited = !isJson && namespace !== "default";
@@ -137,7 +143,10 @@ function describe(status: ClusterStatus): string {
     ...status.servers.map(
       (it) =>
         `${it.name.padEnd(11)} ${it.address}  ${running(it.pids)}${it.leader ? "  leader" : ""}` +
-        (it.removed === undefined ? "" : `\n${" ".repeat(12)}${it.removed}`),
+        [it.removed ?? it.damaged ?? []]
+          .flat()
+          .map((note) => `\n${" ".repeat(12)}${note}`)
+          .join(""),
     ),
     ...(status.servers.some((it) => it.leader) ? [] : ["store       leader unknown: no leader responded in time"]),
     ...status.nodes.map((it) => `${it.name.padEnd(11)} ${it.address}  ${running(it.pids)}`),

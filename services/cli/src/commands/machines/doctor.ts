@@ -12,7 +12,7 @@ import { collectFacts } from "../../doctor/facts.ts";
 import { dataDirFlag } from "../../doctor/installation-checks.ts";
 import { checkMachines } from "../../doctor/monitor.ts";
 import { containerObstacle } from "../../doctor/privileges.ts";
-import { checkQuorum, isMember, probeMembers } from "../../doctor/quorum.ts";
+import { checkDamage, checkQuorum, isMember, probeMembers } from "../../doctor/quorum.ts";
 import { type CheckResult, fail, formatResult } from "../../doctor/result.ts";
 import { checkRotation } from "../../doctor/rotation.ts";
 import { checkUsers } from "../../doctor/users.ts";
@@ -21,7 +21,7 @@ import { localClusterOf } from "../../local/api.ts";
 import { isOffline } from "../../local/choose-plan.ts";
 import { checkDrivers } from "../../local/drivers/checks.ts";
 import { PROBES } from "../../local/drivers/probes.ts";
-import { requireStores } from "../../local/hosts.ts";
+import { localDamage } from "../../local/hosts.ts";
 import { keeperPid } from "../../local/keeper.ts";
 import { findCluster } from "../../local/state.ts";
 import { defaultAddress } from "../../machine/defaults.ts";
@@ -116,7 +116,9 @@ async function checkCluster(options: DoctorOptions): Promise<void> {
   const plan =
     (options.context ?? options.kubeconfig) === undefined ? findCluster(options.cluster ?? "local") : undefined;
   if (plan !== undefined && keeperPid(plan) !== undefined) {
-    requireStores(plan, plan.servers);
+    const damage = plan.servers.flatMap((host) => checkDamage(localDamage(plan, host), `store of ${host.name}`));
+    report(damage);
+    if (damage.some(({ level }) => level === "fail")) return;
     const members = await probeMembers(
       plan.servers.filter(({ dir }) => isMember(dir)),
       `${plan.dir}/pki`,

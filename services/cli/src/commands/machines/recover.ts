@@ -7,6 +7,7 @@ import {
   readLivePid,
   removedReason,
   stopProcesses,
+  storeDamage,
   waitReady,
 } from "@trireme/machine";
 import { replaceFileSync, runProgram } from "@trireme/system";
@@ -121,6 +122,10 @@ async function recover(host: Machine, yes: boolean, progress: Progress, stop: ()
   const { dir, name } = host;
   const programs = findPrograms();
   await finishRecovery(host);
+  const damage = storeDamage(dir);
+  if (damage?.isFinal) {
+    throw cliError("store-lost", `${name}: ${damage.cause}`, { fix: "run this on a server whose store is intact" });
+  }
   const files = await withStoreFiles(host, programs, (found) => found);
   if (isRecovered(dir, files)) return void process.stdout.write(`${name} is already the only server\n`);
   const servers = serversIn(files);
