@@ -335,6 +335,34 @@ export const BUGS: readonly Bug[] = [
     quick: true,
     changes: [{ file: CORE, from: "this.isLeaving = this.isRemovedBy(tail);", to: "" }],
   },
+  {
+    name: "keep the ID of a damaged member",
+    profile: "damage",
+    quick: true,
+    changes: [
+      {
+        file: "state-store/src/membership/membership.ts",
+        from: "await this.add(name, [peerUrl], true, check);",
+        to: "this.list().find(({ peerURLs }) => peerURLs.includes(peerUrl))!;",
+      },
+    ],
+  },
+  {
+    name: "ignore the evidence of a rolled-back disk",
+    profile: "damage",
+    changes: [
+      {
+        file: "state-store/src/peers/transport.ts",
+        from: "if (isBefore(this.recovered,",
+        to: "if (false && isBefore(this.recovered,",
+      },
+    ],
+  },
+  {
+    name: "take a truncated WAL for a torn write",
+    profile: "damage",
+    changes: [{ file: "state-store/src/wal/read.ts", from: "size < this.segmentBytes", to: "false" }],
+  },
   // Regression case: the oracle must distinguish a leader's incarnations within a term to find this bug early.
   {
     name: "ask for votes before fsync",

@@ -80,11 +80,20 @@ export async function runCampaign(simulation: Simulation, options: CampaignOptio
     another.end();
   }
   progress.end();
-  return printReport(simulation, { ran, failed, coverage, undecided, steps, seconds: seconds(), cpuSeconds, replay });
+  return printReport(simulation, first, {
+    ran,
+    failed,
+    coverage,
+    undecided,
+    steps,
+    seconds: seconds(),
+    cpuSeconds,
+    replay,
+  });
 }
 
 /** Prints the result in lines that `tri test` counts. Returns whether the campaign passed. */
-function printReport(simulation: Simulation, result: CampaignResult): boolean {
+function printReport(simulation: Simulation, first: number, result: CampaignResult): boolean {
   const { ran, failed, coverage, undecided, steps, seconds, cpuSeconds, replay } = result;
   const each = (cpuSeconds / Math.max(1, ran)).toFixed(2);
   write(`${ran} seeds, ${seconds.toFixed(1)} s, ${each} s of CPU each, ${steps} steps`);
@@ -93,7 +102,9 @@ function printReport(simulation: Simulation, result: CampaignResult): boolean {
   for (const seed of [...failed].sort((a, b) => a.seed - b.seed)) printFailure(simulation, seed);
   if (failed.length > 0) return false;
   write(`ok ${ran} seeds without a violation (at ${gitHash()})`);
-  return checkReplay(replay) && checkCoverage(ran, coverage);
+  // No single profile has all events.
+  const profiles = new Set(Array.from({ length: ran }, (_, at) => simulation.profileOf(first + at)));
+  return checkReplay(replay) && (profiles.size === 1 || checkCoverage(ran, coverage));
 }
 
 /** Prints a failure and the command that reproduces it. */

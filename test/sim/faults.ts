@@ -1,5 +1,6 @@
 import type { Prng } from "@trireme/base";
 import type { Coverage } from "./coverage.ts";
+import type { Damage } from "./damage.ts";
 import { MAX_CLOCK_RATE } from "./lease-holders.ts";
 import type { Machine } from "./machine.ts";
 import type { Members } from "./members.ts";
@@ -12,6 +13,7 @@ export class Faults {
   private readonly coverage: Coverage;
   private readonly machines: () => readonly Machine[];
   private readonly members: Members;
+  private readonly damage: Damage;
   private readonly prng: Prng;
   private readonly scenario: Scenario;
   private healed = false;
@@ -21,8 +23,10 @@ export class Faults {
     readonly coverage: Coverage;
     readonly machines: () => readonly Machine[];
     readonly members: Members;
+    readonly damage: Damage;
     readonly scenario: Scenario;
   }) {
+    this.damage = options.damage;
     this.world = options.world;
     this.coverage = options.coverage;
     this.machines = options.machines;
@@ -93,6 +97,11 @@ export class Faults {
       case "transfer":
         void this.members.moveLeader();
         return;
+      case "damage": {
+        const damaged = this.damage.inject(machine);
+        if (damaged !== undefined) world.schedule(prng.next() * 2000, () => damaged.start());
+        return;
+      }
       case "snapshot":
         if (machine.isRunning) void this.members.defragment(machine);
     }

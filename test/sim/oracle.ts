@@ -230,6 +230,16 @@ export class Oracle {
     if (term > ack.term || (term === ack.term && index > ack.index)) state.ack = { term, index };
   }
 
+  /** The highest term in which the member has voted or acknowledged. */
+  sentTerm(id: bigint): number {
+    return this.sentState(id).term;
+  }
+
+  /** Drops the requirements on the disk of a member that a fault has rolled back. Its acknowledgements still count. */
+  rolledBack(id: bigint): void {
+    this.sentStates.set(id, { ...this.sentState(id), term: 0, votes: new Map(), ack: { term: 0, index: 0 } });
+  }
+
   /** S6, S7: checks that a restarted member still has the state that its earlier messages depend on. */
   recovered(id: bigint, raft: Raft, store: MvccStore): void {
     this.checkState(store, "recovered");

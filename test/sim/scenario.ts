@@ -12,7 +12,8 @@ export type Fault =
   | "failedSync"
   | "clock"
   | "transfer"
-  | "snapshot";
+  | "snapshot"
+  | "damage";
 
 /** Log size limits. Small values force frequent snapshots and WAL segment rotation. */
 export interface LogSizes {
@@ -126,6 +127,12 @@ const PROFILES = {
   }),
   /** Like `mixed`, with apiservers that lose responses in place of some of the clients. */
   apiservers: () => ({ apiservers: 2, clients: 2, leaseHolders: 0 }),
+  /** Damaged and rolled-back disks, among all other faults. Without membership changes, a majority stays intact. */
+  damage: () => ({
+    changesMembers: false,
+    faultIntervalMs: 1500,
+    faults: [...ALL_FAULTS, "damage", "damage", "damage", "damage", "damage", "damage"],
+  }),
 } satisfies Readonly<Record<string, (prng: Prng) => Bias>>;
 
 export type ProfileName = keyof typeof PROFILES;
@@ -140,9 +147,14 @@ const PROFILE_ORDER: readonly ProfileName[] = [
   "pauses",
   "isolation",
   "leases",
+  "damage",
 ];
 
+/** All seeds from this one on have the profile `damage`, so that a campaign can consist of it. */
+const FIRST_DAMAGE_SEED = 1_000_000;
+
 export function profileOf(seed: number): ProfileName {
+  if (seed >= FIRST_DAMAGE_SEED) return "damage";
   return PROFILE_ORDER[Math.floor(seed / 2) % PROFILE_ORDER.length]!;
 }
 

@@ -4,6 +4,7 @@ import { ApiWriters } from "./api-writers.ts";
 import { call, clientOf, sleep, withTimeout } from "./calls.ts";
 import { Clients } from "./clients.ts";
 import { Coverage } from "./coverage.ts";
+import { Damage } from "./damage.ts";
 import { Faults } from "./faults.ts";
 import { LeaseHolders } from "./lease-holders.ts";
 import { Machine, peerAddressOf, watchMessages } from "./machine.ts";
@@ -76,7 +77,7 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
   const watchers = Array.from({ length: WATCHERS }, (_, number) => new Watcher({ ...all, number }));
   const holders = new LeaseHolders(all);
   const writers = new ApiWriters(all);
-  const faults = new Faults({ ...all, members, scenario });
+  const faults = new Faults({ ...all, members, scenario, damage: new Damage(all) });
   const guard = (task: Promise<void>): void => void task.catch((error: unknown) => world.fail(error));
 
   world.schedule(0, () => {
@@ -94,7 +95,7 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
     holders.stopped = true;
     writers.stopped = true;
     // Only destroy a minority if membership is fixed. Otherwise the number that is safe to destroy is unknown.
-    faults.heal(!changesMembers);
+    faults.heal(!changesMembers && scenario.profile !== "damage");
   });
   let expectedRevision = 1;
   world.schedule(FAULTS_MS + RECOVERY_MS, () => {
@@ -108,7 +109,7 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
   world.runUntil(RUN_MS);
   if (world.violation === undefined) {
     world.runAs(undefined, () => {
-      checkEnd(all.machines(), oracle, clients, { watchers, expectedRevision });
+      checkEnd(machines, oracle, clients, { watchers, expectedRevision });
       holders.checkEnded(oracle);
       clients.check();
       writers.check();
@@ -165,6 +166,8 @@ function checkEnd(
   clients: Clients,
   options: { readonly watchers: readonly Watcher[]; readonly expectedRevision: number },
 ): void {
+  for (const { isDamaged, isVoter, host } of machines)
+    must(isVoter || !isDamaged, `L1: ${host.name} does not vote again`);
   const running = machines.filter((machine) => machine.isVoter);
   // Removals of unknown outcome may have left a single voter.
   const voters = running.find(({ isLeader }) => isLeader)?.raft?.status().conf.voters.length ?? 0;

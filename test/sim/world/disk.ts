@@ -54,6 +54,14 @@ export class Inode {
     this.durableSize = this.size;
   }
 
+  durableCopy(): Inode {
+    const copy = new Inode();
+    copy.write(this.durable.subarray(0, this.durableSize), 0);
+    copy.truncate(this.durableSize);
+    copy.sync();
+    return copy;
+  }
+
   /** Fails a sync: the kernel drops the dirty pages, and later reads return what is on the disk. */
   failSync(): void {
     this.reserve();
@@ -172,6 +180,18 @@ export class SimDisk {
     if (from !== undefined) this.durableNames.delete(from);
     if (inode === undefined) this.durableNames.delete(name);
     else this.durableNames.set(name, inode);
+  }
+
+  /** Returns a copy of the files as a power loss would leave them if no unsynced data survived. */
+  image(): Map<string, Inode> {
+    return new Map([...this.durableNames].map(([path, inode]) => [path, inode.durableCopy()]));
+  }
+
+  /** Replaces all files. The machine must be off. */
+  restore(image: ReadonlyMap<string, Inode>): void {
+    this.pending = [];
+    this.names = new Map(image);
+    this.durableNames = new Map(image);
   }
 
   /** Simulates a power loss. */
