@@ -75,7 +75,7 @@ export class PeerTransport {
   private readonly peers = new Map<bigint, Peer>();
   /** Streams opened by peers. */
   private readonly accepted = new Map<ServerDuplexStream<ConnectRequest, ConnectResponse>, bigint>();
-  private readonly lingering = new Set<NodeJS.Timeout>();
+  private readonly lingering = new Map<NodeJS.Timeout, PeerLink>();
   private readonly durable = new DurablePoints();
   /** The state of this member's files when it started. */
   private readonly recovered: DurablePoint;
@@ -176,7 +176,7 @@ export class PeerTransport {
       // The member receives the reason when it connects again.
       for (const [stream, sender] of this.accepted) if (sender === id) reject(stream, "no longer a member");
     }, REMOVED_LINGER_MS);
-    this.lingering.add(timer);
+    this.lingering.set(timer, link);
   }
 
   serve(server: Server): void {
@@ -238,7 +238,10 @@ export class PeerTransport {
   close(): void {
     for (const { link } of this.peers.values()) link.close();
     this.peers.clear();
-    for (const timer of this.lingering) clearTimeout(timer);
+    for (const [timer, link] of this.lingering) {
+      clearTimeout(timer);
+      link.close();
+    }
   }
 
   private async acceptRequest(call: ServerUnaryCall<AskRequest, AskResponse>): Promise<AskResponse> {
