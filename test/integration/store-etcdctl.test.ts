@@ -167,14 +167,7 @@ describe("etcdctl", () => {
     expect(await ctl("alarm", "list")).toMatch(/^memberID:\d+ alarm:NOSPACE \n/);
     expect(await ctl("get", "full/0", "--keys-only")).toContain("full/0");
     expect(Number(await ctl("del", "full/", "--prefix"))).toBeGreaterThan(2);
-    const { header } = JSON.parse(await ctl("get", "x", "-w", "json")) as { header: { revision: number } };
-    await ctl("compaction", String(header.revision));
-    await until("free space", async () => {
-      const sizes = JSON.parse(await ctl("endpoint", "status", "-w", "json")) as { Status: { dbSize: number } }[];
-      return sizes.every(({ Status }) => Status.dbSize < 2_000_000) ? true : undefined;
-    });
-    expect(await fill(1)).toContain("database space exceeded");
-    expect(await ctl("alarm", "disarm")).toMatch(/^memberID:\d+ alarm:NOSPACE \n/);
+    await until("the end of the alarm", async () => ((await ctl("alarm", "list")).trim() === "" ? true : undefined));
     expect(await fill(1)).toBe("ok");
   });
 

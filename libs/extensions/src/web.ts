@@ -97,7 +97,21 @@ export interface ClusterStatus {
   /** The server that responded. */
   readonly server: string;
   readonly servers: readonly ServerStatus[];
+  /** The largest users of the store, the largest first. Absent in release 0.3.0. */
+  readonly largest?: readonly StoreUser[] | undefined;
 }
+
+/** The objects of one resource in one namespace. */
+export interface StoreUser {
+  /** Such as `configmaps` or `jobs.batch`. */
+  readonly resource: string;
+  /** Empty for a resource without namespaces. */
+  readonly namespace: string;
+  readonly bytes: number;
+}
+
+/** Percentages of the store's quota: where the warning begins, and where writes that add data are rejected. */
+export const QUOTA_PERCENT = { warning: 80, users: 90, smallUpdates: 92, components: 95 } as const;
 
 export interface ServerStatus {
   readonly name: string;
@@ -118,9 +132,24 @@ export interface ServerStatus {
         readonly commitIndex: number;
         readonly appliedIndex: number;
         readonly revision: number;
+        /** Of all keys with their history. */
         readonly sizeBytes: number;
+        // The following fields are absent in release 0.3.0.
+        readonly memberId?: string;
+        /** Of the live keys, which the quota limits. */
+        readonly liveBytes?: number;
+        /** 0 if unknown. */
+        readonly quotaBytes?: number;
+        /** The alarms of all members, as far as this one has applied them. */
+        readonly alarms?: readonly { readonly memberId: string; readonly type: "NOSPACE" | "CORRUPT" }[];
+        readonly uptimeSeconds?: number | undefined;
+        readonly diskHangs?: boolean | undefined;
+        /** Whether the member rejects new keys because its disk is full. */
+        readonly diskFull?: boolean | undefined;
       }
     | undefined;
+  /** Whether the server's NATS server does not respond. */
+  readonly isNatsDown?: boolean | undefined;
   readonly certificates?: readonly { readonly name: string; readonly notAfter: number }[] | undefined;
   readonly actors?:
     | readonly {

@@ -83,7 +83,9 @@ class Client implements StoreClient, Connections {
 
   async txn(request: Parameters<StoreClient["txn"]>[0]): ReturnType<StoreClient["txn"]> {
     const write = [...request.success, ...(request.failure ?? [])].some((op) => !("range" in op));
-    return fromTxn(expect(await this.call({ $case: "txn", value: toTxn(request) }, write), "txn"));
+    return fromTxn(
+      expect(await this.call({ $case: "txn", value: toTxn(request) }, write, request.quotaPercent), "txn"),
+    );
   }
 
   async readRevision(): Promise<number> {
@@ -229,7 +231,7 @@ class Client implements StoreClient, Connections {
     void this.move(connection, preference).finally(() => (this.isMoving = false));
   }
 
-  private async call(request: Request, write: boolean): Promise<Response> {
+  private async call(request: Request, write: boolean, quotaPercent?: number): Promise<Response> {
     const deadline = this.clock.monotonic() + CALL_TIMEOUT_MS;
     let lastError: TriremeError | undefined;
     for (;;) {
@@ -241,7 +243,7 @@ class Client implements StoreClient, Connections {
         throw new TriremeError("ServiceUnavailable", "timed out connecting to the store");
       try {
         const floor = request.$case === "range" && request.value.serializable ? 0n : this.newest?.revision;
-        const response = await connection.send(request, write, deadline);
+        const response = await connection.send(request, write, deadline, quotaPercent);
         this.observe(headerOf(response), floor);
         this.completed(connection, write);
         return response;

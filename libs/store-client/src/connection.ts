@@ -15,7 +15,7 @@ import {
   type SessionResponse,
   SessionServiceClient,
 } from "@trireme/proto/trireme/store/v1/session";
-import { fromServiceError, fromSessionError } from "./errors.ts";
+import { fromServiceError, fromSessionError, parseAlarm } from "./errors.ts";
 import type { StoreClientOptions, StoreStatus } from "./types.ts";
 import { toRange } from "./wire.ts";
 
@@ -140,13 +140,13 @@ export class Connection {
   }
 
   /** Sends a request. A write that gets no response fails with `Unknown`. */
-  send(request: Request, write: boolean, deadline: number): Promise<Response> {
+  send(request: Request, write: boolean, deadline: number, quotaPercent = 0): Promise<Response> {
     if (this.error !== undefined) return Promise.reject(notSent(this.endpoint));
     if (this.pending.size >= MAX_PENDING) {
       return Promise.reject(new TriremeError("TooManyRequests", "too many pending requests to the store"));
     }
     const id = ++this.nextId;
-    this.waiting.push({ id, request });
+    this.waiting.push({ id, request, quotaPercent });
     this.flushSoon();
     return new Promise((resolve, reject) => {
       const cancel = this.clock.after(Math.max(0, deadline - this.clock.monotonic()), () => {
@@ -203,6 +203,12 @@ export class Connection {
           raftAppliedIndex: Number(response.raftAppliedIndex),
           isLearner: response.isLearner,
           dbSize: Number(response.dbSize),
+          dbSizeInUse: Number(response.dbSizeInUse),
+          dbSizeQuota: Number(response.dbSizeQuota),
+          alarms: response.errors.flatMap(parseAlarm),
+          uptimeSeconds: response.dbSizeQuota === 0n ? undefined : response.uptimeSeconds,
+          diskHangs: response.diskHangs,
+          diskFull: response.diskFull,
           version: response.version,
         });
       });

@@ -1,6 +1,7 @@
 import { status } from "@grpc/grpc-js";
 import { TriremeError } from "@trireme/base";
 import type { SessionError } from "@trireme/proto/trireme/store/v1/session";
+import type { StoreAlarm } from "./types.ts";
 
 /** etcd's error for compacted revisions. */
 export const COMPACTED = "etcdserver: mvcc: required revision has been compacted";
@@ -32,6 +33,12 @@ export function fromSessionError(error: SessionError): TriremeError {
     default:
       return new TriremeError("InternalError", error.message);
   }
+}
+
+/** Parses an entry of the `errors` in etcd's status. Returns nothing unless it is an alarm. */
+export function parseAlarm(error: string): StoreAlarm[] {
+  const [, memberId, type] = /^memberID:(\d+) alarm:(NOSPACE|CORRUPT)/.exec(error) ?? [];
+  return memberId === undefined ? [] : [{ memberId, type: type as StoreAlarm["type"] }];
 }
 
 /** Converts a gRPC error from a stream or unary call to a TriremeError. */

@@ -5,6 +5,7 @@ import type {
   RangeRequest,
   RangeResult,
   StoreClient,
+  StoreStatus,
   TxnOp,
   TxnOpResult,
   Watch,
@@ -77,19 +78,7 @@ export function createMemoryStore(): StoreClient {
     },
     async status() {
       await Promise.resolve();
-      const index = store.appliedIndex;
-      return {
-        endpoint: "memory",
-        memberId: "1",
-        leader: "1",
-        revision: store.revision,
-        raftTerm: 1,
-        raftIndex: index,
-        raftAppliedIndex: index,
-        isLearner: false,
-        dbSize: store.sizeBytes,
-        version: "memory",
-      };
+      return statusOf(store);
     },
     async close() {
       await Promise.resolve();
@@ -230,4 +219,12 @@ function toOpResult(result: mvcc.OpResult, revision: number): TxnOpResult {
     case "txn":
       throw new TriremeError("InternalError", "nested transactions are not supported");
   }
+}
+
+function statusOf({ appliedIndex, liveBytes, revision, sizeBytes }: mvcc.MvccStore): StoreStatus {
+  return {
+    ...{ endpoint: "memory", version: "memory", memberId: "1", leader: "1", isLearner: false, alarms: [] },
+    ...{ revision, raftTerm: 1, raftIndex: appliedIndex, raftAppliedIndex: appliedIndex },
+    ...{ dbSize: sizeBytes, dbSizeInUse: liveBytes, dbSizeQuota: 0 },
+  };
 }

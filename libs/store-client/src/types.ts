@@ -84,6 +84,11 @@ export interface TxnRequest {
   readonly compare: readonly Compare[];
   readonly success: readonly TxnOp[];
   readonly failure?: readonly TxnOp[];
+  /**
+   * Fails with the reason `StoreFull` if the live keys and the values in `success` would exceed this percentage of the
+   * quota. The memory store and members of release 0.3.0 ignore it.
+   */
+  readonly quotaPercent?: number | undefined;
 }
 
 export type TxnOpResult =
@@ -149,6 +154,12 @@ export interface Watch {
   close(): void;
 }
 
+export interface StoreAlarm {
+  /** "0" if the members differ, and no majority shows which one is corrupt. */
+  readonly memberId: string;
+  readonly type: "NOSPACE" | "CORRUPT";
+}
+
 export interface StoreStatus {
   readonly endpoint: string;
   readonly memberId: string;
@@ -160,7 +171,18 @@ export interface StoreStatus {
   readonly raftIndex: number;
   readonly raftAppliedIndex: number;
   readonly isLearner: boolean;
+  /** Bytes of all keys with their history. */
   readonly dbSize: number;
+  /** Bytes of the live keys, which the quota limits. */
+  readonly dbSizeInUse: number;
+  /** In bytes. 0 if the member reports none. */
+  readonly dbSizeQuota: number;
+  readonly alarms: readonly StoreAlarm[];
+  /** Undefined for a member of release 0.3.0. */
+  readonly uptimeSeconds?: number | undefined;
+  readonly diskHangs?: boolean;
+  /** Whether the member rejects new keys because its disk is full. */
+  readonly diskFull?: boolean;
   readonly version: string;
 }
 

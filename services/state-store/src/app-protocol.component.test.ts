@@ -85,7 +85,7 @@ describe("sessions", () => {
     stream.on("error", () => undefined);
     let id = 0n;
     const send = async (...requests: NonNullable<SessionRequest["request"]>[]): Promise<unknown[]> => {
-      const batch = requests.map((request) => ({ id: ++id, request }));
+      const batch = requests.map((request) => ({ id: ++id, request, quotaPercent: 0 }));
       stream.write({ requests: batch });
       await expect.poll(() => batch.every((each) => responses.has(each.id))).toBe(true);
       return batch.map((each) => responses.get(each.id)!.value);

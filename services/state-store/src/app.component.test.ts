@@ -168,25 +168,32 @@ describe("a single member", () => {
     await expect(client.range({ key: "/c", revision: 2 })).rejects.toMatchObject({ code: "Expired" });
   });
 
-  it("rejects writes above the quota until space is freed and the alarm is disarmed", async () => {
+  const full = { code: "TooManyRequests", message: "etcdserver: mvcc: database space exceeded" };
+  const putTxn = (key: string, size: number) => ({
+    compare: [],
+    success: [{ put: { key, value: Buffer.alloc(size) } }],
+  });
+
+  it("keeps the room above a transaction's share of the quota for other writes", async () => {
+    const writes = ["/q/a", "/q/b", "/q/c"].map((key) => client.txn({ ...putTxn(key, 200_000), quotaPercent: 50 }));
+    expect(await Promise.allSettled(writes)).toMatchObject([{ value: {} }, { value: {} }, { reason: full }]);
+    expect(await client.txn(putTxn("/q/c", 200_000))).toMatchObject({ succeeded: true });
+    expect(await client.status()).toMatchObject({ alarms: [], dbSizeQuota: 1024 * 1024 });
+  });
+
+  it("rejects writes above the quota, and compacts and disarms the alarm after a deletion", async () => {
     await client.put({ key: "/q/a", value: Buffer.alloc(1_300_000) });
-    const full = { code: "TooManyRequests", message: "etcdserver: mvcc: database space exceeded" };
     await expect(client.put({ key: "/q/b", value: bytes("x") })).rejects.toMatchObject(full);
-    const txn = { compare: [], success: [{ put: { key: "/q/b", value: bytes("x") } }] };
-    await expect(client.txn(txn)).rejects.toMatchObject(full);
-    const { revision } = await client.deleteRange({ key: "/q/a" });
-    await client.compact(revision);
-    await expect.poll(() => app.replica.store.sizeBytes).toBeLessThan(1_000_000);
-    // The alarm stays active until it is disarmed.
-    await expect(client.txn(txn)).rejects.toMatchObject(full);
+    await expect(client.txn(putTxn("/q/b", 1))).rejects.toMatchObject(full);
     const alarm: AlarmRequest = { action: AlarmRequest_AlarmAction.GET, memberID: 0n, alarm: AlarmType.NONE };
-    const ask = (request: AlarmRequest): Promise<AlarmResponse> =>
-      call((done) => etcd.maintenance.alarm(request, done));
-    const { alarms } = await ask(alarm);
-    expect(alarms).toEqual([{ memberID: app.replica.status().id, alarm: AlarmType.NOSPACE }]);
-    const disarm = { ...alarms[0]!, action: AlarmRequest_AlarmAction.DEACTIVATE };
-    expect((await ask(disarm)).alarms).toEqual(alarms);
-    expect(await client.txn(txn)).toMatchObject({ succeeded: true });
+    const { alarms } = await call<AlarmResponse>((done) => etcd.maintenance.alarm(alarm, done));
+    const { id } = app.replica.status();
+    expect(alarms).toEqual([{ memberID: id, alarm: AlarmType.NOSPACE }]);
+    expect((await client.status()).alarms).toEqual([{ memberId: String(id), type: "NOSPACE" }]);
+    await client.deleteRange({ key: "/q/", rangeEnd: "/q0" });
+    await expect.poll(async () => (await client.status()).alarms, { timeout: 10_000 }).toEqual([]);
+    expect(await client.txn(putTxn("/q/b", 1))).toMatchObject({ succeeded: true });
+    await expect.poll(() => app.replica.store.sizeBytes, { timeout: 10_000 }).toBeLessThan(1_000_000);
   });
 
   it("grants and renews leases, and deletes their keys when they expire", async () => {

@@ -215,7 +215,7 @@ function createMember(
   const membership = new Membership({ cluster, replica, transport, electionMs, clientUrl, clock, log });
   transport.setRequestHandler(handlePeerRequests({ cluster, store, leases, membership, corruption }));
   const { autoCompactMs: periodMs, autoCompactBytes: historyBytes } = config;
-  const compactor = new Compactor({ replica, self, periodMs, historyBytes, clock, log });
+  const compactor = new Compactor({ replica, self, periodMs, historyBytes, quotaBytes, clock, log });
   const requests = new Requests(replica, cluster, quotaBytes, reserve);
   return { replica, transport, leases, compactor, corruption, membership, requests, reserve };
 }
@@ -250,6 +250,8 @@ function statsOf(replica: Replica | undefined): StoreStats {
     pending: replica?.pendingProposals ?? 0,
     revision: replica?.store.revision ?? 0,
     sizeBytes: replica?.store.sizeBytes ?? 0,
+    liveBytes: replica?.store.liveBytes ?? 0,
+    isCorrupt: replica?.store.alarms.isOn("corrupt") ?? false,
     keys: replica?.store.keyCount ?? 0,
     watchers: replica?.hub.size ?? 0,
     term: state?.term ?? 0,

@@ -35,7 +35,7 @@ export const storeFlags = {
     min: 0,
   }),
   quotaBytes: flag.int({
-    help: "Size of the state in bytes at which writes are rejected, until the NOSPACE alarm is disarmed.",
+    help: "Size of the live keys in bytes at which the NOSPACE alarm rejects writes, until keys are deleted.",
     default: 1024 * 1024 * 1024,
     min: 1024 * 1024,
   }),

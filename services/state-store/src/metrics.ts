@@ -7,6 +7,8 @@ export interface StoreStats {
   readonly pending: number;
   readonly revision: number;
   readonly sizeBytes: number;
+  readonly liveBytes: number;
+  readonly isCorrupt: boolean;
   readonly keys: number;
   readonly watchers: number;
   readonly term: number;
@@ -64,10 +66,11 @@ export function createStoreMetrics(registry: Registry, quotaBytes: number, stats
   gauge("etcd_debugging_mvcc_keys_total", "Number of keys.", (now) => now.keys);
   gauge("etcd_debugging_mvcc_watcher_total", "Number of watchers.", (now) => now.watchers);
   gauge("etcd_mvcc_db_total_size_in_bytes", "Size of the state in bytes.", (now) => now.sizeBytes);
-  gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Size of the state in use in bytes.", (now) => now.sizeBytes);
+  gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Size of the live keys in bytes.", (now) => now.liveBytes);
   registry.gauge("etcd_server_quota_backend_bytes", "Storage quota in bytes.").set(quotaBytes);
   gauge("etcd_debugging_lease_total", "Number of leases.", (now) => now.leases);
   gauge("etcd_server_is_learner", "Whether or not this member is a learner. 1 if is.", (now) => Number(now.isLearner));
+  gauge("tri_store_corrupt", "Whether the CORRUPT alarm is active.", (now) => Number(now.isCorrupt));
   gauge("tri_store_raft_term", "Current Raft term.", (now) => now.term);
   return {
     walFsync: registry.histogram(

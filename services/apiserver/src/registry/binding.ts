@@ -37,7 +37,7 @@ export class Bindings {
   /** Binds one pod. Throws Conflict if the pod is bound, terminating or has a different uid. */
   async bind(caller: Caller, binding: PodBinding, dryRun = false): Promise<KubeObject> {
     const at = locationOf(binding);
-    const outcome = await this.objects.write(at, { fence: caller.fence, dryRun }, (current) => ({
+    const outcome = await this.objects.write(at, { fence: caller.fence, dryRun, bySystem: true }, (current) => ({
       next: bindPod(current, binding, this.clock.now()),
     }));
     return outcome.after!.object;

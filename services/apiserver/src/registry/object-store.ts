@@ -12,7 +12,7 @@ import {
 import type { Compare, KeyValue, StoreClient, TxnOp, TxnResult } from "@trireme/store-client";
 import { forbidden } from "./errors.ts";
 import { fenceCompare, fencedError } from "./fence.ts";
-import { StoreBudget, type WriteKind } from "./store-budget.ts";
+import { StoreBudget, type WriteKind, quotaPercentOf } from "./store-budget.ts";
 import type { Fence } from "../request/request.ts";
 import type { Author, AuthoredTxn } from "../storage/authors.ts";
 import { FORMAT_BYTES, FORMAT_GZIP, decodeObject, encodeObject, sizeOf } from "../storage/codec.ts";
@@ -69,6 +69,8 @@ export interface WriteGuard {
   readonly author?: Author | undefined;
   /** For the store budget. Defaults to `create` or `update`. */
   readonly kind?: WriteKind | undefined;
+  /** Whether a component writes, which has reserved room in the store. */
+  readonly bySystem?: boolean;
   /** Objects prefetched from the store for the first attempt. */
   readonly observed?: Observed;
   /** Whether the request's deadline has passed. Without it, every conflict uses an attempt. */
@@ -178,7 +180,7 @@ export class ObjectStore {
   private async commit(
     at: Location,
     current: StoredObject | undefined,
-    { fence, author, kind = current ? "update" : "create" }: WriteGuard,
+    { fence, author, bySystem = false, kind = current ? "update" : "create" }: WriteGuard,
     change: Exclude<Change, "unchanged">,
   ): Promise<Pick<Outcome, "after"> | Found> {
     const key = keyOfObject(at.resource, at.namespace, at.name);
@@ -208,7 +210,10 @@ export class ObjectStore {
     const problem = this.budget.problemOf(namespace, kind, added);
     if (problem !== undefined) throw forbidden(at.resource, at.name, problem.message, { fix: problem.fix });
     this.budget.reserve(namespace, added);
-    const result = await this.store.txn(request).finally(() => this.budget.reserve(namespace, -added));
+    const quotaPercent = quotaPercentOf(at.resource, kind, added, bySystem);
+    const result = await this.store
+      .txn({ ...request, quotaPercent })
+      .finally(() => this.budget.reserve(namespace, -added));
     if (!result.succeeded) return readFailure(result, key, preconditions, fence);
     return { after: value && this.cache.written(key, value, result.revision, change.next!) };
   }

@@ -1,5 +1,6 @@
-import { NAMESPACES, isQuantity, parseQuantity } from "@trireme/api";
-import { STORE_BUDGET, grantsOf } from "@trireme/extensions";
+import { EVENTS, LEASES, NAMESPACES, type Resource, isQuantity, parseQuantity } from "@trireme/api";
+import { QUOTA_PERCENT, STORE_BUDGET, grantsOf } from "@trireme/extensions";
+import { resourceId } from "../storage/keys.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
 const DEFAULT_BUDGET = "64Mi";
@@ -12,6 +13,23 @@ const HEADROOM = 1.25;
 
 /** `status` is a status update by a node, a controller or an administrator. */
 export type WriteKind = "create" | "update" | "status" | "delete";
+
+/**
+ * Returns the percentage of the store's quota up to which a write that adds `bytes` is accepted, or undefined for the
+ * whole quota. Users can make controllers create objects, so these end before the writes that running pods depend on.
+ */
+export function quotaPercentOf(
+  resource: Resource,
+  kind: WriteKind,
+  bytes: number,
+  bySystem: boolean,
+): number | undefined {
+  if (bytes === 0 || kind === "delete") return undefined;
+  const id = resourceId(resource);
+  const isSmall = kind !== "create" && bytes <= SMALL_BYTES;
+  if (!bySystem || id === resourceId(EVENTS)) return isSmall ? QUOTA_PERCENT.smallUpdates : QUOTA_PERCENT.users;
+  return isSmall || id === resourceId(LEASES) ? undefined : QUOTA_PERCENT.components;
+}
 
 /** Limits the bytes that a tenant's namespace has in the store. Writes in flight at other servers are not counted. */
 export class StoreBudget {
@@ -30,7 +48,7 @@ export class StoreBudget {
     if (grantsOf(object) === undefined) return undefined;
     const annotated = object?.metadata.annotations?.[STORE_BUDGET] ?? "";
     const budget = isQuantity(annotated) ? annotated : DEFAULT_BUDGET;
-    const needed = this.cache.bytesIn(namespace) + (this.inFlight.get(namespace) ?? 0) + bytes;
+    const needed = this.cache.usage.bytesIn(namespace) + (this.inFlight.get(namespace) ?? 0) + bytes;
     if (needed <= parseQuantity(budget).value * (isSmall ? HEADROOM : 1)) return undefined;
     const mebibytes = Math.ceil(needed / 2 ** 20);
     const raise = `kubectl annotate --overwrite namespace ${namespace} ${STORE_BUDGET}=${2 * mebibytes}Mi`;

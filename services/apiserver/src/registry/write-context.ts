@@ -67,7 +67,7 @@ export function guardOf({ caller, at, subresource, dryRun, nowMs, calls }: Write
   const author = isRoutine ? undefined : { user: caller.user.name, bySystem, time: nowMs, command: caller.command };
   const isStatus = subresource === "status" && flowOf(caller.actor ?? caller.user).level !== "others";
   const isOverdue = (): boolean => calls.isOverdue();
-  return { fence: caller.fence, dryRun, author, kind: isStatus ? "status" : undefined, isOverdue };
+  return { fence: caller.fence, dryRun, author, bySystem, kind: isStatus ? "status" : undefined, isOverdue };
 }
 
 export function requestOf(

@@ -72,6 +72,7 @@ class Writer {
       const { epoch, committed } = this;
       try {
         const result = await this.store.txn({
+          ...request,
           compare: [...compare, epochIs(epoch)],
           success: [...success, { put: receipt }],
           failure: [...failure, { range: { key: EPOCH_KEY } }],

@@ -1,4 +1,4 @@
-import { type ErrorCode, TriremeError, errorFrom } from "@trireme/base";
+import { type ErrorCode, TriremeError, errorFrom, reasonOf } from "@trireme/base";
 import type { StoreClient } from "@trireme/store-client";
 
 /** User-facing messages for store errors, which explain whether a write may have taken effect. */
@@ -15,6 +15,13 @@ const MESSAGES: Partial<Readonly<Record<ErrorCode, string>>> = {
 export function withStoreErrors(store: StoreClient): StoreClient {
   const explain = (thrown: unknown): never => {
     const error = errorFrom(thrown);
+    if (reasonOf(error) === "StoreFull") {
+      throw new TriremeError(error.code, `the store is full, and nothing was changed (${error.message})`, {
+        cause: thrown,
+        reason: "StoreFull",
+        fix: "delete what is not needed; `tri status` shows an administrator what takes the space",
+      });
+    }
     const message = MESSAGES[error.code];
     if (message === undefined) throw thrown;
     throw new TriremeError(error.code, `${message} (${error.message})`, { cause: thrown, details: error.details });

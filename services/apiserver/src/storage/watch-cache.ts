@@ -4,7 +4,6 @@ import {
   CONTROLLERREVISIONS,
   CUSTOMRESOURCEDEFINITIONS,
   EVENTS,
-  HEALTHREPORTS,
   JOBS,
   type KubeObject,
   PODS,
@@ -17,7 +16,6 @@ import type { Logger } from "@trireme/telemetry";
 import { type Author, authorsOf } from "./authors.ts";
 import { decodeObject, sizeOf, uncompressedBytes } from "./codec.ts";
 import {
-  CREDENTIALS,
   type GroupResource,
   type ParsedKey,
   REGISTRY_PREFIX,
@@ -27,6 +25,7 @@ import {
   resourceId,
 } from "./keys.ts";
 import { ResourceCache } from "./resource-cache.ts";
+import { StoreUsage } from "./store-usage.ts";
 import { type StoredEvent, StoredObject } from "../request/stored-object.ts";
 
 /** Page size, in keys, for the initial snapshot. About 1 MB of pods, well below the message size limit. */
@@ -96,13 +95,13 @@ export interface WatchCacheOptions {
  * it.
  */
 export class WatchCache {
+  readonly usage = new StoreUsage();
   private readonly store: StoreClient;
   private readonly clock: Clock;
   private readonly log: Logger;
   private readonly resources: readonly GroupResource[];
   private caches = new Map<string, ResourceCache>();
   private claimed = new Map<string, Set<string>>();
-  private readonly namespaceBytes = new Map<string, number>();
   private readonly listeners = new Map<string, Set<CacheListener>>();
   private observer: CacheObserver | undefined;
   /** This server's writes whose watch events have not arrived, by key. */
@@ -160,11 +159,6 @@ export class WatchCache {
   /** Returns the allocated values of one kind, each as the last segment of its store key. */
   claims(kind: RangeKind): ReadonlySet<string> {
     return this.claimed.get(kind) ?? new Set();
-  }
-
-  /** Returns the total {@link StoredObject.size} of a namespace's objects. */
-  bytesIn(namespace: string): number {
-    return this.namespaceBytes.get(namespace) ?? 0;
   }
 
   /** Fills the cache and follows the store until `stop`. Resolves when the cache has caught up. */
@@ -253,7 +247,7 @@ export class WatchCache {
   private reset(floor: number): void {
     this.caches = new Map(this.resources.map((resource) => [resourceId(resource), new ResourceCache(floor)]));
     this.claimed = new Map();
-    this.namespaceBytes.clear();
+    this.usage.clear();
     this.expected.clear();
     this.customFloor = floor;
     this.applied = floor;
@@ -305,16 +299,7 @@ export class WatchCache {
     const cache = this.cacheOf(parsed.resourceId);
     if (cache === undefined) return this.claim(parsed.resourceId, parsed.path, true);
     cache.addSnapshot(stored(parsed, value, modRevision));
-    this.count(parsed, sizeOf(value));
-  }
-
-  private count({ resourceId: id, path }: ParsedKey, bytes: number): void {
-    const end = path.indexOf("/");
-    if (end === -1 || id === resourceId(CREDENTIALS) || id === resourceId(HEALTHREPORTS)) return;
-    const namespace = path.slice(0, end);
-    const sum = this.bytesIn(namespace) + bytes;
-    if (sum === 0) this.namespaceBytes.delete(namespace);
-    else this.namespaceBytes.set(namespace, sum);
+    this.usage.add(parsed, sizeOf(value));
   }
 
   private claim(id: string, path: string, taken: boolean): void {
@@ -363,7 +348,7 @@ export class WatchCache {
       const next = type !== "put" ? undefined : isOwn ? own : stored(parsed, kv.value, kv.modRevision);
       const event = cache.apply(parsed.path, kv.modRevision, next, uncompressedBytes(kv.value));
       if (event === undefined) continue;
-      this.count(parsed, (next?.size ?? 0) - (event.previous?.size ?? 0));
+      this.usage.add(parsed, (next?.size ?? 0) - (event.previous?.size ?? 0));
       StoredObject.withoutRetaining(() => {
         for (const listener of this.listeners.get(parsed.resourceId) ?? []) listener.onEvent(event);
         this.observer?.onEvent(parsed.resourceId, event, authors.get(kv.modRevision));

@@ -39,19 +39,22 @@ export function maintenanceService(
       "Status",
       async (): Promise<rpc.StatusResponse> => {
         const { leader, commit, term, applied } = replica.status();
-        const size = BigInt(replica.store.sizeBytes);
         await Promise.resolve();
         return {
           header: requests.header(),
           version: API_VERSION,
-          dbSize: size,
+          dbSize: BigInt(replica.store.sizeBytes),
           leader,
           raftIndex: BigInt(commit),
           raftTerm: BigInt(term),
           raftAppliedIndex: BigInt(applied),
           errors: [...(leader === 0n ? ["etcdserver: no leader"] : []), ...replica.store.alarms.list().map(alarmText)],
-          dbSizeInUse: size,
+          dbSizeInUse: BigInt(replica.store.liveBytes),
           isLearner: replica.isLearner,
+          dbSizeQuota: BigInt(requests.quotaBytes),
+          uptimeSeconds: Math.floor(process.uptime()),
+          diskHangs: replica.isDiskHung,
+          diskFull: requests.rejectsNewKeys,
         };
       },
       { forLearners: () => true },

@@ -16,6 +16,7 @@ import { AlarmRequest_AlarmAction, AlarmType } from "@trireme/proto/etcdserverpb
 import { type Request, toCommand, toRangeOp } from "../apply/convert.ts";
 import { serverError } from "../errors.ts";
 import type { Cluster } from "../peers/cluster.ts";
+import { isOverQuota } from "../replica/compactor.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Reserve } from "../wal/reserve.ts";
 import { type Role, checkWrite } from "./access.ts";
@@ -30,13 +31,22 @@ const TRIM_PAUSE_MS = 1;
 /** Maximum pauses before the request times out. A snapshot in progress delays the compaction by seconds. */
 const MAX_TRIM_PAUSES = 60_000;
 
+function bytesOfPuts({ success }: rpc.TxnRequest): number {
+  return success.reduce(
+    (sum, { request }) => sum + (request?.$case === "requestPut" ? request.value.value.length : 0),
+    0,
+  );
+}
+
 /** Handles key-value requests from unary calls and sessions. */
 export class Requests {
   readonly replica: Replica;
   readonly cluster: Cluster;
-  private readonly quotaBytes: number;
+  readonly quotaBytes: number;
   private readonly reserve: Reserve;
   private raisingAlarm: Promise<unknown> | undefined;
+  /** The values of the transactions with a `quotaPercent` that are proposed and not yet applied. */
+  private pendingBytes = 0;
 
   constructor(replica: Replica, cluster: Cluster, quotaBytes: number, reserve: Reserve) {
     this.replica = replica;
@@ -98,8 +108,14 @@ export class Requests {
     return fromDeleteRangeResult(result, header);
   }
 
-  async txn(role: Role, value: rpc.TxnRequest): Promise<rpc.TxnResponse> {
-    const { result, header } = await this.write(role, { $case: "txn", value });
+  /** Rejects the transaction without an alarm if it would fill more than `quotaPercent` of the quota, unless that is 0. */
+  async txn(role: Role, value: rpc.TxnRequest, quotaPercent = 0): Promise<rpc.TxnResponse> {
+    const bytes = quotaPercent === 0 ? 0 : bytesOfPuts(value);
+    const needed = this.replica.store.liveBytes + this.pendingBytes + bytes;
+    if (bytes > 0 && needed > (this.quotaBytes * quotaPercent) / 100) throw storeError("noSpace");
+    this.pendingBytes += bytes;
+    const written = this.write(role, { $case: "txn", value });
+    const { result, header } = await written.finally(() => (this.pendingBytes -= bytes));
     assert(result.type === "txn", `unexpected result type ${result.type} for txn`);
     return fromTxnResult(result, header);
   }
@@ -142,7 +158,7 @@ export class Requests {
 
   /**
    * Rejects a write that exceeds the quota, after raising the NOSPACE alarm. The alarm stops writes on all members
-   * until an operator disarms it. Reads, deletions and compactions still work.
+   * until the leader's Compactor disarms it. Reads, deletions and compactions still work.
    */
   private async rejectOverQuota(): Promise<never> {
     const { store } = this.replica;
@@ -161,8 +177,12 @@ export class Requests {
    * Saves the reserve of a full disk for deletions and updates: an object is deleted through updates of its finalizers,
    * by controllers that renew their leases. From three members on, the others can continue without this one.
    */
+  get rejectsNewKeys(): boolean {
+    return this.reserve.isDiskFull && this.replica.store.members.size < 3;
+  }
+
   private checkDiskSpace(command: Command): void {
-    if (!this.reserve.isDiskFull || this.replica.store.members.size >= 3 || !this.createsKey(command)) return;
+    if (!this.rejectsNewKeys || !this.createsKey(command)) return;
     throw new TriremeError(
       "TooManyRequests",
       `etcdserver: no space left on device: server "${this.cluster.name}" accepts only updates and deletions until disk space is freed`,
@@ -183,7 +203,7 @@ export class Requests {
     const command = toCommand(request);
     checkCommand(command);
     this.checkDiskSpace(command);
-    if (this.replica.store.sizeBytes >= this.quotaBytes && addsData(command)) await this.rejectOverQuota();
+    if (isOverQuota(this.replica.store, this.quotaBytes) && addsData(command)) await this.rejectOverQuota();
     const outcome = await this.replica.propose(request);
     if (outcome.error !== undefined) throw outcome.error;
     return { result: outcome.result, header: this.header(outcome.revision) };

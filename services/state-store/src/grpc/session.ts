@@ -106,7 +106,7 @@ class Session {
     });
   }
 
-  private async run({ request }: SessionRequest): Promise<Response> {
+  private async run({ request, quotaPercent }: SessionRequest): Promise<Response> {
     const { requests, leases, role } = this;
     requests.rejectLearner();
     switch (request?.$case) {
@@ -117,7 +117,7 @@ class Session {
       case "deleteRange":
         return { $case: "deleteRange", value: await requests.deleteRange(role, request.value) };
       case "txn":
-        return { $case: "txn", value: await requests.txn(role, request.value) };
+        return { $case: "txn", value: await requests.txn(role, request.value, quotaPercent) };
       case "compact":
         return { $case: "compact", value: await requests.compact(role, request.value) };
       case "readRevision":

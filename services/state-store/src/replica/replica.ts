@@ -183,6 +183,10 @@ export class Replica implements PeerHandler, RaftNode {
     return this.leader !== NONE && !this.diskHangs;
   }
 
+  get isDiskHung(): boolean {
+    return this.diskHangs;
+  }
+
   get pendingProposals(): number {
     return this.proposals.size;
   }

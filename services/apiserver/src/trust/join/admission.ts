@@ -155,7 +155,7 @@ export class JoinAdmission {
   }
 
   private guard(): WriteGuard {
-    return { author: { user: APISERVER.name, bySystem: true, time: this.parts.clock.now() } };
+    return { bySystem: true, author: { user: APISERVER.name, bySystem: true, time: this.parts.clock.now() } };
   }
 
   /** Atomically writes the host record, marks the token as used and bumps {@link JOINS_KEY}. False on conflict. */
