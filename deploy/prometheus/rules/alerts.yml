@@ -11,7 +11,8 @@ groups:
           description: Without a leader all writes fail. Running pods continue, but nothing is created, moved or repaired.
           runbook: >-
             Two of three members must run and reach each other on port 2380: check `tri status`, then run `tri host start NAME` or fix
-            the network between the servers. If a majority is lost permanently, run `tri server recover` on a survivor.
+            the network between the servers. Only if a majority is lost permanently, run `tri server recover` on a
+            survivor, which loses less than the restore of a backup.
       - alert: TriremeStoreMemberDown
         expr: up{job="etcd"} == 0
         for: 2m
@@ -22,6 +23,22 @@ groups:
           runbook: >-
             On that server: is the machine up, do `store` and `control` run (`tri status`), what are the last messages in their logs?
             Replace a server that is lost permanently with `tri server --replace`.
+      - alert: TriremeStoreFilling
+        expr: max(etcd_mvcc_db_total_size_in_use_in_bytes{job="etcd"} / etcd_server_quota_backend_bytes{job="etcd"}) >= 0.8
+        labels: { severity: warning }
+        annotations:
+          summary: The store has used {{ $value | humanizePercentage }} of its quota.
+          description: At 90 % it rejects new objects of users. At 100 % it accepts only deletions, and no controller runs.
+          runbook: >-
+            `tri status` names the largest users. Stop the writer and delete its objects; the store then frees the space itself.
+      - alert: TriremeStoreCorrupt
+        expr: max(tri_store_corrupt{job="etcd"}) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: The members of the store have different data.
+          description: The store rejects all reads and writes. Running pods continue.
+          runbook: >-
+            `tri status` names the server whose data differs. Run `tri doctor` on it.
       - alert: TriremeStoreFsyncSlow
         expr: |
           histogram_quantile(0.99, sum by (instance, job, le) (
@@ -101,11 +118,21 @@ groups:
             images and logs.
   - name: health
     rules:
+      - alert: TriremeStateMetricsAbsent
+        # Every cluster has namespaces.
+        expr: absent(kube_namespace_created{job="kube-state-metrics"})
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster reports no kube_* series.
+          description: No server runs the controllers, or they are not scraped. TriremeHealth and TriremeNodeNotReady cannot fire.
+          runbook: >-
+            `tri status` names the cause. If it shows no problem, check the targets of the job kube-state-metrics.
       - alert: TriremeHealth
-        # An alert with a cause is the effect of another one. Lost machines have the rules above.
-        expr: max by (namespace, id, type, severity) (tri_alert{job="kube-state-metrics", cause="", type!~"NodeLost|ServerLost"})
+        # An alert with a cause is the effect of another one. Lost machines and the quota have the rules above.
+        expr: max by (namespace, id, type, severity) (tri_alert{job="kube-state-metrics", cause="", type!~"NodeLost|ServerLost|StoreFilling"})
         annotations:
           summary: "{{ $labels.type }}: {{ $labels.id }} in namespace {{ $labels.namespace }}."
-          description: An application, release, scheduled job, backup, certificate, disk, process, network or clock needs a person.
+          description: An application, release, scheduled job, backup, certificate, server, disk, process, network or clock needs a person.
           runbook: >-
             `tri status` shows the reason and the fix.

@@ -38,6 +38,32 @@ tests:
           - labels: 'ALERTS{alertname="TriremeStoreMemberDown", alertstate="firing", job="etcd", instance="a", severity="critical"}'
             value: 1
 
+  - name: quota and corruption
+    interval: 15s
+    input_series:
+      - { series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="etcd", instance="a"}', values: "79x4 80x4" }
+      - { series: 'etcd_server_quota_backend_bytes{job="etcd", instance="a"}', values: "100x9" }
+      - { series: 'tri_store_corrupt{job="etcd", instance="a"}', values: "0x4 1x4" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertname=~"TriremeStore.*"})', eval_time: 1m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertname=~"TriremeStore.*", alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="TriremeStoreCorrupt"}', value: 1 }
+          - { labels: '{alertname="TriremeStoreFilling"}', value: 1 }
+
+  - name: state metrics absent
+    interval: 15s
+    input_series:
+      - { series: 'kube_namespace_created{job="kube-state-metrics", namespace="default"}', values: "1x4 stale" }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="TriremeStateMetricsAbsent", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="TriremeStateMetricsAbsent", alertstate="firing"})
+        eval_time: 3m30s
+        exp_samples: [{ labels: "{}", value: 1 }]
+
   - name: fsync slow
     interval: 15s
     input_series:

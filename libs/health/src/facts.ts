@@ -12,6 +12,7 @@ import type {
   ProjectClone,
   ReplicaSet,
 } from "@trireme/api";
+import type { ClusterStatus } from "@trireme/extensions";
 import type { MachineStatus } from "./monitor-protocol.ts";
 import type { Timers } from "./timers.ts";
 
@@ -49,6 +50,7 @@ export interface HealthFacts {
 
 export interface ClusterFacts {
   readonly servers: NonNullable<EndpointSlice["endpoints"]>;
+  readonly sample?: ServerSample | undefined;
   readonly disks: ReadonlyMap<string, Disk | undefined>;
   readonly volumes: readonly PersistentVolume[];
 }
@@ -65,6 +67,15 @@ export interface Evidence {
   readonly arePodsReachable: boolean;
   /** The nodes to which it loses pings. */
   readonly brokenPaths: readonly string[];
+}
+
+/** The latest status of the servers. */
+export interface ServerSample {
+  readonly status?: ClusterStatus;
+  /** The highest commit index of the sample before. */
+  readonly committedBefore?: number;
+  /** The code of the error, if the status cannot be read. */
+  readonly problem?: string;
 }
 
 interface Disk {
@@ -120,6 +131,8 @@ export interface Explanation {
 /** A problem that becomes an alert once it has lasted for `delayMs`. */
 export interface Finding extends Pick<Alert, "id" | "type" | "severity" | "summary">, Explanation {
   readonly delayMs: number;
+  /** Whether the delay also applies during a restart of the cluster. */
+  readonly hasNoGrace?: boolean;
   /** When the problem began, if that is before it was first observed. */
   readonly since?: string | undefined;
 }

@@ -7,6 +7,7 @@ export {
   type HealthFacts,
   type Probed,
   type Route,
+  type ServerSample,
 } from "./facts.ts";
 export { HELM_RELEASE, applicationNameOf, applicationsOf } from "./grouping.ts";
 export {
@@ -20,11 +21,13 @@ export {
 } from "./monitor-protocol.ts";
 export { isGoodStatus } from "./routes.ts";
 export { type Memory, decideReport } from "./report.ts";
+export { NO_CONTROLLERS, type Outage, isOfControlPlane, lostMajority, rejectedWrites, serverOf } from "./servers.ts";
 export {
   NO_LEADER,
   type Problem,
   type Verdict,
   hasBackupAlert,
+  outageVerdict,
   sentenceOf,
   unknownVerdict,
   verdictOf,

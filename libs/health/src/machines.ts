@@ -1,4 +1,4 @@
-import { type Node, findCondition, formatTime, internalIpv4, isNodeReady } from "@trireme/api";
+import { type Node, findCondition, formatTime, isNodeReady } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import { DISK_IS_LOW, isShuttingDown, snapshotsOf } from "@trireme/extensions";
 import { evidenceFindings, faultOf } from "./evidence.ts";
@@ -6,8 +6,8 @@ import type { ClusterFacts, Context, Finding } from "./facts.ts";
 import { MAINTENANCE_MS, homeOf } from "./pod.ts";
 import { quoted } from "./text.ts";
 
-/** Counted from when a machine is not ready, which is 5 s after a node has died, and 13 s after a server. */
-const DELAY_MS = { node: 10_000, server: 15_000, disk: 10_000, joining: 180_000 };
+/** Counted from when a node is not ready, which is 5 s after it has died. */
+const DELAY_MS = { node: 10_000, disk: 10_000, joining: 180_000 };
 /** A disk raises an alert when its free space is below both limits. They exceed the default eviction thresholds. */
 const FREE = { share: 0.15, bytes: 8 * 2 ** 30 };
 /** The factor by which the free space must exceed the limits to end an alert. */
@@ -17,26 +17,12 @@ const SAMPLE_MS = 60_000;
 
 export function machineFindings(context: Context, cluster: ClusterFacts): Finding[] {
   const nodes = [...context.nodes.values()];
-  const servers = cluster.servers.filter(({ conditions }) => conditions?.ready !== true);
   const faults = evidenceFindings(context, cluster);
   return [
     ...faults,
     ...nodes.flatMap((node) => {
       if (!isNodeReady(node)) return nodeFinding(context, cluster, faults, node);
       return faultOf(faults, node.metadata.name, ["DiskFailing"]) ? [] : diskFinding(context, cluster, node);
-    }),
-    ...servers.map(({ addresses: [address], hostname: name = address }): Finding => {
-      const node = nodes.find((one) => one.metadata.name === name || internalIpv4(one) === address);
-      return {
-        id: `server/${name}`,
-        type: "ServerLost",
-        severity: "Warning",
-        summary: `server ${name} is down`,
-        reason: "it does not respond to the other servers",
-        fix: `start ${name}, or run \`tri doctor\` on it`,
-        cause: node && `node/${node.metadata.name}`,
-        delayMs: node?.spec?.unschedulable ? MAINTENANCE_MS : DELAY_MS.server,
-      };
     }),
   ];
 }

@@ -9,6 +9,7 @@ import { jobFindings } from "./jobs.ts";
 import { machineFindings } from "./machines.ts";
 import { releaseFindings } from "./release.ts";
 import { MIN_REQUESTS } from "./routes.ts";
+import { serverFindings } from "./servers.ts";
 import { bounded, listed, quoted } from "./text.ts";
 import { Timers } from "./timers.ts";
 
@@ -59,6 +60,7 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
   );
   const alerts = decideAlerts(context, [
     ...(cluster ? [...machineFindings(context, cluster), ...repositoryFindings(context, cluster.volumes)] : []),
+    ...(cluster ? serverFindings(context, cluster) : []),
     ...releaseFindings(context),
     ...assessed.flatMap(({ findings }) => findings),
     ...applications.flatMap(({ workloads }) => workloads.flatMap((workload) => jobFindings(context, workload))),
@@ -77,10 +79,11 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
 function decideAlerts(context: Context, findings: readonly Finding[]): Alert[] {
   const { clusterAlerts, raised, restartedAt, timers } = context;
   const alerts = new Map<string, Omit<Finding, "delayMs"> & Pick<Alert, "since">>();
-  for (const { delayMs, ...finding } of findings) {
+  for (const { delayMs, hasNoGrace, ...finding } of findings) {
     const { id } = finding;
     const isDue =
-      raised.has(id) || (timers.hasLasted(id, delayMs) && !(delayMs > 0 && timers.isRestarting(id, restartedAt)));
+      raised.has(id) ||
+      (timers.hasLasted(id, delayMs) && !(delayMs > 0 && !hasNoGrace && timers.isRestarting(id, restartedAt)));
     if (isDue)
       alerts.set(id, { ...finding, since: raised.get(id)?.since ?? finding.since ?? formatTime(timers.since(id)) });
   }

@@ -1,6 +1,7 @@
 /** How clients show reports. */
 import type { Alert, ApplicationHealth, HealthReport, HealthState } from "@trireme/api";
 import { CLUSTER_NAMESPACE, type Explanation } from "./facts.ts";
+import type { Outage } from "./servers.ts";
 import { listed } from "./text.ts";
 
 /** An alert, or an application that is not well and may have no alert yet. */
@@ -37,12 +38,21 @@ export function sentenceOf(
   const at = new Date(since);
   const day = now - at.getTime() < DAY_MS ? {} : ({ day: "numeric", month: "short" } as const);
   const time = at.toLocaleString("en-GB", { ...day, hour: "2-digit", minute: "2-digit", timeZone });
-  return `${summary} since ${time}${reason ? `: ${reason}` : ""}`;
+  return `${summary}${since && ` since ${time}`}${reason ? `: ${reason}` : ""}`;
 }
 
 /** Returns the verdict if the reports cannot be read, or may be stale. */
 export function unknownVerdict(summary: string): Verdict {
   return { state: "Unknown", summary, problems: [] };
+}
+
+/** Returns the verdict while an outage keeps the reports from being written. Its problem has an empty `since`. */
+export function outageVerdict(outage: Outage): Verdict {
+  return {
+    state: "Unknown",
+    summary: outage.summary,
+    problems: [{ ...outage, namespace: CLUSTER_NAMESPACE, since: "" }],
+  };
 }
 
 export function verdictOf(reports: readonly HealthReport[]): Verdict {

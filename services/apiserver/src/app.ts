@@ -78,6 +78,7 @@ import { sealingRoutes } from "./trust/sealing/sealing-handler.ts";
 import { startCertificateRenewal } from "./trust/server-renewal.ts";
 import { TokenKeyRotator } from "./trust/token-keys/key-rotator.ts";
 import { tokenKeyPeers, tokenKeyRoutes } from "./trust/token-keys/token-key-handler.ts";
+import type { ClusterStatusParts } from "./web/cluster-status.ts";
 import { type WebInterface, createWebInterface } from "./web/web-interface.ts";
 
 /** Delay between failing `/readyz` and closing connections. The balancer checks every 250 ms. */
@@ -86,7 +87,7 @@ const DRAIN_NOTICE_MS = 600;
 /** Maximum time to drain in-flight requests at shutdown. */
 const DRAIN_MS = 5000;
 
-export interface ApiserverDeps {
+export interface ApiserverDeps extends Pick<ClusterStatusParts, "isNatsUp" | "knownServers"> {
   readonly store: StoreClient;
   /** Opens a connection to this server's member of the store, for its status. `store` may fail over to another. */
   readonly connectOwnMember?: () => Pick<StoreClient, "status" | "close">;

@@ -19,7 +19,7 @@ export interface ConnectedApiserver extends Pick<Apiserver, "cached" | "clusterS
 export async function connectApiserver(
   config: ApiserverConfig,
   log: Logger,
-  more: Pick<ApiserverDeps, "metricsEndpoints" | "pruneOffSite"> = {},
+  more: Pick<ApiserverDeps, "isNatsUp" | "metricsEndpoints" | "pruneOffSite"> = {},
 ): Promise<ConnectedApiserver> {
   await applyRotation(config.pkiDir);
   const metrics = createRegistry();
@@ -41,6 +41,7 @@ export async function connectApiserver(
     metrics,
     ...more,
     onServers,
+    knownServers: () => servers.servers,
     ...(bus === undefined ? {} : { bus }),
   };
   const apiserver = await createApiserver(config, deps);

@@ -7,8 +7,8 @@ import { deliver } from "@trireme/notify";
 import type { Logger } from "@trireme/telemetry";
 import { runBackupJob } from "./backup-job/client.ts";
 import type { ControlConfig } from "./config.ts";
-import { MajorityReporter } from "./majority.ts";
-import { natsPage } from "./nats-page.ts";
+import { natsPage, readVarz } from "./nats-page.ts";
+import { OutageReporter } from "./outage.ts";
 import { startStateBackups } from "./state-backups.ts";
 import { storePage } from "./store-page.ts";
 import { SupervisedWorker, type WorkerSpec } from "./worker.ts";
@@ -45,6 +45,8 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
   const { hostDir } = config;
   const apiserver = await connectApiserver(config, log.child({ part: "apiserver" }), {
     metricsEndpoints,
+    isNatsUp: async () =>
+      config.natsUrls.length === 0 || (await readVarz(config.natsMonitorHost, config.natsMonitorPort)) !== undefined,
     ...(hostDir !== undefined && {
       pruneOffSite: (prune, _, signal) => runBackupJob(hostDir, { type: "prune", ...prune }, signal),
     }),
@@ -58,7 +60,7 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
   });
   const stopBackups = startStateBackups(config, apiserver, log);
   const file = hostDir && join(hostDir, "majority-lost.json");
-  const majority = new MajorityReporter({
+  const outages = new OutageReporter({
     apiserver,
     file,
     cluster: config.clusterName,
@@ -66,7 +68,7 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
     clock: systemClock,
     log,
   });
-  majority.start();
+  outages.start();
   return {
     async start() {
       // Start the apiserver first: the workers need it, and threads that start concurrently slow each other down. If it
@@ -81,7 +83,7 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
     },
     async stop() {
       stopBackups();
-      majority.stop();
+      outages.stop();
       // Stop the workers first: they release their Leases through an apiserver, preferably the local one.
       await Promise.all(workers.map((worker) => worker.stop()));
       await apiserver.stop();

@@ -51,7 +51,8 @@ export function renderNats(varz: Varz | undefined): string {
   return out.text();
 }
 
-function readVarz(host: string, port: number): Promise<Varz | undefined> {
+/** Resolves to undefined if the server does not respond. */
+export function readVarz(host: string, port: number): Promise<Varz | undefined> {
   return new Promise((resolve) => {
     const request = get({ host, port, path: "/varz", agent: false }, (response) => {
       let text = "";

@@ -11,10 +11,13 @@ const EXEMPT_GROUP = "admissionregistration.k8s.io";
 
 /**
  * Whether a request bypasses webhooks and policies. The apiserver's own writes do, because its start depends on them.
+ * So do HealthReports, which would otherwise go stale.
  * The user is compared by identity, so a client with the same name is not exempt.
  */
 export function isExempt({ resource, user }: ReviewedRequest): boolean {
-  return resource.group === EXEMPT_GROUP || user === APISERVER;
+  return (
+    resource.group === EXEMPT_GROUP || user === APISERVER || groupResource(resource) === "healthreports.trireme.dev"
+  );
 }
 
 export function reviewedWrite(request: AdmissionRequest): ReviewedRequest {

@@ -23,7 +23,7 @@ it("waits once for a frozen server or store, and shares calls", async () => {
   let isClosed = false;
   const reader = new ClusterStatusReader({
     config: { name: "s1", address: "s1", restPort: 1, pkiDir: "/nonexistent" },
-    cache: { of: () => ({ range: () => hosts }) },
+    cache: { of: () => ({ range: () => hosts }), usage: { largest: () => [] } },
     peers: { call },
     connectOwnMember: () => ({ status: () => never, close: async () => (isClosed = true) }),
     actors: async () => '{"actors":[]}',

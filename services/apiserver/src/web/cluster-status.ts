@@ -38,6 +38,8 @@ const MEMBER_IDLE_MS = 30_000;
 /** Controllers may have an actor per object. Those with restarts or messages are reported first. */
 const MAX_ACTORS = 500;
 
+const MAX_STORE_USERS = 3;
+
 type Member = Pick<StoreClient, "status" | "close">;
 
 /** The part of its status that a server reports itself. */
@@ -49,6 +51,10 @@ export interface ClusterStatusParts {
   readonly authorizer: Authorizer;
   readonly peers: Pick<ServerPeers, "call">;
   readonly connectOwnMember: () => Member;
+  /** Whether the local NATS server responds. */
+  readonly isNatsUp?: (() => Promise<boolean>) | undefined;
+  /** The servers of the last run. After a start without a quorum, the cache has none. */
+  readonly knownServers?: (() => readonly { readonly name: string; readonly address: string }[]) | undefined;
   readonly actors: Page;
   readonly tls: TlsFiles;
   readonly clock: Clock;
@@ -70,14 +76,16 @@ export class ClusterStatusReader {
     const raft = probe(clock, STATUS_REUSE_MS, PART_WAIT_MS, () => this.readRaft());
     const actors = probe(clock, ACTORS_REUSE_MS, PART_WAIT_MS, () => readActors(parts.actors));
     const certificates = probe(clock, CERTIFICATES_REUSE_MS, PART_WAIT_MS, () => readCertificates(config.pkiDir));
+    const nats = probe(clock, ACTORS_REUSE_MS, PART_WAIT_MS, async () => (await parts.isNatsUp?.()) ?? true);
     this.own = sharedRead(clock, STATUS_REUSE_MS, async () => {
-      const [ofStore, ofActors, ofCertificates] = await Promise.all([raft(), actors(), certificates()]);
+      const [ofStore, ofActors, ofCertificates, ofNats] = await Promise.all([raft(), actors(), certificates(), nats()]);
       return {
         problem: ofStore.problem && `store: ${ofStore.problem}`,
         isSlow: ofStore.isLate,
         version: VERSION,
         fingerprint: new X509Certificate(tls.cert).fingerprint256,
         raft: ofStore.value,
+        isNatsDown: ofNats.value !== true,
         certificates: ofCertificates.value,
         actors: ofActors.value,
       };
@@ -96,8 +104,11 @@ export class ClusterStatusReader {
   }
 
   async read(): Promise<ClusterStatus> {
-    const { cache, config } = this.parts;
-    const others = cachedHosts(cache).filter(({ role, name }) => role === "server" && name !== config.name);
+    const { cache, config, knownServers } = this.parts;
+    const cached = cachedHosts(cache).filter(({ role }) => role === "server");
+    const others = (cached.length > 0 ? cached : (knownServers?.() ?? [])).filter(
+      ({ address, name }) => name !== config.name && address !== config.address,
+    );
     this.peers = new Map(
       others.map(({ name, address }) => {
         const key = `${name} ${address}`;
@@ -108,7 +119,8 @@ export class ClusterStatusReader {
       return { ...report, name: config.name, address: config.address, isLearner: report.raft?.role === "learner" };
     });
     const servers = await Promise.all([own, ...Array.from(this.peers.values(), (read) => read())]);
-    return { server: config.name, servers: servers.toSorted((a, b) => a.name.localeCompare(b.name)) };
+    const largest = cache.usage.largest(MAX_STORE_USERS);
+    return { server: config.name, servers: servers.toSorted((a, b) => a.name.localeCompare(b.name)), largest };
   }
 
   close(): void {
@@ -138,7 +150,19 @@ export class ClusterStatusReader {
     this.cancelIdle = this.parts.clock.after(MEMBER_IDLE_MS, () => this.disconnect());
     const status = await (this.member ??= this.parts.connectOwnMember()).status();
     const { raftTerm: term, raftIndex: commitIndex, raftAppliedIndex: appliedIndex, revision, dbSize } = status;
-    return { role: roleOf(status), term, commitIndex, appliedIndex, revision, sizeBytes: dbSize };
+    const {
+      memberId,
+      dbSizeInUse: liveBytes,
+      dbSizeQuota: quotaBytes,
+      alarms,
+      uptimeSeconds,
+      diskHangs,
+      diskFull,
+    } = status;
+    return {
+      ...{ role: roleOf(status), term, commitIndex, appliedIndex, revision, sizeBytes: dbSize },
+      ...{ memberId, liveBytes, quotaBytes, alarms, uptimeSeconds, diskHangs, diskFull },
+    };
   }
 
   private disconnect(): void {

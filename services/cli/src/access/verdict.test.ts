@@ -8,7 +8,28 @@ it.each([
   ["NotFound", false],
 ] as const)("after the error %s, that the health is unknown is a failure: %s", async (code, expected) => {
   const reject = () => Promise.reject(new TriremeError(code, "no reports"));
-  const client = { resource: () => ({ list: reject, get: reject }) } as unknown as ApiClient;
+  const client = {
+    resource: () => ({ list: reject, get: reject }),
+    raw: async () => ({ status: 403 }),
+  } as unknown as ApiClient;
   const verdict = await readVerdict(client, undefined);
   expect([verdict.state, isFailure(verdict)]).toEqual(["Unknown", expected]);
+});
+
+const LOST = [{ name: "s1", version: "1", raft: { role: "candidate" } }, { name: "s2" }, { name: "s3" }];
+const FULL = [{ name: "s1", version: "1", raft: { role: "leader", alarms: [{ type: "NOSPACE" }] } }];
+
+it.each([
+  ["the store has reached its quota", FULL, "True"],
+  ["the majority of the servers is lost", LOST, undefined],
+  ["no server runs the controllers", LOST, "False"],
+  ["no application is running", LOST, "True"],
+])("names the cause of stale reports, and trusts a read over late servers: %s", async (summary, servers, status) => {
+  const get = async () => {
+    if (status === undefined) throw new TriremeError("ServiceUnavailable", "no quorum");
+    return { conditions: [{ status }] };
+  };
+  const raw = async () => ({ status: 200, body: Buffer.from(JSON.stringify({ server: "s1", servers })) });
+  const client = { resource: () => ({ list: async () => ({ items: [] }), get }), raw } as unknown as ApiClient;
+  expect(await readVerdict(client, undefined)).toMatchObject({ summary });
 });

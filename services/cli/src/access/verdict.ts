@@ -1,19 +1,48 @@
 import { COMPONENTSTATUSES, type ComponentStatus, HEALTHREPORTS, type HealthReport } from "@trireme/api";
-import { errorFrom, hasCode, ignoring } from "@trireme/base";
+import { errorFrom, hasCode, ignoring, parseJson } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { NO_LEADER, type Problem, type Verdict, sentenceOf, unknownVerdict, verdictOf } from "@trireme/health";
+import { CLUSTER_PATH, type ClusterStatus } from "@trireme/extensions";
+import {
+  NO_CONTROLLERS,
+  NO_LEADER,
+  type Problem,
+  type Verdict,
+  lostMajority,
+  outageVerdict,
+  rejectedWrites,
+  sentenceOf,
+  unknownVerdict,
+  verdictOf,
+} from "@trireme/health";
 import { type Paint, plainLine } from "../colour.ts";
 
 const MAX_PROBLEMS = 20;
 const TOO_OLD = "this cluster is too old to report its health; `tri why -A` checks its services";
 
-/** Returns the cluster's verdict on one namespace, or on all. */
-export function readVerdict(client: ApiClient, namespace: string | undefined): Promise<Verdict> {
+/** Returns the cluster's verdict on one namespace, or on all. If the reports may be stale, it names the cause. */
+export async function readVerdict(client: ApiClient, namespace: string | undefined): Promise<Verdict> {
   const request = client.resource<HealthReport>(HEALTHREPORTS, namespace).list();
-  return verdictFrom(
-    client,
-    request.then(({ items }) => items),
-  );
+  const reports = request.then(({ items }) => items);
+  const [verdict, status] = await Promise.all([verdictFrom(client, reports), readServers(client)]);
+  const rejected = status && rejectedWrites(status);
+  if (rejected) return outageVerdict(rejected);
+  // The Lease was read, which takes a majority.
+  if (verdict.summary === NO_LEADER) return outageVerdict(NO_CONTROLLERS);
+  const lost = status && verdict.state === "Unknown" && lostMajority(status);
+  return lost ? outageVerdict(lost) : verdict;
+}
+
+/** Returns why a request to the cluster has failed, if its servers show a cause. */
+export async function readOutage(client: ApiClient): Promise<Verdict | undefined> {
+  const status = await readServers(client);
+  const outage = status && (lostMajority(status) ?? rejectedWrites(status));
+  return outage && outageVerdict(outage);
+}
+
+/** Returns undefined if no server responds, or if the caller may not see the servers. */
+async function readServers(client: ApiClient): Promise<ClusterStatus | undefined> {
+  const response = await ignoring(["ServiceUnavailable", "Timeout"], client.raw("GET", CLUSTER_PATH));
+  return response?.status === 200 ? (parseJson(response.body.toString()) as ClusterStatus) : undefined;
 }
 
 async function verdictFrom(client: ApiClient, reports: Promise<readonly HealthReport[]>): Promise<Verdict> {

@@ -18,11 +18,11 @@ export function localClusterOf({ client }: Pick<Access, "client">): ClusterPlan 
   return localClusterAt(client.currentServer);
 }
 
-/** Returns administrator access through the load balancer. */
-export function adminAccess(plan: ClusterPlan): Access {
+/** Returns administrator access through the load balancer, or to the given `host:port`s. */
+export function adminAccess(plan: ClusterPlan, servers = [`127.0.0.1:${plan.shape.httpsPort}`]): Access {
   const read = (file: string): string => readFileSync(`${plan.dir}/pki/${file}`, "utf8");
   const tls = { ca: read("ca.crt"), cert: read("admin.crt"), key: read("admin.key") };
-  return createAccess([`127.0.0.1:${plan.shape.httpsPort}`], tls);
+  return createAccess(servers, tls);
 }
 
 /** Runs `work` with an admin client from {@link adminAccess}. */

@@ -4,28 +4,24 @@ import type { ApiClient } from "@trireme/client";
 import { type Verdict, hasBackupAlert, unknownVerdict } from "@trireme/health";
 import { Command } from "commander";
 import { describeApiStatus, readApiStatus } from "../../access/api-status.ts";
-import { formatVerdict, isFailure, readVerdict } from "../../access/verdict.ts";
 import { damageText, machineDamage } from "../../addresses/store-damage.ts";
+import { formatVerdict, isFailure, readOutage, readVerdict } from "../../access/verdict.ts";
 import { painter, plainLine } from "../../colour.ts";
 import { channelWarnings } from "../../access/failing-channels.ts";
 import { checkNodeEscapes } from "../../doctor/escapes.ts";
-import { isMember } from "../../doctor/quorum.ts";
 import { formatLosses, readLosses } from "../../forecast/losses.ts";
 import { observeActors } from "../../local/actors.ts";
-import { adminAccess, tryGetText } from "../../local/api.ts";
+import { adminAccess } from "../../local/api.ts";
 import type { ClusterPlan, HostPlan } from "../../local/cluster-plan.ts";
-import { hostPid } from "../../local/keeper.ts";
 import { observe } from "../../local/observe.ts";
 import { findCluster, readCluster } from "../../local/state.ts";
 import { type ClusterStatus, statusOf } from "../../local/status.ts";
+import { isRunning, localVerdict } from "./verdict.ts";
 import { printLine } from "../../objects/output.ts";
 import { ignoreForbidden } from "../../objects/scope.ts";
 import { isDataDirDenied } from "../../service-settings.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { backupWarnings, verificationLines } from "../../volumes/backup-notice.ts";
-
-/** How long the API of a local cluster may take to respond. */
-const API_TIMEOUT_MS = 5_000;
 
 interface Health {
   readonly verdict: Verdict;
@@ -66,7 +62,16 @@ export function statusCommand(): Command {
       // The user of one project may not list the machines.
       const isLimited = !isJson && namespace !== "default";
       const request = readApiStatus(client);
-      const status = await (isLimited ? ignoreForbidden(request) : request);
+      let status;
+      try {
+        status = await (isLimited ? ignoreForbidden(request) : request);
+      } catch (thrown) {
+        const verdict = await readOutage(client);
+        if (verdict === undefined) throw thrown;
+        // Also for JSON, which lacks the machines.
+        process.exitCode = 1;
+        return print({ verdict }, {}, "");
+      }
       if (status !== undefined) {
         const verdict = await readVerdict(client, undefined);
         const notes = isJson ? "" : await notesOf(client, verdict, status.servers);
@@ -95,21 +100,14 @@ async function notesOf(
 }
 
 async function localHealth(plan: ClusterPlan, isJson: boolean): Promise<Health> {
-  const isRunning = (host: HostPlan): boolean => hostPid(host, "supervisor") !== undefined;
   if (!plan.hosts.some(isRunning)) {
     const summary = `cluster ${plan.name} does not run; \`tri up\` starts it`;
     return { verdict: { state: "Stopped", summary, problems: [] } };
   }
   const { client } = adminAccess(plan);
   try {
-    if ((await tryGetText(client, "/readyz", API_TIMEOUT_MS)) === undefined) {
-      const members = plan.servers.filter(({ dir }) => isMember(dir));
-      const hasMajority = members.filter(isRunning).length > members.length / 2;
-      const problem = hasMajority ? "the API does not respond" : "the majority of the servers is lost";
-      return { verdict: unknownVerdict(`${problem}; \`tri up\` starts the hosts that are down`) };
-    }
-    const verdict = await readVerdict(client, undefined);
-    if (isJson) return { verdict };
+    const verdict = await localVerdict(plan);
+    if (isJson || verdict.state === "Unknown") return { verdict };
     const { servers } = await readApiStatus(client);
     // A server that is down leaves the endpoints of the API.
     const ready = ({ address }: HostPlan): boolean => servers.some((it) => it.ready && it.address === address);

@@ -5,9 +5,11 @@ import { type Ranges, readHostFile } from "@trireme/machine";
 import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
 import { serverAccess } from "../../access/server-access.ts";
+import { readVerdict } from "../../access/verdict.ts";
 import { newRanges } from "../../addresses/ranges.ts";
 import { checkFacts } from "../../doctor/checks.ts";
 import { checkContext, checkNodes } from "../../doctor/cluster.ts";
+import { checkControlPlane } from "../../doctor/control-plane.ts";
 import { collectFacts } from "../../doctor/facts.ts";
 import { dataDirFlag } from "../../doctor/installation-checks.ts";
 import { checkMachines } from "../../doctor/monitor.ts";
@@ -24,6 +26,7 @@ import { PROBES } from "../../local/drivers/probes.ts";
 import { localDamage } from "../../local/hosts.ts";
 import { keeperPid } from "../../local/keeper.ts";
 import { findCluster } from "../../local/state.ts";
+import { localVerdict } from "../local/verdict.ts";
 import { defaultAddress } from "../../machine/defaults.ts";
 import { findPrograms } from "../../machine/programs.ts";
 import { isDataDirDenied } from "../../service-settings.ts";
@@ -94,9 +97,16 @@ async function checkHost(dir: string, options: DoctorOptions): Promise<void> {
   });
   report([...checkFacts(facts), ...checkRotation([dir], dataDirFlag(dir)), ...checkUsers([dir], findPrograms())]);
   const own = facts.servers.find(({ name }) => name === facts.installation?.file.name);
-  if (own?.readyStatus === 200 && isMember(dir) && facts.members?.some(({ status }) => status?.hasLeader)) {
-    const { client } = await serverAccess(dir);
-    report(await checkWebhooks(client).finally(() => client.close()));
+  // A lost majority is already reported.
+  if (own === undefined || facts.members === undefined || checkQuorum(facts.members, "").length > 0) return;
+  const { client } = await serverAccess(dir);
+  try {
+    const verdict = await readVerdict(client, undefined);
+    report(checkControlPlane(verdict, { name: own.name, dir }));
+    if (own.readyStatus === 200 && facts.members.some(({ status }) => status?.hasLeader))
+      report(await checkWebhooks(client));
+  } finally {
+    client.close();
   }
 }
 
@@ -147,6 +157,7 @@ async function checkCluster(options: DoctorOptions): Promise<void> {
       local === undefined
         ? `ssh root@${node} '${command}'`
         : `tri host exec ${node} --cluster ${local.shape.name} -- sh -c '${command}'`;
+    report(checkControlPlane(await (local ? localVerdict(local) : readVerdict(access.client, undefined))));
     report(await checkMachines(access.client));
     report(await checkWebhooks(access.client));
     report(await checkNodes(access.client, hasOutside, (node) => ({ onNode: (command) => onNode(node, command) })));

@@ -25,6 +25,7 @@ import {
   type Evidence,
   type HealthFacts,
   type Memory,
+  type ServerSample,
   decideReport,
 } from "@trireme/health";
 import {
@@ -36,6 +37,7 @@ import {
 import { withKind } from "../../shared/ownership.ts";
 import { Prober } from "./prober.ts";
 import { routesOf } from "./routes.ts";
+import { ServerSampler } from "./server-sampler.ts";
 
 export interface HealthSources {
   readonly usage: Pick<UsageCache, "node" | "traffic">;
@@ -46,7 +48,7 @@ export interface HealthSources {
 
 /** The changes of this time share one decision and one write for each namespace. It grows with the number of pods. */
 const BATCH = { minMs: 1_000, maxMs: 10_000, msPerPod: 2 };
-/** How often facts without events are read: responses and disks, and the age of backups and certificates. */
+/** How often facts without events are read: responses, disks and servers, and the age of backups and certificates. */
 const RECHECK_MS = { failing: 5_000, samples: 10_000, other: 30_000 };
 /** A server that starts this soon after the creation of the cluster is not restarting. */
 const CREATION_MS = 30_000;
@@ -58,6 +60,7 @@ export class HealthController implements ReconcilerSpec {
   private readonly context: ControllerContext;
   private readonly sources: HealthSources;
   private readonly prober: Prober;
+  private readonly servers: ServerSampler;
   private readonly startedAt: number;
   private readonly memories = new Map<string, Memory>();
   /** Cached until a node changes. */
@@ -69,6 +72,7 @@ export class HealthController implements ReconcilerSpec {
     this.context = context;
     this.sources = sources;
     this.prober = new Prober(context);
+    this.servers = new ServerSampler(context);
     this.startedAt = context.clock.now();
   }
 
@@ -134,8 +138,9 @@ export class HealthController implements ReconcilerSpec {
       this.prober.results(namespace, [], () => undefined);
       return void this.memories.delete(namespace);
     }
+    const sample = namespace === CLUSTER_NAMESPACE ? await this.servers.sample() : undefined;
     const previous = healthReports.get(namespace, namespace);
-    const facts = this.factsOf(namespace);
+    const facts = this.factsOf(namespace, sample);
     const { applications, memory, wakeAt, ...found } = decideReport(facts, previous, this.memories.get(namespace));
     // Copies of projects raise no alerts.
     const alerts = copyMarkOf({ metadata }) === undefined ? found.alerts : [];
@@ -157,7 +162,7 @@ export class HealthController implements ReconcilerSpec {
     return isEmpty ? reports.delete(name, { preconditions: { resourceVersion } }) : reports.update(report);
   }
 
-  private factsOf(namespace: string): HealthFacts {
+  private factsOf(namespace: string, sample: ServerSample | undefined): HealthFacts {
     const { caches, clock } = this.context;
     const { certificates, usage } = this.sources;
     const { evidence, prober } = this;
@@ -197,6 +202,7 @@ export class HealthController implements ReconcilerSpec {
       ...(namespace === CLUSTER_NAMESPACE && {
         cluster: {
           servers: caches.endpointSlices.get("default", "kubernetes")?.endpoints ?? [],
+          sample,
           disks: new Map(Array.from(nodes.keys(), (name) => [name, usage.node(name)?.disk])),
           volumes: caches.volumes.list(),
         },

@@ -1,4 +1,4 @@
-/** Goal: one survivor reports a lost majority, once. Method: a manual clock and a fake watch cache. */
+/** Goal: one survivor reports why no controller runs, once. Method: a manual clock and a fake watch cache. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,31 +7,37 @@ import { ManualClock } from "@trireme/base";
 import type { ServerStatus } from "@trireme/extensions";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { type MajorityParts, MajorityReporter } from "./majority.ts";
+import { type OutageParts, OutageReporter } from "./outage.ts";
 
 const OBJECTS: Record<string, object> = {
   notificationchannels: { metadata: { name: "ops", namespace: "kube-system", uid: "1" }, spec: { secretName: "url" } },
   secrets: { metadata: { name: "url" }, data: { url: btoa("https://example.com/") } },
 };
 
+const RAFT: Record<string, object> = { u: {}, L: { role: "leader" }, f: { alarms: [{ type: "NOSPACE" }] } };
+
 let dir: string;
 let clock: ManualClock;
 let texts: string[];
 let revision: number;
 let probes: number;
-/** One letter per server: up, down, or a learner that is down. */
+/** One letter per server: up, the leader, full, down, or a learner that is down. */
 let states: string;
 
-function start(server: string): MajorityReporter {
+function start(server: string): OutageReporter {
   const statusOf = (state: string, i: number) =>
-    ({ name: `s${i + 1}`, isLearner: state === "l", ...(state === "u" && { version: "1", raft: {} }) }) as ServerStatus;
+    ({
+      name: `s${i + 1}`,
+      isLearner: state === "l",
+      ...(RAFT[state] && { version: "1", raft: RAFT[state] }),
+    }) as ServerStatus;
   const apiserver = {
     cached: ({ resource }: { resource: string }) => [{ revision, object: OBJECTS[resource] }],
     clusterStatus: async () => (probes++, { server, servers: states.split("").map(statusOf) }),
-  } as MajorityParts["apiserver"];
-  const deliver: MajorityParts["deliver"] = async (_, { text }) => void texts.push(text);
+  } as OutageParts["apiserver"];
+  const deliver: OutageParts["deliver"] = async (_, { text }) => void texts.push(text);
   const parts = { apiserver, deliver, clock, file: join(dir, server), cluster: "prod", log: silentLogger };
-  const reporter = new MajorityReporter(parts);
+  const reporter = new OutageReporter(parts);
   reporter.start();
   return reporter;
 }
@@ -84,10 +90,18 @@ it("probes nothing while writes succeed, however slow the other servers respond"
   expect([texts, probes]).toEqual([[], 0]);
 });
 
-it("sends nothing for a long election, a short outage or learners that are down", async () => {
+it.each([
+  ["fff", /the store has reached its quota/],
+  ["uLd", /no server runs the controllers/],
+  ["Lll", /no server runs the controllers/],
+])("reports once why the Lease is not renewed among the servers %s", async (servers, cause) => {
+  for (const server of ["s1", "s2"]) start(server);
+  await run(600, servers);
+  expect(texts).toEqual([expect.stringMatching(cause)]);
+});
+
+it("sends nothing for a short outage", async () => {
   start("s1");
-  await run(600, "uud");
-  await run(600, "ull");
   for (let i = 0; i < 5; i++) {
     await run(30, "udd");
     await run(5, "uuu", { writes: true });

@@ -1,6 +1,7 @@
 /**
- * Reports a lost majority. No controller runs then and nothing can be written, so each server decides for itself, takes
- * the channels from its watch cache, and records its messages in a file.
+ * Reports why no controller runs: a lost majority, a store that rejects writes, or the controllers themselves. It writes
+ * nothing to the store: each server decides for itself, takes the channels from its watch cache, and records its
+ * messages in a file.
  */
 import { readFileSync } from "node:fs";
 import {
@@ -17,51 +18,44 @@ import type { ConnectedApiserver } from "@trireme/apiserver";
 import { repeat, untilNextPeriod } from "@trireme/base";
 import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
 import { CLUSTER_CHANNELS, type ClusterStatus, isHeartbeat } from "@trireme/extensions";
+import { NO_CONTROLLERS, type Outage, lostMajority, rejectedWrites } from "@trireme/health";
 import { writeIfChanged } from "@trireme/machine";
 import { Notifier, type NotifierParts } from "@trireme/notify";
 
 const CHECK_MS = 5000;
-/** Consecutive checks without a write and without a majority. Counted, so that a stall of this process is only one. */
-const LOST_CHECKS = 5;
+/** Consecutive checks without a write and with one cause. Counted, so that a stall of this process is only one. */
+const OUTAGE_CHECKS = 5;
 
-/** Returns the alert if fewer than a majority of the voters respond. `reporter` is the first server that does. Pure. */
-export function lostMajority({ server, servers }: ClusterStatus, since: string) {
-  const voters = servers.filter(({ isLearner }) => !isLearner);
-  const lost = voters.filter(({ raft }) => raft === undefined).map(({ name }) => name);
-  if (lost.length * 2 < voters.length) return undefined;
-  const names = lost.join(", ");
-  const alert: Alert = {
-    id: "cluster/majority",
-    type: "MajorityLost",
-    severity: "Critical",
-    since,
-    summary: "the majority of the servers is lost",
-    reason: `${server} gets no response from the store of ${names}; containers keep running, but nothing can change`,
-    fix: lost.includes(server)
-      ? `run \`tri doctor\` on ${server}`
-      : `start or reconnect ${names}; only if they are lost for good, run \`tri server recover\` on ${server}`,
-  };
-  return { alert, reporter: servers.find(({ version }) => version !== undefined)?.name };
+/** Returns why the controllers' Lease is not renewed, and the one server that reports it. */
+function explain(status: ClusterStatus): { outage: Outage; reporter: string | undefined } {
+  const outage = lostMajority(status) ?? rejectedWrites(status);
+  // Without a leader in its store, a server may merely miss the renewals.
+  const reporter = status.servers.find(({ version, raft }) =>
+    outage ? version !== undefined : raft?.role === "leader",
+  );
+  return { outage: outage ?? NO_CONTROLLERS, reporter: reporter?.name };
 }
 
-export interface MajorityParts extends NotifierParts {
+export interface OutageParts extends NotifierParts {
   readonly apiserver: Pick<ConnectedApiserver, "cached" | "clusterStatus">;
   /** Keeps the sent messages across the restart that a recovery needs. */
   readonly file: string | undefined;
 }
 
-export class MajorityReporter {
-  private readonly parts: MajorityParts;
+export class OutageReporter {
+  private readonly parts: OutageParts;
   private readonly stopping = new AbortController();
   /** By the uid of the channel. Empty unless this server reports an outage or its end. */
   private notifiers = new Map<string, Notifier>();
   private saved = "[]";
   private revision: number | undefined;
   private writtenAt = 0;
-  private lostChecks = 0;
+  private checks = 0;
+  /** The id of the outage at the last check. */
+  private cause: string | undefined;
   private alert: Alert | undefined;
 
-  constructor(parts: MajorityParts) {
+  constructor(parts: OutageParts) {
     this.parts = parts;
     try {
       if (parts.file !== undefined) this.saved = readFileSync(parts.file, "utf8");
@@ -74,7 +68,7 @@ export class MajorityReporter {
 
   start(): void {
     const { clock, log } = this.parts;
-    const check = () => this.check().catch((err: unknown) => log.warn("failed to report a lost majority", { err }));
+    const check = () => this.check().catch((err: unknown) => log.warn("failed to report an outage", { err }));
     repeat(clock, this.stopping.signal, () => untilNextPeriod(clock, CHECK_MS), check);
   }
 
@@ -94,15 +88,16 @@ export class MajorityReporter {
         .filter((channel) => !isHeartbeat(channel));
     if (lease.revision !== this.revision) {
       [this.revision, this.writtenAt] = [lease.revision, this.parts.clock.now()];
-      [this.alert, this.lostChecks] = [undefined, 0];
-    } else if (this.alert === undefined && channels().length > 0) {
+      [this.alert, this.checks] = [undefined, 0];
+    } else if (channels().length > 0) {
       const status = await apiserver.clusterStatus();
-      const lost = lostMajority(status, formatTime(this.writtenAt));
-      this.lostChecks = lost === undefined ? 0 : this.lostChecks + 1;
-      if (this.lostChecks >= LOST_CHECKS && lost?.reporter === status.server) this.alert = lost.alert;
+      const { outage, reporter } = explain(status);
+      [this.checks, this.cause] = [outage.id === this.cause ? this.checks + 1 : 1, outage.id];
+      if (this.checks >= OUTAGE_CHECKS && reporter === status.server)
+        this.alert = { ...outage, since: formatTime(this.writtenAt) };
     }
     // Without an alert, a report announces the end of the outage.
-    const hasEnded = this.notifiers.size > 0 && this.lostChecks === 0;
+    const hasEnded = this.notifiers.size > 0 && this.checks === 0;
     if (this.alert !== undefined || hasEnded) await this.report(channels());
   }
 
