@@ -6,6 +6,7 @@
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { sleep } from "@trireme/base";
+import { readLivePid } from "@trireme/machine";
 import { CLUSTER, type ClusterStatus, HELLO, ROOT } from "../e2e/cluster.ts";
 import { must } from "../e2e/process.ts";
 import { median, printFigure } from "./report/figures.ts";
@@ -28,7 +29,13 @@ interface Figure {
 }
 
 function pidsByProgram({ servers, nodes, balancer }: ClusterStatus): [string, Set<number>][] {
-  const all = [...servers, ...nodes, { pids: { balancer: balancer.pid } }].flatMap(({ pids }) => Object.entries(pids));
+  // The status omits the monitors, and release 0.3.0 has none.
+  const monitors = [...servers, ...nodes].flatMap(({ name }) => {
+    const id = readLivePid(`/var/lib/trireme/${CLUSTER}/hosts/${name}/run/monitor.pid`);
+    return id === undefined ? [] : [{ pids: { monitor: id.pid } }];
+  });
+  const hosts = [...servers, ...nodes, ...monitors, { pids: { balancer: balancer.pid } }];
+  const all = hosts.flatMap(({ pids }) => Object.entries(pids));
   const groups = Map.groupBy(all, ([program]) => program).set("total", all);
   return [...groups].map(([program, entries]) => [program, new Set(entries.map(([, pid]) => pid))]);
 }

@@ -2,8 +2,8 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { sleep } from "@trireme/base";
-import { CLUSTER, triOk } from "../e2e/cluster.ts";
-import { must } from "../e2e/process.ts";
+import { CLUSTER, tri, triOk } from "../e2e/cluster.ts";
+import { expectThat, must } from "../e2e/process.ts";
 import { type Fault, type FaultKind, HOSTS } from "./plan.ts";
 
 /** Ends a fault. */
@@ -15,12 +15,12 @@ export const dirOf = (name: string): string => `/var/lib/trireme/${CLUSTER}/host
 /** The age of an old disk image. The cluster writes several times in each second. */
 const IMAGE_AGE_MS = 3_000;
 
+/** The exit code for a host that has started, but whose damaged store cannot replace itself yet. */
+const STORE_WAITS = 6;
+
 const FAULTS: Readonly<Record<FaultKind, (fault: Fault) => Promise<End>>> = {
-  "power cut": (fault) => until("start", "kill", fault.host),
-  async blackout() {
-    await host("kill", ...HOSTS);
-    return () => host("start", ...HOSTS);
-  },
+  "power cut": (fault) => cutPower(fault.host),
+  blackout: () => cutPower(...HOSTS),
   freeze: (fault) => until("thaw", "freeze", fault.host),
   cut: (fault) => until("heal", "cut", fault.host),
   "one-way partition": (fault) => until("heal", "cut", fault.host, "--from", fault.peer),
@@ -65,10 +65,18 @@ async function until(end: string, begin: string, name: string, ...options: strin
   return () => host(end, name);
 }
 
+async function cutPower(...names: string[]): Promise<End> {
+  await host("kill", ...names);
+  return async () => {
+    const { code, stderr } = await tri(["host", "start", ...names]);
+    expectThat(code === 0 || code === STORE_WAITS, `tri host start exited with ${code}: ${stderr}`);
+  };
+}
+
 /** Damages a host between a power cut and its next start. Only Trireme can end this fault. */
 async function whileOff(name: string, damage: () => Promise<unknown>): Promise<End> {
-  await host("kill", name);
+  const start = await cutPower(name);
   await damage();
-  await host("start", name);
+  await start();
   return async () => {};
 }

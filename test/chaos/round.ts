@@ -96,9 +96,11 @@ async function obstacleOf(observer: Observer, since: number, scope: "machines" |
   return error;
 }
 
-/** Runs a command line as printed, and confirms its question. */
+/** Runs a command line as printed, and confirms its question. If it is a diagnosis, runs the command that it prints. */
 async function type(line: string): Promise<void> {
   const env = { PATH: `${ROOT}:${process.env["PATH"]}`, TRIREME_CLUSTER: CLUSTER };
   const { code, stdout, stderr } = await run("sh", ["-c", line], { env, input: "yes\n", timeoutMs: FIX_TIMEOUT_MS });
+  const advised = line.endsWith("tri doctor") ? /^fail .*\n.*\n +\$ (.*)$/m.exec(stdout)?.[1] : undefined;
+  if (advised !== undefined) return type(advised);
   expectThat(code === 0, `exit ${code}: ${`${stdout}${stderr}`.slice(-1500)}`);
 }
