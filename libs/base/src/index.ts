@@ -39,7 +39,13 @@ export {
   reasonOf,
 } from "./error.ts";
 export { EventQueue } from "./event-queue.ts";
-export { EXIT_REMOVED, REPLACEMENTS_FILE, STORE_DAMAGE_FILE, type StoreDamage } from "./store-state.ts";
+export {
+  EXIT_REMOVED,
+  REPLACEMENTS_FILE,
+  STORE_DAMAGE_FILE,
+  type StoreDamage,
+  parseStoreDamage,
+} from "./store-state.ts";
 export { fnv1a } from "./fnv1a.ts";
 export { collectAfter, collectWhenIdle } from "./collection.ts";
 export { type Int64, exactNumber, isNumeric, parseJson, toInt64, tryParseJson } from "./json/json.ts";

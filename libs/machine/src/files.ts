@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, readdirSync } from "node:fs";
-import { STORE_DAMAGE_FILE, type StoreDamage, TriremeError, ignoringSync } from "@trireme/base";
+import { STORE_DAMAGE_FILE, type StoreDamage, TriremeError, parseStoreDamage } from "@trireme/base";
 import { type ServerAddress, createSigningKey, mkdirPrivate, writePrivateFile } from "@trireme/pki";
+import { withUntrustedFile } from "@trireme/system";
 import { signalProcess } from "./cgroups.ts";
 import { type HostFile, hasHadStore } from "./host-file.ts";
 import { type Machine, isNode } from "./machine.ts";
@@ -44,8 +45,14 @@ export function hasLostStore(dir: string): boolean {
 
 /** Returns the damage that the store of a server has recorded, or that it will find because its files are missing. */
 export function storeDamage(dir: string): StoreDamage | undefined {
-  const text = ignoringSync("ENOENT", () => readFileSync(`${dir}/store/${STORE_DAMAGE_FILE}`, "utf8"));
-  if (text !== undefined) return JSON.parse(text) as StoreDamage;
+  try {
+    const text = withUntrustedFile(`${dir}/store/${STORE_DAMAGE_FILE}`, (content) => content);
+    if (text !== undefined) return parseStoreDamage(text);
+  } catch (thrown) {
+    if ((thrown as NodeJS.ErrnoException).code === "EACCES") throw thrown;
+    // The store owns the folder, and may have left a link or a pipe.
+    return parseStoreDamage("");
+  }
   return hasLostStore(dir) ? { cause: `${dir}/store is missing or empty`, state: "Replacing" } : undefined;
 }
 

@@ -85,6 +85,29 @@ export function syncDirectorySync(dir: string): void {
   }
 }
 
+/** Far more than any certificate, kubeconfig or list of machines. */
+const MAX_FILE_BYTES = 1024 * 1024;
+
+/**
+ * Reads a file of a folder that another user may write. Returns undefined if it does not exist, and throws unless it
+ * is a small regular file.
+ */
+export function withUntrustedFile(
+  path: string,
+  use: (content: string, descriptor: number) => string,
+): string | undefined {
+  if (fs.lstatSync(path, { throwIfNoEntry: false }) === undefined) return undefined;
+  const descriptor = fs.openSync(path, fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK);
+  try {
+    const stats = fs.fstatSync(descriptor);
+    if (!stats.isFile() || stats.size > MAX_FILE_BYTES) throw new Error(`${path} is not a small regular file`);
+    const buffer = Buffer.alloc(stats.size);
+    return use(buffer.toString("utf8", 0, fs.readSync(descriptor, buffer)), descriptor);
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}
+
 /** The name is unique, because several processes may replace one file. */
 function temporaryBeside(path: string): string {
   return join(dirname(path), `.${process.pid}-${process.hrtime.bigint()}.tmp`);

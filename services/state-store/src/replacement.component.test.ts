@@ -4,7 +4,7 @@
  */
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { REPLACEMENTS_FILE } from "@trireme/base";
+import { REPLACEMENTS_FILE, STORE_DAMAGE_FILE } from "@trireme/base";
 import { rangeOp } from "@trireme/mvcc";
 import { issue } from "@trireme/pki";
 import { AlarmRequest_AlarmAction, AlarmType, PutRequest } from "@trireme/proto/etcdserverpb/rpc";
@@ -91,6 +91,10 @@ it("replaces a member that starts from an old copy of its files", async () => {
   cpSync(dir, `${dir}.old`, { recursive: true });
   await put();
   await expectReplaced(() => cpSync(`${dir}.old`, dir, { recursive: true }), startTwice);
+});
+
+it("replaces a member whose record of a damage is unreadable", async () => {
+  await expectReplaced(() => writeFileSync(`${dir}/${STORE_DAMAGE_FILE}`, "{"));
 });
 
 it("replaces a member for which the majority has raised the CORRUPT alarm", async () => {

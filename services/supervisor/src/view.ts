@@ -5,16 +5,12 @@
 import {
   chmodSync,
   chownSync,
-  closeSync,
-  constants,
   existsSync,
   fchmodSync,
   fchownSync,
   fstatSync,
   lstatSync,
   mkdirSync,
-  openSync,
-  readSync,
   readdirSync,
   statSync,
   unlinkSync,
@@ -22,10 +18,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Sandbox, type SandboxMount, USERS, sandboxed } from "@trireme/machine";
-import { replaceFileSync } from "@trireme/system";
-
-/** Far more than any certificate, kubeconfig or list of machines. */
-const MAX_FILE_BYTES = 1024 * 1024;
+import { replaceFileSync, withUntrustedFile } from "@trireme/system";
 
 export function viewOf({ dir, user }: Sandbox): string {
   return `${dir}/run/views/${user}`;
@@ -106,7 +99,7 @@ export function syncView(sandbox: Sandbox, onError: (file: string, thrown: unkno
 
 /** A copy belongs to the user from its write until it is copied back. Returns whether the copy was changed. */
 function syncFile(original: string, copy: string, user: number): boolean {
-  const seen = withFile(copy, (content, descriptor) => {
+  const seen = withUntrustedFile(copy, (content, descriptor) => {
     const { uid, mtimeMs } = fstatSync(descriptor);
     if (uid !== user) return content;
     // While no supervisor ran, a command may have replaced the original. A time in the future is that of a wrong clock.
@@ -120,7 +113,7 @@ function syncFile(original: string, copy: string, user: number): boolean {
     fchownSync(descriptor, 0, user);
     return content;
   });
-  const wanted = withFile(original, (content) => content);
+  const wanted = withUntrustedFile(original, (content) => content);
   if (wanted === seen) return false;
   if (wanted === undefined) unlinkSync(copy);
   else {
@@ -128,20 +121,6 @@ function syncFile(original: string, copy: string, user: number): boolean {
     replaceFileSync(copy, wanted, { mode: 0o640, owner: { uid: 0, gid: user }, sync: "none" });
   }
   return true;
-}
-
-/** Reads a file of a folder that another user may write. Returns undefined if it does not exist. */
-function withFile(path: string, use: (content: string, descriptor: number) => string): string | undefined {
-  if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return undefined;
-  const descriptor = openSync(path, constants.O_NOFOLLOW | constants.O_NONBLOCK);
-  try {
-    const stats = fstatSync(descriptor);
-    if (!stats.isFile() || stats.size > MAX_FILE_BYTES) throw new Error(`${path} is not a small regular file`);
-    const buffer = Buffer.alloc(stats.size);
-    return use(buffer.toString("utf8", 0, readSync(descriptor, buffer)), descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
 }
 
 /** Creates a folder and its parents with mode 0755, under any umask. */

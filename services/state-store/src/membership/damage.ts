@@ -1,7 +1,7 @@
 // oxlint-disable-next-line no-restricted-imports -- also writes to the simulation's disk
 import { mkdir, open, readFile, readdir, rename, rm } from "node:fs/promises";
 import path from "node:path";
-import { REPLACEMENTS_FILE, STORE_DAMAGE_FILE, type StoreDamage, ignoring } from "@trireme/base";
+import { REPLACEMENTS_FILE, STORE_DAMAGE_FILE, type StoreDamage, ignoring, parseStoreDamage } from "@trireme/base";
 import { syncDirectory } from "../wal/wal.ts";
 import { writeAll } from "../wal/write-all.ts";
 
@@ -11,7 +11,7 @@ const SET_ASIDE = ".damaged";
 /** Returns the recorded damage of the store in `dataDir`. */
 export async function readDamage(dataDir: string): Promise<StoreDamage | undefined> {
   const text = await readText(path.join(dataDir, STORE_DAMAGE_FILE));
-  return text === undefined ? undefined : (JSON.parse(text) as StoreDamage);
+  return text === undefined ? undefined : parseStoreDamage(text);
 }
 
 /** Records the damage durably. */
