@@ -34,6 +34,11 @@ const network: NodeNetwork = {
   nodes: machines("172.30.0.21", "172.30.0.22"),
 };
 
+it("closes the private ports of other nodes at their addresses in the pod network", () => {
+  const { elements } = proxyTable([], network).sets.get("private-ports")!;
+  expect([...elements]).toEqual(expect.arrayContaining(["10.244.2.0 . udp . 10252", "10.244.2.1 . udp . 10252"]));
+});
+
 it("targets get connections by the weights in the slice", () => {
   const web = slice("web", [at("10.244.1.2", "n1"), at("10.244.2.3", "n2")]);
   web.metadata.annotations = { "trireme.dev/endpoint-weights": "10.244.1.2=40,10.244.2.3=999" };

@@ -5,6 +5,8 @@ import {
   PRIVATE_NODE_PORTS,
   PRIVATE_SERVER_PORTS,
   type ProtocolPort,
+  formatIpv4,
+  ipv4Bounds,
 } from "@trireme/api";
 import { MAX_WEIGHT, isShareablePort } from "@trireme/extensions";
 import { PROXY_GID, proxySource } from "../network/ingress-identity.ts";
@@ -264,17 +266,19 @@ function translations({ podCidr }: NodeNetwork): [string, NftChain][] {
 }
 
 /** Returns the sets of ports that Services cannot take over, and that are closed to pods. */
-function closedPorts({ address, freePorts = [], servers, nodes }: NodeNetwork): [string, NftSet][] {
+function closedPorts({ address, freePorts = [], podCidrs, servers, nodes }: NodeNetwork): [string, NftSet][] {
   const each = (machines: readonly Ipv4[], ports: readonly string[]): string[] =>
     machines.flatMap((ip) => ports.map((port) => `${ip} . ${port}`));
   const isServer = address !== undefined && servers.includes(address);
   const textOf = ({ protocol, port }: ProtocolPort): string => `${protocol} . ${port}`;
   const [serverPorts, nodePorts] = [PRIVATE_SERVER_PORTS.map(textOf), PRIVATE_NODE_PORTS.map(textOf)];
+  // A node also has the first two addresses of its pod CIDR: those of its tunnel and its bridge.
+  const ofNodes = [...nodes, ...podCidrs.flatMap((cidr) => [formatIpv4(ipv4Bounds(cidr).first), proxySource(cidr)])];
   return [
     set("cluster-ports", BY_PORT, CLUSTER_PORTS.map(textOf)),
     set("free-ports", BY_ADDRESS, freePorts),
     set("machines", "ipv4_addr", [...servers, ...nodes]),
-    set("private-ports", BY_ADDRESS, [...each(servers, serverPorts), ...each(nodes, nodePorts)]),
+    set("private-ports", BY_ADDRESS, [...each(servers, serverPorts), ...each(ofNodes, nodePorts)]),
     set("own-private-ports", BY_PORT, [...nodePorts, ...(isServer ? serverPorts : [])]),
   ];
 }
