@@ -30,15 +30,16 @@ export interface RuntimeRepairOptions {
 const isUnconfirmed = ({ isLayer, labels }: Snapshot): boolean => isLayer && !(SYNCED in labels);
 
 /** Returns the unconfirmed and half-unpacked layers and all snapshots above them, each before its parent. Pure. */
-function untrustedSnapshots(all: readonly Snapshot[]): string[] {
+export function untrustedSnapshots(all: readonly Snapshot[]): string[] {
   const children = Map.groupBy(all, ({ parent }) => parent);
-  const below = (parent: string, isUntrusted: boolean): string[] =>
-    (children.get(parent) ?? []).flatMap((one) =>
-      isUntrusted || isUnconfirmed(one) || one.name.startsWith("extract-")
-        ? [...below(one.name, true), one.name]
-        : below(one.name, false),
-    );
-  return below("", false);
+  const untrusted = new Set<string>();
+  // The loop also visits what it adds. The author of an image chooses the depth, which could overflow the stack.
+  const ordered = [...(children.get("") ?? [])];
+  for (const one of ordered) {
+    if (untrusted.has(one.parent) || isUnconfirmed(one) || one.name.startsWith("extract-")) untrusted.add(one.name);
+    for (const child of children.get(one.name) ?? []) ordered.push(child);
+  }
+  return [...untrusted].toReversed();
 }
 
 /** Discards what a power cut may have damaged, and confirms new layers once they are on the disk. */
