@@ -43,7 +43,7 @@ export function createArticles(database: Database): Articles {
       const rows = await database.query<ArticleSummary>(
         `select id::text, title, author, left(body, 280) as excerpt, created_at as "createdAt",
                 (select count(*)::int from comments where article_id = articles.id) as comments
-           from articles where $1::bigint is null or id < $1::bigint order by id desc limit $2`,
+           from articles where $1::bigint is null or id < $1::bigint order by articles.id desc limit $2`,
         [before ?? null, PAGE + 1],
       );
       return { articles: rows.slice(0, PAGE), more: rows.length > PAGE };
@@ -55,7 +55,8 @@ export function createArticles(database: Database): Articles {
       );
       if (article === undefined) return undefined;
       const comments = await database.query<Comment>(
-        `select id::text, author, body, created_at as "createdAt" from comments where article_id = $1 order by id limit $2`,
+        `select id::text, author, body, created_at as "createdAt"
+           from comments where article_id = $1 order by comments.id limit $2`,
         [id, MAX_COMMENTS],
       );
       return { ...article, comments };
