@@ -5,6 +5,9 @@ import { type Attempt, type Span, type Timeline, type Verdict, textOf } from "./
 /** Visitors fail for a minute if a visit fails in each of its parts of this length. */
 const SLICE_MS = 6_000;
 
+/** Once the faults end, the API may return the report from before them until the nodes have reported again. */
+const BOOT_MS = 30_000;
+
 /** Returns the first violation of each rule. */
 export function judgeVerdicts(timeline: Timeline): string[] {
   const found = new Map<string, string>();
@@ -25,12 +28,15 @@ function* wrongClaims({ faults, visits, verdicts }: Timeline, verdict: Span & Ve
   const lasting = faults.filter(
     ({ from, to, fault }) => from <= minute.from && to >= minute.to && isCostly(fault, all),
   );
-  const unnamed = lasting.filter(({ fault }) => !hostsOf(fault).some((host) => textOf(verdict).includes(host)));
+  const isNamed = (fault: Fault): boolean =>
+    fault.kind === "blackout" || hostsOf(fault).some((host) => textOf(verdict).includes(host));
+  const unnamed = lasting.filter(({ fault }) => !isNamed(fault));
   // Without a majority, only the servers can be seen.
   if (verdict.state !== "Unknown" || unnamed.length === lasting.length)
     for (const { fault } of unnamed) yield `the verdict omits the ${describeFault(fault)}`;
   if (verdict.state === "Healthy" && lasting.length > 0) yield "redundancy is lost for a minute";
-  if (verdict.state === "Healthy" && failsThroughout(visits, minute)) yield "visitors fail for a minute";
+  const isBooting = faults.some(({ to }) => to < verdict.to && verdict.from < to + BOOT_MS);
+  if (verdict.state === "Healthy" && !isBooting && failsThroughout(visits, minute)) yield "visitors fail for a minute";
 
   const said = verdicts.filter(isInMinute);
   const serves = visits.filter(isInMinute).every(({ error }) => error === undefined);

@@ -173,8 +173,8 @@ describe("the relay", () => {
     await until(() => events(peers).at(-1)?.type === "DELETED");
     expect(events(own).map(({ type }) => type)).toEqual(["MODIFIED", "MODIFIED", "DELETED"]);
     expect(events(peers).map(({ object }) => object?.["status"])).toEqual([
-      { conditions: [ready] },
-      { conditions: [ready] },
+      { conditions: [ready], nodeInfo: { bootID: "" } },
+      { conditions: [ready], nodeInfo: { bootID: "" } },
     ]);
 
     // The agent registers its Node again, and must not take the new stream for a repetition of the old one.

@@ -45,7 +45,17 @@ function setUp(names = ["docker.io/library/shop:1"]) {
   const cri = { imageStatus: () => ({ id: digestOf(config) }) };
   const clock = new ManualClock();
   const watcher = { watch: vi.fn() };
-  const options = { cri, store, peers, file, clock, log, watcher, hasDiskPressure: () => false };
+  const options = {
+    cri,
+    store,
+    peers,
+    file,
+    clock,
+    log,
+    watcher,
+    syncBlobs: async () => {},
+    hasDiskPressure: () => false,
+  };
   return { images: new PushedImages(options as unknown as PushedImagesOptions), clock, store, written };
 }
 
