@@ -137,6 +137,9 @@ function uncheckedFinding(name: string): Finding {
   };
 }
 
+/** The faults of a machine that explain the failure of its node or its server. */
+export const MACHINE_CAUSES = ["DiskFailing", "ClockWrong", "ProcessFailing"];
+
 /** Returns the first fault of a machine that has one of the `types`. Their ids end with the names of machines. */
 export function faultOf<T extends Pick<Alert, "id" | "type">>(
   faults: readonly T[],

@@ -1,7 +1,7 @@
 import { type Node, findCondition, formatTime, isNodeReady } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
-import { DISK_IS_LOW, isShuttingDown, snapshotsOf } from "@trireme/extensions";
-import { evidenceFindings, faultOf } from "./evidence.ts";
+import { DISK_IS_LOW, isShuttingDown, pastSnapshots, snapshotsOf } from "@trireme/extensions";
+import { MACHINE_CAUSES, evidenceFindings, faultOf } from "./evidence.ts";
 import type { ClusterFacts, Context, Finding } from "./facts.ts";
 import { MAINTENANCE_MS, homeOf } from "./pod.ts";
 import { quoted } from "./text.ts";
@@ -32,7 +32,7 @@ function nodeFinding(context: Context, cluster: ClusterFacts, faults: readonly F
   const { status, message, lastTransitionTime: since } = findCondition(node.status, "Ready") ?? {};
   const evidence = context.evidence.get(name);
   const isRunning = status !== "False" && (evidence?.status !== undefined || evidence?.arePodsReachable);
-  const fault = faultOf(faults, name, ["DiskFailing", "ClockWrong", "ProcessFailing"]);
+  const fault = faultOf(faults, name, MACHINE_CAUSES);
   const isJoining = status !== "Unknown" && !(Date.parse(since ?? "") > Date.parse(creationTimestamp) + 2_000);
   const ofAgent = isShuttingDown(node) ? "it was shut down" : `it reports ${quoted(message)}`;
   const reason = status === "False" ? ofAgent : "it has stopped sending heartbeats";
@@ -52,9 +52,9 @@ function nodeFinding(context: Context, cluster: ClusterFacts, faults: readonly F
 }
 
 /** Returns a clause on the recovery of a node, if its volumes can be restored on another. A recovery is never a fix. */
-function recoveryOf({ evidence, nodes }: Context, { volumes }: ClusterFacts, name: string): string {
+function recoveryOf({ evidence, nodes, now }: Context, { volumes }: ClusterFacts, name: string): string {
   const own = volumes.filter((volume) => homeOf(volume) === name && volume.status?.phase === "Bound");
-  const savedAt = Math.min(...own.map((volume) => snapshotsOf(volume)[0]?.at ?? -Infinity));
+  const savedAt = Math.min(...own.map((volume) => pastSnapshots(snapshotsOf(volume), now)[0]?.at ?? -Infinity));
   if (!Number.isFinite(savedAt) || evidence.get(name)?.status || ![...nodes.values()].some(isNodeReady)) return "";
   const recover = sh`tri node recover ${name}`;
   return `; start it if you can. If it is lost, \`${recover}\` discards the writes since ${formatTime(savedAt)}`;

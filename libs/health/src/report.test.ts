@@ -42,6 +42,13 @@ describe("machines", () => {
     expect(verdictOf([world.report])).toMatchObject({ state: "Degraded", summary: "node node1 is down" });
   });
 
+  it("a backup that is dated in the future does not understate the cost of a recovery", () => {
+    const saved = volume("data", 0);
+    saved.metadata.annotations![SNAPSHOTS] = `def@${at(86_400)},abc@${at(0)}`;
+    const { alerts } = empty().run(15, { nodes: LOST, cluster: cluster({ volumes: [saved] }) }).report;
+    expect(alerts![0]!.reason).toContain(`discards the writes since ${at(0)}`);
+  });
+
   it("a drained node, and the nodes of a cluster that restarts, may be down for a while", () => {
     const drained = new Map([node("node1", "Unknown", { unschedulable: true })]);
     expect(empty().run(800, { nodes: drained, cluster: cluster({ servers }) }).begun).toEqual([]);

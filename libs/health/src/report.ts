@@ -58,9 +58,12 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
   const assessed = applications.map((one) =>
     assessApplication({ ...context, previous: before.get(one.name), usualMs, mayDiagnose }, one),
   );
+  const machines = cluster ? machineFindings(context, cluster) : [];
   const alerts = decideAlerts(context, [
-    ...(cluster ? [...machineFindings(context, cluster), ...repositoryFindings(context, cluster.volumes)] : []),
-    ...(cluster ? serverFindings(context, cluster) : []),
+    ...machines,
+    ...(cluster
+      ? [...repositoryFindings(context, cluster.volumes), ...serverFindings(context, cluster, machines)]
+      : []),
     ...releaseFindings(context),
     ...assessed.flatMap(({ findings }) => findings),
     ...applications.flatMap(({ workloads }) => workloads.flatMap((workload) => jobFindings(context, workload))),

@@ -54,6 +54,17 @@ describe("a server", () => {
     ]);
   });
 
+  it.each([
+    ["processes/s3", { restarting: ["store"] }],
+    ["disk/s3", { disk: { folder: "store", fault: "Stalled" } }],
+  ] as const)("has the fault %s of its machine as its cause", (cause, fault) => {
+    const status = { down: [], restarting: [], hasPods: false, ...fault };
+    const s3 = { status, isSilent: false, offsetMs: 0, arePodsReachable: false, brokenPaths: [] };
+    const facts = { ...factsOf({ status: statusOf({}, {}, { raft: undefined }) }), restartedAt: undefined };
+    const world = new World().run(20, { ...facts, evidence: new Map([["s3", s3]]) });
+    expect(world.begun).toEqual([cause, `server/s3<${cause}`]);
+  });
+
   it("costs less among five, and no redundancy without NATS", () => {
     expect(alertsAfter(20, statusOf({}, {}, SILENT, {}, {}), "s3")).toMatchObject([
       { summary: "server s3 is down", reason: "it does not respond to the other servers" },
@@ -90,7 +101,7 @@ describe("an outage", () => {
     [/^the store of s2 is corrupt: .* => ssh root@10.0.0.2 tri doctor/, [alarm("CORRUPT"), {}, {}]],
     [/^the store has reached its quota: .*configmaps in shop/, [alarm("NOSPACE")]],
     [/^the disk of s1 is full/, [{ raft: { diskFull: true } }]],
-    [/store of s2, s3;.* => start or reconnect s2, s3; only if/, [candidate, SILENT, SILENT]],
+    [/store of s2, s3;.* => start or reconnect s2, s3; only if .* loses the writes/, [candidate, SILENT, SILENT]],
     [/store of s2, s3;.* => run `tri doctor` on s3$/, [candidate, SILENT, { raft: undefined }]],
     [/store of s2, and the disk of s3 does not/, [candidate, SILENT, { raft: { diskHangs: true } }]],
     [/the stores of s1, s2, s3 elect no leader/, [candidate, candidate, candidate]],

@@ -2,6 +2,7 @@
 import { type Alert, type Endpoint, internalIpv4 } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import { type ClusterStatus, QUOTA_PERCENT, type ServerStatus } from "@trireme/extensions";
+import { MACHINE_CAUSES, faultOf } from "./evidence.ts";
 import type { ClusterFacts, Context, Finding, ServerSample } from "./facts.ts";
 import { MAINTENANCE_MS } from "./pod.ts";
 import { listed } from "./text.ts";
@@ -31,14 +32,14 @@ const namesOf = (servers: readonly ServerStatus[]): string => servers.map(({ nam
 const votersOf = ({ servers }: ClusterStatus): ServerStatus[] => servers.filter(({ isLearner }) => !isLearner);
 const majorityOf = (voters: readonly ServerStatus[]): number => Math.floor(voters.length / 2) + 1;
 
-/** Returns the findings of the servers and the store. Controllers run, so a majority works. */
-export function serverFindings(context: Context, cluster: ClusterFacts): Finding[] {
+/** Returns the findings of the servers and the store, given those of the `machines`. A majority works. */
+export function serverFindings(context: Context, cluster: ClusterFacts, machines: readonly Finding[]): Finding[] {
   const { status, problem, committedBefore = 0 } = cluster.sample ?? {};
   const voters = status ? votersOf(status) : [];
   const working = voters.filter((server) => storeProblemOf(server, committedBefore) === undefined);
   const cost = status && working.length <= majorityOf(voters) ? "; the next lost server stops the API" : "";
   return [
-    ...cluster.servers.flatMap((endpoint) => serverFinding(context, endpoint, cluster.sample ?? {}, cost)),
+    ...cluster.servers.flatMap((endpoint) => serverFinding(context, endpoint, cluster.sample ?? {}, machines, cost)),
     ...(status ? quotaFinding(context, status) : []),
     ...(problem ? [uncheckedFinding(problem)] : []),
   ];
@@ -49,10 +50,11 @@ function serverFinding(
   { nodes }: Context,
   endpoint: Endpoint,
   { status, committedBefore = 0 }: ServerSample,
+  machines: readonly Finding[],
   cost: string,
 ): Finding[] {
   const {
-    addresses: [address],
+    addresses: [address = ""],
     hostname: name = address,
   } = endpoint;
   const node = [...nodes.values()].find((one) => one.metadata.name === name || internalIpv4(one) === address);
@@ -65,7 +67,7 @@ function serverFinding(
     type: isLost ? "ServerLost" : "ServerDegraded",
     severity: "Warning",
     summary: `server ${name} is ${isLost ? "down" : "degraded"}`,
-    cause: node && `node/${node.metadata.name}`,
+    cause: faultOf(machines, node?.metadata.name ?? name, [...MACHINE_CAUSES, "NodeLost"])?.id,
     // A drained machine is expected to restart.
     delayMs: isSilent && node?.spec?.unschedulable ? MAINTENANCE_MS : DELAY_MS[isLost ? "lost" : "degraded"],
     // A restart of the cluster is no excuse: the others have started, and redundancy is missing.
@@ -153,7 +155,7 @@ export function rejectedWrites(status: ClusterStatus): Outage | undefined {
       type: "StoreCorrupt",
       severity: "Critical",
       summary: `the store of ${server?.name ?? "a server"} is corrupt`,
-      reason: "its data differs from that of the others, so nothing can change; a reboot makes it check its data",
+      reason: "its data differs from that of the others, so nothing can change until its member is replaced",
       fix: server ? doctorOn(server) : "run `tri doctor` on each server",
     };
   }
@@ -188,7 +190,7 @@ export function lostMajority(status: ClusterStatus): Outage | undefined {
     stalled.length > 0 && `the disk of ${namesOf(stalled)} does not complete writes`,
     hasMajority && `the stores of ${namesOf(rest)} elect no leader`,
   ];
-  // A server that responds may return without a loss. A recovery leaves out the writes that only the others have.
+  // A server that responds may return without a loss.
   const present =
     [...stalled, ...silent].find(({ version }) => version !== undefined) ?? (hasMajority ? rest[0] : undefined);
   return {
@@ -199,7 +201,8 @@ export function lostMajority(status: ClusterStatus): Outage | undefined {
     reason: `${causes.filter(Boolean).join(", and ")}; containers keep running, but nothing can change`,
     fix: present
       ? `run \`tri doctor\` on ${present.name}`
-      : `start or reconnect ${namesOf(silent)}; only if they are lost for good, run \`tri server recover\` on ${status.server}`,
+      : `start or reconnect ${namesOf(silent)}; only if they are lost for good, run \`tri server recover\` on ` +
+        `${status.server}, which loses the writes that only they have`,
   };
 }
 
