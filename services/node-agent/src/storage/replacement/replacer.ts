@@ -48,7 +48,7 @@ interface Job {
 const isTransfer = (phase: Replacement["phase"]): boolean => phase === "Sending" || phase === "Preparing";
 const keyOf = (of: Replacement | undefined): string => `${of?.volumes[0]} ${of?.id} ${of?.phase}`;
 
-/** Returns how long a phase is retried after its first failure. Pure. */
+/** Returns how long a phase is retried after the first error of this kind. Pure. */
 export function retryMsOf(phase: Replacement["phase"], error: TriremeError): number {
   // Giving up a switch leaves the volume blocked.
   if (phase === "Switching") return error.code === "NotFound" ? 0 : 600_000;
@@ -133,7 +133,8 @@ export class Replacer {
     const { clock, isSaving, log } = this.options;
     const { id, phase, volumes } = replacement;
     while (volumes.some(isSaving) && !signal.aborted) await sleep(RETRY_MS);
-    let failedAt: number | undefined;
+    // By the kind of error, so that an early Forbidden does not use up the time for a later outage.
+    const failedAt = new Map<string, number>();
     const namespace = members[0]?.spec.claimRef?.namespace ?? "";
     const run = (): ReturnType<Phase["run"]> => {
       signal.throwIfAborted();
@@ -146,12 +147,13 @@ export class Replacer {
         return { ...result, id, phase };
       } catch (thrown) {
         const err = errorFrom(thrown);
-        failedAt ??= clock.monotonic();
-        if (signal.aborted || clock.monotonic() - failedAt >= retryMsOf(phase, err)) {
+        const kind = reasonOf(err) ?? err.code;
+        if (!failedAt.has(kind)) failedAt.set(kind, clock.monotonic());
+        if (signal.aborted || clock.monotonic() - failedAt.get(kind)! >= retryMsOf(phase, err)) {
           log.warn("replacement phase failed", { volume: volumes[0], id, phase, err });
           return { id, phase, hasFailed: true, message: err.message.slice(0, MAX_MESSAGE), reason: reasonOf(err) };
         }
-        await sleep(reasonOf(err) === "HolderUnavailable" ? HOLDER_RETRY_MS : RETRY_MS);
+        await sleep(kind === "HolderUnavailable" ? HOLDER_RETRY_MS : RETRY_MS);
       }
     }
   }
