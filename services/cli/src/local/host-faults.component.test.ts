@@ -2,17 +2,20 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSy
 import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { sleep } from "@trireme/base";
-import { unmountBelow } from "@trireme/machine";
+import { mountPoints, unmountBelow } from "@trireme/machine";
+import { mkdirPrivate } from "@trireme/pki";
 import { replaceFileSync, runProgram } from "@trireme/system";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { planCluster } from "./cluster-plan.ts";
 import { clockEnvironment, setClock } from "./faults/clock.ts";
-import { attachDisk, dropUnsynced, fillDisk, freeDisk, resumeDisk, stallDisk } from "./faults/disk.ts";
-import { corruptFile } from "./host-faults.ts";
+import { attachDisk, fillDisk, freeDisk, resumeDisk, stallDisk } from "./faults/disk.ts";
+import { corruptFile, cutPower } from "./host-faults.ts";
+import { holdFileOf } from "./processes.ts";
 
 const root = mkdtempSync(`${tmpdir()}/trireme-faults-`);
 const shape = { name: "faults", index: 1, servers: 1, nodes: 0, httpsPort: 1, grpcPort: 2 };
-const host = planCluster({ ...shape, diskBytes: 2 ** 26 }, root).hosts[0]!;
+const plan = planCluster({ ...shape, diskBytes: 2 ** 26 }, root);
+const host = plan.hosts[0]!;
 const disk = host.disk!;
 
 beforeAll(() => attachDisk(disk));
@@ -22,10 +25,18 @@ afterAll(async () => {
   rmSync(root, { recursive: true });
 });
 
-it("loses only the files that were not synced", async () => {
+it("mounts a disk once", async () => {
+  await attachDisk(disk);
+  expect(mountPoints().filter((dir) => dir === disk.dir)).toHaveLength(1);
+});
+
+it("a power cut loses only the files that were not synced, and leaves the host off", async () => {
+  mkdirPrivate(`${disk.dir}/run`);
   replaceFileSync(`${disk.dir}/synced`, "kept");
   writeFileSync(`${disk.dir}/cached`, "lost");
-  await dropUnsynced(disk);
+  // Without a namespace, the host has no link and no cgroup.
+  await cutPower(plan, { ...host, netns: "" });
+  expect(existsSync(holdFileOf(host))).toBe(true);
   expect(readFileSync(`${disk.dir}/synced`, "utf8")).toBe("kept");
   expect(existsSync(`${disk.dir}/cached`) && readFileSync(`${disk.dir}/cached`, "utf8")).not.toBe("lost");
 });

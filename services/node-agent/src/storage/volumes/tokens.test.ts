@@ -61,6 +61,18 @@ describe("a pod's token", () => {
     await expect(get()).rejects.toThrow("unavailable");
   });
 
+  it("is requested again if a server whose clock is ahead has issued it", async () => {
+    const issuedAt = [24 * HOUR, 0];
+    const subresource = async () => {
+      const at = issuedAt.shift()!;
+      return { status: { token: `at ${at}`, expirationTimestamp: new Date(at + HOUR).toISOString() } };
+    };
+    const client = { resource: () => ({ subresource }) } as unknown as ApiClient;
+    const source = new ApiTokenSource(client, new ManualClock(0), silentLogger);
+    const get = (): Promise<string> => source.get(pod, { path: "token", expirationSeconds: 3600 });
+    expect([await get(), await get(), await get()]).toEqual([`at ${24 * HOUR}`, "at 0", "at 0"]);
+  });
+
   it("is detected in projected volumes", () => {
     expect(hasTokens(pod)).toBe(true);
     expect(hasTokens({ ...pod, spec: { ...pod.spec, volumes: [{ name: "v", emptyDir: {} }] } })).toBe(false);
