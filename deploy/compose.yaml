@@ -1,4 +1,4 @@
-# Three servers and two nodes as containers on one machine, to try Trireme and for the tests in test/containers. Each server runs
+# Three servers and two nodes as containers on one machine, to try Trireme and for test/containers. Each server runs
 # nats-server, store and control plane; see deploy/images/README.md.
 #
 #   cd deploy

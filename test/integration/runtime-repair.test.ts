@@ -1,5 +1,5 @@
-// Goal: after a power cut, a node runs no damaged layer and keeps no address. Method: a real containerd, whose files the
-// test damages as a power cut does.
+// Goal: after a power cut, a node runs no damaged layer and keeps no address. Method: a real containerd, whose files
+// the test damages as a power cut does.
 import { globSync, mkdirSync, readFileSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { ManualClock } from "@trireme/base";
 import { type Cri, createCri } from "@trireme/cri";

@@ -102,7 +102,7 @@ export class ContentStore {
     await ignoreNotFound(this.call("delete", READ_TIMEOUT_MS, methodsOf(this.leases)("delete"), { id, sync: false }));
   }
 
-  /** Deletes the files of removed blobs and snapshots now. containerd offers this only with the deletion of something. */
+  /** Deletes the files of removed blobs and snapshots now. containerd offers this only as part of a deletion. */
   async collectGarbage(): Promise<void> {
     const id = "collect-garbage";
     await this.createLease(id);

@@ -85,7 +85,7 @@ function alertDelayMs(cause: Service | undefined, services: readonly Service[]):
 /** Pods stay ready on a stalled disk and behind a broken path, and restarting them would not help. */
 function withMachineFault(context: Context, services: readonly Service[], assessed: Assessment): Assessment {
   const fault = explainByMachine(context, services);
-  // A lost node elsewhere is the graver cause.
+  // A lost node elsewhere takes precedence.
   if (fault === undefined || (assessed.service?.lostNode ?? fault.node) !== fault.node) return assessed;
   const { cause, fix, reason, service } = fault;
   const state = assessed.state === "Down" ? "Down" : "Degraded";

@@ -56,7 +56,7 @@ export function explain(context: Context, service: Service, subject: string): Ex
   };
 }
 
-/** Returns the first service, preferably a database, with a pod or a volume on a failing disk or behind a broken path. */
+/** Returns the first service, preferably a database, with a pod or volume on a failing disk or a broken path. */
 export function explainByMachine(context: Context, services: readonly Service[]) {
   const types = ["DiskFailing", "NetworkBroken"];
   const faults = context.clusterAlerts.filter(({ type }) => types.includes(type));

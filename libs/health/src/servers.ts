@@ -1,4 +1,4 @@
-/** The health of the control plane, from what the servers report about their parts. That needs no quorum and no write. */
+/** The health of the control plane, from the status of the servers, which needs no quorum and no write. */
 import { type Alert, type Endpoint, internalIpv4 } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import { type ClusterStatus, QUOTA_PERCENT, type ServerStatus } from "@trireme/extensions";
@@ -70,7 +70,7 @@ function serverFinding(
     cause: faultOf(machines, node?.metadata.name ?? name, [...MACHINE_CAUSES, "NodeLost"])?.id,
     // A drained machine is expected to restart.
     delayMs: isSilent && node?.spec?.unschedulable ? MAINTENANCE_MS : DELAY_MS[isLost ? "lost" : "degraded"],
-    // A restart of the cluster is no excuse: the others have started, and redundancy is missing.
+    // No grace after a restart of the cluster: the others have started, and redundancy is missing.
     hasNoGrace: true,
   };
   if (isLost) {
@@ -122,7 +122,7 @@ function quotaFinding({ raised }: Context, status: ClusterStatus): Finding[] {
   // Rejected writes leave the store just below their limit.
   const isFull = percent >= QUOTA_PERCENT.users - 1;
   const effect = isFull
-    ? "it rejects new objects, and keeps the rest of its quota for what runs"
+    ? "it rejects new objects, and reserves the rest of its quota for running pods"
     : `it has used over ${QUOTA_PERCENT.warning} % of its quota, and rejects new objects at ${QUOTA_PERCENT.users} %`;
   const [severity, summary] = isFull
     ? (["Critical", "the store is full"] as const)
@@ -177,7 +177,10 @@ export function rejectedWrites(status: ClusterStatus): Outage | undefined {
   );
 }
 
-/** Returns the outage if fewer than a majority of the voters work. A busy member may be late, so confirm it otherwise. */
+/**
+ * Returns the outage if fewer than a majority of the voters work. A busy member may be late, so callers confirm it with
+ * a failed read or an unrenewed Lease.
+ */
 export function lostMajority(status: ClusterStatus): Outage | undefined {
   const voters = votersOf(status);
   const silent = voters.filter(({ raft }) => raft === undefined);

@@ -201,7 +201,9 @@ export class Holder {
     return outgoing;
   }
 
-  /** Fails a request once the holder's machine is silent, or after a long time without data. A busy holder is awaited. */
+  /**
+   * Fails a request once the holder's machine is silent, or after a long time without data. A busy holder is awaited.
+   */
   private watch(outgoing: ClientRequest): void {
     const { host = "", port = AGENT_PORT } = this.target;
     const bytes = (): number => (outgoing.socket?.bytesRead ?? 0) + (outgoing.socket?.bytesWritten ?? 0);

@@ -187,7 +187,9 @@ function failure(claim: Claim, { source }: ReplaceRequest, message: string, reas
     UnknownNode: "see `tri get nodes`",
     NoMoveNeeded: "see `tri volume ls`",
     NoKeptData: `if that change had failed, \`tri history pvc/${volume}\` lists earlier ones for \`tri undo ID\``,
-    NodeUnavailable: `start the node and run this command again. If the volume's node is lost, \`tri volume restore ${volume} --node NAME\` discards the writes since its last backup`,
+    NodeUnavailable:
+      "start the node and run this command again. If the volume's node is lost, " +
+      `\`tri volume restore ${volume} --node NAME\` discards the writes since its last backup`,
     NoCommonSnapshot: `see \`tri volume snapshots ${volume}\`, and restore one claim at a time`,
     HolderUnavailable: `start that node and run this command again; \`tri volume snapshots ${volume}\` lists the backups`,
     NoSnapshot: `see \`tri volume snapshots ${volume}\``,

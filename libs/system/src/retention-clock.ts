@@ -27,7 +27,7 @@ export interface RetentionClockOptions {
 
 /**
  * Measures retention periods in running time: the monotonic time of this process and its predecessors. A clock that is
- * ahead cannot be told from a machine that was switched off, so neither shortens a period. See DESIGN.md.
+ * ahead looks the same as a machine that was switched off, so neither shortens a period. See DESIGN.md.
  */
 export class RetentionClock {
   private readonly options: RetentionClockOptions;

@@ -1,6 +1,6 @@
 import { type Node, type Service, internalIpv4, isNodeReady } from "@trireme/api";
 
-/** The result of one health check. A `slow` server has not responded in time either, but has sent data to its clients. */
+/** The result of one health check. A `slow` server has timed out, but has sent data to its clients. */
 export type CheckResult = "ready" | "notReady" | "refused" | "slow" | "timeout";
 
 /** Health state of one server. */

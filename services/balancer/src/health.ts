@@ -7,7 +7,7 @@ import { type CheckResult, type ServerHealth, UNKNOWN_HEALTH, decideHealth } fro
 
 /** Interval between health checks. These are HTTP requests, since a frozen server still accepts TCP connections. */
 const CHECK_INTERVAL_MS = 250;
-/** A pending check reports a timeout each time this interval elapses. It grows while the server's responses are slow. */
+/** A pending check reports a timeout each time this interval elapses. It grows while responses are slow. */
 const CHECK_TIMEOUT_MS = { min: 500, max: 2000 };
 /** A check is started again after this many timeouts, since TCP retransmits ever more rarely during a partition. */
 const ABORT_AFTER_TIMEOUTS = 10;

@@ -19,7 +19,7 @@ const exitWithError = (thrown: unknown): never => {
   process.exit(1);
 };
 
-// Timers were computed from wall-clock times, such as the next run of a CronJob. The supervisor starts the next process.
+// Timers derive from wall-clock times, such as the next run of a CronJob. The supervisor restarts the process.
 onClockStep(systemClock, (stepMs) => {
   log.warn("clock was set, restarting", { stepMs });
   process.kill(process.pid, "SIGTERM");

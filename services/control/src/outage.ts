@@ -1,6 +1,6 @@
 /**
- * Reports why no controller runs: a lost majority, a store that rejects writes, or the controllers themselves. It writes
- * nothing to the store: each server decides for itself, takes the channels from its watch cache, and records its
+ * Reports why no controller runs: a lost majority, a store that rejects writes, or the controllers themselves. It
+ * writes nothing to the store: each server decides for itself, takes the channels from its watch cache, and records its
  * messages in a file.
  */
 import { readFileSync } from "node:fs";

@@ -69,7 +69,7 @@ export async function bootstrap(options: BootstrapOptions): Promise<Bootstrapped
   }
 }
 
-/** Opens the files of a member. Calls `newMember` if there is no log. Throws {@link DamageError} if they are unusable. */
+/** Opens the files of a member. Calls `newMember` if there is no log. Throws {@link DamageError} for unusable files. */
 async function recover(
   options: BootstrapOptions,
   newMember: () => Promise<NewMember>,

@@ -20,7 +20,7 @@ const tcp = (port: number): ProtocolPort => ({ protocol: "tcp", port });
 const udp = (port: number): ProtocolPort => ({ protocol: "udp", port });
 
 const MONITOR = udp(MONITOR_PORT);
-/** Internal server ports: store client and peer ports, NATS client and route ports, the monitor. Pods cannot reach them. */
+/** Internal server ports: store clients and peers, NATS clients and routes, the monitor. Pods cannot reach them. */
 export const PRIVATE_SERVER_PORTS = [...[2379, 2380, 4222, 6222].map(tcp), MONITOR];
 /** Internal node ports: the agent's gRPC API, the overlay tunnels and the monitor. Pods cannot reach them. */
 export const PRIVATE_NODE_PORTS = [tcp(10_251), udp(VXLAN_PORT), udp(WIREGUARD_PORT), MONITOR];

@@ -10,7 +10,7 @@ export const PAUSE_IMAGE = "trireme.local/pause:1";
 /** The CNI library of each runtime on the machine caches its results here. */
 export const CNI_RESULTS = "/var/lib/cni/results";
 
-/** Returns the folder of a node's blobs. containerd creates it with the first one. It syncs a blob, but not the folder. */
+/** Returns the folder of a node's blobs. containerd creates it with the first blob, and never syncs it. */
 export function blobFolderOf({ dir }: Pick<Machine, "dir">): string {
   return `${dir}/containerd/root/io.containerd.content.v1.content/blobs/sha256`;
 }

@@ -19,7 +19,7 @@ export function withStoreErrors(store: StoreClient): StoreClient {
       throw new TriremeError(error.code, `the store is full, and nothing was changed (${error.message})`, {
         cause: thrown,
         reason: "StoreFull",
-        fix: "delete what is not needed; `tri status` shows an administrator what takes the space",
+        fix: "delete unused objects; `tri status` shows an administrator the largest users of the store",
       });
     }
     const message = MESSAGES[error.code];

@@ -65,7 +65,10 @@ function passwordOf({ raw }: RecoveryPublic): string {
   return createHash("sha256").update("trireme cluster repository\0").update(raw).digest("hex");
 }
 
-/** Saves a cluster backup so that the recovery key alone opens it, and prunes expired ones. Returns the time of the oldest one left. */
+/**
+ * Saves a cluster backup so that the recovery key alone opens it, and prunes expired ones. Returns the time of the
+ * oldest one left.
+ */
 export function saveStateFile(
   place: RepositoryPlace,
   key: RecoveryPublic,

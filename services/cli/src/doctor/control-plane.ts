@@ -3,7 +3,7 @@ import { type CheckResult, fail, ok, warn } from "./result.ts";
 
 const CHECK = "control plane";
 
-/** Repeats what the verdict has on servers and store. `own` is the server on which the doctor runs. Pure. */
+/** Returns the verdict's problems of servers and store. `own` is the server on which the doctor runs. Pure. */
 export function checkControlPlane(
   { state, summary, problems }: Verdict,
   own?: { name: string; dir: string },

@@ -87,7 +87,7 @@ export function localDamage(plan: ClusterPlan, host: HostPlan): DamageReport | u
   return describeDamage(damage, { ...server, others: others.map((one) => ({ name: one.name, state: stateOf(one) })) });
 }
 
-/** Whether the store's latest process has recorded a damage. An older record may be of files that were repaired since. */
+/** Whether the store's latest process has recorded damage. The files may have been repaired since an older record. */
 function hasFoundDamage({ dir }: HostPlan): boolean {
   const [started, recorded] = [`${dir}/run/store.pid`, `${dir}/store/${STORE_DAMAGE_FILE}`].map(
     (file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs,
@@ -95,7 +95,7 @@ function hasFoundDamage({ dir }: HostPlan): boolean {
   return recorded !== undefined && started !== undefined && recorded >= started;
 }
 
-/** Throws if the store of one of these hosts is damaged, and waits for a command. */
+/** Throws if the store of one of these hosts is damaged and cannot replace its member without a command. */
 export function requireStores(plan: ClusterPlan, hosts: readonly HostPlan[]): void {
   for (const host of hosts.filter(hasFoundDamage)) {
     const { message = "", fix } = localDamage(plan, host) ?? {};
@@ -103,7 +103,7 @@ export function requireStores(plan: ClusterPlan, hosts: readonly HostPlan[]): vo
   }
 }
 
-/** Waits briefly for the stores of hosts that have just started. Then warns of damage, or throws if it needs a command. */
+/** Waits briefly for stores that have just started. Then warns of damage, or throws if it needs a command. */
 export async function reportStores(plan: ClusterPlan, hosts: readonly HostPlan[]): Promise<void> {
   const servers = hosts.filter(({ dir, isBare }) => isBare !== true && isMember(dir));
   const listening = new RegExp(`:0${PORTS.storePeer.toString(16)} 0+:0000 0A `, "i");

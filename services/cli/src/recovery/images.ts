@@ -31,7 +31,10 @@ export function expiredImages(
   return unlisted.filter(({ at }) => keepDays !== -1 && now - at > keepDays * DAY_MS).map(({ id }) => id);
 }
 
-/** Saves the images that the repository lacks, one at a time through `folder`. Returns the failures. An image that was saved after `oldestState` is kept whatever the clock shows. */
+/**
+ * Saves the images that the repository lacks, one at a time through `folder`. Returns the failures. An image that was
+ * saved after `oldestState` is kept whatever the clock shows.
+ */
 export async function saveImages(
   client: Access["client"],
   repository: Repository,

@@ -55,7 +55,9 @@ export class RuntimeRepair {
     this.snapshots = new SnapshotStore(options.criSocket);
   }
 
-  /** Waits for the runtime. No pod may start before this resolves. Failures are logged, since most pods can still run. */
+  /**
+   * Waits for the runtime. No pod may start before this resolves. Failures are logged, since most pods can still run.
+   */
   async start(): Promise<void> {
     const { clock, cri, log } = this.options;
     const { signal } = this.stopping;

@@ -108,7 +108,9 @@ export class Requests {
     return fromDeleteRangeResult(result, header);
   }
 
-  /** Rejects the transaction without an alarm if it would fill more than `quotaPercent` of the quota, unless that is 0. */
+  /**
+   * Rejects the transaction without an alarm if it would fill more than `quotaPercent` of the quota, unless that is 0.
+   */
   async txn(role: Role, value: rpc.TxnRequest, quotaPercent = 0): Promise<rpc.TxnResponse> {
     const bytes = quotaPercent === 0 ? 0 : bytesOfPuts(value);
     const needed = this.replica.store.liveBytes + this.pendingBytes + bytes;
@@ -174,8 +176,9 @@ export class Requests {
   }
 
   /**
-   * Saves the reserve of a full disk for deletions and updates: an object is deleted through updates of its finalizers,
-   * by controllers that renew their leases. From three members on, the others can continue without this one.
+   * Whether new keys are rejected, to save the reserve of a full disk for deletions and updates: an object is deleted
+   * through updates of its finalizers, by controllers that renew their leases. From three members on, the others can
+   * continue without this one.
    */
   get rejectsNewKeys(): boolean {
     return this.reserve.isDiskFull && this.replica.store.members.size < 3;

@@ -115,6 +115,7 @@ export function checkNotBootstrapped({ clusterId, self }: InitialCluster, runnin
 function lostData(id: bigint): TriremeError {
   return new TriremeError(
     "Conflict",
-    `member ${hex(id)} has already been bootstrapped, but has no log, so it must not use its old ID: remove it and add it again`,
+    `member ${hex(id)} has already been bootstrapped, but has no log, so it must not use its old ID: ` +
+      "remove it and add it again",
   );
 }

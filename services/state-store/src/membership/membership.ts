@@ -141,8 +141,8 @@ export class Membership {
 
   /**
    * Replaces the member of a damaged server with a new learner, and returns that. Throws "not leader" unless this
-   * member is the leader. The learner is added first: the server then has a member at every step, which distinguishes an
-   * interrupted replacement from a removal.
+   * member is the leader. The learner is added first: the server then has a member at every step, which distinguishes
+   * an interrupted replacement from a removal.
    */
   async replace({ name, peerUrl, dryRun }: ReplaceMember): Promise<MembershipResponse> {
     const { cluster, replica } = this.options;
@@ -167,7 +167,8 @@ export class Membership {
 
   /**
    * Makes this member a voter, and the only member at its address: if intact files return during a replacement, its
-   * learner would stay and block all others. Retries until done; returns false if the member stops or is replaced before.
+   * learner would stay and block all others. Retries until done; returns false if the member stops or is replaced
+   * before.
    */
   async settle(): Promise<boolean> {
     const { cluster, replica, electionMs, log } = this.options;

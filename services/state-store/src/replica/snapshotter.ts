@@ -93,7 +93,9 @@ export class Snapshotter {
     this.options.schedule();
   }
 
-  /** Verifies the newest file after a failed transfer, and replaces it if it is damaged: no follower would accept it. */
+  /**
+   * Verifies the newest file after a failed transfer, and replaces it if it is damaged: no follower would accept it.
+   */
   verify(): void {
     const { newest } = this;
     const { clock, dir, log } = this.options;

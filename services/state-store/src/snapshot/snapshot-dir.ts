@@ -29,7 +29,7 @@ export async function loadNewest(
       const meta = await readSnapshotFile(path.join(dir, snapshotName(record)), (frame) => reader.push(frame));
       return { meta, store: reader.finish() };
     } catch (error) {
-      // These errors say nothing about the file.
+      // These errors do not indicate a damaged file.
       if (hasCode(error, ["EACCES", "EPERM", "EMFILE", "ENFILE", "ENOMEM"])) throw error;
       log.error("failed to read snapshot", { index: record.index, term: record.term, err: errorFrom(error) });
     }

@@ -18,7 +18,7 @@ const MAX_ROUNDS = 4;
 /** Responds to the datagrams of servers and other monitors. */
 export class Responder {
   private readonly options: ResponderOptions;
-  /** The pongs for recent queries, by the ids of their pings. Peers must not learn the id of a query. */
+  /** The pongs for recent queries, by the ids of their pings. The id of a query stays secret from peers. */
   private rounds: { readonly query: string; readonly pongs: Map<string, number> }[] = [];
 
   constructor(options: ResponderOptions) {

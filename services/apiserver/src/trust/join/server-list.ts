@@ -23,7 +23,7 @@ const RENEW_MS = 4_000;
 const OVERDUE_MS = RENEW_MS + 500;
 /** Enough for two SYNs. */
 const PROBE_MS = 1500;
-/** A server that accepts connections is marked not ready if its Lease is unchanged for this long: three missed renewals plus some slack. */
+/** A reachable server is marked not ready if its Lease is unchanged for this long: over three missed renewals. */
 const NOT_READY_AFTER_MS = 13_000;
 
 const NAMESPACE = "kube-system";

@@ -30,7 +30,7 @@ export function routesOf(sources: RouteSources, namespace: string, onChange: () 
   const probed = endpoints.filter(
     ({ service }) => isProject || routes.some((one) => one.service === service && one.traffic?.errors),
   );
-  // A request to a machine that this server cannot reach says nothing about the pod.
+  // A request to a machine that this server cannot reach is no evidence about the pod.
   const isReachable = ({ spec }: Pod): boolean => !evidence.get(spec.nodeName ?? "")?.isSilent;
   const pods =
     probed.length === 0 ? [] : caches.pods.list(namespace).filter(mayProbe).filter(isReachable).toSorted(byAge);

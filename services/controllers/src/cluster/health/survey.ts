@@ -109,7 +109,7 @@ export class Survey {
   private recordPings(from: Entry, to: Entry, pongs: number): void {
     if (pongs > 0) to.reachedAt = from.previous!.sentAt.monotonic;
     if (pongs >= PINGS.count) from.broken.delete(to.machine.name);
-    // Lost pings say nothing about the path if either end was too slow for the controller as well.
+    // Lost pings are no evidence about the path if either end was too slow for the controller as well.
     const isConclusive = from.previous!.response && to.previous?.response?.status.hasPods && to.machine.node?.isReady;
     if (!isConclusive || pongs > PINGS.count - LOST_PINGS || from.broken.has(to.machine.name)) return;
     if (this.room-- > 0) from.broken.add(to.machine.name);

@@ -101,7 +101,9 @@ function needsCopy({ metadata, spec, status }: ProjectClone): boolean {
 
 const deletion = (object: ProjectClone): Action => ({ type: "deleteClone", object });
 
-/** A project keeps its last verification. A refusal does not erase an outcome, and one from the future is not the last. */
+/**
+ * A project keeps its last verification. A refusal does not erase an outcome, and one from the future is not the last.
+ */
 function isSuperseded(clone: ProjectClone, siblings: readonly ProjectClone[], now: number): boolean {
   if (isFuture(parseTime(clone.status?.completionTime ?? "") ?? 0, now)) return true;
   const finished = finishedVerifications(siblings);

@@ -132,7 +132,7 @@ function updateStatus(
   return { status: lastSuccessfulTime === undefined ? status : { ...status, lastSuccessfulTime }, events };
 }
 
-/** Returns the status without the times that a wrong clock has left in the future. The schedule continues from `now`. */
+/** Returns the status without times in the future, which a wrong clock leaves. The schedule continues from `now`. */
 function withoutFuture({ metadata, status = {} }: CronJob, now: number): CronJobStatus {
   const { lastSuccessfulTime, ...rest } = status;
   const kept = isFuture(timeOf(lastSuccessfulTime), now) ? rest : status;

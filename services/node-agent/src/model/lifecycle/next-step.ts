@@ -82,8 +82,8 @@ function teardown(facts: PodFacts, grace: number, now: number): Step {
 }
 
 /**
- * Returns the next step for a terminal pod: stop any remaining containers, then release what it holds. Exited containers are
- * kept for their logs unless the pod was evicted.
+ * Returns the next step for a terminal pod: stop any remaining containers, then release its address, mounts and
+ * cgroup. Exited containers are kept for their logs unless the pod was evicted.
  */
 function release(pod: Pod, facts: PodFacts, now: number): Step {
   const kill = killAll(facts, facts.ended?.graceSeconds ?? ownGraceOf(pod), now);

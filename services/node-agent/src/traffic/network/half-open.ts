@@ -19,7 +19,7 @@ const BATCH_MS = 1200;
 /** Bounds the memory of a sweep, and its duration to about two minutes. */
 export const MAX_CONNECTIONS = 50_000;
 const LIST_TIMEOUT_MS = 60_000;
-/** Longer than the 120 s between the retransmissions of a socket that missed the SYN. Rules expire without the agent. */
+/** Longer than the 120 s between retransmissions of a socket that missed the SYN. Rules expire without the agent. */
 const EXPIRY = "150s";
 
 /** Another node. */
@@ -81,8 +81,8 @@ export async function sweepConnections(peers: readonly Peer[]): Promise<number> 
 }
 
 /**
- * After a boot, resets the connections to this node's earlier pods, whose addresses no kernel answers. The rule expires,
- * because conntrack also evicts some working connections, such as those that are half-closed for minutes.
+ * After a boot, resets the connections to this node's earlier pods, whose addresses no kernel answers. The rule
+ * expires, because conntrack also evicts some working connections, such as those that are half-closed for minutes.
  */
 export async function resetEarlierConnections(podCidr: Ipv4Cidr): Promise<void> {
   await apply([`add element ${TABLE} booted { ${podCidr} }`]);

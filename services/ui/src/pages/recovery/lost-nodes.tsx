@@ -31,7 +31,8 @@ export function LostNodes() {
           <Notice key={name}>
             <p>
               {byName.has(name)
-                ? `Node ${name} is not ready, and has ${held}. Start it if you can. If it will not return, recover it, which loses the writes since its last backups.`
+                ? `Node ${name} is not ready, and has ${held}. Start it if you can. ` +
+                  "If it will not return, recover it, which loses the writes since its last backups."
                 : `Node ${name} is removed, but still has ${held}.`}
             </p>
             <Button needs={{ verb: "delete", kind: NODES }} onClick={() => setChosen(name)}>
