@@ -191,7 +191,7 @@ function failure(claim: Claim, { source }: ReplaceRequest, message: string, reas
       "start the node and run this command again. If the volume's node is lost, " +
       `\`tri volume restore ${volume} --node NAME\` discards the writes since its last backup`,
     NoCommonSnapshot: `see \`tri volume snapshots ${volume}\`, and restore one claim at a time`,
-    HolderUnavailable: `start that node and run this command again; \`tri volume snapshots ${volume}\` lists the backups`,
+    HolderUnavailable: `start that node and run this command again; see \`tri volume snapshots ${volume}\``,
     NoSnapshot: `see \`tri volume snapshots ${volume}\``,
     BackupsDisabled: "run `tri backup enable`",
   };

@@ -1,3 +1,6 @@
+import { ManualClock } from "@trireme/base";
+import { RetentionClock } from "@trireme/system";
+import { silentLogger } from "@trireme/telemetry";
 import { expect, it } from "vitest";
 import { expiredSnapshots, isNewestCopy, policyOf } from "./retention.ts";
 
@@ -32,6 +35,12 @@ it("keeps the newest backup at any age, and no old draft", () => {
   expect(kept([all], 5 * DAY)).toEqual([all.slice(0, 2)]);
   expect(kept([all], 500 * DAY)).toEqual([[all[1]]]);
   expect(kept([all], 500 * DAY, -1)).toEqual([all.slice(0, 2)]);
+});
+
+it("deletes and thins nothing after a start with the clock 40 days ahead", () => {
+  const { cutoff } = new RetentionClock({ file: undefined, clock: new ManualClock(41 * DAY), log: silentLogger });
+  const all = [snapshot(DAY), snapshot(DAY + MINUTE), snapshot(DAY + 2 * MINUTE), snapshot(DAY, DAY, ["draft"])];
+  expect(expiredSnapshots([all], policyOf(30, cutoff))).toEqual([[]]);
 });
 
 it("does not thin requested backups, or those of older releases", () => {

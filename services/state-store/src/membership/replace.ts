@@ -37,11 +37,6 @@ interface Replacing {
 
 type Obstacle = Pick<StoreDamage, "state" | "refusal">;
 
-/** Returns the replacements that count toward the limit. Those far in the future are of a wrong clock. Pure. */
-export function recentReplacements(times: readonly number[], now: number): number[] {
-  return times.filter((at) => Math.abs(now - at) < WINDOW_MS);
-}
-
 /**
  * Has the leader replace the member of this server with a new learner, and then sets the files aside. Until the leader
  * has done so it waits, without a time limit, and records why. Throws Gone if the server has no member. A call after a
@@ -57,7 +52,8 @@ export async function replaceSelf(options: Replacing, found: Omit<StoreDamage, "
   let last: Obstacle | undefined;
   let timeoutMs = MIN_TIMEOUT_MS;
   for (let attempt = 0; ; await sleep(backoffDelay(BACKOFF, attempt++))) {
-    const recent = recentReplacements(await readReplacements(hostDir), clock.now());
+    // A time far in the future comes from a wrong clock.
+    const recent = (await readReplacements(hostDir)).filter((at) => Math.abs(clock.now() - at) < WINDOW_MS);
     const started = clock.monotonic();
     // At the limit, a dry run still detects the removal of this server.
     const result = await requestReplacement(options, recent.length >= MAX_REPLACEMENTS, timeoutMs);
