@@ -33,3 +33,11 @@ it.each([
   const client = { resource: () => ({ list: async () => ({ items: [] }), get }), raw } as unknown as ApiClient;
   expect(await readVerdict(client, undefined)).toMatchObject({ summary });
 });
+
+it("shows an application that is down beside a store that rejects writes", async () => {
+  const items = [{ metadata: { name: "blog" }, applications: [{ name: "blog", state: "Down" }] }];
+  const raw = async () => ({ status: 200, body: Buffer.from(JSON.stringify({ server: "s1", servers: FULL })) });
+  const resource = () => ({ list: async () => ({ items }), get: async () => ({ conditions: [{ status: "True" }] }) });
+  const { state, problems } = await readVerdict({ resource, raw } as unknown as ApiClient, undefined);
+  expect([state, ...problems.map(({ id }) => id)]).toEqual(["Down", "cluster/quota", "application/blog"]);
+});

@@ -25,7 +25,11 @@ export async function readVerdict(client: ApiClient, namespace: string | undefin
   const reports = request.then(({ items }) => items);
   const [verdict, status] = await Promise.all([verdictFrom(client, reports), readServers(client)]);
   const rejected = status && rejectedWrites(status);
-  if (rejected) return outageVerdict(rejected);
+  if (rejected) {
+    const outage = outageVerdict(rejected);
+    // A full disk also stops applications, which must not disappear behind the store.
+    return verdict.state === "Down" ? { ...verdict, problems: [...outage.problems, ...verdict.problems] } : outage;
+  }
   // The Lease was read, which takes a majority.
   if (verdict.summary === NO_LEADER) return outageVerdict(NO_CONTROLLERS);
   const lost = status && verdict.state === "Unknown" && lostMajority(status);
