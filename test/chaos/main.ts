@@ -20,7 +20,8 @@ const SETTINGS = { "nodes.eviction-pressure-transition-seconds": "10" };
 /** Grows a cluster from one server, and starts the blog with its backups. */
 async function createCluster(): Promise<Observer> {
   await triOk("up", "--servers", "1", "--nodes", `${NODES.length}`, "--disk-size", "8Gi");
-  const up = await tri(["up", "--servers", `${SERVERS.length}`, "-f", BLOG, "--run-images-ts"], { timeoutMs: 600_000 });
+  process.env["BLOG_PORT"] = `${20_000 + (process.pid % 5000)}`;
+  const up = await tri(["up", "--servers", `${SERVERS.length}`, ...BLOG, "--run-images-ts"], { timeoutMs: 600_000 });
   expectThat(up.code === 0, `tri up: ${up.stdout}${up.stderr}`);
   const metadata = { name: "trireme-settings", namespace: "kube-system" };
   await applyText(JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata, data: SETTINGS }));

@@ -1,12 +1,16 @@
 /** What a user does while the faults occur. */
 import { join } from "node:path";
-import { ROOT, cachedStatus, livePods, tri, triOk } from "../e2e/cluster.ts";
+import { cachedStatus, livePods, tri, triOk } from "../e2e/cluster.ts";
 import type { Machines } from "../e2e/machines.ts";
 import { expectThat } from "../e2e/process.ts";
 import type { Observer } from "./observer.ts";
 import { NODES, type Operation } from "./plan.ts";
 
-export const BLOG = join(ROOT, "deploy/examples/blog/compose.yaml");
+/** The options that select the project. Its port is in the variable BLOG_PORT. */
+export const BLOG = ["deploy/examples/blog/compose.yaml", "test/chaos/compose.override.yaml"].flatMap((file) => [
+  "-f",
+  file,
+]);
 const RELEASE = join(import.meta.dirname, "release");
 /** A command has this long, including the faults and the recovery from them. */
 const COMMAND_MS = 420_000;
@@ -33,7 +37,7 @@ const PREPARE: Readonly<Record<Operation, (context: Context) => Promise<Prepared
     return {
       async run() {
         await command(["image", "push", RELEASE], env);
-        await command(["apply", "-f", BLOG, "-f", join(RELEASE, "compose.override.yaml"), "--no-build"], env);
+        await command(["apply", ...BLOG, "--no-build"], env);
       },
       async verify() {
         // Enough requests to reach both replicas.

@@ -1,3 +1,0 @@
-services:
-  frontend:
-    image: trireme.local/blog-frontend:${RELEASE}
