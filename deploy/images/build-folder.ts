@@ -51,11 +51,11 @@ if (!existsSync(join(cache, "images.tar")) || !existsSync(stamp) || readFileSync
 }
 
 /**
- * Hashes the build inputs: source files, the builder itself, package-lock.json, architecture and Debian release. Debian
- * packages are not included.
+ * Hashes the build inputs: recipes, source files, the builder itself, package-lock.json, architecture and Debian
+ * release. Debian packages are not included.
  */
 function hashInputs(recipes: readonly ImageRecipe[]): string {
-  const hash = createHash("sha256").update(process.arch);
+  const hash = createHash("sha256").update(process.arch).update(JSON.stringify(recipes));
   const sources = [
     ...filesBelow(import.meta.dirname).map((file) => join(import.meta.dirname, file)),
     ...filesBelow(folder).map((file) => join(folder, file)),
