@@ -1,15 +1,16 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { sleep } from "@trireme/base";
-import { mountPoints, unmountBelow } from "@trireme/machine";
+import { STORE_DAMAGE_FILE, sleep } from "@trireme/base";
+import { type ProcessId, mountPoints, processIdOf, unmountBelow, writePidFile } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { replaceFileSync, runProgram } from "@trireme/system";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { planCluster } from "./cluster-plan.ts";
 import { clockEnvironment, setClock } from "./faults/clock.ts";
 import { attachDisk, fillDisk, freeDisk, resumeDisk, stallDisk } from "./faults/disk.ts";
 import { corruptFile, cutPower } from "./host-faults.ts";
+import { requireStores } from "./hosts.ts";
 import { holdFileOf } from "./processes.ts";
 
 const root = mkdtempSync(`${tmpdir()}/trireme-faults-`);
@@ -56,6 +57,27 @@ it("blocks writes while the disk is stalled", async () => {
   await written;
 });
 
+it("fills a stalled disk, which stays stalled", async () => {
+  await stallDisk(disk);
+  await fillDisk(disk);
+  expect(await resumeDisk(disk)).toBe(true);
+  expect(() => writeFileSync(`${disk.dir}/most`, "x")).toThrow("ENOSPC");
+  freeDisk(disk);
+});
+
+it("never hits the file system below a disk that another command unmounts", async () => {
+  const inner = { image: `${root}/inner.img`, bytes: 2 ** 24, dir: `${disk.dir}/inner` };
+  await attachDisk(inner);
+  // The first step of filling a disk is a sync.
+  writeFileSync(`${root}/sync`, `#!/bin/sh\n! mountpoint -q ${inner.dir} || umount --lazy ${inner.dir}`, {
+    mode: 0o755,
+  });
+  vi.stubEnv("PATH", `${root}:${process.env.PATH}`);
+  await fillDisk(inner).finally(() => vi.unstubAllEnvs());
+  expect(existsSync(`${inner.dir}/filler`)).toBe(false);
+  await expect(fillDisk(inner)).rejects.toThrow("no disk is mounted");
+});
+
 it("corrupts only files on a host's own disk", () => {
   const [inside, outside] = [`${disk.dir}/log`, `${root}/outside`];
   for (const file of [inside, outside]) writeFileSync(file, "aaa\0\0\0\0\0\0");
@@ -64,6 +86,20 @@ it("corrupts only files on a host's own disk", () => {
   expect(() => corruptFile({ ...host, disk: undefined }, "log")).toThrow("has no disk of its own");
   expect(corruptFile(host, "log")).toEqual({ file: inside, offset: 1 });
   expect(readFileSync(inside, "utf8")).toBe("a`a\0\0\0\0\0\0");
+});
+
+it("advises a restore only for a damage that the running store has found", () => {
+  const plan = planCluster(shape, `${root}/damaged`);
+  const { dir } = plan.hosts[0]!;
+  for (const folder of ["run", "store"]) mkdirSync(`${dir}/${folder}`, { recursive: true });
+  writeFileSync(`${dir}/host.json`, JSON.stringify({ role: "server", phase: "joined" }));
+  const check = (id: ProcessId) => (): void => {
+    writePidFile(`${dir}/run/store.pid`, id);
+    writeFileSync(`${dir}/store/${STORE_DAMAGE_FILE}`, JSON.stringify({ cause: "wrong byte", state: "NoLeader" }));
+    requireStores(plan, plan.hosts);
+  };
+  expect(check(processIdOf(process.pid)!)).toThrow("wrong byte");
+  expect(check({ pid: process.pid, startTime: "0" })).not.toThrow();
 });
 
 it("shifts the clock of a Node process", async () => {

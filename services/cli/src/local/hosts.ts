@@ -58,9 +58,9 @@ export async function killHost(host: HostPlan): Promise<void> {
 
 /** Starts a killed host as after a reboot: only its files remain. */
 export async function startHost(plan: ClusterPlan, host: HostPlan): Promise<void> {
-  mkdirPrivate(`${host.dir}/run`);
   if (!existsSync(holdFileOf(host)) && hostPid(host, "supervisor") !== undefined) return;
   if (host.disk !== undefined) await resumeDisk(host.disk);
+  mkdirPrivate(`${host.dir}/run`);
   if (isIsolated(host)) await resetNamespace(plan, host);
   clearMarks(host);
   // Processes on a bare host are started manually, as on a machine without systemd.
@@ -87,8 +87,10 @@ export function localDamage(plan: ClusterPlan, host: HostPlan): DamageReport | u
   return describeDamage(damage, { ...server, others: others.map((one) => ({ name: one.name, state: stateOf(one) })) });
 }
 
-/** Whether the store's latest process has recorded damage. The files may have been repaired since an older record. */
-function hasFoundDamage({ dir }: HostPlan): boolean {
+/** Whether the store's running process has recorded damage. The files may have been repaired since an older record. */
+function hasFoundDamage(host: HostPlan): boolean {
+  if (hostPid(host, "store") === undefined) return false;
+  const { dir } = host;
   const [started, recorded] = [`${dir}/run/store.pid`, `${dir}/store/${STORE_DAMAGE_FILE}`].map(
     (file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs,
   );

@@ -90,7 +90,7 @@ export function hostCommand(): Command {
     withCluster(sub).action(async (names: string[], options: Options) => {
       (verb.needsNamespaces ? requireNamespaces : requireControl)(options.cluster);
       const plan = readCluster(options.cluster);
-      const hosts = names.map((host) => hostOf(plan, host));
+      const hosts = [...new Set(names)].map((host) => hostOf(plan, host));
       await Promise.all(hosts.map(async (host) => verb.act(plan, host, options)));
       if (name === "start") await reportStores(plan, hosts);
       const done = (options.from ?? options.loss) === undefined ? verb.done : "drops packets";

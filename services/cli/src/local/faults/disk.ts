@@ -1,5 +1,16 @@
 /** An ext4 file system in an image file, and the faults of a real disk. Needs root. */
-import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from "node:fs";
 import { dirname } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { mountPoints } from "@trireme/machine";
@@ -39,15 +50,24 @@ function isAttached({ dir }: Disk): boolean {
   return mountPoints().includes(dir);
 }
 
-/** Without its own mount, a fault would hit the disk of the machine. */
-function requireAttached(disk: Disk): void {
-  if (!isAttached(disk)) throw new TriremeError("NotFound", `no disk is mounted at ${disk.dir}`, { fix: "tri up" });
+/**
+ * Calls `act` with a path that leads to the disk even if another command unmounts it meanwhile. Through `dir`, the fault
+ * would then hit the file system of the machine.
+ */
+async function onDisk({ dir }: Disk, act: (path: string) => Promise<unknown>): Promise<void> {
+  const handle = openSync(dir, "r");
+  try {
+    if (fstatSync(handle).dev === statSync(dirname(dir)).dev)
+      throw new TriremeError("NotFound", `no disk is mounted at ${dir}`, { fix: "tri up" });
+    await act(`/proc/${process.pid}/fd/${handle}`);
+  } finally {
+    closeSync(handle);
+  }
 }
 
 /** Discards all that is not on the disk yet, and mounts it again. Open files and mounts below it fail from then on. */
 export async function dropUnsynced(disk: Disk): Promise<void> {
-  requireAttached(disk);
-  await runProgram(["perl", "-e", SHUT_DOWN, disk.dir], { name: `shutdown of ${disk.dir}` });
+  await onDisk(disk, (path) => runProgram(["perl", "-e", SHUT_DOWN, path], { name: `shutdown of ${disk.dir}` }));
   await resumeDisk(disk);
   await runProgram(["umount", "--lazy", "--no-canonicalize", disk.dir]);
   await mount(disk);
@@ -55,22 +75,24 @@ export async function dropUnsynced(disk: Disk): Promise<void> {
 
 /** Blocks every write until {@link resumeDisk}. Reads continue. */
 export async function stallDisk(disk: Disk): Promise<void> {
-  requireAttached(disk);
   await resumeDisk(disk);
-  await runProgram(["fsfreeze", "--freeze", disk.dir]);
+  await onDisk(disk, (path) => runProgram(["fsfreeze", "--freeze", path]));
 }
 
-export async function resumeDisk(disk: Disk): Promise<void> {
-  // The exit code is also set for a disk that is not stalled.
-  if (isAttached(disk)) await tryProgram(["fsfreeze", "--unfreeze", disk.dir]);
+/** Returns whether the disk was stalled. */
+export async function resumeDisk(disk: Disk): Promise<boolean> {
+  return isAttached(disk) && (await tryProgram(["fsfreeze", "--unfreeze", disk.dir])).code === 0;
 }
 
 /** Allocates all free blocks until {@link freeDisk}. */
 export async function fillDisk(disk: Disk): Promise<void> {
-  requireAttached(disk);
   // fallocate keeps the blocks that it got before it failed. The sync releases those that were only reserved.
   const script = 'for _ in 1 2; do sync -f "$1"; ! fallocate --length 1TiB "$1/$2" || exit; done; sync -f "$1"';
-  await runProgram(["sh", "-ec", script, "sh", disk.dir, FILLER], { name: `filling ${disk.dir}` });
+  await onDisk(disk, async (path) => {
+    const wasStalled = await resumeDisk(disk);
+    await runProgram(["sh", "-ec", script, "sh", path, FILLER], { name: `filling ${disk.dir}` });
+    if (wasStalled) await stallDisk(disk);
+  });
 }
 
 export function freeDisk({ dir }: Disk): void {
