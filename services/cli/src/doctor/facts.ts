@@ -99,8 +99,8 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
   const ranges = file ?? options.ranges;
   // Other addresses do not matter: systemd-resolved has port 53 on one of them.
   const address = file?.address ?? options.address ?? (await options.defaultAddress());
-  // The checks that write to a stalled disk would block.
-  const isStalled = installation?.status.disk?.fault === "Stalled";
+  // The checks that write to a failing disk would block, or report its fault as another.
+  const isWritable = installation?.status.disk === undefined;
   const has = (program: string): boolean => findProgram(program) !== undefined;
   return {
     ...{ dir, isRoot, obstacle, programs, ranges, installation },
@@ -111,7 +111,7 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     system: readSystem(),
     takenPorts: await takenPorts(dir, requiredPorts(role), address),
     takenIngressPorts: role === "server" ? [] : await takenIngressPorts(dir, address),
-    fsyncMs: isStalled ? undefined : timeSync(dir),
+    fsyncMs: isWritable ? timeSync(dir) : undefined,
     freeBytes: freeBytes(dir),
     routes: has("ip") ? await readRoutes() : undefined,
     fencedPods: isRoot && isRunning ? countFencedPods(dir) : 0,
@@ -123,7 +123,9 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     removed,
     damage,
     network:
-      isRunning && !isStalled && role !== "server" ? await ownNetwork(installation, options.hasOutside) : undefined,
+      isRunning && isWritable && damage === undefined && role !== "server"
+        ? await ownNetwork(installation, options.hasOutside)
+        : undefined,
   };
 }
 
