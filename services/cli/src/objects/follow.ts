@@ -1,5 +1,5 @@
 import type { KubeObject } from "@trireme/api";
-import { type ErrorCode, errorFrom, sleep } from "@trireme/base";
+import { type ErrorCode, errorFrom, reasonOf, sleep } from "@trireme/base";
 import type { ApiClient, ListOptions, ResourceClient } from "@trireme/client";
 import { cliError } from "../errors/problem.ts";
 import { type Target, clientFor, nameOf } from "./resolve.ts";
@@ -17,7 +17,7 @@ export const RETRY_MS = 1000;
 export const MAX_FAILURES = 60;
 
 export function isTransient(thrown: unknown): boolean {
-  return TRANSIENT.has(errorFrom(thrown).code);
+  return TRANSIENT.has(errorFrom(thrown).code) && reasonOf(thrown) !== "StoreFull";
 }
 
 /** Called with the initial objects, except those that the caller has already listed, and then with each change. */
