@@ -32,7 +32,10 @@ async function outageOf(plan: ClusterPlan): Promise<Verdict> {
   }
   const problem =
     running.length > members.length / 2 ? "the API does not respond" : "the majority of the servers is lost";
-  return unknownVerdict(`${problem}; \`tri up\` starts the hosts that are down`);
+  if (running.length === 0 || running.length < members.length)
+    return unknownVerdict(`${problem}; \`tri up\` starts the hosts that are down`);
+  const names = members.map(({ name }) => name).join(", ");
+  return unknownVerdict(`${problem} on ${names}; \`${doctorOn(plan, members[0]!)}\` checks the disk and the processes`);
 }
 
 function fixOf(plan: ClusterPlan, problem: Problem): string | undefined {
@@ -45,7 +48,10 @@ function fixOf(plan: ClusterPlan, problem: Problem): string | undefined {
       : [];
   const stopped = affected.filter((one) => !isRunning(one)).map(({ name }) => name);
   if (stopped.length > 0) return `tri host start ${stopped.join(" ")} --cluster ${plan.name}`;
-  if (host === undefined) return undefined;
+  return host && doctorOn(plan, host);
+}
+
+function doctorOn(plan: ClusterPlan, host: HostPlan): string {
   return !isIsolated(host)
     ? `tri doctor --data-dir ${host.dir}`
     : `tri host exec ${host.name} --cluster ${plan.name} -- tri doctor`;
