@@ -41,6 +41,14 @@ describe("the observer", () => {
     expect(judge(HEALTHY, [fault("one-way partition", "node1")])).toContain("redundancy is lost for a minute");
   });
 
+  it("accepts Healthy as soon as the visitors are served again", () => {
+    const timeline = emptyTimeline(0);
+    for (let from = 0; from < 80_000; from += 1000)
+      timeline.visits.push({ from, to: from + 10, error: from < 70_000 ? "502" : undefined });
+    timeline.verdicts.push({ from: 70_000, to: 70_500, ...HEALTHY });
+    expect(judgeVerdicts(timeline)).toEqual([]);
+  });
+
   it("rejects a verdict that names the wrong machine", () => {
     expect(judge(blaming("node2"), stall)).toEqual([
       "the verdict omits the stalled disk of node1",

@@ -36,7 +36,8 @@ function* wrongClaims({ faults, visits, verdicts }: Timeline, verdict: Span & Ve
     for (const { fault } of unnamed) yield `the verdict omits the ${describeFault(fault)}`;
   if (verdict.state === "Healthy" && lasting.length > 0) yield "redundancy is lost for a minute";
   const isBooting = faults.some(({ to }) => to < verdict.to && verdict.from < to + BOOT_MS);
-  if (verdict.state === "Healthy" && !isBooting && failsThroughout(visits, minute)) yield "visitors fail for a minute";
+  if (verdict.state === "Healthy" && !isBooting && failsThroughout(visits, minute.from, verdict.to + SLICE_MS))
+    yield "visitors fail for a minute";
 
   const said = verdicts.filter(isInMinute);
   const serves = visits.filter(isInMinute).every(({ error }) => error === undefined);
@@ -56,7 +57,8 @@ function isCostly(fault: Fault, all: readonly Fault[]): boolean {
   return isPeerWell && NODES.includes(fault.host) === NODES.includes(fault.peer);
 }
 
-function failsThroughout(visits: readonly Attempt[], { from, to }: Span): boolean {
+/** The time ends after the verdict, which may be the first after a recovery. */
+function failsThroughout(visits: readonly Attempt[], from: number, to: number): boolean {
   for (let end = to; end > from; end -= SLICE_MS) {
     if (!visits.some((visit) => visit.error !== undefined && visit.from > end - SLICE_MS && visit.from <= end))
       return false;
