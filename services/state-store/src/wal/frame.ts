@@ -97,7 +97,7 @@ export function readFrame(buffer: Buffer, at: number, crc: number | undefined): 
     return buffer.readUInt32LE(at) === 0 ? { kind: "end" } : { kind: "bad", reason: "frame without length" };
   }
   const end = at + frameBytes(length);
-  if (at + FRAME_HEADER_BYTES + length > buffer.length) return { kind: "bad", reason: "truncated frame" };
+  if (end > buffer.length) return { kind: "bad", reason: "truncated frame" };
   const stored = buffer.readUInt32LE(at);
   if (crc !== undefined && crc32(buffer.subarray(at + 4, at + FRAME_HEADER_BYTES + length), crc) !== stored) {
     return { kind: "bad", reason: "CRC mismatch" };
