@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -188,6 +188,15 @@ describe("Wal", () => {
     damage((bytes) => bytes.fill(0xee, end + 1024, end + 2048));
     expect((await readLog(dir)).tornBytes).toBe(2048);
     expect((await readLog(dir)).tornBytes).toBe(0);
+  });
+
+  it("reports a segment that ends within its last frame or the padding as damaged", async () => {
+    await filled(3);
+    const { end } = await readLog(dir);
+    for (let size = end; size > end - 16; size--) {
+      truncateSync(path.join(dir, segments()[0]!), size);
+      await expect(openWal()).rejects.toThrow(`it is truncated at byte ${size}`);
+    }
   });
 
   it("does not start with a flipped bit anywhere", async () => {
