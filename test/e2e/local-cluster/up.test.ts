@@ -7,6 +7,9 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { type Any, CLUSTER, HELLO, ensureCluster, getJson, settledStatus, status, triOk } from "../cluster.ts";
 import { fetchText } from "../http.ts";
 
+const objectsIn = async (namespace: string): Promise<Any[]> =>
+  (await getJson("deployments,services,configmaps,pods", "-n", namespace)).items;
+
 describe("tri up -f hello.yaml", () => {
   let output = "";
   beforeAll(async () => {
@@ -23,10 +26,13 @@ describe("tri up -f hello.yaml", () => {
   it("changes nothing when run again", async () => {
     const before = await status();
     const objects = async (): Promise<string[]> =>
-      (await getJson("deployments,services,configmaps,pods", "-A")).items.map(
-        (item: { metadata: { uid: string; generation?: number } }) =>
-          `${item.metadata.uid} ${item.metadata.generation}`,
-      );
+      // The namespaces of earlier files may still be terminating.
+      (await Promise.all(["default", "kube-system"].map(objectsIn)))
+        .flat()
+        .map(
+          (item: { metadata: { uid: string; generation?: number } }) =>
+            `${item.metadata.uid} ${item.metadata.generation}`,
+        );
     const objectsBefore = await objects();
     await triOk("up", "-f", HELLO);
     const after = await status();
