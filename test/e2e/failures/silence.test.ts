@@ -92,6 +92,11 @@ it("resets the connections to a pod when its machine reboots at once", async () 
   await triOk("host", "kill", victim.name);
   await triOk("host", "start", victim.name);
   await expect.poll(() => new Set(states), { timeout: 60_000 }).toEqual(new Set(["ECONNRESET"]));
+  // The servers had connections to the agent, too.
+  await applyText(pod("later", victim.name));
+  await kubectl("wait", "pod", "later", "-n", NS, "--for=condition=Ready", "--timeout=120s");
+  for (const { endpoints } of cluster.servers)
+    await kubectl("exec", "later", "-n", NS, `--server=https://${endpoints.https}`, "--", "true");
 });
 
 it("resets them when its machine dies, and not when its agent freezes", async () => {

@@ -22,6 +22,8 @@ const CHANNEL = {
   "grpc.keepalive_time_ms": 10_000,
   // Expires during a stall of this process too, and ends all logs and exec sessions of the node.
   "grpc.keepalive_timeout_ms": 20_000,
+  // Shorter than a reboot. A node that loses power sends no reset, so the next call on an old connection would fail.
+  "grpc.client_idle_timeout_ms": 2000,
 };
 
 /** Maximum number of cached agent connections (one per node). The oldest is closed when the limit is exceeded. */
