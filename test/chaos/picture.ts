@@ -6,6 +6,8 @@ const [WIDTH, LEFT, RIGHT, TOP, ROW] = [960, 90, 20, 44, 26];
 const ROWS = ["commands", ...HOSTS, "visitors", "API writes", "verdict"];
 const COLOURS = { good: "#8fd19e", bad: "#f1959b", partial: "#ffd56b", unknown: "#c9ced6", command: "#a9cbf5" };
 const STATES: Readonly<Record<string, string>> = { Healthy: COLOURS.good, Down: COLOURS.bad, Unknown: COLOURS.unknown };
+const LEGEND =
+  "Writes: green is acknowledged, red has failed. Verdict: red is Down, grey is Unknown, yellow is in between.";
 /** The average width of a character, in pixels. */
 const CHARACTER = 6.5;
 
@@ -39,8 +41,9 @@ export function drawTimeline(title: string, timeline: Timeline): string {
     ].join("");
   });
   return [
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${bottom + 24}" font-family="sans-serif" font-size="12">`,
+    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${bottom + 44}" font-family="sans-serif" font-size="12">`,
     `<rect width="100%" height="100%" fill="#fff"/><text x="8" y="24" font-size="14">${escape(title)}</text>`,
+    `<text x="8" y="${bottom + 34}" fill="#57606a">${LEGEND}</text>`,
     ...ticks,
     ...ROWS.map((row) => `<text x="8" y="${y(row) + 17}">${row}</text>`),
     ...drawn,
@@ -59,7 +62,7 @@ function barsOf({ commands, faults, visits, apiWrites, verdicts }: Timeline): Ba
       return { ...span, row: "commands", colour, label: text, detail: error };
     }),
     ...faults.flatMap(({ fault, from, to }) =>
-      hostsOf(fault).map((row) => {
+      (fault.kind === "blackout" ? HOSTS : [fault.host]).map((row) => {
         const label = hostsOf(fault).length === 2 ? describeFault(fault) : fault.kind;
         return { row, from, to: isDamage(fault.kind) ? from + 500 : to, colour: COLOURS.partial, label };
       }),
