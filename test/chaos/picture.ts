@@ -26,7 +26,7 @@ export function drawTimeline(title: string, timeline: Timeline): string {
     Math.round(LEFT + ((at - timeline.start) / 1000 / seconds) * (WIDTH - LEFT - RIGHT));
   const y = (row: string): number => TOP + ROWS.indexOf(row) * ROW;
   const bottom = TOP + ROWS.length * ROW;
-  const step = seconds > 240 ? 60 : 10;
+  const step = 10 * Math.ceil(seconds / 150);
   const ticks = Array.from({ length: Math.floor(seconds / step) + 1 }, (_, i) => {
     const at = x(timeline.start + i * step * 1000);
     return `<path d="M${at} ${TOP}V${bottom}" stroke="#e3e6ea"/><text x="${at}" y="${bottom + 14}" text-anchor="middle">${i * step} s</text>`;
