@@ -26,6 +26,8 @@ const RECOVERY_MS = 8000;
 
 /** Time after the run for the recovery from a lost majority. */
 const LOST_MAJORITY_MS = 10_000;
+/** How long followers may take to apply an entry that is committed at the end of the run. */
+const IN_FLIGHT_MS = 200;
 
 const WATCHERS = 3;
 
@@ -106,7 +108,7 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
   });
   world.runUntil(RUN_MS - 2000);
   clients.stopped = true;
-  world.runUntil(RUN_MS);
+  runToEnd(world, machines, oracle);
   if (world.violation === undefined) {
     world.runAs(undefined, () => {
       checkEnd(machines, oracle, clients, { watchers, expectedRevision });
@@ -119,6 +121,14 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
   countMessages(coverage, world.network);
   const { violation, traceHash, steps } = world;
   return { seed, violation, coverage, traceHash, steps, undecided: clients.undecided };
+}
+
+/** Runs to the end, and briefly beyond if an entry that the store has written by itself is still in flight. */
+function runToEnd(world: World, machines: readonly Machine[], oracle: Oracle): void {
+  const isBehind = ({ app, isVoter }: Machine): boolean =>
+    isVoter && app!.replica.store.appliedIndex < oracle.lastIndex;
+  world.runUntil(RUN_MS);
+  if (machines.some(isBehind)) world.runUntil(RUN_MS + IN_FLIGHT_MS);
 }
 
 function createNetwork(world: World, baseDelayMs: number): SimNetwork {
