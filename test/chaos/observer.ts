@@ -1,4 +1,4 @@
-/** Uses the blog and the API as their clients do, and reads the verdict. It imports nothing of the product. */
+/** Uses the blog and the API as their clients do, and reads the verdict. It shares no code with libs/health. */
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { apiRequest } from "../e2e/api-request.ts";
