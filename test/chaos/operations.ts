@@ -32,11 +32,15 @@ interface Context {
 }
 
 const PREPARE: Readonly<Record<Operation, (context: Context) => Promise<Prepared> | Prepared>> = {
-  release({ seed, observer }) {
+  async release({ seed, observer }) {
     const env = { RELEASE: `r${seed}` };
+    const push = (): Promise<void> => command(["image", "push", RELEASE], env);
+    // The faults of an even seed meet layers that were just unpacked, and those of an odd seed meet the transfer.
+    const isPushed = seed % 2 === 0;
+    if (isPushed) await push();
     return {
       async run() {
-        await command(["image", "push", RELEASE], env);
+        if (!isPushed) await push();
         await command(["apply", ...BLOG, "--no-build"], env);
       },
       async verify() {
