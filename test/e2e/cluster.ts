@@ -55,6 +55,17 @@ export async function triOk(...args: string[]): Promise<string> {
   return done.stdout;
 }
 
+/** Returns a `tri` for a cluster that one test file has to itself. It resolves to the output, and throws on a failure. */
+export function ownCluster(suffix: string, env: Record<string, string> = {}) {
+  const cluster = ["--cluster", `${CLUSTER.slice(0, 14)}-${suffix}`];
+  return async (args: string, input = ""): Promise<string> => {
+    const options = { cwd: ROOT, timeoutMs: 240_000, input, env };
+    const { code, stdout, stderr } = await run(join(ROOT, "tri"), [...args.split(" "), ...cluster], options);
+    if (code !== 0) throw new Error(`tri ${args}: ${stdout}${stderr}`);
+    return stdout;
+  };
+}
+
 export async function status(): Promise<ClusterStatus> {
   return JSON.parse(await triOk("status", "-o", "json")) as ClusterStatus;
 }

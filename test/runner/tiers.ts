@@ -23,6 +23,7 @@ const files = (suite: string, ...names: string[]): Command => [
 const CAMPAIGNS = files(
   "e2e",
   "failures/fencing",
+  "failures/full-store",
   "failures/silence",
   "failures/wrong-clock",
   "observability/faults",

@@ -2,14 +2,12 @@
  * Goal: a wrong clock deletes nothing, and schedules resume once it is corrected. Method: a cluster of one host, which
  * boots with its clock 40 days ahead, and whose clock is then stepped back.
  */
-import { join } from "node:path";
 import { pollUntil } from "@trireme/base";
 import { BUSYBOX_IMAGE } from "@trireme/extensions";
 import { afterAll, expect, it } from "vitest";
-import { type Any, CLUSTER, ROOT } from "../cluster.ts";
-import { run } from "../process.ts";
+import { type Any, ownCluster } from "../cluster.ts";
 
-const NAME = `${CLUSTER.slice(0, 14)}-time`;
+const tri = ownCluster("time");
 const DAY_MS = 86_400_000;
 const POD = `restartPolicy: Never, containers: [{name: c, image: '${BUSYBOX_IMAGE}', command: ['true']}]`;
 const MANIFEST = `
@@ -24,13 +22,6 @@ const MANIFEST = `
 {apiVersion: batch/v1, kind: CronJob, metadata: {name: tick},
   spec: {schedule: "* * * * *", jobTemplate: {spec: {template: {spec: {${POD}}}}}}}
 `;
-
-async function tri(args: string, input = ""): Promise<string> {
-  const options = { cwd: ROOT, timeoutMs: 240_000, input };
-  const { code, stdout, stderr } = await run(join(ROOT, "tri"), [...args.split(" "), "--cluster", NAME], options);
-  if (code !== 0) throw new Error(`tri ${args}: ${stdout}${stderr}`);
-  return stdout;
-}
 
 const get = async (what: string): Promise<Any> => JSON.parse(await tri(`get ${what} -o json`));
 
