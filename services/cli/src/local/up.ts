@@ -42,6 +42,8 @@ export async function up(options: UpOptions, progress: Progress): Promise<Cluste
   if ((found ?? options).driver === "loopback") return upOnLoopback(options, progress);
   const isOnline = !isOffline(options, process.env.TRIREME_OFFLINE, found);
   await installPrograms(isOnline ? [...CLUSTER_PROGRAMS, "slirp4netns"] : CLUSTER_PROGRAMS, progress);
+  // Debian's essential packages have the other programs that such disks need.
+  if ((found?.diskBytes ?? options.diskSize) !== undefined) await installPrograms(["mkfs.ext4"], progress);
   requirePrograms(undefined);
   if (isOnline) requireUplink();
   ensureBuilt("images");
