@@ -15,7 +15,7 @@ import {
   isNodeReady,
   jsonEqual,
 } from "@trireme/api";
-import { ignoring } from "@trireme/base";
+import { ignoring, untilNextPeriod } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Change, Informer } from "@trireme/controller";
 import { SETTINGS_CONFIGMAP, isSettingsConfigMap, copyMarkOf } from "@trireme/extensions";
@@ -150,7 +150,9 @@ export class HealthController implements ReconcilerSpec {
       // The watch event of a conflicting write requeues the namespace.
       await ignoring(["AlreadyExists", "Conflict", "NotFound"], this.write(withKind(HEALTHREPORTS, report)));
     }
-    const delayMs = Math.min(wakeAt - facts.now, recheckMs(facts));
+    const periodMs = recheckMs(facts);
+    // The sample wakes each server's processes, which costs least while their other periodic work runs.
+    const delayMs = Math.min(wakeAt - facts.now, sample ? untilNextPeriod(this.context.clock, periodMs) : periodMs);
     return delayMs === Infinity ? undefined : { requeueAfterMs: Math.min(delayMs, 3_600_000) };
   }
 
