@@ -1,5 +1,7 @@
 import {
+  PROJECTBACKUPS,
   PROJECTCLONES,
+  PROJECTRESTORES,
   PROJECTS,
   type Pod,
   type Project,
@@ -69,12 +71,14 @@ export function projectAuthor(authorizer: Authorizer): AdmissionPlugin {
   };
 }
 
-/** Components trust the status of a Project or a ProjectClone, so no permission within its namespace suffices to write it. */
+const TRUSTED_STATUS = [PROJECTS, PROJECTBACKUPS, PROJECTCLONES, PROJECTRESTORES];
+
+/** Components trust the status of these kinds, so no permission within its namespace suffices to write it. */
 export function projectStatus(authorizer: Authorizer): AdmissionPlugin {
   return {
     name: "ProjectStatus",
     appliesTo: ({ resource, subresource }) =>
-      (isProject(resource) || groupResource(resource) === groupResource(PROJECTCLONES)) && subresource === "status",
+      subresource === "status" && TRUSTED_STATUS.some((one) => groupResource(one) === groupResource(resource)),
     validate({ object, resource, subresource, user }) {
       const everywhere = { verb: "update", group: resource.group, resource: resource.resource, subresource };
       if (authorizer.authorize(user, everywhere).allowed) return [];

@@ -112,7 +112,7 @@ const VIEW: readonly PolicyRule[] = [
     READ_VERBS,
     "trireme.dev",
     "healthreports",
-    ...withStatus("notificationchannels", "projectclones", "projects"),
+    ...withStatus("notificationchannels", "projectbackups", "projectclones", "projectrestores", "projects"),
   ),
 ];
 
@@ -156,7 +156,7 @@ const EDIT: readonly PolicyRule[] = [
   ruleFor(WRITE, "trireme.dev", "notificationchannels"),
   ruleFor(READ_WRITE, "coordination.k8s.io", "leases"),
   ruleFor(WRITE, "trireme.dev", "projects"),
-  ruleFor(WRITE, "trireme.dev", "projectclones"),
+  ruleFor(WRITE, "trireme.dev", "projectbackups", "projectclones", "projectrestores"),
   ruleFor("create delete list", IMAGES_RESOURCE.group, IMAGES_RESOURCE.resource),
 ];
 

@@ -5,6 +5,8 @@ import { apiVersionOf } from "../../schema/resource.ts";
 import type { Problems } from "../../values/field-error.ts";
 import { valueAt } from "../../values/json-path.ts";
 import { dnsSubdomainProblems } from "../../values/names.ts";
+import { BACKUP_BEHAVIOR } from "./backup-behavior.ts";
+import { RESTORE_BEHAVIOR } from "./restore-behavior.ts";
 import { CLONE_BEHAVIOR } from "./clone-behavior.ts";
 import { CHANNEL_BEHAVIOR } from "./notification-behavior.ts";
 import { MEMBER_KINDS, PROJECTS } from "./resources.ts";
@@ -93,5 +95,7 @@ export const TRIREME_BEHAVIORS = [
   HEALTH_BEHAVIOR,
   CHANNEL_BEHAVIOR,
   behavior(PROJECTS, { defaults: defaultProject, validate: validateProject, printer: projectPrinter }),
+  BACKUP_BEHAVIOR,
   CLONE_BEHAVIOR,
+  RESTORE_BEHAVIOR,
 ];

@@ -4,9 +4,11 @@ import { HORIZONTALPODAUTOSCALERS } from "../autoscaling/resources.ts";
 import { CRONJOBS, JOBS } from "../batch/resources.ts";
 import { CONFIGMAPS, PERSISTENTVOLUMECLAIMS, SECRETS, SERVICES } from "../core/resources.ts";
 import { INGRESSES, NETWORKPOLICIES } from "../networking/resources.ts";
+import { ProjectBackup } from "./backup.ts";
 import { ProjectClone } from "./clone.ts";
 import { HealthReport } from "./health.ts";
 import { NotificationChannel } from "./notification.ts";
+import { ProjectRestore } from "./restore.ts";
 import { Project } from "./schema.ts";
 
 export const PROJECTS = define<Project>(Project, "projects", { status: true });
@@ -14,6 +16,8 @@ export const HEALTHREPORTS = define<HealthReport>(HealthReport, "healthreports",
 export const NOTIFICATIONCHANNELS = define<NotificationChannel>(NotificationChannel, "notificationchannels", {
   status: true,
 });
+export const PROJECTBACKUPS = define<ProjectBackup>(ProjectBackup, "projectbackups", { status: true });
+export const PROJECTRESTORES = define<ProjectRestore>(ProjectRestore, "projectrestores", { status: true });
 export const PROJECTCLONES = define<ProjectClone>(ProjectClone, "projectclones", { status: true });
 
 /** The kinds that a project consists of, in the order of deletion. */
@@ -32,4 +36,11 @@ export const MEMBER_KINDS = [
   PERSISTENTVOLUMECLAIMS,
 ];
 
-export const TRIREME_RESOURCES: readonly Resource[] = [HEALTHREPORTS, NOTIFICATIONCHANNELS, PROJECTCLONES, PROJECTS];
+export const TRIREME_RESOURCES: readonly Resource[] = [
+  HEALTHREPORTS,
+  NOTIFICATIONCHANNELS,
+  PROJECTBACKUPS,
+  PROJECTCLONES,
+  PROJECTRESTORES,
+  PROJECTS,
+];

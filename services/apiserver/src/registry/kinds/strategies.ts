@@ -60,6 +60,8 @@ export const STRATEGIES: ReadonlyMap<string, Strategy> = new Map(
     "leases.coordination.k8s.io": leases,
     "notificationchannels.trireme.dev": { statusResets: "metadata" },
     "prioritylevelconfigurations.flowcontrol.apiserver.k8s.io": { hasGeneration: true, statusResets: "metadata" },
+    "projectbackups.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
+    "projectrestores.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
     "projectclones.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
     "projects.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
     "resourceslices.resource.k8s.io": { hasGeneration: true, fields: fieldsAt("spec.nodeName", "spec.driver") },

@@ -1,0 +1,26 @@
+/** Restores of projects. `kubectl explain projectrestore` describes the fields. */
+import { type Infer, list, packageOf, ref, str } from "../../schema/message.ts";
+import { Condition, ObjectMeta } from "../../schema/meta.ts";
+
+const trireme = packageOf("dev.trireme.v1", "trireme.dev", "v1");
+
+export const ProjectRestoreSpec = trireme("ProjectRestoreSpec", {
+  backup: str(1),
+  volumes: list(2, "string"),
+});
+export interface ProjectRestoreSpec extends Infer<typeof ProjectRestoreSpec> {}
+
+export const ProjectRestoreStatus = trireme("ProjectRestoreStatus", {
+  phase: str(1).oneOf("Running", "Succeeded", "Failed"),
+  reason: str(2),
+  message: str(3),
+  conditions: list(4, Condition).by("type"),
+});
+export interface ProjectRestoreStatus extends Infer<typeof ProjectRestoreStatus> {}
+
+export const ProjectRestore = trireme.kind("ProjectRestore", {
+  metadata: ref(1, ObjectMeta).always(),
+  spec: ref(2, ProjectRestoreSpec).always(),
+  status: ref(3, ProjectRestoreStatus),
+});
+export interface ProjectRestore extends Infer<typeof ProjectRestore> {}
