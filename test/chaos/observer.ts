@@ -22,7 +22,7 @@ export class Observer {
   /** The acknowledged writes: titles of articles, names of ConfigMaps, and the content of each upload's path. */
   private readonly articles = new Map<string, Span>();
   private readonly configMaps = new Map<string, Span>();
-  private readonly uploads = new Map<string, Buffer>();
+  private readonly uploads = new Map<string, Span & { readonly picture: Buffer }>();
   private readonly site: string;
   private readonly writer = setInterval(() => this.write(), WRITE_INTERVAL_MS);
   private count = 0;
@@ -41,9 +41,9 @@ export class Observer {
   private write(): void {
     const name = `w${this.count++}`;
     void record(this.timeline.visits, this.articles, name, async () => {
-      const picture = randomBytes(2048);
+      const [picture, from] = [randomBytes(2048), performance.now()];
       const { url } = JSON.parse(String(await this.send("api/uploads", picture, WRITE_TIMEOUT_MS))) as { url: string };
-      this.uploads.set(url.slice(1), picture);
+      this.uploads.set(url, { from, to: performance.now(), picture });
       await this.send("api/articles", JSON.stringify({ title: name, author: "Ada", body: url }), WRITE_TIMEOUT_MS);
     });
     void record(this.timeline.apiWrites, this.configMaps, name, async () => {
@@ -98,17 +98,23 @@ export class Observer {
   }
 
   /**
-   * Returns a line for each kind of write that has lost some. Articles in `discarded` may be lost, and are not expected
-   * later either. Reading all uploads takes long, so `uploads` limits them to the newest.
+   * Returns a line for each kind of write that has lost some. Articles and uploads in `discarded` may be lost, and are
+   * not expected later either. Reading all uploads takes long, so `uploads` limits them to the newest.
    */
   async findLosses(discarded: Span | undefined, uploads: number): Promise<string[]> {
     const [articles, configMaps] = [new Map(this.articles), new Map(this.configMaps)];
-    const titles = await this.storedTitles();
-    const losses = { articles: lostWrites(articles, titles, discarded), uploads: [] as string[] };
-    for (const title of articles.keys()) if (!titles.has(title)) this.articles.delete(title);
-    for (const [path, content] of [...this.uploads].slice(-uploads)) {
-      if (!(await this.get(path).catch(() => undefined))?.equals(content)) losses.uploads.push(path);
-    }
+    const recent = new Map([...this.uploads].slice(-uploads));
+    const stored = await this.storedArticles();
+    const missing = new Set<string>();
+    for (const [url, { picture }] of recent)
+      if (!(await this.get(url.slice(1)).catch(() => undefined))?.equals(picture)) missing.add(url);
+    const losses = {
+      articles: lostWrites(articles, new Set(stored.keys()), discarded),
+      uploads: lostWrites(recent, new Set(recent.keys()).difference(missing), discarded),
+      "uploads of stored articles": [...stored.values()].filter((url) => missing.has(url)),
+    };
+    for (const title of articles.keys()) if (!stored.has(title)) this.articles.delete(title);
+    for (const url of missing) this.uploads.delete(url);
     const lines = Object.entries(losses);
     const { server: _, ...identity } = await adminCredentials();
     for (const { name, endpoints } of (await cachedStatus()).servers) {
@@ -122,12 +128,13 @@ export class Observer {
     );
   }
 
-  private async storedTitles(): Promise<Set<string>> {
-    const titles = new Set<string>();
+  /** Returns the path of each article's upload, by its title. */
+  private async storedArticles(): Promise<Map<string, string>> {
+    const stored = new Map<string, string>();
     for (let query = ""; ;) {
       const { articles, more } = JSON.parse(String(await this.get(`api/articles${query}`))) as Any;
-      for (const { title } of articles) titles.add(title);
-      if (!more) return titles;
+      for (const { title, body } of articles) stored.set(title, body);
+      if (!more) return stored;
       query = `?before=${articles.at(-1).id}`;
     }
   }

@@ -52,11 +52,11 @@ const PREPARE: Readonly<Record<Operation, (context: Context) => Promise<Prepared
       },
     };
   },
-  backup: ({ seed }) => ({ run: () => command(["volume", "backup", serviceOf(seed), "-n", "blog"]) }),
+  backup: () => ({ run: () => command(["backup", "now", "blog"]) }),
   async restore() {
     const restoresFrom = performance.now();
-    await triOk("volume", "backup", "postgres", "-n", "blog");
-    return { restoresFrom, run: () => command(["volume", "restore", "postgres", "--yes", "-n", "blog"]) };
+    await triOk("backup", "now", "blog");
+    return { restoresFrom, run: () => command(["backup", "restore", "--yes", "-n", "blog"]) };
   },
   async move({ seed }) {
     const service = serviceOf(seed);

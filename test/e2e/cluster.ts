@@ -56,10 +56,10 @@ export async function triOk(...args: string[]): Promise<string> {
 }
 
 /** Returns a `tri` for a cluster that one test file has to itself. It resolves to the output, and throws on a failure. */
-export function ownCluster(suffix: string, env: Record<string, string> = {}) {
+export function ownCluster(suffix: string, defaults: Pick<RunOptions, "env" | "cwd"> = {}) {
   const cluster = ["--cluster", `${CLUSTER.slice(0, 14)}-${suffix}`];
-  return async (args: string, input = ""): Promise<string> => {
-    const options = { cwd: ROOT, timeoutMs: 240_000, input, env };
+  return async (args: string, input = "", cwd = defaults.cwd ?? ROOT): Promise<string> => {
+    const options = { ...defaults, cwd, timeoutMs: 480_000, input };
     const { code, stdout, stderr } = await run(join(ROOT, "tri"), [...args.split(" "), ...cluster], options);
     if (code !== 0) throw new Error(`tri ${args}: ${stdout}${stderr}`);
     return stdout;

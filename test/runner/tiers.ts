@@ -22,6 +22,7 @@ const files = (suite: string, ...names: string[]): Command => [
  */
 const CAMPAIGNS = files(
   "e2e",
+  "examples/orders",
   "failures/fencing",
   "failures/full-store",
   "failures/silence",

@@ -8,7 +8,7 @@ import { afterAll, expect, it } from "vitest";
 import { HELLO, ownCluster } from "../cluster.ts";
 import { fetchText } from "../http.ts";
 
-const tri = ownCluster("full", { TRIREME_QUOTA_BYTES: `${12 * 2 ** 20}` });
+const tri = ownCluster("full", { env: { TRIREME_QUOTA_BYTES: `${12 * 2 ** 20}` } });
 
 const create = (name: string): Promise<string> => {
   const [metadata, data] = [{ name, labels: { fill: "" } }, { x: randomBytes(300_000).toString("hex") }];
