@@ -133,7 +133,7 @@ export class Observer {
     const stored = new Map<string, string>();
     for (let query = ""; ;) {
       const { articles, more } = JSON.parse(String(await this.get(`api/articles${query}`))) as Any;
-      for (const { title, body } of articles) stored.set(title, body);
+      for (const { title, excerpt } of articles) stored.set(title, excerpt);
       if (!more) return stored;
       query = `?before=${articles.at(-1).id}`;
     }
