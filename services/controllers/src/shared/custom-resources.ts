@@ -50,9 +50,12 @@ export class CustomResources {
   /** Resources without an informer. */
   private readonly unwatched = new Map<string, DiscoveredResource>();
   private cancelCheck: (() => void) | undefined;
-  /** Keyed by apiVersion and kind. Entries outlive their CRD, so that owners of that kind resolve as absent. */
+  /** Keyed by apiVersion and kind. Entries outlive their version and their CRD, as owner references do. */
   private readonly byKind = new Map<string, DiscoveredResource>();
-  private readonly listeners = new Set<(added: Collected) => void>();
+  /** The names of deleted CRDs. A resource that is merely not served may still have objects. */
+  private readonly deleted = new Set<string>();
+  /** Maps each `onAdded` of {@link follow} to its `onDiscovered`. */
+  private readonly listeners = new Map<(added: Collected) => void, (() => void) | undefined>();
   private unsubscribe: () => void = () => {};
   private cancel: (() => void) | undefined;
   private discovered: Promise<void> = Promise.resolve();
@@ -69,8 +72,13 @@ export class CustomResources {
     return this.byName.get(name);
   }
 
+  /** Returns a resource whose NotFound proves that an object does not exist, or undefined. */
   resourceForKind(apiVersion: string, kind: string): DiscoveredResource | undefined {
-    return this.byKind.get(`${apiVersion}/${kind}`);
+    const resource = this.byKind.get(`${apiVersion}/${kind}`);
+    const isKnown = [this.byName, this.unwatched, this.deleted].some(
+      (all) => resource && all.has(groupResource(resource)),
+    );
+    return isKnown ? resource : undefined;
   }
 
   /** Resolves once the objects of all watched resources are cached. */
@@ -94,12 +102,12 @@ export class CustomResources {
   }
 
   /**
-   * Calls `onAdded` for each watched custom resource. For a new resource, the call precedes the initial list. Returns
-   * an unsubscribe function.
+   * Calls `onAdded` for each watched custom resource. For a new resource, the call precedes the initial list. Calls
+   * `onDiscovered` whenever resources may have come or gone. Returns an unsubscribe function.
    */
-  follow(onAdded: (added: Collected) => void): () => void {
+  follow(onAdded: (added: Collected) => void, onDiscovered?: () => void): () => void {
     const isFirst = this.listeners.size === 0;
-    this.listeners.add(onAdded);
+    this.listeners.set(onAdded, onDiscovered);
     if (isFirst) this.start();
     else for (const known of this.byName.values()) onAdded(known);
     return () => {
@@ -110,7 +118,11 @@ export class CustomResources {
 
   private start(): void {
     this.discovered = this.discover();
-    this.unsubscribe = this.options.definitions.onChange(() => this.schedule(DISCOVER_AFTER_MS));
+    this.unsubscribe = this.options.definitions.onChange(({ type, object: { metadata } }) => {
+      if (type === "deleted") this.deleted.add(metadata.name);
+      else this.deleted.delete(metadata.name);
+      this.schedule(DISCOVER_AFTER_MS);
+    });
     this.scheduleCheck();
   }
 
@@ -151,7 +163,8 @@ export class CustomResources {
   private schedule(delayMs: number): void {
     this.cancel ??= this.options.clock.after(delayMs, () => {
       this.cancel = undefined;
-      this.discovered = this.discover();
+      // One at a time, so that an older response cannot replace a newer one.
+      this.discovered = this.discovered.then(() => this.discover());
     });
   }
 
@@ -166,21 +179,23 @@ export class CustomResources {
 
   private update(resources: readonly DiscoveredResource[]): void {
     if (this.listeners.size === 0) return;
-    const present = new Set<string>();
-    for (const resource of resources) {
-      this.byKind.set(`${apiVersionOf(resource)}/${resource.kind}`, resource);
-      const name = groupResource(resource);
-      present.add(name);
-      if (this.byName.has(name) || this.unwatched.has(name)) continue;
-      if (this.byName.size < MAX_EMPTY_WATCHED) this.add(name, resource);
-      else this.unwatched.set(name, resource);
-    }
-    for (const name of this.unwatched.keys()) if (!present.has(name)) this.unwatched.delete(name);
-    for (const [name, { informer }] of this.byName) {
-      if (present.has(name)) continue;
+    // The discovery of another server may lag behind the definitions.
+    const served = resources.filter((one) => !this.deleted.has(groupResource(one)));
+    const versions = Map.groupBy(served, groupResource);
+    for (const [key, old] of this.byKind) this.byKind.set(key, versions.get(groupResource(old))?.[0] ?? old);
+    for (const resource of served) this.byKind.set(`${apiVersionOf(resource)}/${resource.kind}`, resource);
+    for (const [name, { informer, resource }] of this.byName) {
+      if (versions.get(name)?.some(({ version }) => version === resource.version)) continue;
       informer.stop();
       this.byName.delete(name);
     }
+    this.unwatched.clear();
+    for (const [name, [preferred]] of versions) {
+      if (this.byName.has(name)) continue;
+      if (this.byName.size < MAX_EMPTY_WATCHED) this.add(name, preferred!);
+      else this.unwatched.set(name, preferred!);
+    }
+    for (const onDiscovered of this.listeners.values()) onDiscovered?.();
   }
 
   private add(name: string, resource: DiscoveredResource): void {
@@ -189,7 +204,7 @@ export class CustomResources {
     const added = { resource, informer: createInformer<KubeObject>({ name, listWatch, clock, log }) };
     this.unwatched.delete(name);
     this.byName.set(name, added);
-    for (const listener of this.listeners) listener(added);
+    for (const listener of this.listeners.keys()) listener(added);
     added.informer.start();
   }
 }

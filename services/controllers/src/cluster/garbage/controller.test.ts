@@ -1,5 +1,6 @@
 import {
   CONFIGMAPS,
+  CUSTOMRESOURCEDEFINITIONS as CRDS,
   DEPLOYMENTS,
   type KubeObject,
   NAMESPACES,
@@ -8,8 +9,11 @@ import {
   type Resource,
   apiVersionOf,
 } from "@trireme/api";
-import { describe, expect, it } from "vitest";
+import type { ApiClient } from "@trireme/client";
+import { silentLogger } from "@trireme/telemetry";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { FakeCluster, customResources } from "../../../testing/fake-api.ts";
+import { CustomResources } from "../../shared/custom-resources.ts";
 import { ReplicaSetController } from "../../workloads/replicaset/controller.ts";
 import { GarbageCollector } from "./controller.ts";
 
@@ -179,4 +183,98 @@ it("keeps an object whose owner is not cached yet, or that was orphaned since it
   put(CONFIGMAPS as Resource, metadata);
   cluster.remove(DEPLOYMENTS as Resource, "shop", "web");
   await expect(collector.reconcile("configmaps|shop/data")).rejects.toThrow("has changed");
+});
+
+describe("a deletion that no watch reports", () => {
+  const DEFINITION = "databases.example.com";
+  const ownerReferences = [{ apiVersion: "example.com/v1", kind: "Database", name: "db", uid: "u1" }];
+  const KEY = "configmaps|shop/data";
+
+  /** Starts a collector that has cached a custom resource and its dependent. The resource's watch delivers nothing. */
+  async function withDatabase() {
+    const cluster = new FakeCluster();
+    const { clock } = cluster;
+    const metadata = { name: "db", namespace: "shop", uid: "u1" };
+    const resources = [{ resource: "databases", responseKind: { kind: "Database" }, scope: "Namespaced" }];
+    let served = ["v1"];
+    const listed: string[] = [];
+    const client = {
+      async raw() {
+        const versions = served.map((version) => ({ version, resources }));
+        const items = [{ metadata: { name: "example.com" }, versions }];
+        return { status: 200, body: Buffer.from(JSON.stringify({ items })) };
+      },
+      metadataOnly: () => ({
+        resource: ({ version }: Resource) => ({
+          list: async () => (listed.push(version), { items: [{ metadata }], resourceVersion: "1" }),
+          watch: () => new Promise(() => {}),
+        }),
+      }),
+    } as unknown as ApiClient;
+    const definitions = cluster.informer(CRDS.resource);
+    const custom = new CustomResources({ client, definitions, clock, log: silentLogger });
+    const collected = [{ resource: CONFIGMAPS, informer: cluster.informer(CONFIGMAPS.resource) }];
+    const collector = new GarbageCollector(cluster.context, collected, custom);
+    const queued = new Set<string>();
+    const define = (): unknown => cluster.put(CRDS as Resource, { metadata: { name: DEFINITION } });
+    /** Serves these versions, and reconciles what the collector then queues. Returns the remaining dependents. */
+    const serve = async (...versions: string[]): Promise<number> => {
+      served = versions;
+      cluster.deliver();
+      clock.advance(100);
+      await custom.synced();
+      if (queued.delete(KEY)) await collector.reconcile(KEY);
+      return cluster.list("configmaps").length;
+    };
+    define();
+    cluster.put(CONFIGMAPS as Resource, { metadata: { name: "data", namespace: "shop", ownerReferences } });
+    onTestFinished(collector.watch((key) => queued.add(key)));
+    expect(await serve("v1")).toBe(1);
+    return { cluster, collector, define, listed, serve };
+  }
+
+  it("is concluded from the deletion of the definition", async () => {
+    const { cluster, serve } = await withDatabase();
+    cluster.remove(CRDS as Resource, "", DEFINITION);
+    expect(await serve()).toBe(0);
+  });
+
+  it("is not assumed for a definition that serves no version", async () => {
+    const { cluster, collector, define, serve } = await withDatabase();
+    define();
+    await serve();
+    await collector.reconcile(KEY);
+    expect(cluster.requests).toEqual([]);
+  });
+
+  it("is watched in another version once that of the reference is no longer served", async () => {
+    const { define, listed, serve } = await withDatabase();
+    define();
+    expect([await serve("v2"), listed]).toEqual([1, ["v1", "v2"]]);
+  });
+
+  it("is found by polling an owner that was never cached", async () => {
+    const { cluster, collector, put } = world();
+    const owners = [refer(DEPLOYMENTS as Resource, "web", "u1")];
+    put(CONFIGMAPS as Resource, { name: "data", namespace: "shop", ownerReferences: owners });
+    cluster.deliver();
+    put(DEPLOYMENTS as Resource, { name: "web", namespace: "shop", uid: "u1" });
+    expect(await collector.reconcile(KEY)).toEqual({ requeueAfterMs: expect.any(Number) });
+    cluster.deliver();
+    expect(await collector.reconcile(KEY)).toBeUndefined();
+  });
+
+  it("is found when a new list has another object of the owner's name", () => {
+    const { cluster, collector, put } = world();
+    const owners = [refer(DEPLOYMENTS as Resource, "web", "u1")];
+    put(CONFIGMAPS as Resource, { name: "data", namespace: "shop", ownerReferences: owners });
+    cluster.deliver();
+    const listen = vi.spyOn(cluster.informer("deployments"), "onChange");
+    const queued: string[] = [];
+    onTestFinished(collector.watch((key) => queued.push(key)));
+    queued.length = 0;
+    const [old, object] = ["u1", "u2"].map((uid) => ({ metadata: { name: "web", namespace: "shop", uid } }));
+    listen.mock.calls[0]![0]({ type: "modified", key: "shop/web", object: object!, old: old! });
+    expect(queued).toEqual([KEY]);
+  });
 });

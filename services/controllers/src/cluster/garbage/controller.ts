@@ -12,7 +12,7 @@ const BY_OWNER = "owner";
 const MAX_OWNER_READS = 8;
 /** Maximum number of owners visited during cycle detection. */
 const MAX_ANCESTORS = 1_000;
-/** Fallback requeue delay for an object that is waiting for its dependents. */
+/** Requeue delay for an object that is waiting for its dependents, or whose owner is not cached yet. */
 const WAITING_REQUEUE_MS = 5_000;
 
 /** Deletes objects whose owners are gone, and handles the `foregroundDeletion` and `orphan` finalizers. */
@@ -43,27 +43,29 @@ export class GarbageCollector implements ReconcilerSpec {
     const follow = ({ resource, informer }: Collected): (() => void) =>
       informer.onChange(({ type, key, object, old }) => {
         const own = `${groupResource(resource)}|${key}`;
+        const owners = object.metadata.ownerReferences ?? [];
+        // A new list reports an object that was deleted and created again as modified.
+        const isGone = type === "deleted" || (old !== undefined && old.metadata.uid !== object.metadata.uid);
+        const hasNewOwners = isGone || !sameOwners(owners, old?.metadata.ownerReferences);
         // An owner may be waiting until this dependent is deleted or orphaned.
-        const isReleased =
-          type === "deleted" || !sameOwners(object.metadata.ownerReferences ?? [], old?.metadata.ownerReferences);
-        for (const owner of isReleased ? (old?.metadata.ownerReferences ?? []) : []) {
+        for (const owner of hasNewOwners ? (old?.metadata.ownerReferences ?? []) : []) {
           const ownerKey = this.keyOfOwner(owner, object.metadata.namespace);
           if (ownerKey !== undefined && isHeld(this.find(ownerKey)?.object)) enqueue(ownerKey);
         }
-        if (type === "deleted") return enqueueDependents(object);
-        const owners = object.metadata.ownerReferences ?? [];
-        if (owners.length > 0 && (old === undefined || !sameOwners(owners, old.metadata.ownerReferences))) enqueue(own);
+        if (isGone) enqueueDependents(old ?? object);
+        if (type === "deleted") return;
+        if (owners.length > 0 && hasNewOwners) enqueue(own);
         if (isHeld(object)) {
           enqueue(own);
           enqueueDependents(object);
         }
       });
     const stops = this.collected.map(follow);
-    // Requeue the objects whose owner kind has just been discovered.
-    const enqueueOwnedBy = (kind: string): void => {
+    // The watch of a custom resource may end with its definition, before it has reported the last deletions.
+    const enqueueOwnedByCustom = (): void => {
       for (const { resource, informer } of this.all()) {
         for (const { metadata } of informer.list()) {
-          if (!metadata.ownerReferences?.some((owner) => owner.kind === kind)) continue;
+          if (!metadata.ownerReferences?.some(({ apiVersion, kind }) => !resourceForKind(apiVersion, kind))) continue;
           enqueue(`${groupResource(resource)}|${metadata.namespace ?? ""}/${metadata.name}`);
         }
       }
@@ -71,8 +73,7 @@ export class GarbageCollector implements ReconcilerSpec {
     const stopCustom = this.custom.follow((added) => {
       addIndexes(added);
       stops.push(follow(added));
-      enqueueOwnedBy(added.resource.kind);
-    });
+    }, enqueueOwnedByCustom);
     return () => [...stops, stopCustom].forEach((stop) => stop());
   }
 
@@ -132,7 +133,15 @@ export class GarbageCollector implements ReconcilerSpec {
       if (endsOrphaning && !this.freshness.allows(key, this.cachesBehind(object))) return;
       await this.act(resource, object, action, found);
     }
-    return isHeld(object) ? { requeueAfterMs: WAITING_REQUEUE_MS } : undefined;
+    const mustPoll = references.some((owner, i) => owners[i] === "solid" && this.isUncached(owner, object));
+    return isHeld(object) || mustPoll ? { requeueAfterMs: WAITING_REQUEUE_MS } : undefined;
+  }
+
+  /** Whether an informer lacks the owner. If the owner is deleted before the next list, no event reports that. */
+  private isUncached(owner: OwnerReference, { metadata }: KubeObject): boolean {
+    const key = this.keyOfOwner(owner, metadata.namespace);
+    if (key === undefined || this.entry(key.slice(0, key.indexOf("|"))) === undefined) return false;
+    return this.find(key)?.object.metadata.uid !== owner.uid;
   }
 
   /** Returns the caches that may lack dependents that were created before the owner's deletion. */
