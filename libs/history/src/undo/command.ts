@@ -13,7 +13,7 @@ import {
 } from "../commands.ts";
 import { readChange, readHistory } from "../read.ts";
 import { fieldAt } from "./fields.ts";
-import { inBatches, planRestore, planRevert } from "./plan.ts";
+import { inBatches, planRestore, planRevert, planScaledClaims } from "./plan.ts";
 import { releaseConflict } from "./releases.ts";
 import { isReplacedByController, isSameName } from "./restore.ts";
 import { type Decision, nothingLeft, refusal } from "./revert.ts";
@@ -124,11 +124,15 @@ async function planObjects(send: Send, all: readonly ChangeObjects[], withProjec
   const roots = deleted.filter(({ before }) => !isReplacedByController(before!));
   const created = new Set(all.flatMap(({ before, change }) => (before ? [] : change.object.uid)));
   const written = all.filter(({ after }) => after !== undefined).toReversed();
+  const revert = async (one: ChangeObjects): Promise<Decision[]> => {
+    const decision = await planRevert(send, one, created);
+    return [...(decision.steps[0]?.verb === "update" ? await planScaledClaims(send, one.change) : []), decision];
+  };
   const replaced = deleted.find((one) => !roots.includes(one))?.change.object;
   const reason = "is managed by a controller, which replaces it if it is needed";
   return [
     ...(roots.length > 0 ? [await planRestore(send, roots)] : []),
-    ...(await inBatches(written, (one) => planRevert(send, one, created))),
+    ...(await inBatches(written, revert)).flat(),
     ...(replaced ? [nothingLeft(`${describeObject(replaced)} ${reason}.`)] : []),
   ];
 }

@@ -19,6 +19,8 @@ import {
   dependentsOf,
   isReplacedByController,
   isSameName,
+  scaledSetOf,
+  scalingsOf,
   volumeRef,
 } from "./restore.ts";
 import { type Decision, decideRevert, refusal } from "./revert.ts";
@@ -33,6 +35,8 @@ const CLOCK_SKEW_MS = 60_000;
 /** How long after the deletion of a cluster-scoped owner its dependents are searched for in all namespaces. */
 const COLLECTION_MS = 600_000;
 const PARALLEL_READS = 8;
+/** Bounds the chain of a claim's owners, which may be a cycle. */
+const MAX_OWNER_DEPTH = 8;
 
 type Named = Parameters<typeof describeObject>[0];
 
@@ -148,6 +152,11 @@ export async function planRestore(send: Send, all: readonly ChangeObjects[]): Pr
   const [conflict] = (await lostNamespaces(send, requested, requested)).values();
   if (conflict !== undefined) return refusal(conflict);
   const roots = await inBatches(all, (one) => observe(send, one));
+  // Read before the history, so that a claim that is collected meanwhile is in one of the two.
+  const scopes = new Set(
+    requested.flatMap(({ object }) => (builtInKind(object) === "Namespace" ? [] : [object.namespace])),
+  );
+  const condemned = (await inBatches([...scopes], (namespace) => condemnedClaims(send, namespace))).flat();
   const queries = requested.flatMap(({ object }) => dependentQueries(object, requested.at(-1)!.time));
   const distinct = [...new Map(queries.map((query) => [JSON.stringify(query), query])).values()];
   const results = await inBatches(distinct, (query) => changesSince(send, requested[0]!, query));
@@ -155,6 +164,9 @@ export async function planRestore(send: Send, all: readonly ChangeObjects[]): Pr
   const deletions = byObject([...requested, ...requested.flatMap((root) => dependentsOf(root, later))])
     .slice(requested.length)
     .map(([first]) => first!);
+  const uids = new Set([...requested, ...deletions].map(({ object }) => object.uid));
+  const next = condemned.find(({ deletedOwner }) => uids.has(deletedOwner));
+  if (next !== undefined) return waitFor(next.claim);
   const lost = [...(await lostNamespaces(send, requested, deletions)).keys()];
   const restorable = deletions.filter(({ object }) => !lost.includes(object.namespace ?? ""));
   const recorded = await inBatches(restorable, ({ id }) => readChange(send, id));
@@ -171,6 +183,56 @@ export async function planRestore(send: Send, all: readonly ChangeObjects[]): Pr
     ...[...problems].map((one) => `Objects may be missing: ${one}`),
   ];
   return { ...decision, losses };
+}
+
+/** Plans the return of the claims that an update has cost. Without them, the reverted replicas would start empty. */
+export async function planScaledClaims(send: Send, change: Change): Promise<Decision[]> {
+  const { namespace } = change.object;
+  if (!["StatefulSet", ""].includes(builtInKind(change.object))) return [];
+  const scalings = scalingsOf(
+    change,
+    (await changesSince(send, change, { namespace, resource: "statefulsets.apps" })).changes,
+  );
+  if (scalings.length === 0) return [];
+  const isCaused = (claim: KubeObject): boolean =>
+    scalings.some(({ object }) => object.namespace === claim.metadata.namespace && object.name === scaledSetOf(claim));
+  const next = (await condemnedClaims(send, namespace)).find(({ claim }) => isCaused(claim));
+  if (next !== undefined) return [waitFor(next.claim)];
+  const { changes } = await changesSince(send, change, { namespace, resource: "persistentvolumeclaims" });
+  const deletions = byObject(changes.filter(({ verb }) => verb === "delete")).map(([newest]) => newest!);
+  const deleted = await inBatches(deletions, async ({ id }) => observe(send, await readChange(send, id)));
+  const lost = deleted.filter(({ before, live }) => isCaused(before) && live === undefined);
+  return lost.length === 0 ? [] : [await planRestore(send, lost)];
+}
+
+/** Returns the claims with an owner, direct or not, that is deleted or terminating. Each has the uid of that owner. */
+async function condemnedClaims(
+  send: Send,
+  namespace: string | undefined,
+): Promise<{ claim: KubeObject; deletedOwner: string }[]> {
+  const path = collectionPath({ apiVersion: "v1", resource: "persistentvolumeclaims", namespace });
+  const list = await orForbidden(read<{ items: KubeObject[] }>(send, path));
+  const owners = new Map<string, Promise<KubeObject | "forbidden" | undefined>>();
+  const deletedOwnerOf = async ({ metadata }: KubeObject, depth: number): Promise<string | undefined> => {
+    const [owner] = metadata.ownerReferences ?? [];
+    if (owner === undefined || depth === MAX_OWNER_DEPTH) return undefined;
+    if (!owners.has(owner.uid))
+      owners.set(owner.uid, orForbidden(readByKind(send, { ...owner, namespace: metadata.namespace })));
+    const live = await owners.get(owner.uid);
+    if (live === "forbidden") return undefined;
+    const exists = live?.metadata.uid === owner.uid && live.metadata.deletionTimestamp === undefined;
+    return exists ? deletedOwnerOf(live, depth + 1) : owner.uid;
+  };
+  const found = await inBatches(list === "forbidden" ? [] : (list?.items ?? []), async (item) => {
+    const deletedOwner = await deletedOwnerOf(item, 0);
+    return deletedOwner ? [{ claim: { ...item, apiVersion: "v1", kind: "PersistentVolumeClaim" }, deletedOwner }] : [];
+  });
+  return found.flat();
+}
+
+/** An undo cannot save a claim from the garbage collector, and restores only those whose deletion is in the history. */
+function waitFor({ kind = "", metadata }: KubeObject): Decision {
+  return { ...refusal(`${describeObject({ ...metadata, kind })} is still being deleted.`), isWaiting: true };
 }
 
 function dependentQueries(object: ObjectRef, time: number): HistoryQuery[] {

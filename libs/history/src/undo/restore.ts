@@ -98,8 +98,26 @@ export function isReplacedByController(object: KubeObject): boolean {
   const kind = builtInKind(object);
   const controller = controllerOf(object);
   if (kind === "ConfigMap") return object.metadata.name === "kube-root-ca.crt";
-  if (kind === "PersistentVolumeClaim") return controller?.kind === "Pod";
+  if (kind === "PersistentVolumeClaim") return controller?.kind === "Pod" && scaledSetOf(object) === undefined;
   return controller !== undefined && REPLACEABLE.has(kind);
+}
+
+/**
+ * Returns the name of the StatefulSet that has passed a claim to the pod of a removed replica, so that both are deleted
+ * together. Such a claim is named `TEMPLATE-POD`, and that of an ephemeral volume `POD-VOLUME`.
+ */
+export function scaledSetOf(object: KubeObject): string | undefined {
+  const pod = builtInKind(object) === "PersistentVolumeClaim" ? controllerOf(object) : undefined;
+  if (pod?.kind !== "Pod" || !object.metadata.name.endsWith(`-${pod.name}`)) return undefined;
+  return /^(.+)-\d+$/.exec(pod.name)?.[1];
+}
+
+/** Returns the changes of replicas that an update has caused: in its own StatefulSet, or in those that its object owns. */
+export function scalingsOf(root: Change, changesOfSets: readonly Change[]): Change[] {
+  return [root, ...changesOfSets.filter(({ owners }) => owners.includes(root.object.uid))].filter(
+    ({ fields, object }) =>
+      builtInKind(object) === "StatefulSet" && fields.some((field) => /^spec\.(?:replicas|ordinals)/.test(field)),
+  );
 }
 
 /**
@@ -232,7 +250,9 @@ function restoreOne(deleted: Deleted, uids: ReadonlyMap<string, string>): Pick<D
   const { change, before, live, managedFields } = deleted;
   const { object } = change;
   const name = describeObject(object);
-  const references = before.metadata.ownerReferences ?? [];
+  // With a reference to the pod of its replica, the claim would be deleted again.
+  const removedPod = scaledSetOf(before) && controllerOf(before);
+  const references = (before.metadata.ownerReferences ?? []).filter((owner) => owner !== removedPod);
   const owners = references.flatMap((owner) => (uids.has(owner.uid) ? [{ ...owner, uid: uids.get(owner.uid) }] : []));
   const desired = desiredState(withField(replacementOf(deleted), ["metadata", "ownerReferences"], owners));
   if (isDefaultAccount(desired)) return { steps: [], losses: lossesOf(before, name) };

@@ -1,5 +1,5 @@
 /** Decides the undo of a create or an update. */
-import { type KubeObject, isStricter, podSecurityPolicy } from "@trireme/api";
+import { type KubeObject, type StatefulSet, isStricter, podSecurityPolicy } from "@trireme/api";
 import type { ChangeObjects } from "../changes.ts";
 import { type Path, differences, fieldAt, formatPaths, overlaps, withFieldsOf } from "./fields.ts";
 import { builtInKind, describeObject, desiredState, driftOf, recordedState, revertedStatus } from "./state.ts";
@@ -61,8 +61,15 @@ export function decideRevert(
   if (differences(current, desired).length === 0) return nothingLeft(...losses, `Nothing is left to undo in ${name}.`);
   const obstacle = irreversible(current, reverted) ?? weakenedSecurity(current, desired);
   if (obstacle !== undefined) return refusal(`${name} ${obstacle}.`);
+  if (deletesClaims(current, desired)) losses.push(`${name} deletes the claims of the replicas that it loses.`);
   const status = revertedStatus(before, after);
   return { steps: [{ verb: "update", object, current, desired, status, managedFields }], losses, conflicts: [] };
+}
+
+function deletesClaims(current: KubeObject, desired: KubeObject): boolean {
+  if (builtInKind(current) !== "StatefulSet") return false;
+  const { replicas = 1, persistentVolumeClaimRetentionPolicy: policy } = (desired as StatefulSet).spec;
+  return policy?.whenScaled === "Delete" && replicas < ((current as StatefulSet).spec.replicas ?? 1);
 }
 
 /** Explains an undo that would remove or lower the Pod Security level that confines the users of a Namespace. */

@@ -369,6 +369,48 @@ describe("the undo of a deletion", () => {
   });
 });
 
+describe("an undo returns the claims that were collected", () => {
+  const volumeName = "pvc-00000000-0000-0000-0000-000000000002";
+  const claimOf = async (name: string, owner: Any): Promise<Any> => {
+    const metadata = { name, ownerReferences: ownedBy(owner, true) };
+    const claim = await post(core("persistentvolumeclaims"), { metadata, spec: { ...CLAIM, volumeName } });
+    await patch(core(`persistentvolumeclaims/${name}`), { metadata: { finalizers: null } }, SYSTEM);
+    return claim;
+  };
+  const pod = (name: string) => ({ apiVersion: "v1", kind: "Pod", metadata: { name, uid: `uid-${name}` } });
+
+  it("after a scale-down, before the pods return", async () => {
+    const { metadata, spec } = workload("rows");
+    const persistentVolumeClaimRetentionPolicy = { whenScaled: "Delete" };
+    await post(apps("statefulsets"), { metadata, spec: { ...spec, persistentVolumeClaimRetentionPolicy } });
+    await patch(apps("statefulsets/rows/scale"), { spec: { replicas: 0 } });
+    const claim = await claimOf("data-rows-0", pod("rows-0"));
+    expect(await planLast("rows")).toMatchObject({ isWaiting: true, steps: [] });
+    await claimOf("rows-0-scratch", pod("rows-0"));
+    await claimOf("data-other-rows-0", pod("other-rows-0"));
+    for (const name of ["data-rows-0", "rows-0-scratch", "data-other-rows-0"])
+      await collect(core(`persistentvolumeclaims/${name}`));
+    const plan = await planLast("rows");
+    expect(stepsOf(plan)).toEqual(["create PersistentVolumeClaim/data-rows-0", "update StatefulSet/rows"]);
+    await runUndo(send, plan);
+    const restored = (await get(core("persistentvolumeclaims/data-rows-0"))).metadata;
+    expect([restored.annotations[RESTORED_FROM], restored.ownerReferences]).toEqual([claim.metadata.uid, undefined]);
+    expect((await planLast("rows")).losses).toEqual([expect.stringContaining("deletes the claims")]);
+  });
+
+  it("after a deletion, also if the collection has not begun", async () => {
+    const owner = await post(core("configmaps"), configMap("database", {}));
+    const set = await post(apps("statefulsets"), workload("owned", "db:1", { ownerReferences: ownedBy(owner) }));
+    await claimOf("data-owned-0", set);
+    await request("DELETE", core("configmaps/database"));
+    for (const path of [apps("statefulsets/owned"), core("persistentvolumeclaims/data-owned-0")]) {
+      expect(await planLast("database")).toMatchObject({ isWaiting: true, steps: [] });
+      await collect(path);
+    }
+    expect(stepsOf(await planLast("database"))).toContain("create PersistentVolumeClaim/data-owned-0");
+  });
+});
+
 describe("the undo of a command", () => {
   const by = (id: string, headers = {}) => ({
     headers: { ...commandHeaders({ id, name: "kubectl apply" }), ...headers },
