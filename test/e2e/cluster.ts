@@ -163,11 +163,8 @@ export async function freshNamespace(name: string): Promise<void> {
 
 /** Removes the images that earlier files have left for an undo, which a backup of the cluster would save. */
 export async function dropKeptImages(): Promise<void> {
-  const list = ["configmap", "trireme-images", "-n", "kube-system"];
-  const { data = {} } = JSON.parse((await kubectl("get", ...list, "--ignore-not-found", "-o", "json")) || "{}");
-  const kept = Object.keys(data).filter((key) => key.endsWith(".deleted") || `${key}.deleted` in data);
-  const patch = { data: Object.fromEntries(kept.map((key) => [key, null])) };
-  if (kept.length > 0) await kubectl("patch", ...list, "--type=merge", "-p", JSON.stringify(patch));
+  const kept = await kubectl("get", "pushedimages", "-o", "jsonpath={.items[?(@.spec.kept)].metadata.name}");
+  if (kept.trim() !== "") await kubectl("delete", "pushedimages", "--ignore-not-found", ...kept.trim().split(" "));
 }
 
 /** Deletes a test file's namespace without waiting for the deletion to finish. */

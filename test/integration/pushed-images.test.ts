@@ -4,7 +4,6 @@ import { createHash } from "node:crypto";
 import type { Node } from "@trireme/api";
 import { systemClock as clock } from "@trireme/base";
 import { ContentStore, type Cri, createCri } from "@trireme/cri";
-import { PUSHED_IMAGES_CONFIGMAP } from "@trireme/extensions";
 import { BlobUploads, PushedImages } from "@trireme/node-agent";
 import { silentLogger as log } from "@trireme/telemetry";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -36,14 +35,13 @@ interface TestNode {
 }
 
 describe("pushed images", () => {
-  const list = new Map<string, Buffer>();
+  let listed = new Map<string, string>();
   const listeners: (() => void)[] = [];
   let source: TestNode;
   let other: TestNode;
 
-  const setList = (entries: readonly string[]): void => {
-    list.clear();
-    for (const entry of entries) list.set(digestOf(Buffer.from(entry)), Buffer.from(entry));
+  const setList = (entries: readonly [string, string][]): void => {
+    listed = new Map(entries);
     for (const listener of listeners) listener();
   };
   const startNode = async (octet: number, peer?: ContentStore): Promise<TestNode> => {
@@ -51,22 +49,23 @@ describe("pushed images", () => {
     const cri = createCri({ socket: host.socket });
     const store = new ContentStore(host.socket);
     const peers = {
+      names: () => (peer === undefined ? [] : ["source"]),
       list: (): Node[] => (peer === undefined ? [] : [{ metadata: { name: "source" } }]),
       read: (_: Node, digest: string, offset: number) => peer!.read(digest, offset),
     };
-    const watcher = {
-      watch: (need: { name: string }, _: string, onChange: () => void) => {
-        expect(need.name).toBe(PUSHED_IMAGES_CONFIGMAP.name);
-        listeners.push(onChange);
-        return { hasSynced: true, data: list, stop: () => undefined };
+    const list = {
+      get current() {
+        return listed;
       },
+      start: (onChange: () => void) => void listeners.push(onChange),
+      stop: () => undefined,
+      confirmRemoval: async (name: string) => !listed.has(name),
     };
     const images = new PushedImages({
       cri,
       store,
       peers,
-      watcher,
-      file: `${host.dir}/pushed.json`,
+      list,
       clock,
       log,
       syncBlobs: async () => undefined,
@@ -115,7 +114,7 @@ describe("pushed images", () => {
   });
 
   it("copies an image from the node that has it", async () => {
-    setList([`${NAME}@${lease}`]);
+    setList([[NAME, lease]]);
     const id = digestOf(config);
     // The source node already has the blobs from the upload. The other node must copy them from it.
     expect(await source.images.provide("shop")).toEqual({ id, copied: true });

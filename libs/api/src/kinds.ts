@@ -36,6 +36,7 @@ export * from "./groups/trireme/backup.ts";
 export * from "./groups/trireme/clone.ts";
 export * from "./groups/trireme/restore.ts";
 export * from "./groups/trireme/health.ts";
+export * from "./groups/trireme/image.ts";
 export * from "./groups/trireme/notification.ts";
 export * from "./groups/trireme/schema.ts";
 export * from "./schema/meta.ts";

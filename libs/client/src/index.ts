@@ -27,7 +27,17 @@ export {
 export { type LogLine, LogLines } from "./log-lines.ts";
 export { collectionPath, objectPath, queryString } from "./paths.ts";
 export { projectStore } from "./project-store.ts";
-export { pushedImageKey } from "./pushed-images.ts";
+export {
+  type ImageListClient,
+  OLD_IMAGE_LIST,
+  addPushedImage,
+  isPushedImage,
+  listPushedImages,
+  oldEntriesOf,
+  oldImagesIn,
+  pushedImageKey,
+  removePushedImage,
+} from "./pushed-images.ts";
 export { ServerPool } from "./server-pool.ts";
 export { errorFromResponse, errorFromStatus } from "./status-error.ts";
 export type { ClientTiming } from "./timing.ts";

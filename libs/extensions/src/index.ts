@@ -57,7 +57,7 @@ export {
   projectOfImage,
   shownImageName,
 } from "./images/project-images.ts";
-export { IMAGES_PATH, MAX_BLOB_PART, PUSHED_IMAGES_CONFIGMAP, pushedImages } from "./images/pushed-images.ts";
+export { IMAGES_PATH, MAX_BLOB_PART } from "./images/pushed-images.ts";
 export * from "./ingress/class.ts";
 export * from "./ingress/hosts.ts";
 export * from "./ingress/htpasswd.ts";

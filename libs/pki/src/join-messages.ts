@@ -21,8 +21,8 @@ export const HOST_RENEW_PATH = "/trireme/v1/renew-host";
  */
 export const MOVE_PATH = "/trireme/v1/move";
 
-/** The newest format of stored objects that this release reads; see `storage/codec.ts` of the apiserver. */
-export const STORAGE_FORMAT = 4;
+/** The newest format of stored objects that this release reads: 4 in the apiserver's codec, 5 for PushedImages. */
+export const STORAGE_FORMAT = 5;
 
 export type HostRole = "server" | "node";
 

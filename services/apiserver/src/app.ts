@@ -386,7 +386,7 @@ function createTasks(
     retention,
     new EventExpiry(pipeline, cache, clock, log),
     new DefinitionCleanup(pipeline, cache, clock, log),
-    startable(() => new PushedList(core).removeWithNamespaces(clock, retention.cutoff, log)),
+    startable(() => new PushedList(core).maintain(clock, retention.cutoff, log)),
     startable(() => restoreDefaults({ pipeline, cache, serviceCidr: config.serviceCidr }, clock, log)),
     availability,
     new Pruner({

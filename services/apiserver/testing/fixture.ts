@@ -7,7 +7,7 @@ import { silentLogger } from "@trireme/telemetry";
 import { tokenKeyFromPem } from "../src/auth/tokens/jwt.ts";
 import type { SigningKeys } from "../src/auth/tokens/signing-keys.ts";
 import { bootstrap } from "../src/bootstrap/bootstrap.ts";
-import { createCore } from "../src/core.ts";
+import { type Core, createCore } from "../src/core.ts";
 import type { RequestPipeline } from "../src/pipeline/pipeline.ts";
 import type { Caller } from "../src/request/request.ts";
 import type { WatchCache } from "../src/storage/watch-cache.ts";
@@ -22,6 +22,7 @@ export interface Fixture {
   readonly store: StoreClient;
   readonly cache: WatchCache;
   readonly pipeline: RequestPipeline;
+  readonly core: Core;
   /** Creates an object in `metadata.namespace`, or in `default` if that is unset. */
   create(object: KubeObject, caller?: Caller): Promise<KubeObject>;
   stop(): Promise<void>;
@@ -47,7 +48,7 @@ export async function startPipeline(
     podCidr: "10.244.0.0/16",
     nodePortRange: "30000-32767",
   };
-  const { authorizer, cache, pipeline, reads } = createCore({
+  const core = createCore({
     config,
     store,
     tokenKeys: KEYS,
@@ -55,6 +56,7 @@ export async function startPipeline(
     clock,
     log,
   });
+  const { authorizer, cache, pipeline, reads } = core;
   await cache.start();
   const signal = new AbortController().signal;
   await bootstrap({
@@ -72,6 +74,7 @@ export async function startPipeline(
     store,
     cache,
     pipeline,
+    core,
     async create(object, caller = ADMIN) {
       const resource = resourceForKind(object.apiVersion!, object.kind!) as Resource;
       const namespace = resource.namespaced ? (object.metadata.namespace ?? "default") : undefined;

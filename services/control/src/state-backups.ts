@@ -1,5 +1,12 @@
 /** Runs `tri backup` whenever the cluster's state in the repository is outdated. */
-import { CONFIGMAPS, type ConfigMap, PERSISTENTVOLUMES, type PersistentVolume, SECRETS } from "@trireme/api";
+import {
+  CONFIGMAPS,
+  type ConfigMap,
+  PERSISTENTVOLUMES,
+  PUSHEDIMAGES,
+  type PersistentVolume,
+  SECRETS,
+} from "@trireme/api";
 import type { ConnectedApiserver } from "@trireme/apiserver";
 import { isFuture, systemClock as clock } from "@trireme/base";
 import * as extensions from "@trireme/extensions";
@@ -12,6 +19,8 @@ const CHECK_MS = 30_000;
 const MAX_AGE_MS = 3600_000;
 /** The delay after a failure, and of the other servers behind the leader, which may lack restic or the mount. */
 const RETRY_MS = 300_000;
+/** The path of the ConfigMap that lists the pushed images while a member runs 0.3.0. */
+const OLD_IMAGE_LIST = "kube-system/trireme-images";
 
 export interface SavedState {
   /** In milliseconds since the epoch. */
@@ -27,9 +36,9 @@ export function dueAt({ savedAt, changedAt }: SavedState, isLeader: boolean): nu
 
 /** Returns a text that changes with each volume, pushed image and Secret. Each release of a project is a Secret. */
 function outlineOf(source: ConnectedApiserver): string {
-  const { namespace, name } = extensions.PUSHED_IMAGES_CONFIGMAP;
   const volumes = source.cached(PERSISTENTVOLUMES, "").map(({ object }) => object as PersistentVolume);
-  const others = [...source.cached(CONFIGMAPS, `${namespace}/${name}`), ...source.cached(SECRETS, "")];
+  const images = [...source.cached(PUSHEDIMAGES, ""), ...source.cached(CONFIGMAPS, OLD_IMAGE_LIST)];
+  const others = [...images, ...source.cached(SECRETS, "")];
   return JSON.stringify([
     volumes.map((volume) => [volume.spec, extensions.hasHadData(volume)]),
     others.map(({ revision }) => revision),

@@ -124,7 +124,8 @@ export class Agent {
     this.peerIdentity = tls;
     const file = join(dir, "pushed-images.json");
     const resolve: ImageSharingOptions["resolve"] = (...request) => this.kubelet.puller.resolve(...request);
-    this.images = new ImageSharing({ ...shared, ...informers, node, dir, criSocket, cri, tls, watcher, file, resolve });
+    const connections = { client, criSocket, cri, tls, watcher };
+    this.images = new ImageSharing({ ...shared, ...informers, ...connections, node, dir, file, resolve });
     const { images } = this.images;
     const permit = (pod: Pod): Promise<void> =>
       this.kubelet.pauses.untilRunning(pod.metadata.uid ?? "").then(() => this.fencer.permit(pod));

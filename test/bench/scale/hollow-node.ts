@@ -6,10 +6,11 @@ import { type Clock, systemClock } from "@trireme/base";
 import { type StreamMessage, streamCodec } from "@trireme/bus";
 import type { ApiObject } from "@trireme/client";
 import type { Cri } from "@trireme/cri";
-import { PUSHED_IMAGES_CONFIGMAP, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { type JoinOptions, type Machine, PORTS, joinCluster } from "@trireme/machine";
 import { type Logger, createRegistry } from "@trireme/telemetry";
 import { ObjectStore } from "../../../libs/controller/src/object-store.ts";
+import { ImageList } from "../../../services/node-agent/src/pods/images/image-list.ts";
 import { endpointsFor } from "../../../libs/machine/src/processes/processes.ts";
 import { ClusterDns } from "../../../services/dns/src/app.ts";
 import { ClusterConnection } from "../../../services/node-agent/src/cluster/cluster-connection.ts";
@@ -115,17 +116,17 @@ export async function startHollowNode(host: Machine, token: JoinOptions, log: Lo
 
   cluster.start();
   drainer.start();
-  const watches = [SETTINGS_CONFIGMAP, PUSHED_IMAGES_CONFIGMAP].map((map) =>
-    watcher.watch({ kind: "ConfigMap", name: map.name }, map.namespace, () => {}),
-  );
+  const settings = watcher.watch({ kind: "ConfigMap", ...SETTINGS_CONFIGMAP }, SETTINGS_CONFIGMAP.namespace, () => {});
+  const images = new ImageList({ client, watcher, file: join(dir, "pushed-images.json"), clock, log });
+  images.start(() => {});
   await Promise.all([dns.start(), registration.start().then((node) => pods.start(node)), informers.slices.synced]);
   heartbeat.start();
   sampler.start();
   // The Service proxy has no rules to apply, so it acknowledges each change at once.
   informers.slices.onChange(() => drainer.applied(informers.slices.list()));
   const stop = async (): Promise<void> => {
-    for (const part of [sampler, heartbeat, pods, registration, drainer, ...watches]) part.stop();
+    for (const part of [sampler, heartbeat, pods, registration, drainer, settings, images]) part.stop();
     await Promise.all([dns.stop(), cluster.stop()]);
   };
-  return { informers, settings: watches[0]!, stop };
+  return { informers, settings, stop };
 }

@@ -16,7 +16,7 @@ export interface OldProject {
 }
 
 /** Runs a script with the `tri` of a checkout. */
-function sh({ cluster, folder }: OldProject, script: string, checkout = ROOT): Promise<string> {
+export function sh({ cluster, folder }: OldProject, script: string, checkout = ROOT): Promise<string> {
   const env = {
     PATH: `${checkout}:${process.env["PATH"]}`,
     COMPOSE_PROJECT_NAME: basename(folder),

@@ -15,6 +15,7 @@ import { CLUSTER, HELLO, ROOT } from "../cluster.ts";
 import { type FollowingClient, followingClient } from "../following-client.ts";
 import { fetchText } from "../http.ts";
 import { type Load, startLoad, startSteadyWriter, sumOf } from "../load.ts";
+import { expectMigratedImages, pushOldImages } from "./old-images.ts";
 import { type OldProject, adoptOldProject, applyOldProject } from "./old-project.ts";
 import { eventually, must } from "../process.ts";
 import { expectLeastPrivilege } from "../security/privileges.ts";
@@ -72,6 +73,7 @@ beforeAll(async () => {
   const { servers } = await status();
   writeFileSync(kubeconfig, admin.replace(/127\.0\.0\.1:\d+/, servers[0]!.endpoints.https));
   following = await followingClient(kubeconfig);
+  await pushOldImages(project, following.client, checkout);
 }, 700_000);
 
 afterAll(async () => {
@@ -127,6 +129,12 @@ it("upgrades a cluster of the last release without a lost write, a failed reques
     "store",
   ]);
 }, 600_000);
+
+it(
+  "turns the pushed images into objects, and loses none",
+  () => expectMigratedImages(project, following!.client),
+  400_000,
+);
 
 it("keeps the data of a project through the upgrade, an apply and a rollback", () => adoptOldProject(project), 600_000);
 

@@ -204,3 +204,11 @@
     - it: the two newest folders for a day
       code: if (keepsOld) return;
       without: ""
+
+- file: services/node-agent/src/pods/images/image-list.ts
+  destroys: pushed images, which no registry has
+  test: services/node-agent/src/pods/images/pushed-images.test.ts
+  guards:
+    - it: only once the API confirms
+      code: (await isPushedImage(this.options.client, name))
+      without: "false"

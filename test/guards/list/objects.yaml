@@ -156,3 +156,17 @@
     - it: the old one still verifies
       code: writePrivateFile(join(this.dir, `sa-${nameOf(this.signing)}.pub`), retired);
       without: ""
+
+- file: services/apiserver/src/http/images/pushed-list.ts
+  destroys: the list of pushed images of 0.3.0, and the images of deleted namespaces
+  test: services/apiserver/src/http/images/pushed-list.test.ts
+  guards:
+    - it: keeps a push that arrives during the migration
+      code: OLD_LIST, { resourceVersion }
+      without: OLD_LIST, {}
+    - it: receives all writes until each server and node is upgraded
+      code: unmoved.length === 0
+      without: "true"
+    - it: passes on the images that are kept for an undo
+      code: Date.parse(kept.since) > expiredUntil
+      without: "false"

@@ -67,6 +67,16 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectProblem.field": "Path of the affected field.",
   "ProjectProblem.fix": "Suggested fix.",
 
+  PushedImage: "An image that was pushed to the nodes. Nodes delete the pushed images that have no such object.",
+  PushedImageSpec: "The name and the content of the image.",
+  "PushedImageSpec.image": "Full name of the image. One below NAMESPACE.trireme.local belongs to that namespace.",
+  "PushedImageSpec.digest": "Digest of the manifest.",
+  "PushedImageSpec.kept":
+    "Set while the image's namespace is deleted. Only the undo of the deletion returns the image.",
+  KeptImage: "The deletion of an image's namespace.",
+  "KeptImage.since": "When the namespace was deleted.",
+  "KeptImage.namespaceUID": "The uid of the namespace, or of the original if the namespace was restored.",
+
   HealthReport:
     "The health of a namespace, whose name it has. That of kube-system also covers the cluster. Written by the controller.",
   ApplicationHealth: "The health of a compose project, a helm release, or a single workload.",

@@ -14,7 +14,9 @@ import {
   type RoleBinding,
   STORAGECLASSES,
   type StorageClass,
+  type PushedImage,
 } from "@trireme/api";
+import { OLD_IMAGE_LIST } from "@trireme/client";
 import {
   COPY_CONFIRMED,
   COPY_MARK,
@@ -22,7 +24,7 @@ import {
   type CopyMark,
   ISOLATION_POLICY,
   LOCAL_PATH_PROVISIONER,
-  PUSHED_IMAGES_CONFIGMAP,
+  projectOfImage,
   USERS_NAMESPACE,
   confined,
   controllerUser,
@@ -39,6 +41,7 @@ import type { AdmissionRequest, ClusterReads, DeletionRequest } from "../registr
 import { deepEqual } from "../registry/equality.ts";
 import { forbidden } from "../registry/errors.ts";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";
+import { isImageResource } from "./pushed-images.ts";
 import { templateOf } from "./pod-templates.ts";
 import { settingsOf } from "./settings.ts";
 
@@ -229,7 +232,8 @@ export const copies: AdmissionPlugin = {
 function checkController({ cluster, object, resource, user }: AdmissionRequest | DeletionRequest): void {
   if (user.name !== CONTROLLER || isClone(resource)) return;
   const { name, namespace } = object.metadata;
-  if (isCore(resource, "configmaps") && deepEqual({ name, namespace }, PUSHED_IMAGES_CONFIGMAP)) return;
+  if (isCore(resource, "configmaps") && deepEqual({ name, namespace }, OLD_IMAGE_LIST)) return;
+  if (isImageResource(resource) && copyNamed(cluster, projectOfImage((object as PushedImage).spec.image))) return;
   if (resource.namespaced ? copyNamed(cluster, namespace) : copyMarkOf(object)) return;
   throw forbidden(resource, name, "the clone controller changes only copies");
 }

@@ -24,6 +24,7 @@ import { portConflicts } from "./plugins/port-conflicts.ts";
 import { priority } from "./plugins/priority.ts";
 import { healthReportWriter } from "./health-reports.ts";
 import { projectAuthor, projectStatus, servesGate } from "./projects.ts";
+import { pushedImages } from "./pushed-images.ts";
 import { rbacEscalation } from "./plugins/rbac-escalation.ts";
 import { resourceQuota } from "./plugins/resource-quota.ts";
 import { runtimeClass } from "./plugins/runtime-class.ts";
@@ -63,6 +64,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     projectAuthor(authorizer),
     projectStatus(authorizer),
     healthReportWriter(authorizer),
+    pushedImages,
     paramPermissions(authorizer, parts.catalog),
     notificationChannels(authorizer),
     certificateApproval(authorizer),

@@ -22,6 +22,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     ]),
     ...["delete jobs.batch", "delete pods", "get pods/proxy", "get secrets", "list pods", "list secrets"],
     ...["patch deployments.apps", "patch persistentvolumeclaims", "patch persistentvolumes", "update secrets"],
+    ...["create", "list", "patch"].map((verb) => `${verb} pushedimages.trireme.dev`),
   ],
   "cluster-dns-controller": ["create services @kube-system", "update endpointslices.discovery.k8s.io @kube-system"],
   "clusterrole-aggregation-controller": [

@@ -42,6 +42,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
     ruleFor("update", "trireme.dev", "projectclones/status"),
     ruleFor("create delete get patch", CORE, "namespaces", "persistentvolumes"),
     ruleFor("create", CORE, "limitranges", "resourcequotas"),
+    ruleFor("create list patch", "trireme.dev", "pushedimages"),
     ruleFor("create get", CORE, "pods/exec"),
     ruleFor("patch", CORE, "serviceaccounts"),
     ruleFor("create delete", "rbac.authorization.k8s.io", "rolebindings"),

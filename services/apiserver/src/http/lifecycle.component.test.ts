@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { type KubeObject, type Resource, SERVED_RESOURCES, apiVersionOf, resourceForKind } from "@trireme/api";
+import { pushedImageKey } from "@trireme/client";
 import { createRequest, createSigningKey, readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
@@ -181,6 +182,11 @@ const OBJECTS: readonly [string, string, object, object?][] = [
   ["trireme.dev/v1", "ProjectBackup", { spec: {} }],
   ["trireme.dev/v1", "ProjectRestore", { spec: {} }],
   ["trireme.dev/v1", "ProjectClone", { spec: { ttlSeconds: 3600 } }],
+  [
+    "trireme.dev/v1",
+    "PushedImage",
+    { metadata: { name: pushedImageKey("web:1") }, spec: { image: "web:1", digest: `sha256:${"1".repeat(64)}` } },
+  ],
   ["node.k8s.io/v1", "RuntimeClass", { handler: "runc" }],
   ["flowcontrol.apiserver.k8s.io/v1", "FlowSchema", { spec: flows }],
   [

@@ -1,12 +1,11 @@
 import { TriremeError } from "@trireme/base";
-import type { ApiClient } from "@trireme/client";
+import { type ApiClient, listPushedImages } from "@trireme/client";
 import { referenceOf } from "@trireme/extensions";
 import { ignoreForbidden } from "../objects/scope.ts";
 import type { Progress } from "../progress.ts";
 import { ImageApi } from "./image-api.ts";
 import { type ArchivedImage, ImageArchive } from "./image-archive.ts";
 import { type PushResult, architecturesOf, pushImage, readNodes } from "./push.ts";
-import { listPushedImages } from "./pushed-list.ts";
 
 /** Receives images for one namespace, or for all. */
 export interface PushTarget {

@@ -1,10 +1,9 @@
 import { NODES, type Node, isNodeReady } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
-import { type ApiClient, errorFromResponse } from "@trireme/client";
+import { type ApiClient, addPushedImage, errorFromResponse } from "@trireme/client";
 import { IMAGES_PATH, MAX_BLOB_PART, isImageName, referenceOf } from "@trireme/extensions";
 import { type Progress, formatBytes } from "../progress.ts";
 import type { ArchivedImage, Blob } from "./image-archive.ts";
-import { addPushedImage } from "./pushed-list.ts";
 
 /** Timeout for a node to copy an image from its peers. */
 const COPY_MS = 900_000;
@@ -44,6 +43,8 @@ export interface PushOptions {
   readonly client: ApiClient;
   readonly nodes: readonly Node[];
   readonly progress: Progress;
+  /** Leaves the image's entry in the list unchanged, so that an image of a deleted namespace is still only kept. */
+  readonly isListed?: boolean;
 }
 
 /** Returns the nodes of a cluster. Throws if none is Ready. */
@@ -85,7 +86,7 @@ export async function pushImage(image: ArchivedImage, name: string, options: Pus
   const unknown = [...blobs.values()].filter(({ digest }) => found.every(({ lacks }) => digest in lacks));
   const sentBytes = await sendBlobs(unknown, target, manifest.digest, options, name);
   const full = referenceOf(name);
-  await addPushedImage(options.client, full, manifest.digest);
+  if (!options.isListed) await addPushedImage(options.client, full, manifest.digest);
   const install = (node: string): Promise<unknown> =>
     options.progress.step(`${name}: ${node}`, () => installImage(options.client, node, full, manifest.digest));
   await install(target.node);
@@ -106,7 +107,7 @@ export async function pushImage(image: ArchivedImage, name: string, options: Pus
   return { layers: layers.length, sentLayers, sentBytes, nodes: nodes.length, failures };
 }
 
-/** Copies a listed image to a node from the others. Throws NotFound if none has it. */
+/** Copies a listed image to a node from the others. Throws NotFound, or ServiceUnavailable if an unreachable node may have it. */
 export function installImage(client: ApiClient, node: string, name: string, digest: string): Promise<unknown> {
   return post(client, node, `images?name=${encodeURIComponent(name)}&digest=${digest}`, "", COPY_MS);
 }

@@ -15,9 +15,11 @@ async function save(sizes: readonly number[]): Promise<{ reads: number; problems
   const node = { metadata: { name: "one" }, status: { conditions: [{ type: "Ready", status: "True" }] } };
   let reads = 0;
   const client = {
-    resource: () => ({
-      get: async () => ({ data: { web: `web@${digestOf(manifest)}` } }),
-      list: async () => ({ items: [node] }),
+    resource: ({ resource }: { resource: string }) => ({
+      get: async () => ({}),
+      list: async () => ({
+        items: [resource === "nodes" ? node : { spec: { image: "web", digest: digestOf(manifest) } }],
+      }),
     }),
     async *stream(path: string) {
       const blob = [manifest, "{}", "layer"].find((one) => path.endsWith(digestOf(one)))!;

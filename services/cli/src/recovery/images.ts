@@ -4,13 +4,13 @@ import { mkdir, open, readFile, rm, stat, statfs, writeFile } from "node:fs/prom
 import { join } from "node:path";
 import { NODES, type Node, isNodeReady } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { listPushedImages } from "@trireme/client";
 import { IMAGES_PATH } from "@trireme/extensions";
 import type { Repository, Snapshot } from "@trireme/machine";
 import type { Access } from "../access/access.ts";
 import type { Problem } from "../errors/problem.ts";
 import type { ArchivedImage, Blob } from "../images/image-archive.ts";
 import { type PushOptions, installImage, pushImage } from "../images/push.ts";
-import { listPushedImages } from "../images/pushed-list.ts";
 import { readAt } from "../images/tar-index.ts";
 
 const BLOBS = "blobs";
@@ -42,7 +42,7 @@ export async function saveImages(
   keepDays: number,
   oldestState: number,
 ): Promise<Problem[]> {
-  const names = new Map([...(await listPushedImages(client))].map(([name, digest]) => [digest, name]));
+  const names = new Map((await listPushedImages(client)).map(({ image, digest }) => [digest, image]));
   const nodes = (await client.resource<Node>(NODES).list()).items.filter(isNodeReady);
   const saved = await repository.list();
   const problems: Problem[] = [];
@@ -68,7 +68,7 @@ export async function saveImages(
   return problems;
 }
 
-/** Pushes the listed images that no node has. Returns the failures. */
+/** Pushes the listed images that no reachable node has. Returns the failures. */
 export async function restoreImages(repository: Repository, folder: string, options: PushOptions): Promise<Problem[]> {
   const { client, nodes, progress } = options;
   const saved = await repository.list();
@@ -78,11 +78,14 @@ export async function restoreImages(repository: Repository, folder: string, opti
     if (snapshot === undefined) throw new TriremeError("NotFound", "the repository has no copy of this image");
     await rm(join(folder, BLOBS), { recursive: true, force: true });
     await progress.step(`read ${name}`, () => repository.restore(snapshot.id, folder));
-    await pushImage(await imageIn(folder, digest), name, options);
+    await pushImage(await imageIn(folder, digest), name, { ...options, isListed: true });
   };
-  for (const [name, digest] of await listPushedImages(client)) {
+  for (const { image: name, digest } of await listPushedImages(client)) {
+    // The lost nodes of the restored cluster are still among its members, and are not ready.
     await installImage(client, nodes[0]!.metadata.name, name, digest)
-      .catch((thrown: unknown) => (hasCode(thrown, "NotFound") ? restore(name, digest) : Promise.reject(thrown)))
+      .catch((thrown: unknown) =>
+        hasCode(thrown, ["NotFound", "ServiceUnavailable"]) ? restore(name, digest) : Promise.reject(thrown),
+      )
       .catch((thrown: unknown) => problems.push(problemOf(name, thrown)));
   }
   return problems;

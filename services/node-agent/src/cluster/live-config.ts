@@ -26,7 +26,7 @@ export class LiveConfig<T> {
 
   constructor(options: LiveConfigOptions<T>) {
     this.options = options;
-    this.value = options.parse(this.read());
+    this.value = options.parse(readCached(options));
     this.synced = new Promise((resolve) => (this.onSynced = resolve));
   }
 
@@ -56,16 +56,16 @@ export class LiveConfig<T> {
   stop(): void {
     this.watch?.stop();
   }
+}
 
-  private read(): Record<string, string> | undefined {
-    const { file, log } = this.options;
-    if (!existsSync(file)) return undefined;
-    try {
-      return JSON.parse(readFileSync(file, "utf8")) as Record<string, string>;
-    } catch (err) {
-      // The cache file was only partially written. Wait for the data from the API instead.
-      log.warn("failed to read cached configuration", { file, err });
-      return undefined;
-    }
+/** Returns the data in a cache file, or undefined if the file is missing or damaged. */
+export function readCached({ file, log }: { file: string; log: Logger }): Record<string, string> | undefined {
+  if (!existsSync(file)) return undefined;
+  try {
+    return JSON.parse(readFileSync(file, "utf8")) as Record<string, string>;
+  } catch (err) {
+    // The cache file was only partially written. Wait for the data from the API instead.
+    log.warn("failed to read cached configuration", { file, err });
+    return undefined;
   }
 }

@@ -83,7 +83,7 @@ export function annotationsOf({ localPathRoot, runtimeReleases, wireguardKey }: 
   return {
     [LOCAL_PATH_ROOT]: localPathRoot,
     [WIREGUARD_KEY]: wireguardKey,
-    [AGENT_LEVEL]: "3",
+    [AGENT_LEVEL]: "4",
     [RUNTIME_RELEASES]: runtimeReleases,
   };
 }

@@ -8,6 +8,7 @@ import { dnsSubdomainProblems } from "../../values/names.ts";
 import { BACKUP_BEHAVIOR } from "./backup-behavior.ts";
 import { RESTORE_BEHAVIOR } from "./restore-behavior.ts";
 import { CLONE_BEHAVIOR } from "./clone-behavior.ts";
+import { IMAGE_BEHAVIOR } from "./image-behavior.ts";
 import { CHANNEL_BEHAVIOR } from "./notification-behavior.ts";
 import { MEMBER_KINDS, PROJECTS } from "./resources.ts";
 import { HEALTH_BEHAVIOR } from "./health-behavior.ts";
@@ -98,4 +99,5 @@ export const TRIREME_BEHAVIORS = [
   BACKUP_BEHAVIOR,
   CLONE_BEHAVIOR,
   RESTORE_BEHAVIOR,
+  IMAGE_BEHAVIOR,
 ];

@@ -7,6 +7,7 @@ import { INGRESSES, NETWORKPOLICIES } from "../networking/resources.ts";
 import { ProjectBackup } from "./backup.ts";
 import { ProjectClone } from "./clone.ts";
 import { HealthReport } from "./health.ts";
+import { PushedImage } from "./image.ts";
 import { NotificationChannel } from "./notification.ts";
 import { ProjectRestore } from "./restore.ts";
 import { Project } from "./schema.ts";
@@ -19,6 +20,8 @@ export const NOTIFICATIONCHANNELS = define<NotificationChannel>(NotificationChan
 export const PROJECTBACKUPS = define<ProjectBackup>(ProjectBackup, "projectbackups", { status: true });
 export const PROJECTRESTORES = define<ProjectRestore>(ProjectRestore, "projectrestores", { status: true });
 export const PROJECTCLONES = define<ProjectClone>(ProjectClone, "projectclones", { status: true });
+/** Not namespaced: an image precedes and outlasts its namespace, and no role within a namespace may write it. */
+export const PUSHEDIMAGES = define<PushedImage>(PushedImage, "pushedimages", { namespaced: false });
 
 /** The kinds that a project consists of, in the order of deletion. */
 export const MEMBER_KINDS = [
@@ -43,4 +46,5 @@ export const TRIREME_RESOURCES: readonly Resource[] = [
   PROJECTCLONES,
   PROJECTRESTORES,
   PROJECTS,
+  PUSHEDIMAGES,
 ];

@@ -3,7 +3,8 @@
  * that they reference.
  */
 import type { PolicyRule } from "@trireme/api";
-import { BACKUP_SECRET, PODS_WITH_ADDRESS, PUSHED_IMAGES_CONFIGMAP, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { OLD_IMAGE_LIST } from "@trireme/client";
+import { BACKUP_SECRET, PODS_WITH_ADDRESS, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { READ_VERBS, ruleAllows, ruleFor } from "../rbac/rules.ts";
 import type { Attributes, Decision } from "../../request/policy.ts";
 import type { NodeReferences } from "./node-graph.ts";
@@ -37,6 +38,7 @@ export const NODE_RULES: readonly PolicyRule[] = [
   ruleFor(READ_VERBS, "", "configmaps", "secrets"),
   ruleFor("create", "", "serviceaccounts/token"),
   ruleFor(READ_VERBS, "node.k8s.io", "runtimeclasses"),
+  ruleFor(READ_VERBS, "trireme.dev", "pushedimages"),
   ruleFor(`${READ_VERBS} create delete patch update`, "coordination.k8s.io", "leases"),
   ruleFor("create get", "certificates.k8s.io", "certificatesigningrequests"),
   ...DELEGATED_AUTH_RULES,
@@ -101,7 +103,7 @@ function refusalOf(references: NodeReferences, node: string, attributes: Attribu
 }
 
 /** The ConfigMaps that every agent reads. */
-const FOR_AGENTS = [SETTINGS_CONFIGMAP, PUSHED_IMAGES_CONFIGMAP];
+const FOR_AGENTS = [SETTINGS_CONFIGMAP, OLD_IMAGE_LIST];
 
 function unrelated(node: string): string {
   return `no relationship found between node '${node}' and this object`;

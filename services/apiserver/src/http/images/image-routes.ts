@@ -8,8 +8,8 @@ import { type Route, post } from "../routes.ts";
 import type { ProjectImages, ProjectRequest } from "./project-images.ts";
 
 /**
- * Returns the image API of namespaces. Images are not objects, so each operation is a route, with the verb that RBAC
- * requires for it. The namespace need not exist: the first apply inspects images before it creates anything.
+ * Returns the image API of namespaces. Tenants cannot access PushedImages, so each operation is a route with the verb
+ * that RBAC requires. The namespace need not exist: the first apply inspects images before it creates anything.
  */
 export function imageRoutes(access: Pick<AccessControl, "authorizeAttributes">, images: ProjectImages): Route[] {
   const route = (

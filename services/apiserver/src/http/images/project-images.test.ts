@@ -5,7 +5,6 @@ import type { InspectRequest, NodeImage, NodeInspectRequest } from "@trireme/ext
 import { silentLogger as log } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { ProjectImages, type ProjectImagesParts } from "./project-images.ts";
-import { checkRoomFor } from "./pushed-list.ts";
 
 const PUSHED = "shop.trireme.local/db:1";
 const REQUEST = { namespace: "shop", signal: new AbortController().signal };
@@ -172,14 +171,4 @@ describe("a loaded image", () => {
     const arm = { ...image, blobs: [encode({ config: { digest: digestOf(config) } }), config] };
     expect(await create({ nodes: { a: image, arm } }).inspect()).toMatchObject({ image: { reference: "db:1" } });
   });
-});
-
-it("limits the names of one namespace, and of all", () => {
-  const listOf = (count: number, nameOf: (i: number) => string) =>
-    new Map(Array.from({ length: count }, (_, i) => [nameOf(i), ""]));
-  const full = listOf(300, (i) => `shop.trireme.local/web:${i}`);
-  expect(() => checkRoomFor("shop.trireme.local/web:new", full)).toThrow("has 300 images");
-  for (const name of ["shop.trireme.local/web:1", "other.trireme.local/web:new"]) checkRoomFor(name, full);
-  const many = listOf(7000, (i) => `p${i}.trireme.local/web:1`);
-  expect(() => checkRoomFor("shop.trireme.local/web:1", many)).toThrow("is full");
 });

@@ -91,7 +91,7 @@ export class ProjectImages {
     if (!(await this.parts.list.read()).has(name)) {
       throw new TriremeError("NotFound", `${image} was not pushed for "${namespace}"`, { fix: "see `tri image ls`" });
     }
-    await this.parts.list.remove([name]);
+    await this.parts.list.remove(name);
   }
 
   /** Resolves a name in the order of an agent: the namespace's images, the cluster's, the node's, the registry. */

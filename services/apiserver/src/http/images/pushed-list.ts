@@ -1,26 +1,36 @@
-import { CONFIGMAPS, type ConfigMap, type KubeObject, NAMESPACES, type Resource } from "@trireme/api";
-import { type Clock, type Cutoff, Semaphore, TriremeError, hasCode } from "@trireme/base";
-import { pushedImageKey } from "@trireme/client";
 import {
-  PUSHED_IMAGES_CONFIGMAP,
-  copyMarkOf,
-  namespaceIdentity,
-  projectOfImage,
-  pushedImages,
-} from "@trireme/extensions";
+  CONFIGMAPS,
+  type ConfigMap,
+  type KubeObject,
+  NAMESPACES,
+  PUSHEDIMAGES,
+  type PushedImage,
+  type PushedImageSpec,
+  type Resource,
+  formatTime,
+  jsonEqual,
+} from "@trireme/api";
+import { type Clock, type Cutoff, Semaphore, TriremeError, ignoring } from "@trireme/base";
+import {
+  type ImageListClient,
+  OLD_IMAGE_LIST,
+  addPushedImage,
+  listPushedImages,
+  oldEntriesOf,
+  oldImagesIn,
+  pushedImageKey,
+  removePushedImage,
+} from "@trireme/client";
+import { type ClusterSettings, copyMarkOf, namespaceIdentity, projectOfImage } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
-import { settingsOf } from "../../admission/settings.ts";
+import { oldMemberIn } from "../../admission/pushed-images.ts";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import { APISERVER } from "../../request/user.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
-import { markOf, sweepKept, withoutKept } from "./kept-images.ts";
 
 /** Maximum number of names per namespace: ten revisions of 25 services, and their tags. */
 const MAX_NAMES = 300;
-
-/** Namespaces may fill the list to this size. The rest of a ConfigMap's MiB is left to administrators. */
-const MAX_LIST_BYTES = 768 * 1024;
 
 /** The runtime's limit for the name of an image. */
 const MAX_NAME_LENGTH = 255;
@@ -28,26 +38,73 @@ const MAX_NAME_LENGTH = 255;
 const SWEEP_MS = 60_000;
 const MAX_ATTEMPTS = 8;
 
-const LIST = { resource: CONFIGMAPS as Resource, ...PUSHED_IMAGES_CONFIGMAP };
+const IMAGES = { resource: PUSHEDIMAGES as Resource };
+const OLD_LIST = { resource: CONFIGMAPS as Resource, ...OLD_IMAGE_LIST };
 const CALLER = { user: APISERVER };
+/** The errors of a write that another server or a push has preceded. */
+const LOST_RACE = ["AlreadyExists", "Conflict", "NotFound"] as const;
 
-export interface PushedListParts {
-  readonly objects: Pick<ObjectStore, "fresh">;
-  readonly pipeline: Pick<RequestPipeline, "create" | "patch">;
-  readonly cache: Pick<WatchCache, "of" | "subscribe">;
+interface PushedListParts {
+  readonly cache: WatchCache;
+  readonly objects: ObjectStore;
+  readonly pipeline: RequestPipeline;
+  readonly settings: () => ClusterSettings;
 }
 
-/** Reads and writes the namespaces' entries in the list of pushed images, which their users may not access. */
+interface Sweep {
+  readonly now: number;
+  /** The images of a namespace that was deleted at this time or earlier have expired. */
+  readonly expiredUntil: number;
+  readonly namespaceNamed: (name: string) => KubeObject | undefined;
+  /** The namespace whose deletion has started the sweep, and the revision of the deletion. */
+  readonly deleted?: { readonly namespace: KubeObject; readonly revision: number } | undefined;
+}
+
+/**
+ * Returns an image after a sweep, or undefined to remove it. The images of a deleted namespace are kept for the undo of
+ * the deletion, unless it was a copy. A later namespace of the same name may belong to another user. Pure.
+ */
+function swept(spec: PushedImageSpec, writtenAt: number, sweep: Sweep): PushedImageSpec | undefined {
+  const { deleted, expiredUntil, namespaceNamed, now } = sweep;
+  const { image, digest } = spec;
+  const project = projectOfImage(image) ?? "";
+  let { kept } = spec;
+  if (kept === undefined && deleted?.namespace.metadata.name === project && writtenAt < deleted.revision) {
+    if (copyMarkOf(deleted.namespace)) return undefined;
+    kept = { since: formatTime(now), namespaceUID: namespaceIdentity(deleted.namespace) };
+  }
+  if (kept === undefined) return spec;
+  const live = namespaceNamed(project);
+  if (live !== undefined) return namespaceIdentity(live) === kept.namespaceUID ? { image, digest } : undefined;
+  return Date.parse(kept.since) > expiredUntil ? { image, digest, kept } : undefined;
+}
+
+/** Reads and writes the PushedImages of namespaces, which their users may not access. */
 export class PushedList {
   private readonly parts: PushedListParts;
+  private readonly client: ImageListClient;
 
   constructor(parts: PushedListParts) {
     this.parts = parts;
+    const { pipeline } = parts;
+    this.client = {
+      resource(kind, namespace) {
+        const at = { resource: kind as Resource, namespace };
+        return {
+          get: async (name) => (await pipeline.get(CALLER, { ...at, name })).object,
+          list: async () => ({ items: (await pipeline.list(CALLER, at, {})).items.map(({ object }) => object) }),
+          create: (object) => pipeline.create(CALLER, at, object, {}),
+          patch: (name, options) => pipeline.patch(CALLER, { ...at, name }, options),
+          delete: (name) => pipeline.delete(CALLER, { ...at, name }, {}),
+        };
+      },
+    };
   }
 
-  /** Returns the manifest digests of all pushed images, by full name. */
+  /** Returns the manifest digests of all pushed images that are not merely kept, by full name. */
   async read(): Promise<ReadonlyMap<string, string>> {
-    return pushedImages(withoutKept((await this.stored())?.data ?? {}));
+    const usable = (await listPushedImages(this.client)).filter(({ kept }) => kept === undefined);
+    return new Map(usable.map(({ image, digest }) => [image, digest]));
   }
 
   async of(namespace: string): Promise<{ readonly name: string; readonly digest: string }[]> {
@@ -55,42 +112,49 @@ export class PushedList {
     return own.map(([name, digest]) => ({ name, digest }));
   }
 
-  /** Throws Forbidden if the namespace has reached its limit. */
+  /** Throws BadRequest if the name is too long, and Forbidden if the namespace has reached its limit. */
   async add(name: string, digest: string): Promise<void> {
-    checkRoomFor(name, await this.read());
-    const data = { [pushedImageKey(name)]: `${name}@${digest}` };
-    try {
-      await this.patch({ ...data, [markOf(pushedImageKey(name))]: null });
-    } catch (thrown) {
-      if (!hasCode(thrown, "NotFound")) throw thrown;
-      const body = { metadata: PUSHED_IMAGES_CONFIGMAP, data };
-      // A concurrent push may have just created the ConfigMap.
-      await this.parts.pipeline.create(CALLER, { ...LIST, name: undefined }, body, {}).catch(() => this.patch(data));
+    if (name.length > MAX_NAME_LENGTH) {
+      throw new TriremeError("BadRequest", `the image name "${name}" exceeds ${MAX_NAME_LENGTH} characters`);
     }
+    const namespace = projectOfImage(name) ?? "";
+    const own = await this.of(namespace);
+    if (own.length >= MAX_NAMES && own.every((one) => one.name !== name)) {
+      const fix = "remove some with `tri image rm`";
+      throw new TriremeError("Forbidden", `exceeded quota: namespace "${namespace}" has ${MAX_NAMES} images`, { fix });
+    }
+    await addPushedImage(this.client, name, digest);
   }
 
-  async remove(names: readonly string[]): Promise<void> {
-    if (names.length > 0) await this.patch(Object.fromEntries(names.map((name) => [pushedImageKey(name), null])));
+  remove(name: string): Promise<void> {
+    return removePushedImage(this.client, name);
   }
 
   /**
-   * Keeps the images of a deleted namespace as long as its volumes, and then removes them. Runs on every server. Returns
-   * a function that stops it.
+   * Keeps the images of a deleted namespace as long as its volumes, and migrates the list of 0.3.0. Runs on every server.
+   * Returns a function that stops it.
    */
-  removeWithNamespaces(clock: Clock, cutoff: Cutoff, log: Logger): () => void {
+  maintain(clock: Clock, cutoff: Cutoff, log: Logger): () => void {
+    const { cache, settings } = this.parts;
     const turns = new Semaphore(1);
-    const sweep = (deleted?: KubeObject): void => {
-      turns
-        .run(() => this.sweep(Math.floor(clock.now()), cutoff, deleted))
-        .catch((err: unknown) => log.warn("failed to remove the images of deleted namespaces", { err }));
+    const namespaceNamed = (name: string) => cache.of(NAMESPACES).get(name)?.object;
+    const run = async (deleted: Sweep["deleted"]): Promise<void> => {
+      const expiredUntil = cutoff(1000 * settings()["volumes.keep-deleted-seconds"]);
+      for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+        if (await this.sweep({ now: clock.now(), expiredUntil, namespaceNamed, deleted })) return;
+      }
+      throw new TriremeError("Conflict", `${MAX_ATTEMPTS} attempts conflicted with concurrent writes`);
     };
+    const request = (deleted?: Sweep["deleted"]): void =>
+      void turns.run(() => run(deleted)).catch((err: unknown) => log.warn("failed to sweep pushed images", { err }));
     let cancel = clock.after(SWEEP_MS, function tick() {
       cancel = clock.after(SWEEP_MS, tick);
-      sweep();
+      request();
     });
-    const unsubscribe = this.parts.cache.subscribe(NAMESPACES, {
-      onEvent: ({ current, previous }) => {
-        if (current === undefined || previous === undefined) sweep(previous?.object);
+    const unsubscribe = cache.subscribe(NAMESPACES, {
+      onEvent: ({ current, previous, revision }) => {
+        if (current === undefined || previous === undefined)
+          request(previous && { namespace: previous.object, revision });
       },
       onReset: () => undefined,
     });
@@ -100,54 +164,46 @@ export class PushedList {
     };
   }
 
-  private async sweep(now: number, cutoff: Cutoff, deleted: KubeObject | undefined): Promise<void> {
-    const { cache, pipeline } = this.parts;
-    const images = deleted === undefined ? [] : await this.of(deleted.metadata.name);
-    // Those of a copy expire at once. They would displace the images of deleted projects.
-    const time = copyMarkOf(deleted) ? 0 : now;
-    const marks = images.map(({ name }) => [markOf(pushedImageKey(name)), `${time} ${namespaceIdentity(deleted!)}`]);
-    if (marks.length > 0) await this.patch(Object.fromEntries(marks));
-    const identityOf = (name: string): string | undefined => {
-      const found = cache.of(NAMESPACES).get(name);
-      return found && namespaceIdentity(found.object);
-    };
-    const settings = settingsOf({ get: (kind, namespace, name) => cache.of(kind).get(`${namespace}/${name}`)?.object });
-    for (let attempt = 1; ; attempt++) {
-      const list = await this.stored();
-      const data = sweepKept(list?.data ?? {}, identityOf, cutoff(1000 * settings["volumes.keep-deleted-seconds"]));
-      if (Object.keys(data).length === 0) return;
-      // The precondition protects an image that has just been pushed again.
-      const body = { metadata: { resourceVersion: list!.metadata.resourceVersion }, data };
-      try {
-        return void (await pipeline.patch(CALLER, LIST, { type: "merge", body }));
-      } catch (thrown) {
-        if (!hasCode(thrown, "Conflict") || attempt === MAX_ATTEMPTS) throw thrown;
-      }
+  /** Returns false if it must run again. Each write has a precondition, which protects an image that is pushed again. */
+  private async sweep(sweep: Sweep): Promise<boolean> {
+    const { objects, pipeline } = this.parts;
+    // The objects come first: one that is written after a migration is then newer than this read, and stays.
+    const stored = (await this.client.resource(PUSHEDIMAGES).list()).items as PushedImage[];
+    const list: ConfigMap | undefined = (await objects.fresh(OLD_LIST))?.object;
+    for (const object of stored) {
+      const spec = swept(object.spec, Number(object.metadata.resourceVersion), sweep);
+      if (!jsonEqual(spec, object.spec)) await this.replace(object, spec);
     }
+    if (list === undefined) return true;
+    const { resourceVersion } = list.metadata;
+    const old = oldImagesIn(list.data);
+    const changes = old.flatMap((before) => {
+      const spec = swept(before, 0, sweep);
+      return jsonEqual(spec, before) ? [] : Object.entries(oldEntriesOf(before.image, spec));
+    });
+    if (changes.length > 0) {
+      const body = { metadata: { resourceVersion }, data: Object.fromEntries(changes) };
+      return !!(await ignoring(LOST_RACE, pipeline.patch(CALLER, OLD_LIST, { type: "merge", body })));
+    }
+    if (oldMemberIn((...where) => objects.cachedIn(...where)) !== undefined) return true;
+    const byImage = new Map(stored.map((one) => [one.spec.image, one]));
+    const unmoved = old.filter((spec) => !jsonEqual(spec, byImage.get(spec.image)?.spec));
+    for (const spec of unmoved) await this.replace(byImage.get(spec.image), spec);
+    return (
+      unmoved.length === 0 && !!(await ignoring(LOST_RACE, pipeline.delete(CALLER, OLD_LIST, { resourceVersion })))
+    );
   }
 
-  private async stored(): Promise<ConfigMap | undefined> {
-    return (await this.parts.objects.fresh(LIST))?.object as ConfigMap | undefined;
-  }
-
-  private async patch(data: Readonly<Record<string, string | null>>): Promise<void> {
-    await this.parts.pipeline.patch(CALLER, LIST, { type: "merge", body: { data } });
-  }
-}
-
-/** Throws Forbidden if a new name would exceed a limit. */
-export function checkRoomFor(name: string, list: ReadonlyMap<string, string>): void {
-  if (name.length > MAX_NAME_LENGTH) {
-    throw new TriremeError("BadRequest", `the image name "${name}" exceeds ${MAX_NAME_LENGTH} characters`);
-  }
-  if (list.has(name)) return;
-  const namespace = projectOfImage(name);
-  const fix = "remove some with `tri image rm`";
-  if ([...list.keys()].filter((one) => projectOfImage(one) === namespace).length >= MAX_NAMES) {
-    throw new TriremeError("Forbidden", `exceeded quota: namespace "${namespace}" has ${MAX_NAMES} images`, { fix });
-  }
-  const bytesPerEntry = pushedImageKey(name).length + "@sha256:".length + 64;
-  if ([...list.keys()].reduce((sum, one) => sum + one.length + bytesPerEntry, 0) > MAX_LIST_BYTES) {
-    throw new TriremeError("Forbidden", "exceeded quota: the cluster's list of pushed images is full", { fix });
+  /** Creates, updates or deletes an object, unless it has changed since it was read. */
+  private async replace(object: PushedImage | undefined, spec: PushedImageSpec | undefined): Promise<void> {
+    const { pipeline } = this.parts;
+    const metadata = object?.metadata ?? { name: pushedImageKey(spec!.image) };
+    const { name, resourceVersion } = metadata;
+    const write = (): Promise<unknown> => {
+      if (object === undefined) return pipeline.create(CALLER, IMAGES, { metadata, spec }, {});
+      if (spec === undefined) return pipeline.delete(CALLER, { ...IMAGES, name }, { resourceVersion });
+      return pipeline.update(CALLER, { ...IMAGES, name }, { ...object, spec }, {});
+    };
+    await ignoring(LOST_RACE, write());
   }
 }

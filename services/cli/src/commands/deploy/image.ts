@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { TriremeError } from "@trireme/base";
-import type { ApiClient } from "@trireme/client";
-import { isImageName, projectImageName, projectOfImage } from "@trireme/extensions";
+import { type ApiClient, isPushedImage, listPushedImages, removePushedImage } from "@trireme/client";
+import { isImageName, projectImageName, projectOfImage, referenceOf } from "@trireme/extensions";
 import { type Machine, isNode, readHostFile } from "@trireme/machine";
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
@@ -17,7 +17,6 @@ import {
   pushArchive,
 } from "../../images/push-archive.ts";
 import type { PushResult } from "../../images/push.ts";
-import { listPushedImages, removePushedImage } from "../../images/pushed-list.ts";
 import { type Source, withSource } from "../../images/sources.ts";
 import { buildImages, imageFolders } from "../../local/folder-images.ts";
 import { holdFileOf } from "../../local/processes.ts";
@@ -96,7 +95,7 @@ async function projectImages(access: Access, { namespace }: ScopeOptions): Promi
 
 /** Names the projects whose own images take precedence over those that were just pushed. */
 async function noteOverrides(client: ApiClient, images: readonly string[], progress: Progress): Promise<void> {
-  for (const name of (await listPushedImages(client)).keys()) {
+  for (const { image: name } of await listPushedImages(client)) {
     const project = projectOfImage(name);
     const image = images.find((one) => project && !projectOfImage(one) && projectImageName(project, one) === name);
     if (image !== undefined) progress.note(`${project} keeps its own ${image}; to replace it, push with -n ${project}`);
@@ -114,9 +113,11 @@ function listCommand(): Command {
   return withScope(command).action(async (options: ScopeOptions) => {
     const images = await withClient(options, async (access) => {
       const own = await (await projectImages(access, options))?.list();
-      return own ? new Map(own.images.map(({ digest, name }) => [name, digest])) : listPushedImages(access.client);
+      return (
+        own?.images ?? (await listPushedImages(access.client)).map(({ image, digest }) => ({ name: image, digest }))
+      );
     });
-    for (const [name, digest] of [...images].toSorted()) process.stdout.write(`${name}  ${digest}\n`);
+    for (const line of images.map(({ name, digest }) => `${name}  ${digest}\n`).toSorted()) process.stdout.write(line);
   });
 }
 
@@ -128,7 +129,10 @@ function removeCommand(): Command {
     await withClient(options, async (access) => {
       const project = await projectImages(access, options);
       for (const image of images) {
-        await (project?.remove(image) ?? removePushedImage(access.client, image));
+        const name = referenceOf(image);
+        if (project !== undefined) await project.remove(image);
+        else if (await isPushedImage(access.client, name)) await removePushedImage(access.client, name);
+        else throw new TriremeError("NotFound", `${image} was not pushed`, { fix: "see `tri image ls`" });
         process.stdout.write(`removed ${image} from the list; each node deletes it once no container uses it\n`);
       }
     });

@@ -1,7 +1,7 @@
 /** Goal: the requests of each step, their order, and the outcome of a check. Method: a fake API that records them. */
 import * as api from "@trireme/api";
 import type { UsageCache } from "@trireme/bus";
-import { type ApiClient, projectStore } from "@trireme/client";
+import { type ApiClient, projectStore, pushedImageKey } from "@trireme/client";
 import * as extensions from "@trireme/extensions";
 import { encodeVersion } from "@trireme/release";
 import { once } from "node:events";
@@ -125,12 +125,20 @@ it("admits pods only once the copy has its quota, isolation and Secrets", async 
   put(api.PROJECTS, "blog/blog", { status: { revisions: [{ ...source, revision: 1 }] } });
   put(api.SECRETS, "blog/pull", { type: "kubernetes.io/dockerconfigjson" });
   put(api.RESOURCEQUOTAS, "blog/quota");
+  for (const image of [
+    "blog.trireme.local/web:1",
+    "blog.trireme.local/web:1-sha256.111111111111",
+    "shop.trireme.local/web:1",
+  ])
+    put(api.PUSHEDIMAGES, pushedImageKey(image), { spec: { image, digest: "d" } });
   addClone({}, {});
   expect(await step()).toEqual(["create ResourceQuota copy/quota"]);
   put(api.RESOURCEQUOTAS, "copy/quota", { status: { hard: {} } });
   expect((await step()).slice(1)).toEqual([
     "create NetworkPolicy copy/tri.isolation",
     "create Secret copy/pull",
+    "patch ConfigMap kube-system/trireme-images",
+    `create PushedImage /${pushedImageKey("copy.trireme.local/web:1")}`,
     expect.stringContaining("create Secret copy/tri.revision."),
     "patch Namespace /copy",
     "create Project copy/copy",

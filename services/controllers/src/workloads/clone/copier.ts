@@ -1,7 +1,6 @@
 import {
   CLONE_TIMEOUT_SECONDS,
   CONFIGMAPS,
-  type ConfigMap,
   type KubeObject,
   LIMITRANGES,
   NAMESPACES,
@@ -23,14 +22,13 @@ import {
   podSecurityPolicy,
 } from "@trireme/api";
 import { TriremeError, ignoring } from "@trireme/base";
-import { type ResourceRef, projectStore } from "@trireme/client";
+import { type ResourceRef, addPushedImage, listPushedImages, projectStore } from "@trireme/client";
 import type { ProjectVersion } from "@trireme/compose";
 import {
   COPIED_ROLES,
   COPY_RESTORING,
   type CopyMark,
   INHERITED_LABEL,
-  PUSHED_IMAGES_CONFIGMAP,
   REPLACE_REQUEST,
   type ReplaceRequest,
   copyMarkFor,
@@ -54,9 +52,6 @@ import {
   versionFor,
 } from "./objects.ts";
 import { type Bound, planCopy } from "./plan.ts";
-
-/** The part of the list of pushed images that namespaces may fill. */
-const MAX_LIST_BYTES = 768 * 1024;
 
 /** Returns the claims of a namespace by name. A tenant can name any volume in a claim, so the volume must agree. */
 export function boundClaims({ claims, volumes }: Informers, namespace: string): Map<string, Bound> {
@@ -191,14 +186,9 @@ export class Copier {
   }
 
   private async copyImages(version: ProjectVersion): Promise<void> {
-    const { name, namespace } = PUSHED_IMAGES_CONFIGMAP;
-    const maps = this.context.client.resource<ConfigMap>(CONFIGMAPS, namespace);
-    const { data: list = {} } = (await ignoring("NotFound", maps.get(name))) ?? {};
-    const data = imagesFor(this.mark, version, list);
-    if (Object.keys(data).length === 0) return;
-    if (JSON.stringify({ ...list, ...data }).length > MAX_LIST_BYTES)
-      throw new TriremeError("Forbidden", "the cluster's list of pushed images is full");
-    await maps.patch(name, { type: "merge", body: { data } });
+    const { client } = this.context;
+    for (const { image, digest } of imagesFor(this.mark, version, await listPushedImages(client)))
+      await addPushedImage(client, image, digest);
   }
 
   private async revisions(): Promise<readonly ProjectRevision[]> {

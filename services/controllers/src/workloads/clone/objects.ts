@@ -5,11 +5,11 @@ import {
   type NetworkPolicy,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  type PushedImageSpec,
   SELECTED_NODE,
   type Secret,
 } from "@trireme/api";
 import { parseJson } from "@trireme/base";
-import { pushedImageKey } from "@trireme/client";
 import type { ProjectVersion } from "@trireme/compose";
 import {
   COPY_MARK,
@@ -24,7 +24,6 @@ import {
   isPinnedImageName,
   ownAnnotations,
   projectOfImage,
-  pushedImages,
   sharedFolderName,
 } from "@trireme/extensions";
 import { idOf } from "@trireme/release";
@@ -151,22 +150,11 @@ export function neededBy<T extends KubeObject>(version: ProjectVersion, kind: st
   });
 }
 
-/** Returns the merge patch for the list of pushed images that gives a copy the project's tags and the version's pins. */
-export function imagesFor(
-  mark: CopyMark,
-  version: ProjectVersion,
-  list: Readonly<Record<string, string>>,
-): Record<string, string | null> {
+/** Returns the pushed images of a copy: the project's tags and the version's pins. */
+export function imagesFor(mark: CopyMark, version: ProjectVersion, all: readonly PushedImageSpec[]): PushedImageSpec[] {
   const named = stringsIn(version);
-  const entries = [...pushedImages(list)].flatMap(([image, digest]): [string, string | null][] => {
-    if (projectOfImage(image) !== mark.source || list[`${pushedImageKey(image)}.deleted`] !== undefined) return [];
-    if (isPinnedImageName(image) && !named.has(image)) return [];
-    const name = mark.name + image.slice(mark.source.length);
-    // The second key is the mark that an earlier namespace of this name may have left.
-    return [
-      [pushedImageKey(name), `${name}@${digest}`],
-      [`${pushedImageKey(name)}.deleted`, null],
-    ];
-  });
-  return Object.fromEntries(entries);
+  return all
+    .filter(({ image, kept }) => projectOfImage(image) === mark.source && kept === undefined)
+    .filter(({ image }) => !isPinnedImageName(image) || named.has(image))
+    .map(({ image, digest }) => ({ image: mark.name + image.slice(mark.source.length), digest }));
 }

@@ -199,7 +199,8 @@ export class ImagePuller {
       // is reachable.
       const local = await this.findLocal(image, containers).catch(() => undefined);
       if (local?.isUsed === true) return local.id;
-      const fix = "push it again with `tri image push`";
+      const start = hasCode(error, "ServiceUnavailable") ? "start a node that has it, or " : "";
+      const fix = `${start}push it again with \`tri image push\``;
       return { reason: "ErrImagePull", message: `${errorFrom(error).message}: ${fix}` };
     }
   }

@@ -1,20 +1,19 @@
 import { type Node, isConditionTrue } from "@trireme/api";
-import type { Clock } from "@trireme/base";
 import { ContentStore, type Cri } from "@trireme/cri";
 import { IMAGES_PATH, PROJECT_IMAGES_PATH } from "@trireme/extensions";
 import { blobFolderOf } from "@trireme/machine";
 import { syncDirectory } from "@trireme/system";
-import type { Logger, PathHandler, ServingTls } from "@trireme/telemetry";
-import type { ConfigWatcher } from "../../cluster/config-watch.ts";
+import type { PathHandler, ServingTls } from "@trireme/telemetry";
 import { BlobUploads } from "./blob-uploads.ts";
 import { ImageHandler } from "./image-handler.ts";
 import { ImageInspector } from "./image-inspector.ts";
+import { ImageList, type ImageListOptions } from "./image-list.ts";
 import type { ImagePuller } from "./image-puller.ts";
 import { Peers } from "./peers.ts";
 import { ProjectUploads } from "./project-uploads.ts";
 import { PushedImages } from "./pushed-images.ts";
 
-export interface ImageSharingOptions {
+export interface ImageSharingOptions extends ImageListOptions {
   readonly node: string;
   /** The node's data directory. */
   readonly dir: string;
@@ -23,11 +22,6 @@ export interface ImageSharingOptions {
   readonly resolve: ImagePuller["resolve"];
   readonly nodes: { get(namespace: string, name: string): Node | undefined; list(): readonly Node[] };
   readonly tls: ServingTls;
-  readonly watcher: ConfigWatcher;
-  /** Path of the file that caches the list of pushed images. */
-  readonly file: string;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /** Receives pushed images, shares them with other nodes, and inspects images. */
@@ -45,7 +39,8 @@ export class ImageSharing {
     this.uploads = new BlobUploads(store, clock);
     const hasDiskPressure = (): boolean => isConditionTrue(nodes.get("", options.node)?.status, "DiskPressure");
     const syncBlobs = (): Promise<void> => syncDirectory(blobFolderOf(options));
-    this.images = new PushedImages({ ...options, store, syncBlobs, hasDiskPressure, peers: new Peers(options) });
+    const [list, peers] = [new ImageList(options), new Peers(options)];
+    this.images = new PushedImages({ ...options, store, syncBlobs, hasDiskPressure, list, peers });
     const { images, uploads } = this;
     this.projects = new ProjectUploads({ store, images, clock });
     const inspector = new ImageInspector({ ...options, store, images });

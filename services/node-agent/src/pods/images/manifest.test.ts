@@ -1,4 +1,3 @@
-import { pushedImages } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { parseManifest, referenceLabels } from "./manifest.ts";
 
@@ -17,9 +16,4 @@ describe("parseManifest", () => {
     "rejects %s",
     (text) => expect(() => parseManifest(Buffer.from(text))).toThrow(/the image manifest/),
   );
-});
-
-it("ignores malformed entries of the list of pushed images", () => {
-  const data = { a: `docker.io/library/shop:1@${digest("1")}`, b: "shop", c: `shop@${digest("1")}x` };
-  expect([...pushedImages(data)]).toEqual([["docker.io/library/shop:1", digest("1")]]);
 });

@@ -34,6 +34,12 @@ export class Peers {
     this.options = options;
   }
 
+  /** Returns the names of all other nodes, ready or not. */
+  names(): string[] {
+    const { node, nodes } = this.options;
+    return nodes.list().flatMap(({ metadata: { name } }) => (name === node ? [] : name));
+  }
+
   /** Returns up to MAX_PEERS ready nodes, shuffled to spread the load. */
   list(): readonly Node[] {
     const { node, nodes, random = Math.random } = this.options;

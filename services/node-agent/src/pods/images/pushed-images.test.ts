@@ -3,10 +3,12 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Node } from "@trireme/api";
-import { ManualClock } from "@trireme/base";
+import { ManualClock, TriremeError } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
 import { projectImageName } from "@trireme/extensions";
 import { silentLogger as log } from "@trireme/telemetry";
 import { expect, it, onTestFinished, vi } from "vitest";
+import { ImageList } from "./image-list.ts";
 import { PushedImages, type PushedImagesOptions } from "./pushed-images.ts";
 
 const MIB = 1024 * 1024;
@@ -17,10 +19,10 @@ const blobOf = (digest: string): Buffer => (digest === digestOf(config) ? config
 
 function setUp(names = ["docker.io/library/shop:1"]) {
   const dir = mkdtempSync(join(tmpdir(), "trireme-pushed-"));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
+  onTestFinished(() => rmSync(dir, { recursive: true, maxRetries: 3 }));
   const file = join(dir, "pushed.json");
-  const list = Object.fromEntries(names.map((name, i) => [i, `${name}@${digestOf(manifest)}`]));
-  writeFileSync(file, JSON.stringify(list));
+  const data = Object.fromEntries(names.map((name, i) => [i, `${name}@${digestOf(manifest)}`]));
+  writeFileSync(file, JSON.stringify(data));
   const written: number[] = [];
   const openWriter = (digest: string) => ({
     offset: 0,
@@ -36,27 +38,37 @@ function setUp(names = ["docker.io/library/shop:1"]) {
     close: vi.fn(),
   });
   const unused = { manifestOf: vi.fn(), createLease: vi.fn(), deleteLease: vi.fn(), label: vi.fn(), tag: vi.fn() };
-  const store = { ...unused, openWriter, read: (digest: string) => [blobOf(digest)] };
+  const store = {
+    ...unused,
+    openWriter,
+    namesWith: async () => names,
+    untag: vi.fn(),
+    read: (digest: string) => [blobOf(digest)],
+  };
   const peers = {
+    names: () => ["hostile", "correct"],
     list: () => ["hostile", "correct"].map((name) => ({ metadata: { name } })),
     read: ({ metadata }: Node, digest: string) =>
       metadata.name === "correct" ? [blobOf(digest)] : Array.from({ length: 16 }, () => Buffer.alloc(MIB)),
   };
-  const cri = { imageStatus: () => ({ id: digestOf(config) }) };
+  const cri = { imageStatus: () => ({ id: digestOf(config) }), listContainers: () => [] };
   const clock = new ManualClock();
-  const watcher = { watch: vi.fn() };
+  // Both watches are empty, as if the objects lagged behind the deletion of the ConfigMap.
+  const watcher = { watch: () => ({ hasSynced: true, data: undefined, stop() {} }) };
+  const get = vi.fn(async (_name: string): Promise<object> => ({}));
+  const api = { get, list: async () => ({ items: [], resourceVersion: "1" }), watch: () => new Promise(() => {}) };
+  const list = new ImageList({ client: { resource: () => api } as unknown as ApiClient, watcher, file, clock, log });
   const options = {
     cri,
     store,
     peers,
-    file,
     clock,
     log,
-    watcher,
+    list,
     syncBlobs: async () => {},
     hasDiskPressure: () => false,
   };
-  return { images: new PushedImages(options as unknown as PushedImagesOptions), clock, store, written };
+  return { images: new PushedImages(options as unknown as PushedImagesOptions), clock, get, peers, store, written };
 }
 
 it("limits the bytes that a peer can send for a blob, and continues with the next peer", async () => {
@@ -77,4 +89,34 @@ it("copies the image of another namespace before the backlog of one", async () =
   const { images, store } = setUp(names);
   await Promise.all(names.map((name) => images.provide(name)));
   expect(store.tag.mock.calls.map(([name]) => names.indexOf(name))).toEqual([0, 1, 3, 2]);
+});
+
+it("removes an image only once the API confirms that it is not listed", async () => {
+  const { images, clock, get, store } = setUp();
+  const rejection = (code: "NotFound" | "Forbidden") => async () => Promise.reject(new TriremeError(code, code));
+  images.start();
+  await vi.waitFor(() => expect(get).toHaveBeenCalledTimes(2), 10_000);
+  for (const [code, isKept] of [
+    ["Forbidden", true],
+    ["NotFound", false],
+  ] as const) {
+    await new Promise(setImmediate);
+    expect([images.includes("shop:1"), store.untag.mock.calls]).toEqual([true, []]);
+    get.mockImplementation(rejection(code));
+    clock.advance(60_000);
+    await new Promise(setImmediate);
+    expect([images.includes("shop:1"), store.untag.mock.calls.length]).toEqual([isKept, isKept ? 0 : 1]);
+  }
+});
+
+it.each([
+  ["NotFound", ["hostile", "correct"]],
+  ["ServiceUnavailable", ["hostile", "correct", "unready"]],
+])("an image that the ready nodes lack is %s among %j", async (code, names) => {
+  const { images, peers } = setUp();
+  peers.names = () => names;
+  peers.read = () => {
+    throw new TriremeError("NotFound", "status 404");
+  };
+  await expect(images.provide("shop:1")).rejects.toMatchObject({ code });
 });

@@ -1,10 +1,9 @@
-import { type Clock, TriremeError, errorFrom, pollUntil } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, hasCode, pollUntil } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
-import { PUSHED_IMAGES_CONFIGMAP, projectOfImage, pushedImages, referenceOf } from "@trireme/extensions";
+import { projectOfImage, referenceOf } from "@trireme/extensions";
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
-import { LiveConfig } from "../../cluster/live-config.ts";
-import type { ConfigWatcher } from "../../cluster/config-watch.ts";
+import type { ImageList } from "./image-list.ts";
 import { MAX_JSON_BYTES, readManifest, referenceLabels } from "./manifest.ts";
 import type { Peers } from "./peers.ts";
 
@@ -27,20 +26,21 @@ export function isShared(labels: Readonly<Record<string, string>>): boolean {
   return PUSHED in labels;
 }
 
-/** Timeout for a new image to appear in the runtime or the watched ConfigMap. Usually takes a few milliseconds. */
+/** Timeout for a new image to appear in the runtime or in the list. Usually takes a few milliseconds. */
 const SETTLE_MS = 10_000;
 const POLL_MS = 20;
+
+/** Maximum number of nodes in an error message. */
+const LISTED_NODES = 3;
 
 export interface PushedImagesOptions {
   readonly cri: Pick<Cri, "imageStatus" | "listContainers">;
   readonly store: ContentStore;
-  readonly peers: Pick<Peers, "list" | "read">;
+  readonly peers: Pick<Peers, "list" | "names" | "read">;
   /** Makes the names of all blobs durable. */
   readonly syncBlobs: () => Promise<void>;
   readonly hasDiskPressure: () => boolean;
-  readonly watcher: ConfigWatcher;
-  /** Path of the file that caches the list of pushed images. */
-  readonly file: string;
+  readonly list: Pick<ImageList, "confirmRemoval" | "current" | "start" | "stop">;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -55,7 +55,7 @@ export interface ProvidedImage {
 /** Manages images that were pushed to the nodes. Missing images are copied from other nodes. */
 export class PushedImages {
   private readonly options: PushedImagesOptions;
-  private readonly record: LiveConfig<ReadonlyMap<string, string>>;
+  private readonly list: PushedImagesOptions["list"];
   /** In-flight copies, keyed by image name and digest. */
   private readonly copies = new Map<string, Promise<string>>();
   /** Serializes copies, because images share layers and containerd allows only one writer per blob. */
@@ -64,17 +64,17 @@ export class PushedImages {
   private cancelReplication: (() => void) | undefined;
   /** The last list of which this node had all images. */
   private replicated: ReadonlyMap<string, string> | undefined;
+  private cleanup = Promise.resolve();
+  private isCleanupQueued = false;
   private stopped = false;
 
   constructor(options: PushedImagesOptions) {
     this.options = options;
-    this.record = new LiveConfig({ ...options, configMap: PUSHED_IMAGES_CONFIGMAP, parse: pushedImages });
+    this.list = options.list;
   }
 
   start(): void {
-    // Clean up only after the first watch event: until then the list may be incomplete.
-    this.record.onChange(() => void this.removeUnlisted());
-    this.record.start();
+    this.list.start(() => this.requestCleanup());
     this.replicateAfter(REPLICATE_MS);
   }
 
@@ -82,39 +82,39 @@ export class PushedImages {
     this.stopped = true;
     this.cancel?.();
     this.cancelReplication?.();
-    this.record.stop();
+    this.list.stop();
   }
 
   /** Whether the image is in the list. */
   includes(image: string): boolean {
-    return this.record.current.has(referenceOf(image));
+    return this.list.current.has(referenceOf(image));
   }
 
   /** Returns the full names of all pushed images. */
   names(): Iterable<string> {
-    return this.record.current.keys();
+    return this.list.current.keys();
   }
 
   /** Returns the full name and the manifest digest of each pushed image. */
   entries(): Iterable<[string, string]> {
-    return this.record.current.entries();
+    return this.list.current.entries();
   }
 
   /** Waits until the image is listed as pushed with this manifest digest, then ensures it is on this node. */
   async expect(image: string, digest: string): Promise<ProvidedImage> {
     const name = referenceOf(image);
-    await this.until(
-      `${name}@${digest} is in the list of pushed images`,
-      () => this.record.current.get(name) === digest,
-    );
+    await this.until(`${name}@${digest} is in the list of pushed images`, () => this.list.current.get(name) === digest);
     return this.provide(image);
   }
 
-  /** Ensures a pushed image is on this node, copying it from peers if it is missing or outdated. */
+  /**
+   * Ensures a pushed image is on this node, copying it from peers if it is missing or outdated. Throws NotFound if every
+   * other node lacks it, and ServiceUnavailable if one may have it.
+   */
   async provide(image: string): Promise<ProvidedImage> {
     const { cri, store } = this.options;
     const name = referenceOf(image);
-    const digest = this.record.current.get(name);
+    const digest = this.list.current.get(name);
     if (digest === undefined) throw new TriremeError("NotFound", `image "${image}" was not pushed`);
     if ((await store.manifestOf(name))?.digest === digest) {
       const found = await cri.imageStatus(name);
@@ -133,7 +133,7 @@ export class PushedImages {
    * remain on one node only. Returns whether the node has them all.
    */
   private async replicate(): Promise<boolean> {
-    const listed = this.record.current;
+    const listed = this.list.current;
     if (listed === this.replicated) return true;
     let isComplete = true;
     for (const image of listed.keys()) {
@@ -156,16 +156,25 @@ export class PushedImages {
     });
   }
 
+  /** One cleanup runs at a time, and one waits. */
+  private requestCleanup(): void {
+    if (!this.isCleanupQueued) this.cleanup = this.cleanup.then(() => this.removeUnlisted());
+    this.isCleanupQueued = true;
+  }
+
   /** Removes images that are no longer in the list, once no container uses them. */
   private async removeUnlisted(): Promise<void> {
     const { clock, cri, log, store } = this.options;
-    this.cancel?.();
+    this.isCleanupQueued = false;
     try {
+      for (const name of this.list.current.keys()) await this.list.confirmRemoval(name);
       for (const name of await store.namesWith(PUSHED)) {
-        if (this.record.current.has(name)) continue;
+        if (this.list.current.has(name)) continue;
         const image = await cri.imageStatus(name);
         const containers = await cri.listContainers();
         if (containers.some(({ imageRef }) => imageRef === image?.id)) continue;
+        // The list lacks an image if its cache was lost.
+        if (!(await this.list.confirmRemoval(name))) continue;
         await store.untag(name);
         log.info("removed pushed image", { image: name });
       }
@@ -173,7 +182,7 @@ export class PushedImages {
       log.warn("failed to remove pushed images", { err: errorFrom(thrown) });
     }
     this.cancel?.();
-    if (!this.stopped) this.cancel = clock.after(CLEANUP_MS, () => void this.removeUnlisted());
+    if (!this.stopped) this.cancel = clock.after(CLEANUP_MS, () => this.requestCleanup());
   }
 
   /** Copies an image from peers and returns its ID. */
@@ -198,7 +207,8 @@ export class PushedImages {
   /** Copies a blob from another node, unless this node has it. */
   private async fetch(digest: string, maxBytes: number, lease: string): Promise<void> {
     const { peers, store } = this.options;
-    const failures: string[] = [];
+    /** The nodes that may have the blob, and why they have not sent it. */
+    const failures = new Map(peers.names().map((name) => [name, "not ready, or not tried"]));
     const remaining = [...peers.list()];
     for (;;) {
       // Each peer needs a new writer: a digest mismatch closes the writer and discards its data.
@@ -214,13 +224,16 @@ export class PushedImages {
         await writer.commit();
         return;
       } catch (thrown) {
-        failures.push(`${peer?.metadata.name}: ${errorFrom(thrown).message}`);
+        if (hasCode(thrown, "NotFound")) failures.delete(peer!.metadata.name);
+        else failures.set(peer!.metadata.name, errorFrom(thrown).message);
       } finally {
         await writer.close();
       }
     }
-    const tried = failures.length === 0 ? "no other node is Ready" : failures.join("; ");
-    throw new TriremeError("NotFound", `no other node has ${digest} of the pushed image (${tried})`);
+    if (failures.size === 0) throw new TriremeError("NotFound", `no other node has ${digest} of the pushed image`);
+    const nodes = [...failures].slice(0, LISTED_NODES).map(([name, reason]) => `${name}: ${reason}`);
+    const message = `${digest} of the pushed image is unavailable (${nodes.join("; ")})`;
+    throw new TriremeError("ServiceUnavailable", message);
   }
 
   private async until(condition: string, isMet: () => boolean | Promise<boolean>): Promise<void> {
