@@ -1,29 +1,39 @@
-/** Goal: commands report a backup that cannot be made. Method: no controller or agent acts on the request. */
+/** Goal: commands report a backup that cannot be made. Method: the controller runs, and no agent. */
 import * as api from "@trireme/api";
-import { BACKUP_REQUEST, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { AGENT_LEVEL, BACKUP_FOLDER, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { run, startCluster } from "./cluster.ts";
 
-const { client, stop } = await startCluster({ hasControllers: false });
+const { client, stop } = await startCluster();
 afterAll(stop);
 
-const claims = client.resource<api.PersistentVolumeClaim>(api.PERSISTENTVOLUMECLAIMS, "default");
+const backups = client.resource<api.ProjectBackup>(api.PROJECTBACKUPS, "default");
+const nodes = client.resource<api.Node>(api.NODES);
 const merge = (body: object) => ({ type: "merge", body }) as const;
-
-async function setReady(status: string): Promise<void> {
-  const nodes = client.resource<api.Node>(api.NODES);
-  await nodes.updateStatus({ ...(await nodes.get("node1")), status: { conditions: [{ type: "Ready", status }] } });
-}
+const setReady = (status: string): Promise<unknown> =>
+  nodes.patch("node1", { ...merge({ status: { conditions: [{ type: "Ready", status }] } }), subresource: "status" });
+const running = async () => (await backups.list({ fieldSelector: "status.phase=Running" })).items[0]?.metadata.name;
 
 beforeAll(async () => {
   const [accessModes, size] = [["ReadWriteOnce"], { storage: "1Gi" }];
-  const metadata = { name: "data", labels: { [api.HOSTNAME_LABEL]: "node1" } };
-  const volume = { metadata, spec: { accessModes, capacity: size, hostPath: { path: "/data" } } };
-  await client.resource<api.PersistentVolume>(api.PERSISTENTVOLUMES).create(volume);
-  await claims.create({ metadata, spec: { accessModes, resources: { requests: size }, volumeName: "data" } });
-  const settings = client.resource<api.ConfigMap>(api.CONFIGMAPS, SETTINGS_CONFIGMAP.namespace);
-  await settings.patch(SETTINGS_CONFIGMAP.name, merge({ data: { "backup.peers": "on" } }));
+  const metadata = {
+    name: "data",
+    labels: { [api.HOSTNAME_LABEL]: "node1" },
+    annotations: { [BACKUP_FOLDER]: "true" },
+  };
+  const volumes = client.resource<api.PersistentVolume>(api.PERSISTENTVOLUMES);
+  await volumes.create({ metadata, spec: { accessModes, capacity: size, hostPath: { path: "/data" } } });
+  const spec = { accessModes, resources: { requests: size }, storageClassName: "", volumeName: "data" };
+  await client.resource<api.PersistentVolumeClaim>(api.PERSISTENTVOLUMECLAIMS, "default").create({ metadata, spec });
+  await nodes.patch("node1", merge({ metadata: { annotations: { [AGENT_LEVEL]: "4" } } }));
   await setReady("True");
+  await expect.poll(async () => (await volumes.get("data")).status?.phase, { timeout: 60_000 }).toBe("Bound");
+}, 120_000);
+
+it("refuses a backup while backups are off", { timeout: 120_000 }, async () => {
+  await expect(run("tri backup now default")).rejects.toThrow("tri backup enable");
+  const settings = client.resource<api.ConfigMap>(api.CONFIGMAPS, SETTINGS_CONFIGMAP.namespace);
+  await settings.patch(SETTINGS_CONFIGMAP.name, merge({ data: { "backup.peers": "on", "backup.schedule": "none" } }));
 });
 
 it("the status warns if no other node can hold a copy", async () => {
@@ -31,11 +41,17 @@ it("the status warns if no other node can hold a copy", async () => {
 });
 
 it.each([
-  ["was removed", () => claims.patch("data", merge({ metadata: { annotations: { [BACKUP_REQUEST]: null } } }))],
+  ["was deleted", async () => backups.delete((await running())!)],
   ["is not available", () => setReady("False")],
 ])("a requested backup fails: %s", { timeout: 120_000 }, async (reason, fault) => {
-  const output = run("tri volume backup data").catch(String);
-  await expect.poll(async () => (await claims.get("data")).metadata.annotations?.[BACKUP_REQUEST]).toBeDefined();
+  const output = run("tri volume backup -n default").catch(String);
+  await expect.poll(running, { timeout: 60_000 }).toBeDefined();
   await fault();
   expect(await output).toContain(reason);
+});
+
+it("lists each request with its own outcome", async () => {
+  expect(await run("tri backup list default")).toMatch(
+    /^(?=[^]*Failed: backups are not)(?=[^]*Failed: volume data: node)/,
+  );
 });

@@ -290,23 +290,17 @@ export const COPY_LABEL = label("trireme.dev/volume-copy", "Pod", ["client", "co
 
 // Backups
 
-/** A new value starts a backup. The controller removes it afterwards. */
-export const BACKUP_REQUEST = annotation("backup.trireme.dev/request", PVC, "client", "text", {
-  history: "omits",
-  undo: "drops",
-});
-/** The task that the controller has assigned to the agent of the volume's node, such as `backup REQUEST`. */
-export const VOLUME_TASK = annotation("trireme.dev/volume-task", PV, "controller", "text");
-/** The last completed task. */
-export const VOLUME_TASK_DONE = annotation("trireme.dev/volume-task-done", PV, "node", "text");
-/** The most recent snapshots, each as `ID@TIME@BYTES`. The size is optional. */
+/** Backups omit the claim. The controller copies it to the volume. */
+export const BACKUP_EXCLUDED = annotation(
+  "backup.trireme.dev/excluded",
+  [PVC, PV],
+  ["user", "client", "controller"],
+  "boolean",
+);
+/** The most recent snapshots, each as `ID@TIME@BYTES@NODE`. It names the node only if no other place has a copy. */
 export const SNAPSHOTS = annotation("backup.trireme.dev/snapshots", PV, ["node", "controller"], "list", UNRECORDED);
 /** Why the last backup has reached only one of two destinations. */
 export const BACKUP_PROBLEM = annotation("backup.trireme.dev/problem", PV, "node", "text");
-/** Why the last backup has failed. */
-export const BACKUP_FAILURE = annotation("backup.trireme.dev/failure", PV, "node", "text", UNRECORDED);
-/** The reason of that failure or problem, such as `WrongPassword`, if it has one. */
-export const BACKUP_REASON = annotation("backup.trireme.dev/reason", PV, "node", "text", UNRECORDED);
 /** With `true`, the node in the label of a hostPath volume backs it up. `false` excludes a driver volume. */
 export const BACKUP_FOLDER = annotation("backup.trireme.dev/folder", PV, ["user", "client"], "boolean");
 /** The node that backs up a driver volume. Unlike the hostname label, it does not locate the data. */

@@ -45,10 +45,16 @@ const ERROR_REASONS = [
   // Child processes.
   "ProgramFailed",
   // Backups.
+  "AgentOutdated",
+  "AgentRestarted",
   "BackupsDisabled",
+  "HookFailed",
+  "NoVolumes",
+  "PauseTooLong",
   "RepositoryUnusable",
   "ResticFailed",
   "SecondCopyFailed",
+  "VolumeBusy",
   "WrongPassword",
   // Restores, imports and moves of volumes.
   "NoCommonSnapshot",

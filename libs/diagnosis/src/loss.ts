@@ -131,7 +131,7 @@ function dataLosses({ now, pods, volumes }: LossFacts, node: Node): Loss[] {
     .filter((volume) => isStoredOn(volume, node, own))
     .map((volume): Loss => {
       const { name: claim, namespace = "" } = volume.spec.claimRef ?? {};
-      const [last] = extensions.pastSnapshots(extensions.snapshotsOf(volume), now);
+      const [last] = extensions.protectingSnapshots(volume, now);
       const age = last ? ` (${api.humanDuration(Math.max(0, now - last.at))} ago)` : "";
       return {
         namespace,

@@ -20,7 +20,7 @@ export function diagnoseLostVolume(facts: Facts, claim: PersistentVolumeClaim): 
     .filter((one) => one !== volume && one.metadata.labels?.[HOSTNAME_LABEL] === home && one.status?.phase === "Bound")
     .map(claimKeyOf);
   const alsoStuck = others.length === 0 ? [] : [`also on ${home}: ${others.join(", ")}`];
-  const [last] = snapshotsOf(volume);
+  const last = snapshotsOf(volume).find(({ holder }) => holder !== home);
   if (last === undefined) {
     const details = [
       `it has no backup, so its only copy is on the disk of ${home}: ${(volume.spec.local ?? volume.spec.hostPath)?.path}`,

@@ -2,6 +2,7 @@
 export const CONTROLLER_ACCOUNTS = [
   "acme-controller",
   "attachdetach-controller",
+  "backup-controller",
   "clone-controller",
   "cluster-dns-controller",
   "clusterrole-aggregation-controller",

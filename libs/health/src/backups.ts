@@ -1,18 +1,16 @@
-import type { PersistentVolume, ProjectClone } from "@trireme/api";
+import type { ProjectClone } from "@trireme/api";
 import type { ErrorReason } from "@trireme/base";
 import { sh } from "@trireme/diagnosis";
 import {
-  BACKUP_FAILURE,
-  BACKUP_PROBLEM,
-  BACKUP_REASON,
   backupVerdict,
   claimKeyOf,
   clusterSettings,
   hasBackups,
-  isBackedUpKind,
+  isSavedVolume,
+  lastAttempts,
   stateNotice,
 } from "@trireme/extensions";
-import type { Context, Finding } from "./facts.ts";
+import type { ClusterFacts, Context, Finding } from "./facts.ts";
 import { homeOf, isLost } from "./pod.ts";
 import { quoted } from "./text.ts";
 
@@ -22,25 +20,20 @@ const DELAY_MS = { repository: 10_000, volume: 20_000, firstState: 600_000 };
 /** Other failures can be caused by one tenant, and can have the output of its hook. */
 const OF_REPOSITORY: ReadonlySet<string> = new Set<ErrorReason>(["RepositoryUnusable", "WrongPassword"]);
 
-function errorOf({ metadata: { annotations } }: PersistentVolume): string | undefined {
-  return annotations?.[BACKUP_FAILURE] ?? annotations?.[BACKUP_PROBLEM];
-}
-
-const isSaved = (volume: PersistentVolume): boolean => volume.status?.phase === "Bound" && isBackedUpKind(volume);
-
 /** Returns the volumes of a namespace whose backups fail or are late. To have no backups is a choice, not a problem. */
 export function backupFindings(context: Context): Finding[] {
   const { namespace, now } = context;
   const settings = clusterSettings(context.settings?.data);
   if (!hasBackups(settings)) return [];
   const lostPeer = context.clusterAlerts.find(({ type }) => type === "NodeLost")?.id;
-  return context.volumes.filter(isSaved).flatMap((volume): Finding[] => {
-    const error = errorOf(volume);
+  const attempts = lastAttempts(context.backups);
+  return context.volumes.filter(isSavedVolume).flatMap((volume): Finding[] => {
+    const { message: error, snapshot } = attempts.get(claimKeyOf(volume)) ?? {};
     if (error === undefined && backupVerdict(volume, settings, now) !== "late") return [];
     const claim = volume.spec.claimRef?.name;
     const home = homeOf(volume);
     const isHomeLost = home !== undefined && isLost(context, home);
-    const hasCopy = error !== undefined && volume.metadata.annotations?.[BACKUP_FAILURE] === undefined;
+    const hasCopy = error !== undefined && snapshot !== undefined;
     return [
       {
         id: `backup/${claim}`,
@@ -48,7 +41,7 @@ export function backupFindings(context: Context): Finding[] {
         severity: hasCopy ? "Warning" : "Critical",
         summary: `the ${hasCopy ? "second copy" : "backup"} of volume ${claim} is ${error ? "failing" : "late"}`,
         reason: isHomeLost ? `the volume is on ${home}` : error ? quoted(error) : "its scheduled backup has not ended",
-        fix: sh`tri volume backup ${claim} -n ${namespace}`,
+        fix: sh`tri backup now ${namespace}`,
         cause: isHomeLost ? `node/${home}` : settings["backup.repository"] === "" ? lostPeer : REPOSITORY,
         delayMs: DELAY_MS.volume,
       },
@@ -57,25 +50,25 @@ export function backupFindings(context: Context): Finding[] {
 }
 
 /** Returns the problems of the repository, and of the backup of the cluster's state. */
-export function repositoryFindings(context: Context, volumes: readonly PersistentVolume[]): Finding[] {
+export function repositoryFindings(context: Context, { backups = [], volumes }: ClusterFacts): Finding[] {
   const { now, settings } = context;
   const root = clusterSettings(settings?.data)["backup.repository"];
   if (settings === undefined || root === "") return [];
   const findings: Finding[] = [];
-  const saved = volumes.filter(isSaved).toSorted((a, b) => claimKeyOf(a).localeCompare(claimKeyOf(b)));
-  const failing = saved.filter(errorOf);
+  const attempts = lastAttempts(backups);
+  const saved = volumes.filter(isSavedVolume).map(claimKeyOf).toSorted();
+  const failing = saved.filter((key) => attempts.get(key)?.message);
   const witness =
-    failing.find(({ metadata }) => OF_REPOSITORY.has(metadata.annotations?.[BACKUP_REASON] ?? "")) ??
+    failing.find((key) => OF_REPOSITORY.has(attempts.get(key)?.reason ?? "")) ??
     (failing.length > 1 && failing.length === saved.length ? failing[0] : undefined);
   if (witness !== undefined) {
-    const { name, namespace } = witness.spec.claimRef!;
     findings.push({
       id: REPOSITORY,
       type: "BackupFailed",
       severity: "Critical",
       summary: "backups to the repository are failing",
-      reason: quoted(errorOf(witness)),
-      fix: sh`tri volume backup ${name} -n ${namespace}`,
+      reason: quoted(attempts.get(witness)?.message),
+      fix: sh`tri backup now ${witness.split("/")[0]}`,
       delayMs: DELAY_MS.repository,
     });
   }

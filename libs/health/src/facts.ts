@@ -9,6 +9,7 @@ import type {
   PersistentVolumeClaim,
   Pod,
   Project,
+  ProjectBackup,
   ProjectClone,
   ReplicaSet,
 } from "@trireme/api";
@@ -35,6 +36,7 @@ export interface HealthFacts {
   /** Only warnings. */
   readonly events: readonly Event[];
   readonly project?: Project | undefined;
+  readonly backups: readonly ProjectBackup[];
   readonly clones: readonly ProjectClone[];
   readonly routes: readonly Route[];
   readonly certificates: readonly Certificate[];
@@ -52,6 +54,7 @@ export interface ClusterFacts {
   readonly servers: NonNullable<EndpointSlice["endpoints"]>;
   readonly sample?: ServerSample | undefined;
   readonly disks: ReadonlyMap<string, Disk | undefined>;
+  readonly backups?: readonly ProjectBackup[];
   readonly volumes: readonly PersistentVolume[];
 }
 

@@ -1,6 +1,6 @@
 import { type Node, findCondition, formatTime, isNodeReady } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
-import { DISK_IS_LOW, isShuttingDown, pastSnapshots, snapshotsOf } from "@trireme/extensions";
+import { DISK_IS_LOW, isShuttingDown, protectingSnapshots } from "@trireme/extensions";
 import { MACHINE_CAUSES, evidenceFindings, faultOf } from "./evidence.ts";
 import type { ClusterFacts, Context, Finding } from "./facts.ts";
 import { MAINTENANCE_MS, homeOf } from "./pod.ts";
@@ -54,7 +54,7 @@ function nodeFinding(context: Context, cluster: ClusterFacts, faults: readonly F
 /** Returns a clause on the recovery of a node, if its volumes can be restored on another. A recovery is never a fix. */
 function recoveryOf({ evidence, nodes, now }: Context, { volumes }: ClusterFacts, name: string): string {
   const own = volumes.filter((volume) => homeOf(volume) === name && volume.status?.phase === "Bound");
-  const savedAt = Math.min(...own.map((volume) => pastSnapshots(snapshotsOf(volume), now)[0]?.at ?? -Infinity));
+  const savedAt = Math.min(...own.map((volume) => protectingSnapshots(volume, now)[0]?.at ?? -Infinity));
   if (!Number.isFinite(savedAt) || evidence.get(name)?.status || ![...nodes.values()].some(isNodeReady)) return "";
   const recover = sh`tri node recover ${name}`;
   return `; start it if you can. If it is lost, \`${recover}\` discards the writes since ${formatTime(savedAt)}`;

@@ -1,5 +1,13 @@
-import { type Alert, HOSTNAME_LABEL, type KubeObject, type PersistentVolume, type ProjectClone } from "@trireme/api";
-import { BACKUP_FAILURE, BACKUP_REASON, CLUSTER_SAVED, LOCAL_PATH_PROVISIONER, SNAPSHOTS } from "@trireme/extensions";
+import {
+  type Alert,
+  HOSTNAME_LABEL,
+  type KubeObject,
+  type PersistentVolume,
+  type ProjectBackup,
+  type ProjectBackupVolume,
+  type ProjectClone,
+} from "@trireme/api";
+import { CLUSTER_SAVED, LOCAL_PATH_PROVISIONER, SNAPSHOTS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { START, World, at, node } from "../testing/world.ts";
 import type { ClusterFacts } from "./facts.ts";
@@ -7,21 +15,30 @@ import { verdictOf } from "./verdict.ts";
 
 const GIB = 2 ** 30;
 const LOST = new Map([node("node1", "Unknown"), node("node2")]);
-const cluster = (facts: Partial<ClusterFacts> = {}) => ({ servers: [], disks: new Map(), volumes: [], ...facts });
+const cluster = (facts: Partial<ClusterFacts> = {}) => ({
+  servers: [],
+  disks: new Map(),
+  backups: [],
+  volumes: [],
+  ...facts,
+});
 const empty = (): World => new World().run(0, { workloads: [], pods: [], routes: [] });
 
-function volume(claim: string, savedAt: number, failure?: string, reason?: string): PersistentVolume {
+function volume(claim: string, savedAt: number): PersistentVolume {
   const annotations = {
     "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER,
     [SNAPSHOTS]: `abc@${at(savedAt)}`,
-    ...(failure && { [BACKUP_FAILURE]: failure }),
-    ...(reason && { [BACKUP_REASON]: reason }),
   };
   return {
     metadata: { name: claim, annotations, labels: { [HOSTNAME_LABEL]: "node1" } },
     spec: { claimRef: { namespace: "blog", name: claim }, nodeAffinity: {} },
     status: { phase: "Bound" },
   };
+}
+
+function attempt(revision: number, outcome: Partial<ProjectBackupVolume>): ProjectBackup {
+  const metadata = { name: "b", namespace: "blog", resourceVersion: String(revision) };
+  return { metadata, spec: {}, status: { phase: "Failed", volumes: [{ name: "data", ...outcome }] } };
 }
 
 describe("machines", () => {
@@ -47,6 +64,13 @@ describe("machines", () => {
     saved.metadata.annotations![SNAPSHOTS] = `def@${at(86_400)},abc@${at(0)}`;
     const { alerts } = empty().run(15, { nodes: LOST, cluster: cluster({ volumes: [saved] }) }).report;
     expect(alerts![0]!.reason).toContain(`discards the writes since ${at(0)}`);
+  });
+
+  it("a copy on the volume's own node is no reason for a recovery", () => {
+    const saved = volume("data", 0);
+    saved.metadata.annotations![SNAPSHOTS] = `abc@${at(0)}@@node1`;
+    const { alerts } = empty().run(15, { nodes: LOST, cluster: cluster({ volumes: [saved] }) }).report;
+    expect(alerts![0]!.reason).not.toContain("recover");
   });
 
   it("a drained node, and the nodes of a cluster that restarts, may be down for a while", () => {
@@ -82,22 +106,27 @@ describe("backups", () => {
     expect(lost.begun).toEqual(["backup/data<node/node1"]);
   });
 
-  it("a dead repository is the cause for all volumes, and one volume's own failure is not", () => {
-    const volumes = [
-      volume("data", 0, "/backups: unable to open repository", "RepositoryUnusable"),
-      volume("files", 0),
-    ];
-    expect(empty().run(10, { settings, cluster: cluster({ volumes }) }).begun).toEqual(["backups/repository"]);
-    const effects = empty().run(20, { settings, volumes, ...alert("backups/repository") });
+  const both = [volume("data", 0), volume("files", 0)];
+
+  it("a dead repository is the cause for all volumes", () => {
+    const backups = [attempt(1, { message: "/backups: unable to open repository", reason: "RepositoryUnusable" })];
+    expect(empty().run(10, { settings, cluster: cluster({ backups, volumes: both }) }).begun).toEqual([
+      "backups/repository",
+    ]);
+    const effects = empty().run(20, { settings, backups, volumes: both, ...alert("backups/repository") });
     expect(effects.begun).toEqual(["backup/data<backups/repository"]);
-    const own = [volume("data", 0, "/data does not exist"), volume("files", 0)];
-    expect(empty().run(60, { settings, cluster: cluster({ volumes: own }) }).begun).toEqual([]);
   });
 
   it("a tenant's hook cannot pose as the repository, whose alert would cover the failures of all others", () => {
-    const failure = 'backup.trireme.dev/pre-command of pod "a" failed: /backups: unable to open repository';
-    const volumes = [volume("data", 0, failure), volume("files", 0)];
-    expect(empty().run(60, { settings, cluster: cluster({ volumes }) }).begun).toEqual([]);
+    const backups = [attempt(1, { message: "/backups: unable to open repository", reason: "HookFailed" })];
+    expect(empty().run(60, { settings, cluster: cluster({ backups, volumes: both }) }).begun).toEqual([]);
+  });
+
+  it("a volume's failure lasts until an attempt succeeds", () => {
+    const backups = [attempt(1, { message: "no room" }), attempt(2, { message: "moving", reason: "VolumeBusy" })];
+    const world = empty().run(20, { settings, backups, volumes: both });
+    expect(world.report.alerts).toMatchObject([{ id: "backup/data", reason: '"no room"', fix: "tri backup now blog" }]);
+    expect(world.run(60, { backups: [...backups, attempt(3, { snapshot: "abc" })] }).report.alerts).toEqual([]);
   });
 
   it("a failed verification lasts until a newer one succeeds", () => {

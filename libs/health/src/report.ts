@@ -61,9 +61,7 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
   const machines = cluster ? machineFindings(context, cluster) : [];
   const alerts = decideAlerts(context, [
     ...machines,
-    ...(cluster
-      ? [...repositoryFindings(context, cluster.volumes), ...serverFindings(context, cluster, machines)]
-      : []),
+    ...(cluster ? [...repositoryFindings(context, cluster), ...serverFindings(context, cluster, machines)] : []),
     ...releaseFindings(context),
     ...assessed.flatMap(({ findings }) => findings),
     ...applications.flatMap(({ workloads }) => workloads.flatMap((workload) => jobFindings(context, workload))),

@@ -26,10 +26,12 @@ const LIBRARIES = ["/lib", "/lib64", "/usr/lib", "/usr/lib64", "/etc/ld.so.cache
  * Takes the working directory, four arguments per mount, `--` and the command. The new root is assembled over /sys,
  * which exists on every machine and contains no source. A descriptor cannot be mounted in another namespace, so the
  * mount is compared with it. The root is read-only: a write that a link redirects to /etc/ld.so.preload would run a
- * pod's code in the next program, as root.
+ * pod's code in the next program, as root. The memory of the program depends on a tenant's files, so the kernel kills
+ * it before any other process.
  */
 const SCRIPT = `
 root=/sys cwd=$1; shift
+echo 1000 >/proc/self/oom_score_adj
 mount -n -t tmpfs -o size=1m,mode=755 confined $root
 while [ "$1" != -- ]; do
   if [ -d "$1" ]; then mkdir -p "$root$2"; else mkdir -p "$root\${2%/*}"; : >"$root$2"; fi

@@ -51,6 +51,13 @@ cd -P "$1"; top=$(env pwd -P); cd -P "./$2"; here=$(env pwd -P); expected=\${top
   { echo "the path $1/$2 has a symbolic link: replace it with a directory or a mount" >&2; exit 1; }
 shift 2; exec "$@"`;
 
+/**
+ * restic before 0.15 writes the holes of a file as zeros, which this frees again. A file system that cannot do so keeps
+ * them. Programs are skipped, since they would lose their capabilities.
+ */
+const DIG_HOLES = 'for file; do time=$(stat -c %.9Y "$file"); fallocate -d "$file"; touch -m -d "@$time" "$file"; done';
+const LARGE_FILES = ["-type", "f", "-size", "+8M", "!", "-perm", "/111"];
+
 /** The files that a command reads or writes, apart from the repository. */
 interface Access {
   readonly mount?: ConfinedMount;
@@ -210,9 +217,17 @@ export class Repository {
     const unchanged =
       base && diff?.code === 0 && diff.stderr === "" ? await unchangedPaths(base.folder, diff.stdout) : [];
     const excludes = unchanged.map((path) => `--exclude=${path}`);
-    await this.run(["restore", "--quiet", "--no-lock", "--verify", snapshot, "--target", target, ...excludes], {
-      mount,
-    });
+    const args = ["restore", "--quiet", "--no-lock", "--verify", snapshot, "--target", target, ...excludes];
+    const sparse = await this.start([...args, "--sparse"], { mount });
+    if (sparse.code !== 0 && !sparse.stderr.startsWith("unknown flag: --sparse")) throw failure(args, sparse);
+    if (sparse.code !== 0) {
+      await this.run(args, { mount });
+      if (process.platform === "linux")
+        await this.spawn(
+          ["find", target, ...LARGE_FILES, "-exec", "sh", "-c", DIG_HOLES, "sh", "{}", "+"],
+          STALL_MS.other,
+        );
+    }
     if (base) await movePaths(unchanged, base.folder, target);
   }
 

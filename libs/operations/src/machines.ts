@@ -68,7 +68,7 @@ async function invalidateTokens(client: Api, name: string, role: Role): Promise<
   return used.length > 0;
 }
 
-/** Warns that backups may be lost with the node. A volume does not record which node holds its snapshots. */
+/** Warns that backups may be lost with the node. */
 async function warnOfLostCopies(client: Api, node: string, note: Print): Promise<void> {
   const found = await ignoring(
     "NotFound",
@@ -76,10 +76,7 @@ async function warnOfLostCopies(client: Api, node: string, note: Print): Promise
   );
   const settings = clusterSettings(found?.data);
   if (settings["backup.peers"] !== "on" || settings["backup.repository"] !== "") return;
-  note(
-    `warning: any backups that ${node} held are gone, but a volume lists them until its next backup; ` +
-      "run `tri volume backup` for each volume",
-  );
+  note(`warning: any backups that ${node} held are gone; \`tri backup status\` names the volumes that have none now`);
 }
 
 /** Force-deletes the pods of a removed node. Keeps and returns the pods that may still write a volume. */

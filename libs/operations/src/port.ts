@@ -11,6 +11,7 @@ export type ResourceName = Pick<Resource, "group" | "version" | "resource" | "na
 export interface ResourceApi<T> {
   get(name: string): Promise<T>;
   list(options?: { labelSelector?: string; fieldSelector?: string }): Promise<{ readonly items: readonly T[] }>;
+  create(object: T): Promise<T>;
   patch(name: string, patch: { type: "merge"; body: unknown }): Promise<T>;
   delete(name: string, options?: { gracePeriodSeconds: number }): Promise<unknown>;
 }

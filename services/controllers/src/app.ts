@@ -30,6 +30,7 @@ import { EndpointsController } from "./network/endpoints/controller.ts";
 import { EndpointSliceController } from "./network/endpointslice/controller.ts";
 import { MAX_CACHE_LAG_MS } from "./shared/freshness.ts";
 import { AttachDetachController } from "./storage/attachment/controller.ts";
+import { BackupController } from "./storage/backup/controller.ts";
 import { EphemeralVolumeController } from "./storage/ephemeral/controller.ts";
 import { GarbageCollector } from "./cluster/garbage/controller.ts";
 import { HealthController } from "./cluster/health/controller.ts";
@@ -239,6 +240,7 @@ function createReconcilers(
     new DisruptionController(contextOf("disruption-controller", "controllermanager")),
     new AutoscalerController(contextOf("horizontal-pod-autoscaler"), { custom, usage }),
     ...createVolumeControllers(contextOf("persistent-volume-binder", "persistentvolume-controller")),
+    new BackupController(contextOf("backup-controller")),
     new AttachDetachController(contextOf("attachdetach-controller")),
     new EphemeralVolumeController(contextOf("ephemeral-volume-controller", "ephemeral_volume")),
     new ResourceQuotaController(contextOf("resourcequota-controller"), informers.collected, custom),

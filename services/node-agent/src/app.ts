@@ -218,6 +218,7 @@ export class Agent {
     const settings = () => kubelet.settings.current;
     const backups = new VolumeBackups({ ...local, drivers, pods, pauses, staging, hooks, settings, store, events });
     this.run(backups);
+    kubelet.settings.onChange(() => backups.applySettings());
     this.replacer = this.createReplacer(backups, drivers);
     this.run(this.replacer);
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));

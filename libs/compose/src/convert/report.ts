@@ -55,7 +55,8 @@ function usualEntries(section: string, key: string, value: Value, shape: Shape):
 }
 
 function extension(section: string, name: string): Shape {
-  if (name === "x-trireme") return { outcome: "ignored", reason: "it belongs directly under a service or a volume" };
+  if (name === "x-trireme")
+    return { outcome: "ignored", reason: "it belongs at the top level, or directly under a service or a volume" };
   if (section === "") return { outcome: "honoured", reason: "has no effect except through its anchors, as in compose" };
   return { outcome: "ignored", reason: "it is an extension of another tool" };
 }

@@ -247,7 +247,10 @@ const VOLUME = object({
   ...EXTERNAL,
   driver: adapted("the storage class provides the volume"),
   driver_opts: adapted("a bound folder is treated like a bind mount", mapOf(text)),
-  "x-trireme": object(all("size storage_class", honoured("PersistentVolumeClaim"))),
+  "x-trireme": object({
+    ...all("size storage_class", honoured("PersistentVolumeClaim")),
+    backup: honoured("false excludes the volume from backups"),
+  }),
 });
 
 const NETWORK = object({
@@ -277,5 +280,6 @@ export const PROJECT = object({
   version: honoured("has no effect, as in compose"),
   include: honoured("added to the project", listOf(INCLUDE)),
   models: ignored("it needs the Docker engine"),
+  "x-trireme": object({ backup: honoured("false excludes all volumes from backups") }),
   ...Object.fromEntries(Object.entries(SECTIONS).map(([key, shape]) => [key, mapOf(shape)])),
 });

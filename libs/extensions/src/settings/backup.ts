@@ -20,7 +20,7 @@ export const BACKUP_SCHEDULE = pattern(
   (text) => text === "none" || typeof parseCronSchedule(text) !== "string",
   'a schedule in cron format, in UTC, or "none"',
   "0 2 * * *",
-  "Schedule on which nodes back up their local-path volumes.",
+  "Schedule on which projects are backed up.",
 );
 
 export const BACKUP_KEEP_DAYS = limit(1, 3650, 30, "Days after which backups are deleted. The latest one is kept.");

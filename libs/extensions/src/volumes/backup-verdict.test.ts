@@ -30,7 +30,7 @@ it.each([
   ["0 2 * * *", 26 * 60],
 ])("calls a backup on the schedule %s late after %d minutes", (schedule, minutes) => {
   expect(noticeAfter(minutes, schedule)).toBeUndefined();
-  expect(noticeAfter(minutes + 1, schedule)?.command).toBe("tri volume backup db -n shop");
+  expect(noticeAfter(minutes + 1, schedule)?.command).toBe("tri backup now shop");
 });
 
 it("never calls a backup late that is made only on request", () => {
@@ -52,6 +52,15 @@ it("reports a state that has missed its hourly backup", () => {
   expect(stateNotice({ metadata, data }, 3600_000)).toBeUndefined();
   expect(stateNotice({ metadata, data }, 5 * 3600_000)?.message).toBe("cluster state has a late backup (5h old)");
   expect(stateNotice({ metadata }, 5 * 3600_000)).toBeUndefined();
+});
+
+it("does not count a copy on the volume's own node", () => {
+  const noticeFor = (holder: string) => {
+    const { metadata, ...rest } = volume("db", { [SNAPSHOTS]: `0a1b2c3d@1970-01-01T02:00:00Z@5@${holder}` });
+    const placed = { ...rest, metadata: { ...metadata, labels: { "kubernetes.io/hostname": "node1" } } };
+    return backupNotice([placed], clusterSettings({ "backup.peers": "on" }), 2 * 3600_000)?.message;
+  };
+  expect([noticeFor("node1"), noticeFor("node2")]).toEqual(["volume shop/db has no backup", undefined]);
 });
 
 it("does not count a backup from the future", () => {

@@ -1,4 +1,5 @@
 import {
+  BACKUP_EXCLUDED,
   BACKUP_PROBLEM,
   CLUSTER_SAVED,
   type ConfigMap,
@@ -10,9 +11,10 @@ import {
 import { isFuture } from "@trireme/base";
 import { copyMarkOf } from "../compose/copy-mark.ts";
 import { type ClusterSettings, clusterSettings } from "../settings/settings.ts";
+import { isKeptForUndo } from "./deleted-volumes.ts";
 import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
 import { hasBackups } from "./repositories.ts";
-import { pastSnapshots, snapshotsOf } from "./snapshots.ts";
+import { protectingSnapshots } from "./snapshots.ts";
 import { isSavedDriverVolume, savedFolderOf } from "./volume-task.ts";
 import { backupNodeOf } from "./driver-volumes.ts";
 
@@ -29,10 +31,17 @@ export interface BackupNotice {
 
 /** Whether backups cover a volume. They omit excluded ones, copies, block devices, and folders that no pod writes. */
 export function isBackedUpKind(volume: PersistentVolume): boolean {
-  if (copyMarkOf(volume) !== undefined) return false;
+  if (copyMarkOf(volume) !== undefined || volume.metadata.annotations?.[BACKUP_EXCLUDED] === "true") return false;
   if (isSavedDriverVolume(volume)) return backupNodeOf(volume) !== undefined;
   const isLocalPath = volume.metadata.annotations?.["pv.kubernetes.io/provisioned-by"] === LOCAL_PATH_PROVISIONER;
   return isLocalPath || savedFolderOf(volume) !== undefined;
+}
+
+/** Whether the backups of its claim's namespace include the volume. */
+export function isSavedVolume(volume: PersistentVolume): boolean {
+  // Snapshots are stored by the name of the claim. That of a volume that is kept for an undo may be in use again.
+  const isInUse = volume.status?.phase === "Bound" && !isKeptForUndo(volume) && !volume.metadata.deletionTimestamp;
+  return isInUse && isBackedUpKind(volume);
 }
 
 /** Classifies the newest backup of a volume. `now` is in milliseconds since the epoch. */
@@ -41,7 +50,7 @@ export function backupVerdict(
   settings: ClusterSettings,
   now: number,
 ): "none" | "late" | "fine" {
-  const [last] = pastSnapshots(snapshotsOf(volume), now);
+  const [last] = protectingSnapshots(volume, now);
   if (last === undefined) return "none";
   if (!hasBackups(settings)) return "late";
   const schedule = parseCronSchedule(settings["backup.schedule"]);
@@ -58,13 +67,13 @@ export function backupNotice(
   settings: ClusterSettings,
   now: number,
 ): BackupNotice | undefined {
-  const inUse = volumes.filter((volume) => volume.status?.phase === "Bound" && isBackedUpKind(volume));
+  const inUse = volumes.filter(isSavedVolume);
   const { none = [], late = [] } = Object.groupBy(inUse, (volume) => backupVerdict(volume, settings, now));
   const partial = inUse.filter(({ metadata }) => metadata.annotations?.[BACKUP_PROBLEM] !== undefined);
   const first = (late[0] ?? none[0] ?? partial[0])?.spec.claimRef;
   if (first === undefined) return undefined;
   const withAge = (volume: PersistentVolume): string =>
-    `${claimKeyOf(volume)} (${humanDuration(now - pastSnapshots(snapshotsOf(volume), now)[0]!.at)} old)`;
+    `${claimKeyOf(volume)} (${humanDuration(now - protectingSnapshots(volume, now)[0]!.at)} old)`;
   const isEnabled = hasBackups(settings);
   return {
     message: [
@@ -72,7 +81,7 @@ export function backupNotice(
       ...clause(none.map(claimKeyOf), "no backup"),
       ...clause(partial.map(claimKeyOf), "only one of two copies"),
     ].join("; "),
-    command: isEnabled ? `tri volume backup ${first.name} -n ${first.namespace}` : "tri backup enable",
+    command: isEnabled ? `tri backup now ${first.namespace}` : "tri backup enable",
   };
 }
 

@@ -1,4 +1,11 @@
-import { type PersistentVolume, type PersistentVolumeClaim, SNAPSHOTS, formatTime, parseTime } from "@trireme/api";
+import {
+  HOSTNAME_LABEL,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  SNAPSHOTS,
+  formatTime,
+  parseTime,
+} from "@trireme/api";
 import { isFuture } from "@trireme/base";
 
 /** Claim condition whose message is a copy of {@link SNAPSHOTS}, for users who cannot read volumes. */
@@ -10,6 +17,8 @@ export interface VolumeSnapshot {
   /** The instant of the data, in milliseconds since the epoch. Always a whole second. */
   readonly at: number;
   readonly bytes?: number;
+  /** The node that holds the only copy. Absent if a directory or bucket has one, and in the lists of release 0.3.0. */
+  readonly holder?: string;
 }
 
 /** Returns the snapshots that a volume's annotation lists, newest first. */
@@ -22,22 +31,30 @@ export function pastSnapshots(snapshots: readonly VolumeSnapshot[], now: number)
   return snapshots.filter(({ at }) => !isFuture(at, now));
 }
 
+/** Returns the {@link pastSnapshots} that would survive the loss of the volume's node, newest first. */
+export function protectingSnapshots(volume: PersistentVolume, now: number): VolumeSnapshot[] {
+  const home = volume.metadata.labels?.[HOSTNAME_LABEL];
+  return pastSnapshots(snapshotsOf(volume), now).filter(({ holder }) => holder === undefined || holder !== home);
+}
+
 export function snapshotsOfClaim({ status }: PersistentVolumeClaim): readonly VolumeSnapshot[] {
   return parseSnapshots(status?.conditions?.find(({ type }) => type === BACKED_UP_CONDITION)?.message);
 }
 
 function parseSnapshots(text = ""): readonly VolumeSnapshot[] {
   return text.split(",").flatMap((entry) => {
-    const [id = "", time = "", bytes = ""] = entry.split("@");
+    const [id = "", time = "", bytes = "", holder] = entry.split("@");
     const at = parseTime(time);
-    return at === undefined ? [] : [{ id, at, ...(/^\d+$/.test(bytes) && { bytes: Number(bytes) }) }];
+    return at === undefined
+      ? []
+      : [{ id, at, ...(/^\d+$/.test(bytes) && { bytes: Number(bytes) }), ...(holder && { holder }) }];
   });
 }
 
 /** Returns the value of the annotation {@link SNAPSHOTS}. */
 export function formatSnapshots(snapshots: readonly VolumeSnapshot[]): string {
   return snapshots
-    .map(({ id, at, bytes }) => `${id}@${formatTime(at)}${bytes === undefined ? "" : `@${bytes}`}`)
+    .map(({ id, at, bytes, holder }) => [id, formatTime(at), bytes, holder].join("@").replace(/@+$/, ""))
     .join(",");
 }
 

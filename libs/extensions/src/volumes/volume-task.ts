@@ -1,20 +1,8 @@
-import { BACKUP_FOLDER, type PersistentVolume, VOLUME_HAS_DATA, VOLUME_TASK, VOLUME_TASK_DONE } from "@trireme/api";
+import { BACKUP_FOLDER, type PersistentVolume, VOLUME_HAS_DATA } from "@trireme/api";
 import { tryParseJson } from "@trireme/base";
 import { activeReplacementOf, phaseRule, replacementOf } from "./replacement.ts";
 import { snapshotsOf } from "./snapshots.ts";
 import { isDriverVolume } from "./driver-volumes.ts";
-
-/** An operation that the node agent performs on a volume. */
-export interface VolumeTask {
-  readonly type: "backup";
-  readonly request: string;
-}
-
-/**
- * Returns the task for a request, which is empty for a scheduled backup. The events about an attempt have its task as
- * their `action`, so that a client can distinguish them from those of an earlier attempt.
- */
-export const backupTask = (request = ""): string => `backup ${request}`;
 
 /** Parses a hook command, either a JSON array or a shell command line, into argv. */
 export function hookCommand(text: string): readonly string[] {
@@ -31,16 +19,6 @@ export function savedFolderOf({ metadata, spec }: PersistentVolume): string | un
 /** Whether the volume is a driver volume that is not excluded from backups. */
 export function isSavedDriverVolume(volume: PersistentVolume): boolean {
   return isDriverVolume(volume) && volume.metadata.annotations?.[BACKUP_FOLDER] !== "false";
-}
-
-/** Returns the task in the volume's annotation, even if it has already been completed. */
-export function volumeTaskOf({ metadata }: PersistentVolume): VolumeTask | undefined {
-  const [type, ...rest] = (metadata.annotations?.[VOLUME_TASK] ?? "").split(" ");
-  return type === "backup" ? { type, request: rest.join(" ") } : undefined;
-}
-
-export function isVolumeTaskDone({ metadata: { annotations = {} } }: PersistentVolume): boolean {
-  return annotations[VOLUME_TASK] === annotations[VOLUME_TASK_DONE];
 }
 
 /** Returns the reason why pods cannot currently use the volume, or undefined if they can. */

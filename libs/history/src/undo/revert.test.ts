@@ -1,5 +1,5 @@
 import type { KubeObject } from "@trireme/api";
-import { BACKUP_FAILURE, BACKUP_REASON, BACKUP_REQUEST, CLUSTER_SAVED, SNAPSHOTS } from "@trireme/extensions";
+import { CLUSTER_SAVED, REPLACE_REQUEST, SNAPSHOTS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import type { Change } from "../changes.ts";
 import { decideRevert } from "./revert.ts";
@@ -15,9 +15,6 @@ describe("an annotation that the history omits", () => {
   it.each([
     ["ConfigMap", CLUSTER_SAVED],
     ["PersistentVolume", SNAPSHOTS],
-    ["PersistentVolume", BACKUP_FAILURE],
-    ["PersistentVolume", BACKUP_REASON],
-    ["PersistentVolumeClaim", BACKUP_REQUEST],
   ])("is neither compared nor reverted: %s, %s", (kind, key) => {
     const [before, after] = [object(kind, "old", { [key]: "1" }), object(kind, "new", { [key]: "2" })];
     for (const value of ["2", "3"]) {
@@ -27,10 +24,10 @@ describe("an annotation that the history omits", () => {
     }
   });
 
-  it("returns with a deleted volume if it lists snapshots, but not with a claim if it requests a backup", () => {
+  it("returns with a deleted volume if it lists snapshots, but not with a claim if it requests a restore", () => {
     const recreated = (kind: string, key: string) =>
       replacementOf({ change, before: object(kind, "old", { [key]: "1" }) }).metadata.annotations;
     expect(recreated("PersistentVolume", SNAPSHOTS)).toEqual({ [SNAPSHOTS]: "1" });
-    expect(recreated("PersistentVolumeClaim", BACKUP_REQUEST)).toBeUndefined();
+    expect(recreated("PersistentVolumeClaim", REPLACE_REQUEST)).toBeUndefined();
   });
 });

@@ -13,6 +13,7 @@ import type { Attributes } from "../request/policy.ts";
 const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
   "acme-controller": ["create secrets", "get secrets", "update secrets"],
   "attachdetach-controller": ["create volumeattachments.storage.k8s.io", "update nodes/status"],
+  "backup-controller": ["create projectbackups.trireme.dev", "update projectbackups.trireme.dev/status"],
   // Admission limits these to copies.
   "clone-controller": [
     ...["configmaps", "jobs.batch", "persistentvolumes", "pods/exec", "services"].map((one) => `create ${one}`),

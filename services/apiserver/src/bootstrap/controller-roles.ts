@@ -34,6 +34,10 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
     ruleFor("create delete", "storage.k8s.io", "volumeattachments"),
     ruleFor("update", CORE, "nodes/status"),
   ],
+  "backup-controller": [
+    ruleFor("create delete", "trireme.dev", "projectbackups"),
+    ruleFor("update", "trireme.dev", "projectbackups/status"),
+  ],
   // Admission rejects its writes outside of copies (admission/copies.ts).
   "clone-controller": [
     ...PROJECT_RULES,

@@ -35,6 +35,7 @@ export const UNRECORDED: ReadonlySet<string> = new Set([
   "discovery.k8s.io/endpointslices",
   "networking.k8s.io/ipaddresses",
   "trireme.dev/healthreports",
+  "trireme.dev/projectbackups",
   "trireme/credentials",
 ]);
 

@@ -3,8 +3,8 @@ import { writeFileSync } from "node:fs";
 import { CONFIGMAPS, type ConfigMap, NODES, type Node } from "@trireme/api";
 import { errorFrom, reasonOf } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { SETTINGS_CONFIGMAP, isBackedUpKind, isDriverVolume } from "@trireme/extensions";
-import { requestBackup } from "@trireme/operations";
+import { BACKUP_EXCLUDED, SETTINGS_CONFIGMAP, isBackedUpKind, isDriverVolume } from "@trireme/extensions";
+import { backUpProject } from "@trireme/operations";
 import { withPlace } from "../errors/classify.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
@@ -84,30 +84,33 @@ export async function configureRepository(client: ApiClient, root: string, optio
   await patchSettings(client, { data });
 }
 
-/** Backs up each volume once. This also shows whether its node has restic and reaches the repository. */
+/** Backs up each project once. This also shows whether its nodes have restic and reach the repository. */
 export async function backUpVolumes(client: ApiClient, progress: Progress): Promise<void> {
   const problems: Problem[] = [];
+  const namespaces = new Set<string>();
   for (const { claim, volume } of await listVolumes(client)) {
     const { namespace = "", name } = claim.metadata;
-    if (volume === undefined) continue;
-    if (!isBackedUpKind(volume)) {
+    if (volume === undefined || claim.metadata.annotations?.[BACKUP_EXCLUDED] === "true") continue;
+    if (isBackedUpKind(volume)) namespaces.add(namespace);
+    else {
       const { hostPath } = volume.spec;
       const kind = isDriverVolume(volume) ? "excluded or not written by any pod" : "no local, CSI or NFS file system";
       const reason = hostPath ? `the read-only or excluded path ${hostPath.path}` : kind;
       progress.note(`warning: volume ${namespace}/${name} is ${reason}, and is not backed up`);
-      continue;
     }
-    const backUp = (): Promise<void> => requestBackup(client, namespace, name, () => {});
+  }
+  for (const namespace of namespaces) {
+    const backUp = (): Promise<unknown> => backUpProject(client, namespace, () => {});
     try {
       // The first attempt may reach the node before the new settings do. One that has made a snapshot is final.
-      await progress.step(`back up ${namespace}/${name}`, () =>
+      await progress.step(`back up ${namespace}`, () =>
         backUp().catch((error: unknown) => (reasonOf(error) === "SecondCopyFailed" ? Promise.reject(error) : backUp())),
       );
-      printLine(`backup of volume ${namespace}/${name}`);
+      printLine(`backup of project ${namespace}`);
     } catch (thrown) {
-      problems.push({ id: "backup-failed", place: `${namespace}/${name}`, message: errorFrom(thrown).message });
+      problems.push({ id: "backup-failed", place: namespace, message: errorFrom(thrown).message });
     }
   }
   if (problems.length > 0)
-    throw new CliError(problems, { outcome: "backups are enabled, but these volumes are not saved" });
+    throw new CliError(problems, { outcome: "backups are enabled, but these projects are not saved" });
 }

@@ -124,6 +124,7 @@ const AUTOMATIC = new Set([
   "Endpoints",
   "HealthReport",
   "PodMetrics",
+  "ProjectBackup",
   "serviceaccount/default",
   "configmap/kube-root-ca.crt",
 ]);

@@ -13,6 +13,7 @@ export function operationsApi(command?: ClientCommand): Api {
       return {
         get: (name) => request(path(name)),
         list: (query = {}) => request(path(), { query }),
+        create: (body) => request(path(), { method: "POST", body, command, query: { fieldManager: FIELD_MANAGER } }),
         patch: (name, { body }) => request(path(name), { ...patching, body, query: { fieldManager: FIELD_MANAGER } }),
         delete: (name, body) => request(path(name), { method: "DELETE", body, command }),
       };

@@ -34,6 +34,7 @@ export const INGRESSES = define<api.Ingress>("networking.k8s.io/v1", "Ingress", 
 export const CLASSES = define<api.StorageClass>("storage.k8s.io/v1", "StorageClass", "storageclasses", false);
 export const POLICIES = define<api.NetworkPolicy>("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies");
 export const PROJECTS = define<api.Project>("trireme.dev/v1", "Project", "projects");
+export const BACKUPS = define<api.ProjectBackup>("trireme.dev/v1", "ProjectBackup", "projectbackups");
 export const REPORTS = define<api.HealthReport>("trireme.dev/v1", "HealthReport", "healthreports");
 export const CHANNELS = define<api.NotificationChannel>(
   "trireme.dev/v1",

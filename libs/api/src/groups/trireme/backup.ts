@@ -14,8 +14,18 @@ export const ProjectBackupVolume = trireme("ProjectBackupVolume", {
   node: str(2),
   snapshot: str(3),
   bytes: int64(4).safe(),
+  reason: str(5),
+  message: str(6),
 });
 export interface ProjectBackupVolume extends Infer<typeof ProjectBackupVolume> {}
+
+export const ProjectBackupNode = trireme("ProjectBackupNode", {
+  name: str(1).neverOmitted().always(),
+  phase: str(2).oneOf("Copied", "Prepared", "Paused", "Captured", "Finished"),
+  pause: int32(3),
+  pauseMilliseconds: int32(4),
+});
+export interface ProjectBackupNode extends Infer<typeof ProjectBackupNode> {}
 
 export const ProjectBackupStatus = trireme("ProjectBackupStatus", {
   phase: str(1).oneOf("Running", "Succeeded", "Failed"),
@@ -26,6 +36,9 @@ export const ProjectBackupStatus = trireme("ProjectBackupStatus", {
   volumes: list(6, ProjectBackupVolume),
   pauseMilliseconds: int32(7),
   conditions: list(8, Condition).by("type"),
+  startTime: time(9),
+  nodes: list(10, ProjectBackupNode),
+  pause: int32(11),
 });
 export interface ProjectBackupStatus extends Infer<typeof ProjectBackupStatus> {}
 

@@ -1,6 +1,6 @@
 /** The claims of a project. Annotations record what each one holds, so that a later conversion finds it again. */
 import { HOSTNAME_LABEL, type PersistentVolumeClaim, isMultiNode } from "@trireme/api";
-import { PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_GROUP_LABEL } from "@trireme/extensions";
+import { BACKUP_EXCLUDED, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_GROUP_LABEL } from "@trireme/extensions";
 import type { ProjectVolume } from "../../conversion.ts";
 import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
@@ -89,6 +89,12 @@ export function claimSpec(
   };
 }
 
+/** Whether a project or a volume has `x-trireme.backup: false`. */
+function optsOut(owner: Value): boolean {
+  const backup = owner.given("x-trireme.backup");
+  return backup?.type === "scalar" && !backup.boolean();
+}
+
 /** Adds the objects of all claims, once their mounts are known. */
 export function addClaims(context: Context): ProjectVolume[] {
   return [...context.claims.values()].map((claim) => {
@@ -100,6 +106,7 @@ export function addClaims(context: Context): ProjectVolume[] {
     const isSame = existing?.sources.some((one) => sources.includes(one)) && existing.folder?.path === folder?.path;
     const annotations = {
       ...claim.annotations,
+      ...([context.project.root, definition].some(optsOut) && { [BACKUP_EXCLUDED]: "true" }),
       [VOLUME_ANNOTATIONS.source]: (isSame ? existing!.sources : sources).join("\n"),
       ...(holdsData && { [VOLUME_ANNOTATIONS.mounts]: [...new Set(mounts.map(formatMount))].toSorted().join("\n") }),
       ...(folder && { [VOLUME_ANNOTATIONS.folder]: folder.path }),

@@ -8,12 +8,13 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
+  type ProjectBackup,
   RESIZE_CONDITIONS,
   type Resource,
   WIREGUARD_KEY,
   groupResource,
 } from "@trireme/api";
-import { LOCAL_PATH_FINALIZER, actingNode, backupNodeOf, ownAnnotations } from "@trireme/extensions";
+import { LOCAL_PATH_FINALIZER, actingNode, activeNodes, backupNodeOf, ownAnnotations } from "@trireme/extensions";
 import type { ClusterReads } from "../../registry/admission.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import { forbidden } from "../../registry/errors.ts";
@@ -99,6 +100,9 @@ function refusalOf(
     case "persistentvolumeclaims":
       if (next && current && deepEqual(withoutExpansion(next), withoutExpansion(current))) return undefined;
       return `node "${node}" can only report the expansion of a claim`;
+    case "projectbackups.trireme.dev":
+      if (next && current && mayReport(node, next as ProjectBackup, current as ProjectBackup)) return undefined;
+      return `node "${node}" can only report on its own part of a running backup`;
     case "csinodes.storage.k8s.io":
       if ((next ?? current)!.metadata.name === node) return undefined;
       return "can only access CSINode with the same name as the requesting node";
@@ -108,6 +112,17 @@ function refusalOf(
     default:
       return undefined;
   }
+}
+
+/** Until its part has finished, a node may write its own entry and the outcomes of its volumes. */
+function mayReport(node: string, next: ProjectBackup, current: ProjectBackup): boolean {
+  const fixed = ({ status }: ProjectBackup): object => ({
+    ...status,
+    nodes: status?.nodes?.map((one) => (one.name === node ? node : one)),
+    volumes: status?.volumes?.map((one) => (one.node === node ? one.name : one)),
+  });
+  const isActive = current.status?.phase === "Running" && activeNodes(current.status).some(({ name }) => name === node);
+  return isActive && deepEqual(fixed(next), fixed(current));
 }
 
 /** Returns the parts of a claim that a node must not change. */

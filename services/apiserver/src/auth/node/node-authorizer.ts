@@ -32,6 +32,8 @@ export const NODE_RULES: readonly PolicyRule[] = [
   ruleFor("get", "", "persistentvolumeclaims"),
   ruleFor("get patch update", "", "persistentvolumeclaims/status"),
   ruleFor(`${READ_VERBS} patch`, "", "persistentvolumes"),
+  ruleFor(READ_VERBS, "trireme.dev", "projectbackups"),
+  ruleFor("update", "trireme.dev", "projectbackups/status"),
   ruleFor(READ_VERBS, "storage.k8s.io", "csidrivers"),
   ruleFor("create delete get patch update", "storage.k8s.io", "csinodes"),
   ruleFor("get", "storage.k8s.io", "volumeattachments"),

@@ -60,7 +60,7 @@ export const STRATEGIES: ReadonlyMap<string, Strategy> = new Map(
     "leases.coordination.k8s.io": leases,
     "notificationchannels.trireme.dev": { statusResets: "metadata" },
     "prioritylevelconfigurations.flowcontrol.apiserver.k8s.io": { hasGeneration: true, statusResets: "metadata" },
-    "projectbackups.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
+    "projectbackups.trireme.dev": { hasGeneration: true, statusResets: "metadata", fields: fieldsAt("status.phase") },
     "projectrestores.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
     "projectclones.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
     "projects.trireme.dev": { hasGeneration: true, statusResets: "metadata" },

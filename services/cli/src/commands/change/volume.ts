@@ -1,4 +1,4 @@
-import { backUpClaims, moveClaims, moveToClass, planRestore, restoreClaims, savedClaims } from "@trireme/operations";
+import { backUpProject, moveClaims, moveToClass, planRestore, restoreClaims, savedClaims } from "@trireme/operations";
 import { Command } from "commander";
 import { cliError } from "../../errors/problem.ts";
 import { printLine, printNote, printable } from "../../objects/output.ts";
@@ -58,12 +58,19 @@ export function volumeCommand(): Command {
 }
 
 function backupCommand(): Command {
-  const command = new Command("backup").description("back up a volume now").argument(...VOLUME);
-  return withScope(command).action((word: string, options: ScopeOptions) =>
+  const command = new Command("backup")
+    .description("back up all volumes of the project now, like tri backup now")
+    .argument("[volume]", "a claim, a service, or SERVICE:/PATH that the backup must include");
+  return withScope(command).action((word: string | undefined, options: ScopeOptions) =>
     withClient(options, async (access) => {
-      const volume = await findVolume(access, word, { ...options, mayBeSeveral: true });
-      const names = savedClaims(volume.claims).map(({ metadata }) => metadata.name);
-      await backUpClaims(access.client, volume.namespace, names, printLine);
+      const named = word === undefined ? undefined : await findVolume(access, word, { ...options, mayBeSeveral: true });
+      const namespace = await selectedNamespace(access, options);
+      const { status } = await backUpProject(access.client, namespace, printLine);
+      if (!named || status?.volumes?.some(({ name }) => named.claims.some(({ metadata }) => metadata.name === name)))
+        return;
+      throw cliError("invalid-request", `volume ${named.name} is unused, read-only or excluded from backups`, {
+        fix: `to copy it, run \`tri volume export ${named.name} FILE.tar.gz -n ${namespace}\``,
+      });
     }),
   );
 }

@@ -31,6 +31,7 @@ import { dataDirOption } from "../options/cluster-option.ts";
 import { installPrograms } from "../../setup/install.ts";
 import { backupWarnings, verificationLines } from "../../volumes/backup-notice.ts";
 import { printLine } from "../../objects/output.ts";
+import { listCommand, nowCommand } from "./project-backups.ts";
 import { verifyCommand } from "./verify.ts";
 
 const BACKUP_HELP = `
@@ -72,7 +73,7 @@ export function withServers(command: Command): Command {
     .addOption(new Option("--cluster <name>", "name of a local cluster on this machine").env("TRIREME_CLUSTER"));
 }
 
-/** `backup FILE`, `enable`, `disable`, `status`, `verify` and `recovery-key`. */
+/** `backup FILE`, `enable`, `disable`, `now`, `list`, `status`, `verify` and `recovery-key`. */
 export function backupCommand(): Command {
   const command = withServers(
     new Command("backup")
@@ -126,6 +127,8 @@ export function backupCommand(): Command {
   return command
     .addCommand(enableCommand())
     .addCommand(disableCommand())
+    .addCommand(nowCommand())
+    .addCommand(listCommand())
     .addCommand(statusCommand())
     .addCommand(verifyCommand());
 }

@@ -100,6 +100,9 @@ export class HealthController implements ReconcilerSpec {
       ...[...local, caches.services, caches.statefulSets, caches.warnings].map((informer: Informer<KubeObject>) =>
         informer.onChange(({ object }) => mark(object.metadata.namespace)),
       ),
+      caches.backups.onChange(({ object }) =>
+        [object.metadata.namespace, CLUSTER_NAMESPACE].forEach((one) => mark(one)),
+      ),
       caches.volumes.onChange(({ object }) =>
         [object.spec.claimRef?.namespace, CLUSTER_NAMESPACE].forEach((one) => mark(one)),
       ),
@@ -194,6 +197,7 @@ export class HealthController implements ReconcilerSpec {
       }),
       events: caches.warnings.list(namespace),
       project: caches.projects.get(namespace, namespace),
+      backups: caches.backups.list(namespace),
       clones: caches.clones.list(namespace),
       routes: routesOf({ caches, usage, prober, evidence }, namespace, () => this.enqueue(namespace)),
       certificates: certificates(namespace),
@@ -206,6 +210,7 @@ export class HealthController implements ReconcilerSpec {
           servers: caches.endpointSlices.get("default", "kubernetes")?.endpoints ?? [],
           sample,
           disks: new Map(Array.from(nodes.keys(), (name) => [name, usage.node(name)?.disk])),
+          backups: caches.backups.list(),
           volumes: caches.volumes.list(),
         },
       }),

@@ -30,6 +30,8 @@ export interface ClaimObserved {
   readonly mountPod?: Pod | undefined;
   /** Returns another claim of the namespace. */
   readonly sibling?: (name: string) => Pick<ClaimObserved, "claim" | "pods"> | undefined;
+  /** Whether the namespace has a backup that has not finished. */
+  readonly isBackingUp?: boolean;
   readonly now?: number;
 }
 
@@ -51,7 +53,7 @@ export interface ClaimDecision {
   /** The new status, or undefined if it is unchanged. */
   readonly status?: PersistentVolumeClaimStatus;
   readonly event?: EventSpec;
-  /** Whether a backup, restore or move is in progress, in which case the claim is requeued shortly. */
+  /** Whether a restore or move is in progress, in which case the claim is requeued shortly. */
   readonly isWaiting?: boolean;
 }
 

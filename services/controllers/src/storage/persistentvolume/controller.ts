@@ -13,7 +13,7 @@ import {
   splitKey,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { isKeptForUndo, isSettingsConfigMap, mountPodName, replacementOf } from "@trireme/extensions";
+import { isFinishedBackup, isKeptForUndo, isSettingsConfigMap, mountPodName, replacementOf } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { canonical } from "../../shared/canonical.ts";
 import {
@@ -33,7 +33,7 @@ import { type VolumeAction, decideVolume } from "./decide-volume.ts";
 import { targetClaimOf } from "./class-move.ts";
 import { decideMountPod } from "./mount-pod.ts";
 
-/** Requeue interval for a claim while a backup, restore or move is in progress. */
+/** Requeue interval for a claim while a restore or move is in progress. */
 const WAITING_REQUEUE_MS = 1_000;
 
 /** Indexes the volumes that are kept for an undo by the namespace of their deleted claim. */
@@ -61,7 +61,13 @@ class ClaimController implements ReconcilerSpec {
     const pending = (): void => {
       for (const claim of this.context.caches.claims.list()) if (claim.status?.phase !== "Bound") enqueue(keyOf(claim));
     };
+    const all = (namespace?: string): void => {
+      for (const claim of this.context.caches.claims.list(namespace)) enqueue(keyOf(claim));
+    };
     return combineSubscriptions(
+      this.context.caches.backups.onChange(({ type, object }) => {
+        if (type !== "modified" || isFinishedBackup(object)) all(object.metadata.namespace);
+      }),
       this.context.caches.claims.onChange(({ key, old }) => {
         enqueue(key);
         const target = old && targetClaimOf(old);
@@ -78,7 +84,7 @@ class ClaimController implements ReconcilerSpec {
       }),
       this.context.caches.classes.onChange(pending),
       this.context.caches.namespaces.onChange(pending),
-      this.context.caches.nodes.onChange(({ type }) => type !== "modified" && pending()),
+      this.context.caches.nodes.onChange(({ type }) => (type === "deleted" ? all() : type === "added" && pending())),
       this.context.caches.pods.onChange(({ type, object, old }) => {
         if (type !== "deleted" && !isShutDown(object) && object.status?.phase === old?.status?.phase) return;
         for (const name of claimNamesOf(object)) enqueue(`${object.metadata.namespace ?? ""}/${name}`);
@@ -104,6 +110,7 @@ class ClaimController implements ReconcilerSpec {
         const other = this.context.caches.claims.get(namespace, one);
         return other && { claim: other, pods: this.usersOf(other) };
       },
+      isBackingUp: !this.context.caches.backups.list(namespace).every(isFinishedBackup),
       now: this.context.clock.now(),
     };
     const decision = decideClaim(observed);

@@ -124,12 +124,19 @@ it("does not move a volume away from another project that mounts it", () => {
   expect(world.request(MOVE).run().outcome()).toContain("stays on its node while project blog");
 });
 
-it("passes a backup to the agent, and shows the snapshots on the claim", () => {
-  const world = new World().annotate({ [x.BACKUP_REQUEST]: "x" }).run();
-  expect(x.volumeTaskOf(world.volumes["a"]!)).toEqual({ type: "backup", request: "x" });
-  world.annotate({}, { [x.VOLUME_TASK_DONE]: "backup x", [x.SNAPSHOTS]: "s@1970-01-01T00:00:01Z@5" }).run();
-  expect(x.volumeTaskOf(world.volumes["a"]!)).toBeUndefined();
-  expect(x.snapshotsOfClaim(world.claims["a"]!)).toEqual([{ id: "s", at: 1000, bytes: 5 }]);
+it("shows the snapshots on the claim, without those that only a removed node held", () => {
+  const listed = "a@1970-01-01T00:00:03Z@5@n2,b@1970-01-01T00:00:02Z@5";
+  const world = new World().annotate({}, { [x.SNAPSHOTS]: listed }).run();
+  expect(x.snapshotsOfClaim(world.claims["a"]!).map(({ id }) => id)).toEqual(["a", "b"]);
+  world.nodes.delete("n2");
+  expect(x.snapshotsOfClaim(world.run().claims["a"]!)).toEqual([{ id: "b", at: 2000, bytes: 5 }]);
+});
+
+it("excludes a volume from backups as long as its claim asks for that, and drops the task of release 0.3.0", () => {
+  const world = new World().annotate({ [x.BACKUP_EXCLUDED]: "true" }, { "trireme.dev/volume-task": "backup x" }).run();
+  expect(x.isBackedUpKind(world.volumes["a"]!)).toBe(false);
+  expect(world.volumes["a"]!.metadata.annotations).not.toHaveProperty(["trireme.dev/volume-task"]);
+  expect(x.isBackedUpKind(world.annotate({ [x.BACKUP_EXCLUDED]: undefined }).run().volumes["a"]!)).toBe(true);
 });
 
 describe("a replacement", () => {

@@ -7,7 +7,7 @@ import {
 } from "@trireme/api";
 import {
   BACKED_UP_CONDITION,
-  BACKUP_REQUEST,
+  BACKUP_EXCLUDED,
   IMPORT_FINGERPRINT,
   IMPORT_READ_ONLY,
   IMPORT_STATE,
@@ -17,21 +17,17 @@ import {
   type Replacement,
   SNAPSHOTS,
   USED_BYTES,
-  VOLUME_TASK,
-  VOLUME_TASK_DONE,
-  backupNodeOf,
-  backupTask,
-  isBackedUpKind,
-  isSavedDriverVolume,
-  isVolumeTaskDone,
+  VOLUME_HAS_DATA,
+  formatSnapshots,
   phaseRule,
   progressOf,
   replaceRequestOf,
   replacementOf,
+  snapshotsOf,
 } from "@trireme/extensions";
 import { advanceReplacement, record } from "./advance-replacement.ts";
 import { type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
-import { isAvailable, isRefusal, startReplacement } from "./start-replacement.ts";
+import { isRefusal, startReplacement } from "./start-replacement.ts";
 import { startClassMove } from "./class-move.ts";
 
 type Changes = Readonly<Record<string, string | undefined>>;
@@ -42,7 +38,13 @@ interface Step extends Partial<ClaimDecision> {
 }
 
 const PROGRESS_CONDITIONS = new Set([REPLACED_CONDITION, REPLACE_FAILED_CONDITION, REBINDING_CONDITION]);
-const NO_TASK = { [VOLUME_TASK]: undefined, [VOLUME_TASK_DONE]: undefined };
+/** Nodes may no longer write these annotations. With one left, an agent of 0.3.0 could not record its next backup. */
+const OBSOLETE: Changes = {
+  "backup.trireme.dev/failure": undefined,
+  "backup.trireme.dev/reason": undefined,
+  "trireme.dev/volume-task": undefined,
+  "trireme.dev/volume-task-done": undefined,
+};
 
 /**
  * Handles the requests in the annotations of a bound claim, and removes each when it has ended. The conditions show
@@ -50,7 +52,7 @@ const NO_TASK = { [VOLUME_TASK]: undefined, [VOLUME_TASK_DONE]: undefined };
  */
 export function decideRequests(observed: ClaimObserved, volume: PersistentVolume, bound: ClaimDecision): ClaimDecision {
   const { claim } = observed;
-  const { progress, ...step } = replace(observed, volume) ?? copyUsage(claim, volume) ?? backUp(observed, volume);
+  const { progress, ...step } = replace(observed, volume) ?? copyUsage(claim, volume) ?? syncBackups(observed, volume);
   const snapshots = volume.metadata.annotations?.[SNAPSHOTS];
   const { conditions: present = [], ...status } = bound.status ?? {};
   const conditions = [
@@ -94,7 +96,7 @@ function replace(observed: ClaimObserved, volume: PersistentVolume): Step | unde
     return end(observed, request, shown.phase === "Done", shown.text);
   if (current?.id === id) return { progress: current };
   if (source === "upload" && !pods.some(({ metadata }) => metadata.uid === id))
-    return { ...backUp(observed, volume), isWaiting: true };
+    return { ...syncBackups(observed, volume), isWaiting: true };
   const started = (source === "class" ? startClassMove : startReplacement)(observed, volume, request);
   // Report no progress until the temporary claim exists, so that the client withdraws a request that is stuck.
   if (Array.isArray(started))
@@ -120,7 +122,7 @@ function end(
   const receivers = pods.filter(({ metadata }) => isImported && metadata.uid === request.id);
   return {
     actions: [...receivers.map((pod) => ({ type: "stopPod", pod }) as const), ...actions],
-    ...(isDone ? { event: { type: "Normal", reason: "VolumeRestored", message } } : warning(message, "replace")),
+    ...(isDone ? { event: { type: "Normal", reason: "VolumeRestored", message } } : warning(message)),
   };
 }
 
@@ -129,23 +131,21 @@ function copyUsage(claim: PersistentVolumeClaim, { metadata }: PersistentVolume)
   return used === claim.metadata.annotations?.[USED_BYTES] ? undefined : annotateClaim(claim, { [USED_BYTES]: used });
 }
 
-/** Passes a request for a backup to the volume's agent. */
-function backUp(observed: ClaimObserved, volume: PersistentVolume): Step {
-  const { claim } = observed;
-  const request = claim.metadata.annotations?.[BACKUP_REQUEST];
-  const task = volume.metadata.annotations?.[VOLUME_TASK];
-  if (request === undefined) return task === undefined ? {} : annotateVolume(volume, NO_TASK);
-  const wanted = backupTask(request);
-  if (isSavedDriverVolume(volume) && !isAvailable(observed, backupNodeOf(volume) ?? ""))
-    return warning("the volume is not mounted on a ready node", wanted);
-  if (!isBackedUpKind(volume))
-    return warning("the volume is excluded from backups, or of a kind that they omit", wanted);
-  if (task !== wanted) return annotateVolume(volume, { ...NO_TASK, [VOLUME_TASK]: wanted });
-  return isVolumeTaskDone(volume) ? annotateClaim(claim, { [BACKUP_REQUEST]: undefined }) : {};
+/** Copies the claim's exclusion from backups to the volume, and unlists the snapshots that only a removed node held. */
+function syncBackups({ claim, node }: ClaimObserved, volume: PersistentVolume): Step {
+  const listed = snapshotsOf(volume);
+  const left = listed.filter(({ holder }) => holder === undefined || node(holder) !== undefined);
+  const changes = {
+    ...OBSOLETE,
+    [BACKUP_EXCLUDED]: claim.metadata.annotations?.[BACKUP_EXCLUDED],
+    ...(left.length < listed.length && { [SNAPSHOTS]: formatSnapshots(left), [VOLUME_HAS_DATA]: "true" }),
+  };
+  const isSame = Object.entries(changes).every(([key, value]) => volume.metadata.annotations?.[key] === value);
+  return isSame ? {} : annotateVolume(volume, changes);
 }
 
-function warning(message: string, action: string): Step {
-  return { event: { type: "Warning", reason: "VolumeRequestFailed", message, details: { action } } };
+function warning(message: string): Step {
+  return { event: { type: "Warning", reason: "VolumeRequestFailed", message, details: { action: "replace" } } };
 }
 
 function annotateVolume(volume: PersistentVolume, changes: Changes): Step {

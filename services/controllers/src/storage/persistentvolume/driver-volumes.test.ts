@@ -44,6 +44,7 @@ class World {
   readonly pods = new Map([["app", podOn("n2")]]);
   ready = ["n1", "n2"];
   now = 0;
+  isBackingUp = false;
 
   constructor(source: object = { csi: { driver: "d", volumeHandle: "h" } }, project = "ns") {
     const spec = { claimRef, storageClassName: "cloud", capacity: { storage: "10Gi" }, ...source };
@@ -97,7 +98,17 @@ class World {
     const own = sibling(name)!;
     const mountPod = this.pods.get(x.mountPodName(own.claim.metadata.uid));
     const [volumes, nodes] = [[...this.volumes.values()], () => this.ready.map(node)];
-    const observed = { ...own, sibling, mountPod, node, nodes, namespace, classes, volumes };
+    const observed = {
+      ...own,
+      sibling,
+      mountPod,
+      node,
+      nodes,
+      namespace,
+      classes,
+      volumes,
+      isBackingUp: this.isBackingUp,
+    };
     const { actions, status } = decideClaim(observed);
     for (const action of [...actions, ...decideMountPod(observed)]) this.act(own.claim, action);
     if (status) this.claims.set(name, { ...this.claims.get(name)!, status });
@@ -142,14 +153,15 @@ class World {
 
 const nodesOf = ({ pods }: World): unknown[] => [...pods.values()].map(({ spec }) => spec.nodeName);
 
-it("backups follow the writer, and a request mounts an unused volume until a pod needs it", () => {
+it("backups follow the writer, and a backup mounts an unused volume until a pod needs it", () => {
   const world = new World();
   expect(x.nodesOfVolume(world.disk)).toEqual(["n2"]);
   world.pods.set("app", podOn("n1"));
   expect(x.nodesOfVolume(world.run().disk)).toEqual(["n1"]);
   world.pods.clear();
   world.ready = ["n2"];
-  expect(nodesOf(world.annotate(x.BACKUP_REQUEST, "now").run())).toEqual(["n2"]);
+  world.isBackingUp = true;
+  expect(nodesOf(world.run())).toEqual(["n2"]);
   world.pods.set("app", podOn("n2"));
   expect([...world.run().pods.keys()]).toEqual(["app"]);
 });

@@ -1,7 +1,6 @@
 import { HOSTNAME_LABEL, type PersistentVolume } from "@trireme/api";
 import {
   BACKUP_NODE,
-  BACKUP_REQUEST,
   REPLACE_REQUEST,
   backupNodeOf,
   isSavedDriverVolume,
@@ -13,7 +12,7 @@ import { type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim
 
 /**
  * Assigns the backups of a driver volume, or of a folder that all nodes see, to the node of a pod that writes it. Only
- * that node can pause the pod. Without one, `idleNode` selects the node for a requested backup of a driver volume.
+ * that node can pause the pod. Without one, `idleNode` selects the node for a driver volume that a pod has written before.
  */
 export function followWriter(
   { claim, pods }: Pick<ClaimObserved, "claim" | "pods">,
@@ -30,7 +29,7 @@ export function followWriter(
   // Prefer the writer with the most claims, so that the folder is saved at the same instant as those volumes.
   const most = Math.max(...writers.map((pod) => claimNamesOf(pod).length));
   const nodes = writers.filter((pod) => claimNamesOf(pod).length === most).flatMap(({ spec }) => spec.nodeName ?? []);
-  const node = nodes.toSorted()[0] ?? (isDriver && BACKUP_REQUEST in annotations ? idleNode?.() : undefined);
+  const node = nodes.toSorted()[0] ?? (isDriver && backupNodeOf(volume) ? idleNode?.() : undefined);
   if (node === undefined || [node, ...nodes].includes(backupNodeOf(volume) ?? "")) return undefined;
   const metadata = { ...volume.metadata, labels: { ...volume.metadata.labels, [HOSTNAME_LABEL]: node } };
   const assigned = isDriver ? withAnnotations(volume, { [BACKUP_NODE]: node }) : { ...volume, metadata };

@@ -1,13 +1,12 @@
 /** An idle pod keeps a driver volume mounted for the agent, with the usual attachment, credentials and cleanup. */
 import { type PersistentVolumeClaim, type Pod, isPodTerminal } from "@trireme/api";
 import {
-  BACKUP_REQUEST,
   BUSYBOX_IMAGE,
   COPY_LABEL,
   activeReplacementOf,
   backupNodeOf,
+  isBackedUpKind,
   isDriverVolume,
-  isSavedDriverVolume,
   mayBackUp,
   mountPodName,
   phaseRule,
@@ -38,7 +37,7 @@ function wantedNode(observed: ClaimObserved): string | undefined {
   if (replacement && phaseRule(replacement.phase).blocks) return replacement.node;
   // The pod must not keep the volume from the node of an application.
   if (usersOf(observed, [volume]).length > 0 || metadata.deletionTimestamp) return undefined;
-  const isRequested = metadata.annotations?.[BACKUP_REQUEST] !== undefined && isSavedDriverVolume(volume);
+  const isRequested = observed.isBackingUp && isBackedUpKind(volume);
   return isRequested && mayBackUp(volume) ? backupNodeOf(volume) : replacement?.node;
 }
 

@@ -1,6 +1,6 @@
 import type { PersistentVolume, Pod } from "@trireme/api";
 import { expect, it } from "vitest";
-import { groupOf, unrelatedPods, writersOf } from "./groups.ts";
+import { unrelatedPods, writersOf } from "./groups.ts";
 
 const volumes = Object.entries({ a: "/a", b: "/b", c: "/c", inner: "/a/x", other: "/ab" }).map(
   ([name, path]): PersistentVolume => ({
@@ -24,9 +24,8 @@ const pods = [
   pod("foreign", ["a", "other"], { namespace: "else" }),
 ];
 
-it("a group has the volumes that pods connect, and pauses only their writers", () => {
-  const group = groupOf(volumes[0]!, volumes, pods);
-  expect(group.map(({ metadata }) => metadata.name)).toEqual(["a", "b", "c"]);
+it("a pause has only the writers of the volumes", () => {
+  const group = volumes.slice(0, 3);
   expect(writersOf(group, volumes, pods).map(({ metadata }) => metadata.name)).toEqual(["db", "worker", "nested"]);
 });
 
@@ -38,12 +37,4 @@ it("a pause ignores the pods of other namespaces, unless they may write the grou
   expect(unrelatedPods([volumes[0]!], [...volumes, shared], all).map(({ metadata }) => metadata.name)).toEqual([
     "foreign",
   ]);
-});
-
-it("the volumes of a stopped service stay a group", () => {
-  const saved = volumes.map(({ metadata, spec }) => {
-    const annotations = { "backup.trireme.dev/snapshots": `s@2026-01-0${metadata.name === "c" ? 2 : 1}T00:00:00Z` };
-    return { metadata: { ...metadata, annotations }, spec };
-  });
-  expect(groupOf(saved[0]!, saved, pods.slice(3)).map(({ metadata }) => metadata.name)).toEqual(["a", "b"]);
 });

@@ -1,6 +1,5 @@
 import { join } from "node:path";
 import { type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
-import { snapshotsOf } from "@trireme/extensions";
 import { claimNameOf, claimNamesOf, writableVolumesOf } from "@trireme/scheduling";
 
 const pathOf = ({ spec }: PersistentVolume): string | undefined => spec.hostPath?.path ?? spec.local?.path;
@@ -9,26 +8,6 @@ const isInside = (path: string | undefined, folder: string | undefined): boolean
 
 export function mounts(pod: Pod, { spec: { claimRef } }: PersistentVolume): boolean {
   return pod.metadata.namespace === claimRef?.namespace && claimNamesOf(pod).includes(claimRef?.name ?? "");
-}
-
-/**
- * Returns the volumes of `saved` that are backed up with `first`: those that share a pod, directly or through others.
- * The volumes of a stopped service have no pod, and stay in the group of their last backup.
- */
-export function groupOf(
-  first: PersistentVolume,
-  saved: readonly PersistentVolume[],
-  pods: readonly Pod[],
-): PersistentVolume[] {
-  const usersOf = (volume: PersistentVolume): Pod[] => pods.filter((pod) => !isPodTerminal(pod) && mounts(pod, volume));
-  const lastSet = (one: PersistentVolume): string => `${one.spec.claimRef?.namespace} ${snapshotsOf(one)[0]?.at}`;
-  const isStopped = (one: PersistentVolume): boolean => lastSet(one) === lastSet(first) && usersOf(one).length === 0;
-  const group = new Set([first, ...(isStopped(first) ? saved.filter(isStopped) : [])]);
-  for (const member of group) {
-    const users = usersOf(member);
-    for (const other of saved) if (users.some((pod) => mounts(pod, other))) group.add(other);
-  }
-  return [...group];
 }
 
 /**

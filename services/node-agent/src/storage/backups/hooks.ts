@@ -2,7 +2,9 @@ import type { Pod } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { BACKUP_HOOKS, hookCommand } from "@trireme/extensions";
+import { claimNamesOf } from "@trireme/scheduling";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
+import { VolumeError } from "./volume-error.ts";
 
 const TIMEOUT_SECONDS = 600;
 const MAX_OUTPUT_BYTES = 1024;
@@ -26,8 +28,12 @@ export class BackupHooks {
       for (const pod of pods) await this.run(pod, "pre");
       await save();
     } finally {
-      for (const pod of pods) await this.run(pod, "post").catch((error: unknown) => onPostFailure(errorFrom(error)));
+      await this.after(pods, onPostFailure);
     }
+  }
+
+  async after(pods: readonly Pod[], onFailure: (error: Error) => void): Promise<void> {
+    for (const pod of pods) await this.run(pod, "post").catch((error: unknown) => onFailure(errorFrom(error)));
   }
 
   private async run(pod: Pod, when: "pre" | "post"): Promise<void> {
@@ -36,8 +42,10 @@ export class BackupHooks {
     if (text === undefined) return;
     const name = annotations?.[BACKUP_HOOKS.container] ?? pod.spec.containers[0]?.name;
     const container = (await this.index.readPod(uid))?.containers.find((one) => one.name === name);
-    const failed = (reason: string): TriremeError =>
-      new TriremeError("InternalError", `${BACKUP_HOOKS[when]} of pod "${podName}" failed: ${reason}`);
+    const failed = (reason: string): VolumeError => {
+      const message = `${BACKUP_HOOKS[when]} of pod "${podName}" failed: ${reason}`;
+      return new VolumeError(claimNamesOf(pod), new TriremeError("InternalError", message, { reason: "HookFailed" }));
+    };
     if (container?.state !== "running") throw failed(`container "${name}" is not running`);
     const { exitCode, stdout, stderr } = await this.cri
       .execSync(container.id, hookCommand(text), TIMEOUT_SECONDS)

@@ -18,6 +18,7 @@ async function capture(onSave: (path: string, options: SaveOptions) => void): Pr
   const path = join(temporary(), "file");
   const descriptor = openSync(path, "w");
   const saved = { id: "", at: 0, places: ["here"], problem: undefined };
+  const { signal } = new AbortController();
   const instant = new Instant({
     store: {
       async save(_volume, _source, options) {
@@ -33,11 +34,13 @@ async function capture(onSave: (path: string, options: SaveOptions) => void): Pr
     unrelated: () => [],
     maxPauseMs: 1000,
     isScheduled: false,
-    signal: new AbortController().signal,
+    startedAt: 0,
+    signal,
   });
   onTestFinished(() => instant.close().then(() => closeSync(descriptor)));
   await instant.add({ metadata: { name: "v" }, spec: {} }, { path, descriptor });
-  await instant.capture();
+  await instant.prepare(signal);
+  while (!(await instant.finish(0, async () => true, signal)));
 }
 
 it("an upload during which a file has changed is no backup", async () => {

@@ -4,10 +4,11 @@ import type { PersistentVolume } from "@trireme/api";
 import { TriremeError, hasCode, sleep } from "@trireme/base";
 import type { PodPauses } from "../../runtime/pod-pauses.ts";
 import type { SaveOptions, SavedSnapshot, SnapshotSource, SnapshotStore } from "../repositories/snapshot-store.ts";
-import type { PassResult } from "./copier/main.ts";
+import type { CopierRequest, PassResult } from "./copier/main.ts";
 import { Copier, type Source } from "./copier.ts";
 import { mappedFiles } from "./mappings.ts";
 import type { Staging } from "./staging.ts";
+import { VolumeError, blaming, claimOf } from "./volume-error.ts";
 import { unlessStuck } from "../volumes/driver-mounts.ts";
 
 /** Covers timestamps of whole seconds, and the completion of asynchronous writes. */
@@ -18,7 +19,9 @@ const TICK_MS = 20;
 const SHORT_ROUND_MS = 1000;
 const MAX_ROUNDS = 3;
 /** A pause is repeated if a process outside of it has written, such as a pod that has just started. */
-const MAX_PAUSES = 3;
+const MAX_PAUSES = 4;
+/** The copiers that keep running between two passes. Each further volume starts its copier for one pass. */
+const MAX_RESIDENT = 4;
 
 export interface InstantOptions {
   readonly store: Pick<SnapshotStore, "save" | "publish">;
@@ -31,60 +34,83 @@ export interface InstantOptions {
   /** The limit for the sum of all pauses. */
   readonly maxPauseMs: number;
   readonly isScheduled: boolean;
+  /** The date of the drafts, which restic uses as parents only if they are not newer than the instant. */
+  readonly startedAt: number;
   readonly signal: AbortSignal;
 }
+
+/** Reports that this node has paused, and waits until all nodes have. Returns false if that takes too long. */
+export type Barrier = (signal: AbortSignal) => Promise<boolean>;
 
 interface Member extends Source {
   readonly volume: PersistentVolume;
   /** The staging folder. Undefined if the disk has no room for a copy. */
   dir: string | undefined;
-  copier: Copier;
+  copier?: Copier | undefined;
+  isOutOfSpace?: boolean;
   result: PassResult;
+  /** The time that its passes have added to the pauses. */
+  pausedMs: number;
   /** Without a copy: the latest upload. */
   draft?: SavedSnapshot;
 }
 
-/** One backup of a group of volumes: `add` each, `capture`, `upload` each, and `close`. See DESIGN.md. */
+/** The capture of a node's volumes: `add` each, `prepare`, `finish`, `rest`, `upload` each, and `close`. See DESIGN.md. */
 export class Instant {
   pausedMs = 0;
   private readonly options: InstantOptions;
   private readonly members: Member[] = [];
   private since = 0;
-  private at = 0;
+  private at: number;
+  private pauses = 0;
 
   constructor(options: InstantOptions) {
     this.options = options;
+    this.at = options.startedAt;
   }
 
   async add(volume: PersistentVolume, source: Source): Promise<void> {
-    const { staging } = this.options;
-    const dir = await staging.acquire(volume.metadata.name);
-    try {
-      const copier = new Copier(source, dir, await staging.reserve());
-      this.members.push({ ...source, volume, dir, copier, result: { bytes: 0 } });
-    } catch (error) {
-      staging.release(volume.metadata.name);
-      throw error;
-    }
+    const dir = await this.options.staging.acquire(volume.metadata.name);
+    this.members.push({ ...source, volume, dir, result: { bytes: 0 }, pausedMs: 0 });
   }
 
-  /** Captures the state of all volumes at one instant, or throws. */
-  async capture(signal = this.options.signal): Promise<void> {
-    const { staging } = this.options;
+  /** Copies the volumes while the pods run. */
+  async prepare(signal: AbortSignal): Promise<void> {
+    await this.copyLive(signal).catch((error: unknown) => this.prepareWithoutCopy(error, signal));
+  }
+
+  /**
+   * Pauses the writers and completes the copies, which get the date `at`. Returns true if they hold the state of the
+   * volumes throughout `barrier`, and false if the pause must be repeated.
+   */
+  async finish(at: number, barrier: Barrier, signal: AbortSignal): Promise<boolean> {
+    this.at = at;
+    // A volume without recent writes needs only a check that it still has none, which can follow the pause.
+    const idle = this.pauses++ > 0 ? [] : this.members.filter(({ dir, result }) => dir && result.changed === undefined);
+    const busy = this.members.filter((one) => !idle.includes(one));
+    let hasMet = false;
     try {
-      if (!(await this.prepare(signal))) await this.finish(signal);
-      for (const { copier, dir } of this.members) if (dir) await copier.request({ type: "saveIndex" }, signal);
+      await this.pause(signal, async (thawed, writers) => {
+        hasMet = await this.whileFrozen(busy, barrier, thawed, writers);
+      });
+      for (const member of idle)
+        member.result = await this.request(member, { type: "copy", since: this.since }, signal);
     } catch (error) {
-      const full = this.members.find(({ copier, dir }) => dir !== undefined && copier.isOutOfSpace);
-      if (full === undefined) throw error;
-      const { name } = full.volume.metadata;
-      staging.release(name);
-      await staging.discard((other) => other !== name);
-      full.dir = undefined;
-      full.copier = new Copier(full, undefined, await staging.reserve());
-      return this.capture(signal);
+      await this.prepareWithoutCopy(error, signal);
+      return false;
     }
-    for (const { copier } of this.members) await copier.close();
+    const { changed } = this;
+    if (!hasMet || changed === undefined || this.pauses < MAX_PAUSES) return hasMet && changed === undefined;
+    const file = JSON.stringify(join(dirname(changed.path), changed.result.changed!));
+    const message =
+      `${file} is written by a process that this node cannot pause, so a backup would be inconsistent; ` +
+      "stop that process, or run all services that write the folder on one node";
+    throw new VolumeError([claimOf(changed.volume)], new TriremeError("Invalid", message));
+  }
+
+  /** Ends the copiers, and keeps their indexes for the next ones. */
+  async rest(signal: AbortSignal): Promise<void> {
+    for (const member of this.members) await this.retire(member, signal);
   }
 
   async upload(volume: PersistentVolume): Promise<SavedSnapshot> {
@@ -100,7 +126,7 @@ export class Instant {
 
   async close(): Promise<void> {
     for (const { copier, volume } of this.members) {
-      await copier.close();
+      await copier?.close();
       this.options.staging.release(volume.metadata.name);
     }
   }
@@ -113,17 +139,51 @@ export class Instant {
     return this.members.find(({ result }) => result.changed !== undefined);
   }
 
-  /** Copies while the pods run. Returns true if nothing was written meanwhile, so that the copies are complete. */
-  private async prepare(signal: AbortSignal): Promise<boolean> {
+  private async request(member: Member, request: CopierRequest, signal: AbortSignal): Promise<PassResult> {
+    const run = async (): Promise<PassResult> => {
+      const copier = (member.copier ??= new Copier(member, member.dir, await this.options.staging.reserve()));
+      return copier.request(request, signal).finally(() => (member.isOutOfSpace = copier.isOutOfSpace));
+    };
+    const result = await blaming(member.volume, run());
+    if (this.members.indexOf(member) >= MAX_RESIDENT) await this.retire(member, signal);
+    return result;
+  }
+
+  private async retire(member: Member, signal: AbortSignal): Promise<void> {
+    const { copier, dir, volume } = member;
+    if (copier === undefined) return;
+    member.copier = undefined;
+    try {
+      if (dir) await blaming(volume, copier.request({ type: "saveIndex" }, signal));
+    } catch (error) {
+      // Without an index, the next pass compares all files.
+      if (!copier.isOutOfSpace) throw error;
+    } finally {
+      await copier.close();
+    }
+  }
+
+  /** Continues without the copy that has filled the disk. Throws any other error. */
+  private async prepareWithoutCopy(error: unknown, signal: AbortSignal): Promise<void> {
+    const { staging } = this.options;
+    const full = this.members.find(({ dir, isOutOfSpace }) => dir !== undefined && isOutOfSpace);
+    if (full === undefined) throw error;
+    const { name } = full.volume.metadata;
+    staging.release(name);
+    await staging.discard((other) => other !== name);
+    [full.dir, full.copier] = [undefined, undefined];
+    await this.prepare(signal);
+  }
+
+  private async copyLive(signal: AbortSignal): Promise<void> {
     for (let round = 0, lastMs = Infinity; round < MAX_ROUNDS; round++) {
       const began = Date.now();
       this.since = began - SLACK_MS;
       // A write() sets the ctime when it begins. Those that are under way have returned once their process is frozen.
       await this.pause(signal, async () => {});
-      for (const { copier } of this.members) await copier.request({ type: "flush" }, signal);
-      this.at = wholeSeconds(Date.now());
       for (const member of this.members) {
-        member.result = await member.copier.request({ type: member.dir ? "copy" : "check", since: this.since }, signal);
+        await this.request(member, { type: "flush" }, signal);
+        member.result = await this.request(member, { type: member.dir ? "copy" : "check", since: this.since }, signal);
       }
       const tookMs = Date.now() - began;
       if (this.changed === undefined || tookMs < SHORT_ROUND_MS || tookMs > lastMs / 2) break;
@@ -135,47 +195,43 @@ export class Instant {
       unstaged.set(name, { bytes: member.result.bytes, settledIn: [] });
       await this.saveDraft(member, settledIn, { mayBeIncomplete: true, signal });
     }
-    return this.changed === undefined && this.unstaged.length === 0;
   }
 
-  private async finish(signal: AbortSignal): Promise<void> {
-    for (let pauses = 1; ; pauses++) {
-      await this.pause(signal, (thawed, writers) => this.whileFrozen(thawed, writers));
-      if (this.changed === undefined) return;
-      if (pauses < MAX_PAUSES) continue;
-      const file = JSON.stringify(join(dirname(this.changed.path), this.changed.result.changed!));
-      throw new TriremeError(
-        "Invalid",
-        `${file} is written by a process that this node cannot pause, so a backup would be inconsistent; ` +
-          "stop that process, or run all services that write the folder on one node",
-      );
-    }
-  }
-
-  private async whileFrozen(signal: AbortSignal, writers: readonly string[]): Promise<void> {
-    const { members, since } = this;
+  private async whileFrozen(
+    members: readonly Member[],
+    barrier: Barrier,
+    signal: AbortSignal,
+    writers: readonly string[],
+  ): Promise<boolean> {
+    const { since } = this;
     const { pauses } = this.options;
     // restic skips a file with the ctime that it had in the draft, which proves nothing for an unsettled one.
-    for (const { copier } of this.unstaged) await copier.request({ type: "touch", since }, signal);
+    for (const member of this.unstaged) await this.request(member, { type: "touch", since }, signal);
     let isCoarse = false;
     // A network file system sets the ctime when cached writes reach its server.
-    for (const { copier, descriptor } of members) {
-      if (descriptor !== undefined) isCoarse ||= fstatSync(descriptor).ctimeMs % 1000 === 0;
-      else if ((await copier.request({ type: "flush" }, signal)).isCoarse) isCoarse = true;
+    for (const member of members) {
+      if (member.descriptor !== undefined) isCoarse ||= fstatSync(member.descriptor).ctimeMs % 1000 === 0;
+      else if ((await this.request(member, { type: "flush" }, signal)).isCoarse) isCoarse = true;
     }
     // Earlier writes have a ctime before `at`, and those after the wait have none.
     const at = Date.now() + 1;
     await sleep(TICK_MS + (isCoarse ? 1000 : 0));
+    // The passes follow the barrier, so that they detect each write from before it until after it.
+    if (!(await barrier(signal))) return false;
     const isShared = members.some(({ volume }) => volume.spec.hostPath !== undefined);
     const hasJoined = this.options.writers().some((uid) => !writers.includes(uid));
     const ignored = (): ReadonlySet<number> => pauses.processesOf([...writers, ...this.options.unrelated()]);
     const frozen = { at, mapped: isShared || hasJoined ? await mappedFiles(ignored) : [] };
-    this.at = wholeSeconds(at);
     for (const member of members) {
-      const { copier, dir, draft } = member;
-      if (draft !== undefined) await this.saveDraft(member, draft.places, { signal });
-      member.result = await copier.request({ type: dir ? "copy" : "check", since, frozen }, signal);
+      const [{ dir, draft }, began] = [member, performance.now()];
+      try {
+        if (draft !== undefined) await this.saveDraft(member, draft.places, { signal });
+        member.result = await this.request(member, { type: dir ? "copy" : "check", since, frozen }, signal);
+      } finally {
+        member.pausedMs += performance.now() - began;
+      }
     }
+    return true;
   }
 
   /** Uploads the live volume. restic may skip files by their ctime only in the destinations `trusted`. */
@@ -187,7 +243,8 @@ export class Instant {
     const { isScheduled, store } = this.options;
     const rereadsAll = trusted.length === 0;
     const options = { ...more, at: this.at, bytes: member.result.bytes, isDraft: true, isScheduled, rereadsAll };
-    member.draft = await unlessStuck(store.save(member.volume, sourceOf(member), options), more.signal);
+    const upload = unlessStuck(store.save(member.volume, sourceOf(member), options), more.signal);
+    member.draft = await blaming(member.volume, upload);
     if (!rereadsAll && member.draft.places.some((place) => !trusted.includes(place)))
       await this.saveDraft(member, [], more);
   }
@@ -204,15 +261,16 @@ export class Instant {
       await pauses.during(writers, maxPauseMs - this.pausedMs, run, (ms) => (this.pausedMs += ms));
     } catch (cause) {
       if (!hasCode(cause, "Timeout")) throw cause;
-      const mib = Math.ceil(this.unstaged.reduce((sum, { result }) => sum + result.bytes, 0) / 2 ** 20);
+      const { descriptor, dir, result, volume } = this.members.reduce((a, b) => (b.pausedMs > a.pausedMs ? b : a));
       const fix =
-        this.unstaged.length > 0
-          ? `free ${mib} MiB on the node's disk for a copy`
-          : this.members.some(({ descriptor }) => descriptor === undefined)
+        dir === undefined
+          ? `free ${Math.ceil(result.bytes / 2 ** 20)} MiB on the node's disk for a copy`
+          : descriptor === undefined
             ? "exclude the CSI or NFS volume and use the snapshots of its storage"
             : "keep the node's data on a file system with reflinks, such as XFS";
-      const reason = `a consistent backup needs a pause of more than ${maxPauseMs / 1000} s`;
-      throw new TriremeError("Timeout", `${reason}; ${fix}, or raise the setting backup.max-pause-seconds`, { cause });
+      const problem = `a consistent backup needs a pause of more than ${maxPauseMs / 1000} s`;
+      const message = `${problem}; ${fix}, or raise the setting backup.max-pause-seconds`;
+      throw new VolumeError([claimOf(volume)], new TriremeError("Timeout", message, { cause, reason: "PauseTooLong" }));
     }
   }
 }
@@ -220,8 +278,4 @@ export class Instant {
 function sourceOf({ descriptor, dir, path }: Member): SnapshotSource {
   const name = basename(path);
   return dir === undefined ? { parent: dirname(path), name, descriptor } : { parent: join(dir, "data"), name };
-}
-
-function wholeSeconds(time: number): number {
-  return time - (time % 1000);
 }

@@ -1,160 +1,149 @@
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+/** Goal: the nodes of a backup save one instant. Method: real copiers, and a ProjectBackup in memory. */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { PersistentVolume, Pod } from "@trireme/api";
-import { ManualClock, systemClock } from "@trireme/base";
-import { clusterSettings } from "@trireme/extensions";
+import type { PersistentVolume, ProjectBackup, ProjectBackupStatus } from "@trireme/api";
+import { TriremeError, systemClock } from "@trireme/base";
+import { BACKUP_FOLDER, activeNodes, clusterSettings } from "@trireme/extensions";
 import { Repository } from "@trireme/machine";
+import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { directoryStore } from "../../../testing/directory-store.ts";
-import { VolumeBackups, type VolumeBackupsOptions } from "./volume-backups.ts";
 import { PodPauses } from "../../runtime/pod-pauses.ts";
+import type { SaveOptions, SnapshotSource } from "../repositories/snapshot-store.ts";
+import { NodeBackup, type NodeBackupOptions } from "./node-backup.ts";
+import { Participant } from "./participant.ts";
 import { Staging } from "./staging.ts";
 
-const NAME = "pvc-1";
 /** Generous, because restic's first run benchmarks the CPU to calibrate its key derivation. */
-const TIMEOUT_MS = 60_000;
+vi.setConfig({ testTimeout: 60_000 });
 
 let work = "";
-let events: string[] = [];
-const agents: VolumeBackups[] = [];
-
-beforeEach(() => {
-  work = mkdtempSync(join(tmpdir(), "trireme-backups-"));
-  events = [];
-});
+beforeEach(() => void (work = mkdtempSync(join(tmpdir(), "trireme-backups-"))));
 afterEach(() => {
   vi.restoreAllMocks();
-  for (const agent of agents.splice(0)) agent.stop();
   rmSync(work, { recursive: true });
 });
 
-/** Starts backups on a node that has one volume annotated with `task`. Tests may add to `volumes`. */
-function start(node: string, task: string, changes: object = {}) {
-  const localPathRoot = join(work, node);
-  const path = join(localPathRoot, NAME);
-  mkdirSync(path, { recursive: true });
-  const volume: PersistentVolume = {
-    metadata: {
-      name: NAME,
-      labels: { "kubernetes.io/hostname": node },
-      annotations: { "pv.kubernetes.io/provisioned-by": "trireme.dev/local-path", "trireme.dev/volume-task": task },
-    },
-    spec: { claimRef: { namespace: "ns", name: "data", uid: "u" }, local: { path } },
-  };
-  const outer = { metadata: { name: "outer" }, spec: { hostPath: { path: join(work, "data") } } };
-  const volumes: PersistentVolume[] = [volume, outer];
-  const patch = async (_: string, { body }: { body: PersistentVolume }): Promise<PersistentVolume> => {
-    Object.assign(volume.metadata.annotations!, body.metadata.annotations);
-    return volume;
-  };
-  const record = (_: unknown, reason: string, message: string): void => void events.push(`${reason}: ${message}`);
-  const agent = new VolumeBackups({
-    client: { resource: () => ({ patch }) },
-    informer: {
-      hasSynced: true,
-      list: () => volumes,
-      onChange: (listener: (change: object) => void) => {
-        listener({ type: "added", object: volume });
-        return () => {};
-      },
-    },
-    pods: { hasSynced: true, list: () => [], onChange: () => () => {} },
-    pauses: new PodPauses("/none", []),
-    staging: new Staging(join(work, "staging"), async () => ({ bytes: 0, inodes: 0 })),
-    hooks: { around: (_: unknown, save: () => Promise<void>) => save() },
-    settings: () => clusterSettings({ "backup.repository": work, "backup.schedule": "none" }),
-    store: directoryStore(work),
-    events: { normal: record, warning: record },
-    node,
-    localPathRoot,
-    clock: systemClock,
-    log: { info() {}, warn() {} },
-    ...changes,
-  } as unknown as VolumeBackupsOptions);
-  agents.push(agent);
-  agent.start();
-  return { path, volume, volumes };
+/** A backup of the folders `work/data/CLAIM`, each with the file `f`. It starts a pause as the controller does. */
+class World {
+  readonly volumes: PersistentVolume[] = [
+    { metadata: { name: "outer" }, spec: { hostPath: { path: join(work, "data") } } },
+  ];
+  /** The content of `f` and the time of each upload, by claim. */
+  readonly uploads: Record<string, string> = {};
+  readonly log: string[] = [];
+  backup: ProjectBackup;
+  /** Runs before a node's report is stored. */
+  onReport: (status: ProjectBackupStatus) => void = () => {};
+  private readonly participants: Participant[] = [];
+
+  constructor(nodeOf: Record<string, string>) {
+    for (const [name, node] of Object.entries(nodeOf)) {
+      const path = join(work, "data", name);
+      mkdirSync(path, { recursive: true });
+      writeFileSync(join(path, "f"), "old");
+      this.volumes.push({
+        metadata: { name, labels: { "kubernetes.io/hostname": node }, annotations: { [BACKUP_FOLDER]: "true" } },
+        spec: { claimRef: { namespace: "ns", name, uid: name }, hostPath: { path } },
+        status: { phase: "Bound" },
+      });
+    }
+    const nodes = [...new Set(Object.values(nodeOf))].map((name) => ({ name }));
+    const volumes = Object.entries(nodeOf).map(([name, node]) => ({ name, node }));
+    const status = { phase: "Running", startTime: "1970-01-01T00:00:00Z", nodes, volumes };
+    this.backup = { metadata: { name: "b", namespace: "ns", resourceVersion: "1" }, spec: {}, status };
+  }
+
+  /** Returns the snapshot or the failure of each volume. */
+  async run(changes: object = {}): Promise<unknown[]> {
+    const parts = this.backup.status!.nodes!.map(({ name }) => {
+      const options = { ...this.optionsOf(name), ...changes } as NodeBackupOptions;
+      this.participants.push(new Participant(options, this.backup));
+      return new NodeBackup(options, this.participants.at(-1)!);
+    });
+    await Promise.all(parts.map((part) => part.run()));
+    return this.backup.status!.volumes!.map(({ message, snapshot }) => snapshot ?? message);
+  }
+
+  private store(status: ProjectBackupStatus): void {
+    const resourceVersion = String(Number(this.backup.metadata.resourceVersion) + 1);
+    this.backup = { ...this.backup, metadata: { ...this.backup.metadata, resourceVersion }, status };
+    const [active, pause] = [activeNodes(status), (status.pause ?? 0) + 1];
+    const isReady = active.every((one) => one.pause === status.pause && /Prepared|Captured/.test(one.phase ?? ""));
+    if (isReady && active.some(({ phase }) => phase === "Prepared"))
+      return this.store({ ...status, pause, time: `1970-01-01T00:00:0${pause}Z` });
+    setImmediate(() => this.participants.forEach((one) => one.observe(this.backup)));
+  }
+
+  private optionsOf(node: string): object {
+    const updateStatus = async ({ metadata, status }: ProjectBackup): Promise<ProjectBackup> => {
+      if (metadata.resourceVersion !== this.backup.metadata.resourceVersion) throw new TriremeError("Conflict", "");
+      this.onReport(status!);
+      this.log.push(`${node} ${status!.nodes!.find(({ name }) => name === node)!.phase}`);
+      this.store(status!);
+      return this.backup;
+    };
+    const save = async ({ metadata }: PersistentVolume, { parent, name }: SnapshotSource, { at }: SaveOptions) => {
+      this.uploads[metadata.name] = `${readFileSync(join(parent, name, "f"), "utf8")} ${at}`;
+      return { id: "saved", at };
+    };
+    return {
+      client: { resource: () => ({ updateStatus, get: async () => this.backup, patch: async () => ({}) }) },
+      informer: { hasSynced: true, list: () => this.volumes },
+      pods: { hasSynced: true, list: () => [] },
+      pauses: new PodPauses("/none", []),
+      staging: new Staging(join(work, node, "staging"), async () => ({ bytes: 0, inodes: 0 })),
+      hooks: { around: (_: unknown, run: () => Promise<void>) => run(), after: async () => this.log.push("after") },
+      settings: () => clusterSettings({ "backup.repository": join(work, "repository") }),
+      store: { save, list: async () => [] },
+      node,
+      localPathRoot: join(work, node, "local-path"),
+      clock: systemClock,
+      log: silentLogger,
+    };
+  }
 }
 
-it(
-  "restic cannot reach the node's files through a link in a volume",
-  async () => {
-    writeFileSync(join(work, "key"), "");
-    const { path, volume } = start("n1", "backup now");
-    symlinkSync(work, join(path, "swapped"));
-    // The result of a won race: restic opens a path whose parent has become a link.
-    const { start: run } = Repository.prototype as unknown as { start: (args: string[], access: unknown) => unknown };
-    vi.spyOn(Repository.prototype as unknown as { start: typeof run }, "start").mockImplementation(function (
-      this: unknown,
-      args,
-      access,
-    ) {
-      return run.call(
-        this,
-        args.map((arg) => (arg === `./${NAME}` ? `${arg}/swapped/key` : arg)),
-        access,
-      );
-    });
-    await vi.waitFor(() => expect(events).not.toEqual([]), TIMEOUT_MS);
-    expect(events[0]).toMatch(/^VolumeBackupFailed: .*swapped.key does not exist/s);
-    expect(volume.metadata.annotations).not.toHaveProperty(["backup.trireme.dev/snapshots"]);
-  },
-  TIMEOUT_MS,
-);
-
-it.each([
-  ["is saved", (path: string) => mkdirSync(path), /^VolumeBackedUp/],
-  [
-    "is not saved if it is a link to the node's files",
-    (path: string) => symlinkSync("../n1", path),
-    /leads out of the volume/,
-  ],
-])(
-  "a folder inside of another volume %s",
-  async (_, create, event) => {
-    const path = join(work, "data/uploads");
-    mkdirSync(join(work, "data"));
-    create(path);
-    const { volume } = start("n1", "backup now");
-    Object.assign(volume, { spec: { claimRef: volume.spec.claimRef, hostPath: { path } } });
-    Object.assign(volume.metadata.annotations!, { "backup.trireme.dev/folder": "true" });
-    await vi.waitFor(() => expect(events).not.toEqual([]), TIMEOUT_MS);
-    expect(events[0]).toMatch(event);
-  },
-  TIMEOUT_MS,
-);
-
-it("starts the backup of another namespace while those of one hang, and reuses the slot of a failed one", async () => {
-  const started = new Map<string, (error: Error) => void>();
-  const acquire = (name: string) => new Promise((_, reject) => started.set(name, reject));
-  const users: Pod[] = [];
-  const pods = { hasSynced: true, list: () => users, onChange: () => () => {} };
-  const { volume, volumes } = start("n1", "backup now", { pods, staging: { acquire, async discard() {} } });
-  for (const [name, namespace] of Object.entries({ "pvc-2": "ns", "pvc-3": "ns", "pvc-4": "ns", "pvc-5": "other" })) {
-    const spec = { claimRef: { namespace, name, uid: name }, local: { path: join(work, "n1", name) } };
-    volumes.push({ metadata: { ...volume.metadata, name }, spec });
-    // The volumes of a namespace that no pod uses would form one backup.
-    const mounted = [{ name, persistentVolumeClaim: { claimName: name } }];
-    users.push({ metadata: { namespace, name }, spec: { containers: [], volumes: mounted } });
-  }
-  await expect.poll(() => [...started.keys()].toSorted()).toEqual([NAME, "pvc-2", "pvc-5"]);
-  started.get(NAME)!(new Error("failed"));
-  await expect.poll(() => started.has("pvc-3")).toBe(true);
+it("all nodes repeat a pause if one volume is written before the last node has paused", async () => {
+  const world = new World({ rows: "n1", files: "n2" });
+  world.onReport = ({ nodes, pause }) => {
+    if (pause !== 1 || !nodes!.every(({ phase }) => phase === "Paused")) return;
+    writeFileSync(join(work, "data", world.log.at(-1) === "n1 Paused" ? "rows" : "files", "f"), "new");
+  };
+  expect(await world.run()).toEqual(["saved", "saved"]);
+  expect(Object.values(world.uploads).toSorted()).toEqual(["new 2000", "old 2000"]);
 });
 
-it("reports a failure for the request that began the attempt, and starts a later request without backoff", async () => {
-  const attempts: ((error: Error) => void)[] = [];
-  const acquire = () => new Promise((_, reject) => attempts.push(reject));
-  const warning = (...[, , , details]: unknown[]): void => void events.push((details as { action: string }).action);
-  const clock = new ManualClock(0);
-  const changes = { clock, events: { warning }, staging: { acquire, async discard() {} } };
-  const { volume, volumes } = start("n1", "backup first", changes);
-  const countAttempts = (): number => (clock.advance(0), attempts.length);
-  await expect.poll(countAttempts).toBe(1);
-  const annotations = { ...volume.metadata.annotations, "trireme.dev/volume-task": "backup second" };
-  volumes[0] = { ...volume, metadata: { ...volume.metadata, annotations } };
-  attempts[0]!(new Error("failed"));
-  await expect.poll(countAttempts).toBe(2);
-  expect(events).toEqual(["backup first"]);
+it("saves the other volumes if one is a link to the node's files, or is missing", async () => {
+  const world = new World({ link: "n1", rows: "n1", missing: "n2" });
+  for (const name of ["link", "missing"]) rmSync(join(work, "data", name), { recursive: true });
+  symlinkSync("..", join(work, "data/link"));
+  const failures = [/leads out of the volume/, /^saved$/, /does not exist/];
+  expect(await world.run()).toEqual(failures.map((pattern) => expect.stringMatching(pattern)));
+});
+
+it("an agent that has restarted during the pause runs the post-hooks, and fails its volumes", async () => {
+  const world = new World({ rows: "n1" });
+  world.backup.status!.nodes![0]!.phase = "Paused";
+  expect([await world.run(), world.log]).toEqual([
+    [expect.stringContaining("has restarted")],
+    ["after", "n1 Finished"],
+  ]);
+});
+
+it("restic cannot reach the node's files through a link in a volume", async () => {
+  const world = new World({ rows: "n1" });
+  writeFileSync(join(work, "key"), "");
+  symlinkSync(work, join(work, "data/rows/swapped"));
+  // The result of a won race: restic opens a path whose parent has become a link.
+  const prototype = Repository.prototype as unknown as { start: (args: string[], access: unknown) => unknown };
+  const { start } = prototype;
+  vi.spyOn(prototype, "start").mockImplementation(function (this: unknown, args, access) {
+    const swapped = args.map((arg) => (arg === "./rows" ? `${arg}/swapped/key` : arg));
+    return start.call(this, swapped, access);
+  });
+  expect(await world.run({ store: directoryStore(work) })).toEqual([
+    expect.stringMatching(/swapped.key does not exist/s),
+  ]);
 });

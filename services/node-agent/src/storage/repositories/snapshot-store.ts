@@ -96,6 +96,7 @@ export interface SavedSnapshot extends VolumeSnapshot {
 /** A snapshot in one repository. */
 interface Copy extends Snapshot {
   readonly place: string;
+  readonly holder?: string;
   readonly restore: (target: string, base?: RestoreBase) => Promise<void>;
 }
 
@@ -103,6 +104,7 @@ interface Copy extends Snapshot {
 interface Upload {
   readonly id: string;
   readonly place: string;
+  readonly holder?: string;
   readonly reopen: (work: (repository: Repository) => Promise<void>) => Promise<void>;
 }
 
@@ -188,7 +190,7 @@ export class SnapshotStore {
       // The copy that `restore` takes. A node can append further ones with this id.
       const first = all.findLast((one) => "arrivedAt" in one) ?? all.at(-1);
       const bytes = Number(tagValue(first!.tags, TAGS.bytes));
-      return { id, at: first!.at, ...(Number.isSafeInteger(bytes) && { bytes }) };
+      return { id, at: first!.at, ...(Number.isSafeInteger(bytes) && { bytes }), ...onlyHolder(all) };
     });
     return snapshots.toSorted((a, b) => b.at - a.at);
   }
@@ -250,7 +252,12 @@ export class SnapshotStore {
       const save = async (): Promise<Upload> => {
         const held = await this.held(peerPathOf(owner), undefined);
         const id = await holder.write({ ...held, signal }, upload);
-        return { id, place, reopen: (work) => holder.write({ ...held, keepsSnapshots: true }, work) };
+        return {
+          id,
+          place,
+          holder: holder.node,
+          reopen: (work) => holder.write({ ...held, keepsSnapshots: true }, work),
+        };
       };
       const saved = await refusals.attempt(place, save, PRUNE_WAIT_MS.first);
       if (saved !== undefined) return saved;
@@ -280,7 +287,14 @@ export class SnapshotStore {
         if (!mayRestoreFrom(owner, path)) continue;
         const held = await this.held(path, signal);
         const snapshots = await holder.snapshots(held);
-        copies.push(snapshots.map((one) => ({ ...one, place, restore: (...to) => holder.restore(held, one, ...to) })));
+        copies.push(
+          snapshots.map((one) => ({
+            ...one,
+            place,
+            holder: holder.node,
+            restore: (...to) => holder.restore(held, one, ...to),
+          })),
+        );
       }
       return copies.flat();
     };
@@ -361,9 +375,10 @@ class Failures {
   }
 
   /** Throws if no destination has the snapshot. */
-  resultOf(uploads: readonly Upload[]): Pick<SavedSnapshot, "places" | "problem"> {
+  resultOf(uploads: readonly Upload[]): Pick<SavedSnapshot, "holder" | "places" | "problem"> {
     if (uploads.length === 0) throw this.error();
     return {
+      ...onlyHolder(uploads),
       places: uploads.map(({ place }) => place),
       problem: this.all.length > 0 ? this.error() : undefined,
     };
@@ -383,6 +398,11 @@ class Failures {
 export function grantAdvice({ metadata, spec: { claimRef } }: PersistentVolume): string {
   const grant = `kubectl annotate pv ${metadata.name} ${RESTORE_SOURCE}=${claimRef?.namespace}/${claimRef?.name}`;
   return `An administrator can grant the backups of an earlier project of this name: ${grant}`;
+}
+
+function onlyHolder(copies: readonly { readonly holder?: string }[]): Pick<VolumeSnapshot, "holder"> {
+  const { holder } = copies[0]!;
+  return holder !== undefined && copies.every((one) => one.holder === holder) ? { holder } : {};
 }
 
 function claimsOf({ claim, granted = claim }: BackupOwner): string[] {

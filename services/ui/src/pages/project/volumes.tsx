@@ -12,7 +12,7 @@ import {
   usedBytesOf,
 } from "@trireme/extensions";
 import { groupByCommand } from "@trireme/history";
-import { backUpClaims, folderOf, homeOf, planRestore, restoreClaims, savedClaims } from "@trireme/operations";
+import { backUpProject, folderOf, homeOf, planRestore, restoreClaims, savedClaims } from "@trireme/operations";
 import { useState } from "react";
 import { useList } from "../../api/lists.ts";
 import { useHistory } from "../../api/records.ts";
@@ -22,7 +22,7 @@ import { Operation, WithCode } from "../../components/operation.tsx";
 import { Age, Card, Checkbox, Command, Empty, Facts, Loading, Notice, Problems } from "../../components/page.tsx";
 import { type Column, Table } from "../../components/table.tsx";
 import { formatBytes, listed, printable } from "../../model/format.ts";
-import { CLAIMS, CONFIGMAPS, VOLUMES } from "../../model/kinds.ts";
+import { BACKUPS, CLAIMS, CONFIGMAPS, VOLUMES } from "../../model/kinds.ts";
 import { command } from "../../model/links.ts";
 import { type ProjectView, referencedNames } from "../../model/projects.ts";
 
@@ -116,16 +116,16 @@ function Volume({ claim, volume, service, partners }: VolumeProps) {
   const backUp = (onClose: () => void) => (
     <Operation
       atOnce
-      title={`Back up ${name}`}
+      title={`Back up ${namespace}`}
       verb="Back up"
-      command={command("tri", "volume", "backup", name, "-n", namespace)}
+      command={command("tri", "backup", "now", namespace)}
       meanwhile="The backup is running. It continues if you close the page."
-      run={(api, print) => backUpClaims(api, namespace, [name], print).then(() => `${name} is backed up.`)}
+      run={(api, print) => backUpProject(api, namespace, print).then(() => `${namespace} is backed up.`)}
       onClose={onClose}
     />
   );
   const action = (
-    <DialogButton label={`Back up now: ${name}`} needs={toPatch(claim)} dialog={backUp}>
+    <DialogButton label={`Back up now: ${name}`} needs={{ verb: "create", kind: BACKUPS, namespace }} dialog={backUp}>
       Back up now
     </DialogButton>
   );

@@ -109,7 +109,7 @@ class Pass {
     const stats = lstat(source(path));
     if (stats === undefined) return this.expect(path, false);
     const [stamp, isSettled] = [stampOf(stats), this.isSettled(stats)];
-    if (stats.isFile()) this.result.bytes += Number(stats.size);
+    if (stats.isFile()) this.result.bytes += bytesOf(stats);
     if (!isSettled) {
       this.result.hasUnsettled = true;
       const isMapped = frozen?.mapped.includes(`${stats.dev}:${stats.ino}`);
@@ -184,6 +184,11 @@ class Pass {
       if (this.expect(path, isRight) && this.isSettled(stats)) this.stamps.set(path, stampOf(stats));
     }
   }
+}
+
+/** Returns the room that a file needs, without its holes. A small file may have data but no block. */
+function bytesOf({ blocks, size }: Stats): number {
+  return Math.min(Number(size), Math.max(Number(blocks) * 512, BLOCK_BYTES));
 }
 
 /** Makes the content of the copy equal to the open file. Returns false if that has become shorter. */

@@ -1,0 +1,52 @@
+import { PROJECTBACKUPS, type ProjectBackup, humanAge } from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import { backUpProject } from "@trireme/operations";
+import { Command } from "commander";
+import { printLine, printable } from "../../objects/output.ts";
+import { selectedNamespace } from "../../objects/scope.ts";
+import { formatBytes } from "../../progress.ts";
+import { formatTable } from "../../table.ts";
+import { withClient } from "../options/access-options.ts";
+import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+
+export const nowCommand = (): Command =>
+  projectCommand("now", "back up all volumes of a project at one instant", async (client, project) => {
+    await backUpProject(client, project, printLine);
+  });
+
+export const listCommand = (): Command =>
+  projectCommand("list", "list the backups of a project", async (client, project) => {
+    const { items } = await client.resource<ProjectBackup>(PROJECTBACKUPS, project).list();
+    if (items.length === 0) return printLine(`${project} has no backups; \`tri backup now ${project}\` makes one`);
+    const createdAt = ({ metadata }: ProjectBackup): string => metadata.creationTimestamp!;
+    const rows = items.toSorted((a, b) => createdAt(b).localeCompare(createdAt(a))).map(rowOf);
+    process.stdout.write(formatTable([["ID", "AGE", "CAUSE", "REVISION", "SIZE", "STATUS"], ...rows]));
+  });
+
+function rowOf({ metadata, spec, status = {} }: ProjectBackup): string[] {
+  const { message = "", phase = "Pending", reason, revision, time, volumes = [] } = status;
+  return [
+    metadata.name,
+    humanAge(time ?? metadata.creationTimestamp, Date.now()),
+    spec.cause ?? "",
+    String(revision ?? "-"),
+    phase === "Succeeded" ? formatBytes(volumes.reduce((sum, { bytes = 0 }) => sum + bytes, 0)) : "-",
+    printable(reason ? `${phase}: ${message.split("\n")[0]}` : phase),
+  ];
+}
+
+function projectCommand(
+  name: string,
+  summary: string,
+  run: (client: ApiClient, project: string) => Promise<void>,
+): Command {
+  const command = new Command(name)
+    .description(summary)
+    .argument("[project]", "the project (default: that of -n, of the kubeconfig, or of the current folder)");
+  return withScope(command).action((given: string | undefined) => {
+    const options = command.optsWithGlobals<ScopeOptions>();
+    return withClient(options, async (access) =>
+      run(access.client, given ?? (await selectedNamespace(access, options))),
+    );
+  });
+}

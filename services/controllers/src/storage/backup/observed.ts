@@ -1,0 +1,60 @@
+import {
+  type Node,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Project,
+  type ProjectBackup,
+  isNodeReady,
+  parseTime,
+} from "@trireme/api";
+import { type Cutoff, type ErrorReason, isFuture } from "@trireme/base";
+import { AGENT_LEVEL, type ClusterSettings, backupNodeOf, mayBackUp } from "@trireme/extensions";
+
+/** The first {@link AGENT_LEVEL} that takes part in ProjectBackups. Older agents follow the schedule themselves. */
+const REQUIRED_LEVEL = 4;
+
+/** Observed state of a namespace. Times are milliseconds since the epoch. */
+export interface Observed {
+  readonly backups: readonly ProjectBackup[];
+  /** The running backups of all namespaces. */
+  readonly running: readonly ProjectBackup[];
+  /** The claims that backups include. */
+  readonly members: readonly Member[];
+  readonly project: Project | undefined;
+  readonly isRestoring: boolean;
+  readonly node: (name: string) => Node | undefined;
+  readonly settings: ClusterSettings;
+  readonly now: number;
+  readonly cutoff: Cutoff;
+}
+
+export interface Member {
+  readonly claim: PersistentVolumeClaim;
+  readonly volume: PersistentVolume;
+}
+
+export interface Failure {
+  readonly reason: ErrorReason;
+  readonly message: string;
+}
+
+export function nodeFailure({ node }: Observed, name: string): Failure | undefined {
+  const found = node(name);
+  if (found === undefined || !isNodeReady(found))
+    return { reason: "NodeUnavailable", message: `node "${name}" is not available` };
+  if (Number(found.metadata.annotations?.[AGENT_LEVEL]) >= REQUIRED_LEVEL) return undefined;
+  const message = `node "${name}" runs an older release, which saves its volumes only by schedule and at other instants`;
+  return { reason: "AgentOutdated", message };
+}
+
+/** Returns why a volume cannot be saved now. */
+export function obstacleOf(observed: Observed, volume: PersistentVolume): Failure | undefined {
+  if (!mayBackUp(volume)) return { reason: "VolumeBusy", message: "its data is being replaced or moved" };
+  return nodeFailure(observed, backupNodeOf(volume) ?? "");
+}
+
+/** Parses a time. One that a wrong clock has dated in the future counts as long ago, so that it delays nothing. */
+export function pastTime(text: string | undefined, now: number): number {
+  const time = parseTime(text ?? "") ?? 0;
+  return isFuture(time, now) ? 0 : time;
+}
