@@ -1,7 +1,7 @@
 /** Goal: commands report a backup that cannot be made. Method: the controller runs, and no agent. */
 import * as api from "@trireme/api";
 import { AGENT_LEVEL, BACKUP_FOLDER, SETTINGS_CONFIGMAP } from "@trireme/extensions";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { run, startCluster } from "./cluster.ts";
 
 const { client, stop } = await startCluster();
@@ -27,7 +27,7 @@ beforeAll(async () => {
   await client.resource<api.PersistentVolumeClaim>(api.PERSISTENTVOLUMECLAIMS, "default").create({ metadata, spec });
   await nodes.patch("node1", merge({ metadata: { annotations: { [AGENT_LEVEL]: "4" } } }));
   await setReady("True");
-  await expect.poll(async () => (await volumes.get("data")).status?.phase, { timeout: 60_000 }).toBe("Bound");
+  await vi.waitUntil(async () => (await volumes.get("data")).status?.phase === "Bound", 60_000);
 }, 120_000);
 
 it("refuses a backup while backups are off", { timeout: 120_000 }, async () => {

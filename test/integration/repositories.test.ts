@@ -253,3 +253,17 @@ function seal({ encrypt, mac }: MasterKey, content: object): Buffer {
     execFileSync("openssl", ["mac", "-binary", "-macopt", `hexkey:${key}`, "POLY1305"], { input }),
   ]);
 }
+
+it("a sparse file is restored with its holes and its time", async () => {
+  const [parent, target] = [fs.mkdtempSync(join(work, "sparse-")), join(work, "sparse-restored")];
+  fs.writeFileSync(join(parent, "disk"), "data");
+  fs.truncateSync(join(parent, "disk"), 32 * 2 ** 20);
+  fs.utimesSync(join(parent, "disk"), 1000, 1000);
+  await store.restore(
+    volume,
+    (await store.save(volume, { parent, name: "disk" }, { at: Date.now(), bytes: 4 })).id,
+    target,
+  );
+  const { blocks, mtimeMs, size } = fs.statSync(join(target, "disk"));
+  expect([size, mtimeMs, blocks * 512 < 16 * 2 ** 20]).toEqual([32 * 2 ** 20, 1000_000, true]);
+});

@@ -298,7 +298,13 @@ export const BACKUP_EXCLUDED = annotation(
   "boolean",
 );
 /** The most recent snapshots, each as `ID@TIME@BYTES@NODE`. It names the node only if no other place has a copy. */
-export const SNAPSHOTS = annotation("backup.trireme.dev/snapshots", PV, ["node", "controller"], "list", UNRECORDED);
+export const SNAPSHOTS = annotation(
+  "backup.trireme.dev/snapshots",
+  PV,
+  ["node", "controller", "apiserver"],
+  "list",
+  UNRECORDED,
+);
 /** Why the last backup has reached only one of two destinations. */
 export const BACKUP_PROBLEM = annotation("backup.trireme.dev/problem", PV, "node", "text");
 /** With `true`, the node in the label of a hostPath volume backs it up. `false` excludes a driver volume. */

@@ -6,6 +6,7 @@
  */
 export { type Apiserver, type ApiserverDeps, type MetricsEndpoint, createApiserver } from "./app.ts";
 export { type OffSitePrune, pruneOffSite } from "./backups/off-site.ts";
+export type { SweepResult } from "./backups/sweep.ts";
 export { type ApiserverConfig, apiserverFlags } from "./config.ts";
 export { type ConnectedApiserver, connectApiserver } from "./connections.ts";
 export { type MemoryApi, type MemoryRequest, type ObjectChange, startMemoryApi } from "./memory-api.ts";

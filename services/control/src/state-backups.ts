@@ -62,7 +62,7 @@ export function startStateBackups(config: ControlConfig, apiserver: ConnectedApi
     if (current !== outline && changedAt <= savedAt) changedAt = clock.now();
     outline = current;
     if (clock.now() < dueAt({ savedAt, changedAt }, apiserver.holderOf("controllers") === config.name)) return;
-    const [problem] = await runBackupJob(hostDir, { type: "save" }, stopping.signal);
+    const [problem] = (await runBackupJob(hostDir, { type: "save" }, stopping.signal)).problems;
     if (problem !== undefined) throw new Error(problem);
     log.info("saved the cluster's state");
   };

@@ -1,6 +1,6 @@
 import { rm } from "node:fs/promises";
 import { Repository } from "@trireme/machine";
-import { Sweep, type SweepOptions } from "./sweep.ts";
+import { Sweep, type SweepOptions, type SweepResult } from "./sweep.ts";
 
 /** The input of a prune of the backup directory or bucket. It is plain data, so that another process can run it. */
 export interface OffSitePrune extends Omit<SweepOptions, "namespace" | "signal"> {
@@ -9,16 +9,16 @@ export interface OffSitePrune extends Omit<SweepOptions, "namespace" | "signal">
   readonly secret: Readonly<Record<string, string>>;
 }
 
-/** Deletes the expired backups, and then `cacheDir`. Returns the problems. */
+/** Deletes the expired backups, and then `cacheDir`. */
 export async function pruneOffSite(
   { root, secret, ...options }: OffSitePrune,
   cacheDir: string,
   signal: AbortSignal,
-): Promise<readonly string[]> {
+): Promise<SweepResult> {
   const credentials = new Map(Object.entries(secret).map(([key, text]) => [key, Buffer.from(text, "base64")]));
   const sweep = new Sweep({ ...options, namespace: () => undefined, signal });
   await sweep
     .offSite((path) => new Repository({ root, path, credentials, cacheDir, signal }))
     .finally(() => rm(cacheDir, { recursive: true, force: true }));
-  return sweep.problems;
+  return { problems: sweep.problems, removed: sweep.removed };
 }

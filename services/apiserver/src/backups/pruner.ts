@@ -5,21 +5,26 @@ import {
   type Lease,
   NODES,
   type Node,
+  PERSISTENTVOLUMES,
   type Resource,
   SECRETS,
   type Secret,
   internalIpv4,
   isNodeReady,
 } from "@trireme/api";
-import type { Clock, Cutoff } from "@trireme/base";
+import { type Clock, type Cutoff, ignoring } from "@trireme/base";
 import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
 import {
   BACKUP_SECRET,
   type ClusterSettings,
   PRUNE_PROBLEM,
   SETTINGS_CONFIGMAP,
+  SNAPSHOTS,
   backupOwnerOf,
+  formatSnapshots,
   hasBackups,
+  peerPathOf,
+  snapshotsOf,
 } from "@trireme/extensions";
 import { Holder } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
@@ -29,7 +34,7 @@ import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import type { pruneOffSite } from "./off-site.ts";
 import { type PasswordParts, namespacesIn, passwordOf, volumesIn } from "./passwords.ts";
 import { policyOf } from "./retention.ts";
-import { Sweep } from "./sweep.ts";
+import { Sweep, type SweepResult } from "./sweep.ts";
 
 /** The first sweep is early, since a local cluster may never run for an hour. */
 const FIRST_MS = 5 * 60_000;
@@ -84,7 +89,9 @@ export class Pruner {
       | Lease
       | undefined;
     if (!hasBackups(settings()) || lease?.spec.holderIdentity !== name || !(await reads.fresh())) return;
-    const problems = await this.sweep().finally(() => rm(cacheDir, { recursive: true, force: true }));
+    const results = await this.sweep().finally(() => rm(cacheDir, { recursive: true, force: true }));
+    await this.unlist(results.flatMap(({ removed }) => removed));
+    const problems = results.flatMap((result) => result.problems);
     log[problems.length === 0 ? "info" : "warn"]("pruned backups", { problems });
     const problem =
       problems.length === 0 ? null : `server ${name}: ${problems.join("; ")}`.slice(0, MAX_PROBLEM_LENGTH);
@@ -96,7 +103,22 @@ export class Pruner {
     );
   }
 
-  private async sweep(): Promise<readonly string[]> {
+  private async unlist(removed: SweepResult["removed"]): Promise<void> {
+    const { cache, pipeline } = this.options;
+    const gone = new Set(removed.map(({ path, at }) => `${path} ${at}`));
+    for (const volume of volumesIn(cache)) {
+      const [owner, listed] = [backupOwnerOf(volume, namespacesIn(cache)), snapshotsOf(volume)];
+      const left = listed.filter(({ at }) => !owner || !gone.has(`${peerPathOf(owner)} ${at}`));
+      if (left.length === listed.length) continue;
+      const { name, resourceVersion } = volume.metadata;
+      const body = { metadata: { resourceVersion, annotations: { [SNAPSHOTS]: formatSnapshots(left) } } };
+      const target = { resource: PERSISTENTVOLUMES as Resource, name };
+      // Each backup of the volume also corrects its list.
+      await ignoring(["Conflict", "NotFound"], pipeline.patch({ user: APISERVER }, target, { type: "merge", body }));
+    }
+  }
+
+  private async sweep(): Promise<SweepResult[]> {
     const { cache, cacheDir, cutoff, objects, offSite, settings } = this.options;
     const { "backup.keep-days": keepDays, "backup.peers": peers, "backup.repository": root } = settings();
     const { signal } = this.stopping;
@@ -113,9 +135,9 @@ export class Pruner {
         signal,
       }));
     }
-    if (root === "") return sweep.problems;
+    if (root === "") return [sweep];
     const secret = objects.cached({ resource: SECRETS as Resource, ...BACKUP_SECRET })?.object as Secret | undefined;
-    return [...sweep.problems, ...(await offSite({ ...policy, root, secret: secret?.data ?? {} }, cacheDir, signal))];
+    return [sweep, await offSite({ ...policy, root, secret: secret?.data ?? {} }, cacheDir, signal)];
   }
 
   private holders(): Holder[] {

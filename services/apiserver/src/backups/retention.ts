@@ -82,6 +82,6 @@ function intervalOf(at: number, { tiersFrom }: Policy): string {
   return `${interval} ${Math.floor(at / interval)}`;
 }
 
-function isDraft({ tags }: Dated): boolean {
+export function isDraft({ tags }: Dated): boolean {
   return tags.includes(SNAPSHOT_TAGS.draft);
 }

@@ -1,16 +1,17 @@
 import type { Holder, Repository } from "@trireme/machine";
 import { expect, it } from "vitest";
 import { policyOf } from "./retention.ts";
-import { Sweep } from "./sweep.ts";
+import { Sweep, type SweepOptions } from "./sweep.ts";
 
 const DAY = 86_400_000;
-const sweep = (): Sweep =>
+const sweep = (changes: Partial<SweepOptions> = {}): Sweep =>
   new Sweep({
     ...policyOf(30, (ms) => 100 * DAY - ms),
     owners: [{ claim: "shop/db", project: "live", since: 0, granted: "shop/granted" }],
     namespace: (name) => ({ metadata: { name, uid: "live" } }),
     minExpired: 1,
     signal: new AbortController().signal,
+    ...changes,
   });
 
 it("removes only the repositories that have not been needed for the whole period", async () => {
@@ -44,4 +45,16 @@ it("leaves the snapshots of other projects in a shared repository", async () => 
   };
   await sweep().offSite(() => repository as Repository);
   expect(removed).toEqual(["1"]);
+});
+
+it("removes a set from all its repositories at once, and reports its instant but not that of a draft", async () => {
+  const owners = ["shop/db", "shop/files"].map((claim) => ({ claim, project: "live", since: 0, granted: undefined }));
+  const snapshots = [1, 2].map((at) => ({ id: "", fullId: "", at, tags: [] }));
+  const open = (path: string): Partial<Repository> => ({
+    list: async () => [...snapshots, ...(path.endsWith("db") ? [{ ...snapshots[1]!, tags: ["draft"] }] : [])],
+    forget: async () => {},
+  });
+  const pass = sweep({ owners, minExpired: 2 });
+  await pass.offSite((path) => open(path) as Repository);
+  expect(pass.removed).toEqual(owners.map(({ claim }) => ({ path: `${claim}/live`, at: 1 })));
 });

@@ -5,9 +5,10 @@ import {
   mayRestoreFrom,
   namespaceIdentity,
   ownsSnapshot,
+  peerPathOf,
 } from "@trireme/extensions";
 import type { HeldOptions, HeldRepository, HeldSnapshot, Holder, Repository } from "@trireme/machine";
-import { type Policy, expiredSnapshots, isExpired, isNewestCopy } from "./retention.ts";
+import { type Policy, expiredSnapshots, isDraft, isExpired, isNewestCopy } from "./retention.ts";
 
 /** A prune waits this often and this long for a gap between two backups. */
 const BUSY = { attempts: 20, delayMs: 7_000 };
@@ -16,12 +17,19 @@ export interface SweepOptions extends Policy {
   /** The owners of all volumes. */
   readonly owners: readonly BackupOwner[];
   readonly namespace: FindNamespace;
-  /** A repository with fewer expired snapshots is not pruned. */
+  /** A project is pruned once one of its repositories has this many expired snapshots. */
   readonly minExpired: number;
   readonly signal: AbortSignal;
 }
 
+export interface SweepResult {
+  readonly problems: readonly string[];
+  /** The deleted backups: their NAMESPACE/CLAIM/PROJECT, and their instant in milliseconds since the epoch. */
+  readonly removed: readonly { readonly path: string; readonly at: number }[];
+}
+
 interface Listed {
+  readonly path: string;
   readonly place: string;
   readonly project: string;
   readonly snapshots: readonly HeldSnapshot[];
@@ -29,8 +37,9 @@ interface Listed {
 }
 
 /** One pass over the repositories that deletes expired backups. A failure in one does not stop the others. */
-export class Sweep {
+export class Sweep implements SweepResult {
   readonly problems: string[] = [];
+  readonly removed: SweepResult["removed"][number][] = [];
   private readonly options: SweepOptions;
 
   constructor(options: SweepOptions) {
@@ -61,7 +70,7 @@ export class Sweep {
           );
         if (isNeeded) await this.attempt(place, () => holder.markUsed(path));
         if (isNeeded || !isExpired(usedAt, this.options)) remaining.push(copy);
-        else await this.attempt(place, () => holder.remove(path));
+        else await this.attempt(place, () => holder.remove(path).then(() => this.record(path, snapshots)));
       }
     }
     await this.thin(remaining);
@@ -74,7 +83,13 @@ export class Sweep {
       const place = `volumes/${owner.claim}`;
       const listed = (await this.attempt(place, () => open(place).list())) ?? [];
       const snapshots = listed.filter((one) => ownsSnapshot(owner, one)).map((one) => ({ ...one, arrivedAt: one.at }));
-      all.push({ place, project: owner.project, snapshots, remove: (ids) => open(place).forget(ids) });
+      all.push({
+        path: peerPathOf(owner),
+        place,
+        project: owner.project,
+        snapshots,
+        remove: (ids) => open(place).forget(ids),
+      });
     }
     await this.thin(all);
   }
@@ -92,11 +107,18 @@ export class Sweep {
         volumes.map(({ snapshots }) => snapshots),
         this.options,
       );
-      for (const [index, { remove, place }] of volumes.entries()) {
-        const ids = expired[index]!.map(({ fullId }) => fullId);
-        if (ids.length >= this.options.minExpired) await this.attempt(place, () => remove(ids));
+      // A set expires in all its repositories at once.
+      if (expired.every(({ length }) => length < this.options.minExpired)) continue;
+      for (const [index, { path, place, remove }] of volumes.entries()) {
+        const own = expired[index]!;
+        const ids = own.map(({ fullId }) => fullId);
+        if (ids.length > 0) await this.attempt(place, () => remove(ids).then(() => this.record(path, own)));
       }
     }
+  }
+
+  private record(path: string, snapshots: readonly HeldSnapshot[]): void {
+    for (const one of snapshots) if (!isDraft(one)) this.removed.push({ path, at: one.at });
   }
 
   private async attempt<T>(place: string, work: () => Promise<T>): Promise<T | undefined> {

@@ -4,19 +4,19 @@
  */
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
-import type { OffSitePrune } from "@trireme/apiserver";
+import type { OffSitePrune, SweepResult } from "@trireme/apiserver";
 import { jobSocketOf } from "@trireme/machine";
 
 export type BackupJob = { readonly type: "save" } | ({ readonly type: "prune" } & OffSitePrune);
 
-/** Runs a job on the server with the data directory `dir`. Returns its problems, including a failure to run. */
-export async function runBackupJob(dir: string, job: BackupJob, signal: AbortSignal): Promise<string[]> {
+/** Runs a job on the server with the data directory `dir`. Its problems include a failure to run. */
+export async function runBackupJob(dir: string, job: BackupJob, signal: AbortSignal): Promise<SweepResult> {
   const socket = connect({ path: jobSocketOf({ dir }), signal });
   // The end of the input would cancel the job.
   socket.write(`${JSON.stringify(job)}\n`);
   try {
-    return JSON.parse(await text(socket)) as string[];
+    return JSON.parse(await text(socket)) as SweepResult;
   } catch (thrown) {
-    return [`the backup job did not complete; see the supervisor's log: ${String(thrown)}`];
+    return { problems: [`the backup job did not complete; see the supervisor's log: ${String(thrown)}`], removed: [] };
   }
 }

@@ -5,6 +5,7 @@ import {
   OWN_KEYS,
   PERSISTENTVOLUMES,
   PODS,
+  PROJECTBACKUPS,
   type Resource,
   WIREGUARD_KEY,
 } from "@trireme/api";
@@ -158,14 +159,40 @@ describe("a node may write", () => {
 
     // Spelled out, so that an edit of the table alone cannot give nodes a new right.
     const reported = new Set([
-      ...["used-bytes", "has-data", "discarded", "volume-task-done"].map((name) => `trireme.dev/${name}`),
-      ...["snapshots", "problem", "failure", "reason"].map((name) => `backup.trireme.dev/${name}`),
+      ...["used-bytes", "has-data", "discarded"].map((name) => `trireme.dev/${name}`),
+      ...["snapshots", "problem"].map((name) => `backup.trireme.dev/${name}`),
     ]);
     for (const { key } of OWN_KEYS) {
       if (reported.has(key)) expect(report(node, key), key).not.toThrow();
       else expect(report(node, key), key).toThrow("can only");
       if (key !== "trireme.dev/replacement-report") expect(report(other, key), key).toThrow("can only");
     }
+  });
+
+  it("its own part of a running backup", () => {
+    const nodes = [{ name: "n1" }, { name: "n2" }];
+    const volumes = nodes.map(({ name }) => ({ name: `on-${name}`, node: name }));
+    const backup = (status: object) => ({
+      metadata: { name: "b" },
+      status: { phase: "Running", nodes, volumes, ...status },
+    });
+    const report =
+      (status: object, before = {}) =>
+      () =>
+        restrictNode(node, PROJECTBACKUPS as Resource, backup(status), backup(before));
+    const [paused, saved] = [{ phase: "Paused" }, { snapshot: "s" }];
+    expect(
+      report({ nodes: [{ ...nodes[0], ...paused }, nodes[1]], volumes: [{ ...volumes[0], ...saved }, volumes[1]] }),
+    ).not.toThrow();
+    for (const status of [
+      { phase: "Succeeded" },
+      { nodes: [nodes[0]] },
+      { nodes: [nodes[0], { ...nodes[1], ...paused }] },
+      { volumes: [volumes[0], { ...volumes[1], ...saved }] },
+      { volumes: [volumes[0], { ...volumes[1], node: "n1" }] },
+    ])
+      expect(report(status), JSON.stringify(status)).toThrow("can only");
+    expect(report({}, { nodes: [{ name: "n1", phase: "Finished" }, nodes[1]] })).toThrow("can only");
   });
 
   it("its own Lease", async () => {

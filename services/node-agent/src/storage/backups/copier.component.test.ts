@@ -65,6 +65,7 @@ it("follows every kind of change, and writes through no link", async () => {
     expect(differences(), change).toBe("");
   }
   expect(statSync(join(work, "staging/data/v/sparse")).blocks).toBe(0);
+  expect((await copier.request({ type: "check", since: 0 }, signal)).bytes).toBeLessThan(3 * 2 ** 20);
 });
 
 it("trusts only the index of a copier that has finished", async () => {
