@@ -49,7 +49,7 @@ services/cli/src/project/storage.ts:
   --reuse-volume: test/guards/commands.component.test.ts
 services/cli/src/uninstall/files.ts:
   umount: test/guards/machine.component.test.ts
-libs/operations/src/backup.ts:
+services/cli/src/commands/change/volume.ts:
   tri volume export: test/e2e/storage/backups.test.ts
 services/cli/src/volumes/transfer.ts:
   tri volume export: test/e2e/compose/transfer.test.ts

@@ -46,7 +46,7 @@ Pods with their temporary volumes, and other objects without data:
   - services/cli/src/{access/tokens,commands/deploy/run*,users/accounts,volumes/copy-pod}.ts
   - services/cli/src/{access/remove,project/stop,recovery/cluster}.ts
   - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
-  - services/controllers/src/network/**/*.ts
+  - services/controllers/src/{network/**/*,storage/backup/controller}.ts
   - services/controllers/src/workloads/{{cronjob,deployment,job}/controller,pod-controller,revisions}.ts
   - services/node-agent/src/{pods/runner/pod-volumes,pods/status/status-writer,storage/volumes/bind,storage/volumes/volumes}.ts
 

@@ -92,7 +92,7 @@ it("recovers from the loss of a node, except for a volume without a copy", { tim
 
   await ok(`${command} --yes >output & until grep -q '^volume .*: ' output; do kill -0 $!; sleep 0.1; done; kill $!`);
   await ok(advised(await exits(1, `${command} --yes`), "tri delete pvc"));
-  await ok(advised(await ok("tri apply -f late"), "tri volume backup"));
+  await ok(advised(await ok("tri apply -f late"), "tri backup now"));
   await ok(`${command} --yes`);
   // The folder is on the machine, which was not lost.
   expect(await read()).toBe("first\nfirst\nsecond\n");

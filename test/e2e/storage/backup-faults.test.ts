@@ -8,7 +8,7 @@ import { mkdirSync, mkdtempSync, readFileSync, readdirSync, readlinkSync, rmSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { sleep } from "@trireme/base";
-import { snapshotsOf } from "@trireme/extensions";
+import { finishedBackups, isFinishedBackup, snapshotsOf } from "@trireme/extensions";
 import { cgroupRoots, processesIn, signalProcess } from "@trireme/machine";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import {
@@ -106,6 +106,8 @@ async function runsOn(): Promise<void> {
   await eventually("the service writes", () => expect(text(join(home, "second/n")).length).toBeGreaterThan(length));
 }
 
+const backups = async (): Promise<Any[]> => (await getJson("projectbackups", "-n", NS)).items;
+
 async function listed(claim: string): Promise<ReturnType<typeof snapshotsOf>> {
   return snapshotsOf(await getJson("pv", (await getJson("pvc", claim, "-n", NS)).spec.volumeName));
 }
@@ -146,12 +148,8 @@ beforeAll(async () => {
 
 afterEach(async () => {
   await runsOn();
-  await eventually("no request is left", async () => {
-    expect((await getJson("pvc", "first", "-n", NS)).metadata.annotations).not.toHaveProperty([
-      "backup.trireme.dev/request",
-    ]);
-  });
-  if ((await listed("first")).every(({ id }) => checked.has(id))) await triOk(...BACKUP);
+  await eventually("no backup is running", async () => expect((await backups()).every(isFinishedBackup)).toBe(true));
+  if (finishedBackups(await backups())[0]!.status!.phase === "Failed") await triOk(...BACKUP);
   const [firsts, seconds] = [await listed("first"), await listed("app-second")];
   expect(seconds.map(({ at }) => at)).toContain(firsts[0]!.at);
   for (const { id, at } of firsts.filter((one) => !checked.has(one.id))) {
@@ -178,9 +176,8 @@ it("a pause ends at its limit, fails the backup, and fails no probe", async () =
   await set("backup.max-pause-seconds", "8");
   expect(await (await hold("pause")).code).toBe(1);
   await set("backup.max-pause-seconds", null);
-  const events = await kubectl("get", "events", "-n", NS);
-  expect(events).toContain("raise the setting backup.max-pause-seconds");
-  expect(events).not.toContain("Unhealthy");
+  expect(finishedBackups(await backups())[0]!.status).toMatchObject({ reason: "PauseTooLong" });
+  expect(await kubectl("get", "events", "-n", NS)).not.toContain("Unhealthy");
 });
 
 it("a writer on the machine fails the backup", async () => {
@@ -196,7 +193,7 @@ it.each(STEPS.flatMap((step) => (["client", "agent", "worker"] as const).map((vi
     const held = { agent: await agentPid(), ...(await hold(step)) };
     process.kill(held[victim], "SIGKILL");
     signalProcess(held.worker, "SIGCONT");
-    expect(await held.code).toBe({ client: null, agent: 0, worker: 1 }[victim]);
+    expect(await held.code).toBe({ client: null, agent: step === "copy" ? 0 : 1, worker: 1 }[victim]);
   },
 );
 

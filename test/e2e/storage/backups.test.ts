@@ -96,7 +96,7 @@ it("one command enables the backups of volumes and of the cluster's state", asyn
   await dropKeptImages();
   const enabled = await triOk("backup", "enable", repository);
   expect(enabled).toMatch(/password of the repository.*\n\n {2}[0-9a-f]{40}\n/);
-  expect(enabled).toContain(`backup of volume ${NS}/${CLAIM}`);
+  expect(enabled).toContain(`backup of project ${NS}\n`);
   // A server may have saved the state too, once it saw the setting.
   expect(readdirSync(join(repository, "cluster/snapshots"))).not.toEqual([]);
   expect(await triOk("backup", "status")).toMatch(/^Cluster state: saved \w+ ago/m);
@@ -120,7 +120,7 @@ it("a folder that a service can write is saved, and is overwritten only on reque
   await triOk("apply", "-f", home);
 
   const { stdout, stderr } = await tri(["backup", "enable", repository]);
-  expect(stdout, stderr).toContain(`backup of volume ${PROJECT}/app-data\n`);
+  expect(stdout, stderr).toContain(`backup of project ${PROJECT}\n`);
   expect(stderr).toMatch(/read-only .*media, and is not backed up/);
   const [, copy] = /read-only[^]*`tri (volume export [^`]+)/.exec(await failure("backup", "app:/media"))!;
   await triOk(...copy!.replace("FILE", join(home, "media")).split(" "));
@@ -169,7 +169,7 @@ it("a volume moves to another node, and is restored on a third one after the sec
   });
 
   await sh("{ cat /data/rows; echo second; } >/dev/shm/rows");
-  expect(await volume("backup")).toContain("VolumeBackedUp");
+  expect(await volume("backup")).toContain(`volume ${CLAIM}: snapshot`);
   await sh("test -e /dev/shm/resumed");
   expect(await triOk("volume", "ls")).toMatch(
     new RegExp(`^${NS} +${CLAIM} +Bound +${second} .* 64Mi +\\d+s ago `, "m"),

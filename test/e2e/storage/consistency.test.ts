@@ -80,7 +80,7 @@ it.each(Object.entries(DATABASES))(
     try {
       while (ids.length < ROUNDS) {
         const output = await triOk("volume", "backup", name, "-n", NS);
-        ids.push([...output.matchAll(/snapshot ([0-9a-f]{8})/g)].at(-1)![1]!);
+        ids.push(new RegExp(`volume ${name}: snapshot (\\w+)`).exec(output)![1]!);
       }
     } finally {
       await stop();

@@ -53,7 +53,7 @@ async function inspect(name: string): Promise<void> {
 async function backUp(): Promise<void> {
   await tab.open(VOLUMES);
   await button("Back up now: data").click();
-  await shows("data is backed up.");
+  await shows(/\w+ is backed up\./);
   await button("Done").click();
 }
 

@@ -129,3 +129,13 @@ describe("NFS", () => {
     expect(volumes).toMatchObject([{ claim: "a-2", nfs: { spec: { claimRef: { name: "a-2" } } } }]);
   });
 });
+
+it.each([
+  ["", "", undefined],
+  ["x-trireme: {backup: false}", "", "true"],
+  ["", "x-trireme: {backup: false}", "true"],
+])("the keys %j of a project and %j of a volume exclude it from backups: %s", (ofProject, ofVolume, expected) => {
+  const project = projectOf(`services: {${ONE}}\nvolumes: {a: {${ofVolume}}}\n${ofProject}`);
+  const [claim] = claimsIn(convert(project, { target: "trireme" }));
+  expect(claim!.metadata.annotations!["backup.trireme.dev/excluded"]).toBe(expected);
+});

@@ -17,7 +17,8 @@ export const nowCommand = (): Command =>
 export const listCommand = (): Command =>
   projectCommand("list", "list the backups of a project", async (client, project) => {
     const { items } = await client.resource<ProjectBackup>(PROJECTBACKUPS, project).list();
-    if (items.length === 0) return printLine(`${project} has no backups; \`tri backup now ${project}\` makes one`);
+    if (items.length === 0)
+      return printLine(`no backups of ${project} found; \`tri volume ls\` also shows those of release 0.3.0`);
     const createdAt = ({ metadata }: ProjectBackup): string => metadata.creationTimestamp!;
     const rows = items.toSorted((a, b) => createdAt(b).localeCompare(createdAt(a))).map(rowOf);
     process.stdout.write(formatTable([["ID", "AGE", "CAUSE", "REVISION", "SIZE", "STATUS"], ...rows]));
