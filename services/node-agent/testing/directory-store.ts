@@ -9,6 +9,7 @@ export function directoryStore(root: string, changes: Partial<SnapshotStoreOptio
     namespace: (name) => ({ metadata: { name, uid: "project" } }),
     holders: () => [],
     unready: () => [],
+    homesOf: () => [],
     synced: async () => {},
     passwordOf: async (path) => `password of ${path}`,
     warn: () => {},

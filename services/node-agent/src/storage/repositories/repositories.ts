@@ -3,7 +3,14 @@ import type { TLSSocket } from "node:tls";
 import { type Node, PERSISTENTVOLUMECLAIMS, internalIpv4, isNodeReady } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import { errorFromResponse } from "@trireme/client";
-import { type ClusterSettings, type FindNamespace, REPOSITORY_PASSWORD_PATH, ownersOnNode } from "@trireme/extensions";
+import {
+  type ClusterSettings,
+  type FindNamespace,
+  REPOSITORY_PASSWORD_PATH,
+  backupNodeOf,
+  isSavedVolume,
+  ownersOnNode,
+} from "@trireme/extensions";
 import { Holder } from "@trireme/machine";
 import { checkAgent } from "@trireme/pki";
 import type { Logger, ServingTls } from "@trireme/telemetry";
@@ -57,6 +64,11 @@ export function createRepositories(options: RepositoriesOptions): Repositories {
         if (host === undefined || !isReady(node)) return [];
         return new Holder(name, { host, ca, cert, key, checkServerIdentity: (...peer) => checkAgent(name, ...peer) });
       }),
+    homesOf: ({ spec: { claimRef } }) =>
+      informers.volumes
+        .list()
+        .filter((one) => one.spec.claimRef?.namespace === claimRef?.namespace && isSavedVolume(one))
+        .flatMap((one) => backupNodeOf(one) ?? []),
     unready: () => informers.nodes.list().flatMap((node) => (isReady(node) ? [] : node.metadata.name)),
     async passwordOf(path) {
       const { body, status } = await client.raw("GET", `${REPOSITORY_PASSWORD_PATH}?path=${path}`);

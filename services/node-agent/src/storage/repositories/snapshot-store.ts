@@ -49,6 +49,8 @@ export interface SnapshotStoreOptions {
   readonly holders: () => readonly Holder[];
   /** Returns the names of the other nodes. Their backups are unknown, not absent. */
   readonly unready: () => readonly string[];
+  /** Returns the nodes that have a volume of the same namespace. */
+  readonly homesOf: (volume: PersistentVolume) => readonly string[];
   /** Resolves once the settings and the nodes have been read. Before that, no destination would have a snapshot. */
   readonly synced: () => Promise<unknown>;
   readonly passwordOf: (path: string) => Promise<string>;
@@ -140,7 +142,7 @@ export class SnapshotStore {
       return repository.save(source.parent, source.name, { ...options, descriptor: source.descriptor, tags: all });
     };
     const failures = new Failures(signal);
-    const onPeer = peers === "on" ? await this.saveToPeer({ owner, signal, failures }, upload) : undefined;
+    const onPeer = peers === "on" ? await this.saveToPeer(volume, { owner, signal, failures }, upload) : undefined;
     if (onPeer !== undefined) uploads.push(onPeer);
     if (root !== "") {
       if (onPeer === undefined || !isScheduled) this.hung = undefined;
@@ -239,12 +241,18 @@ export class SnapshotStore {
     return owner;
   }
 
-  /** Selects the holder by rendezvous hashing of the project, so that the choice is stable and a set stays together. */
+  /**
+   * Selects the holder by rendezvous hashing of the project, so that the choice is stable and a set stays together.
+   * The project's own nodes come last: the loss of such a node would cost both a volume and a part of the set.
+   */
   private async saveToPeer(
+    volume: PersistentVolume,
     { owner, signal, failures }: Search,
     upload: (repository: Repository) => Promise<string>,
   ): Promise<Upload | undefined> {
-    const rank = ({ node }: Holder): string => hash("sha256", `${owner.project} ${node}`);
+    const homes = this.options.homesOf(volume);
+    const rank = ({ node }: Holder): string =>
+      Number(homes.includes(node)) + hash("sha256", `${owner.project} ${node}`);
     const others = this.options.holders().filter(({ node }) => node !== this.options.node);
     const refusals = new Failures(signal);
     for (const holder of others.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1)).slice(0, MAX_HOLDERS)) {
