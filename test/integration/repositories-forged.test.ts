@@ -60,7 +60,7 @@ it("a later snapshot with the id of a backup changes neither its data, time nor 
   };
   const id = await save(holders[0]!, "good", 1000, ["bytes=4"]);
   for (const holder of holders) await save(holder, "forged", 2000, [`copy-of=${id}`, `bytes=${2 ** 50}`]);
-  expect.soft(await store.list(volume)).toEqual([{ id, at: 1000, bytes: 4 }]);
+  expect.soft(await store.list(volume)).toMatchObject([{ id, at: 1000, bytes: 4 }]);
   await store.restore(volume, id, join(work, "restored"));
   expect(fs.readFileSync(join(work, "restored/rows"), "utf8")).toBe("good");
 });

@@ -30,6 +30,7 @@ const credentials = new Map([["RESTIC_PASSWORD", Buffer.from("secret")]]);
 const nodes = await Promise.all(["node", "a", "b"].map((name) => startHolder(name, join(work, name))));
 const holders = nodes.map(({ holder }) => holder);
 const unready: string[] = [];
+const homes: string[] = [];
 const warnings: string[] = [];
 let data: Record<string, string>;
 let project: Namespace;
@@ -39,6 +40,7 @@ const store = directoryStore(work, {
   namespace: () => project,
   holders: () => holders.filter(({ node }) => !unready.includes(node)),
   unready: () => unready,
+  homesOf: () => homes,
   warn: (_, message) => void warnings.push(message),
 });
 
@@ -100,7 +102,9 @@ it("a missing directory neither stops the copy to another node, nor is hidden", 
   expect(saved.problem?.message).toContain(`mkdir -p ${offSite}`);
   expect(reasonOf(saved.problem)).toBe("RepositoryUnusable");
   expect(holding().map(({ holder }) => holder.node)).toEqual([expect.stringMatching(/^[ab]$/)]);
-  expect(await store.list(volume)).toEqual([{ id: saved.id, at: NOW - 9000, bytes: 7 }]);
+  expect(await store.list(volume)).toEqual([
+    { id: saved.id, at: NOW - 9000, bytes: 7, holder: holding()[0]!.holder.node },
+  ]);
   expect(warnings).toEqual([expect.stringContaining(offSite)]);
   expect(await restored(saved.id)).toBe("one");
   fs.mkdirSync(offSite);
@@ -266,4 +270,12 @@ it("a sparse file is restored with its holes and its time", async () => {
   );
   const { blocks, mtimeMs, size } = fs.statSync(join(target, "disk"));
   expect([size, mtimeMs, blocks * 512 < 16 * 2 ** 20]).toEqual([32 * 2 ** 20, 1000_000, true]);
+});
+
+it("a node with a volume of the project is the last choice of a holder", async () => {
+  become("spread", NOW);
+  data["backup.repository"] = "";
+  const { holder } = await save("one", NOW);
+  homes.push(holder!);
+  expect((await save("two", NOW + 1000)).holder).toBe(holder === "a" ? "b" : "a");
 });
