@@ -71,7 +71,9 @@ it.each([
 
 it("reports a container that is ready between two crashes", () => {
   const state = { running: { startedAt: new Date(0).toISOString() } };
-  const containerStatuses = [{ name: "app", ready: true, state, lastState: { terminated: { exitCode: 3 } } }];
+  const containerStatuses = [
+    { name: "app", ready: true, restartCount: 2, state, lastState: { terminated: { exitCode: 3 } } },
+  ];
   const crashing = pod(
     "api",
     { nodeName: "n" },

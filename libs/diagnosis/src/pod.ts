@@ -1,5 +1,5 @@
-import { type Pod, controllerOf, findCondition, isNodeReady, isPodReady } from "@trireme/api";
-import { DEPENDS_ON, NAME_LABEL, SERVES_GATE, isPodCompleted, parseDependencies } from "@trireme/extensions";
+import { type Pod, controllerOf, findCondition, isNodeReady } from "@trireme/api";
+import { DEPENDS_ON, NAME_LABEL, SERVES_GATE, parseDependencies } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import { type Subject, diagnoseContainer, diagnoseExit } from "./container.ts";
 import { type Diagnosis, healthy, problem } from "./diagnosis.ts";
@@ -9,6 +9,7 @@ import { changePod, complete, fixIn, sh } from "./fixes.ts";
 import { lostVolumesOf } from "./lost-volume.ts";
 import { diagnoseMounts } from "./mount.ts";
 import { diagnoseNode } from "./node.ts";
+import { classifyPod, deadlinesAt } from "./pod-state.ts";
 import { diagnoseUnscheduled } from "./unscheduled.ts";
 
 /** Maximum number of pods examined per object, and in total. Each may need a scheduling pass over all nodes. */
@@ -17,10 +18,10 @@ const MAX_VISITED = 10;
 
 /** Diagnoses the pods that do not work, reporting replicas in the same state once. `visited` breaks dependency cycles. */
 export function diagnosePods(facts: Facts, pods: readonly Pod[], visited = new Set<Pod>()): Diagnosis[] {
-  const failing = pods.filter(
-    (pod) =>
-      pod.status?.phase !== "Succeeded" && (!isPodReady(pod) || (crashOf(facts, pod) ?? diagnoseMounts(facts, pod))),
-  );
+  const failing = pods.filter((pod) => {
+    const { state } = classifyPod(pod, deadlinesAt(facts.now));
+    return state !== "completed" && (state !== "serving" || diagnoseMounts(facts, pod));
+  });
   const current = failing.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   const groups = Map.groupBy(current.length > 0 ? current : failing, (pod) =>
     [controllerOf(pod)?.uid ?? pod.metadata.uid, pod.status?.phase, !pod.spec.nodeName].join(),
@@ -35,7 +36,8 @@ export function diagnosePods(facts: Facts, pods: readonly Pod[], visited = new S
 
 export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): Diagnosis {
   const { spec, status, metadata } = pod;
-  if (status?.phase === "Succeeded" || isPodCompleted(pod)) return healthy(pod, "has completed");
+  const { state, reason, container } = classifyPod(pod, deadlinesAt(facts.now));
+  if (state === "completed") return healthy(pod, "has completed");
   if (status?.phase === "Failed" && status.reason) {
     const fixes = [complete(fixIn(pod, "Delete it; a workload replaces it", sh`tri delete pod ${metadata.name}`))];
     return problem(pod, `has failed (${status.reason}): ${status.message}`, { fixes });
@@ -64,11 +66,11 @@ export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): D
   }
   const unmounted = diagnoseMounts(facts, pod);
   if (unmounted !== undefined) return unmounted;
-  const isDone = (one: Subject): boolean =>
-    one.status?.state?.terminated?.exitCode === 0 && (one.isInit || spec.restartPolicy !== "Always");
-  const unready = subjectsOf(facts, pod).find((one) => one.status?.ready !== true && !isDone(one));
-  if (unready !== undefined) return diagnoseContainer(unready);
-  if (isPodReady(pod)) return crashOf(facts, pod) ?? healthy(pod, `is ready on ${spec.nodeName}`);
+  if (state === "serving") return healthy(pod, `is ready on ${spec.nodeName}`);
+  // Before the first report of its node, no container has a status.
+  const subject = subjectsOf(facts, pod).find((one) => one.status === container);
+  const exit = reason === "CrashLoop" && container?.ready ? container.lastState?.terminated : undefined;
+  if (subject !== undefined) return exit ? diagnoseExit(subject, exit) : diagnoseContainer(subject);
   const gate = spec.readinessGates?.find((one) => findCondition(status, one.conditionType)?.status !== "True");
   if (gate === undefined) return problem(pod, "is about to become ready");
   if (gate.conditionType === SERVES_GATE)
@@ -77,19 +79,6 @@ export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): D
   return problem(pod, `is not ready: its readiness gate ${gate.conditionType} is not True`, {
     fixes: [changePod(facts, pod, { description, patch: { readinessGates: null } })],
   });
-}
-
-/** A container counts as restarting until it has run for this long since its last exit. */
-const STABLE_MS = 60_000;
-
-/** Diagnoses a recent crash. Without a readiness probe, a container is reported ready between crashes. */
-function crashOf(facts: Facts, pod: Pod): Diagnosis | undefined {
-  for (const subject of subjectsOf(facts, pod)) {
-    const exit = subject.status?.lastState?.terminated;
-    const runningMs = facts.now - Date.parse(subject.status?.state?.running?.startedAt ?? "");
-    if (exit !== undefined && runningMs < STABLE_MS) return diagnoseExit(subject, exit);
-  }
-  return undefined;
 }
 
 function diagnoseUnbound(facts: Facts, pod: Pod, visited: Set<Pod>): Diagnosis {

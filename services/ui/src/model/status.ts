@@ -1,13 +1,5 @@
-import {
-  type HealthState,
-  type Node,
-  type Pod,
-  findCondition,
-  isNodeReady,
-  isPodReady,
-  summarizePod,
-} from "@trireme/api";
-import { isPodCompleted } from "@trireme/extensions";
+import { type HealthState, type Node, type Pod, isNodeReady, summarizePod } from "@trireme/api";
+import { classifyPod, deadlinesAt } from "@trireme/diagnosis";
 
 /** From the least to the most urgent. `failed` is only for what needs a person. */
 const TONES = ["idle", "ok", "ending", "busy", "warning", "failed"] as const;
@@ -21,24 +13,17 @@ export interface Status {
 export const urgencyOf = ({ tone }: Status): number => TONES.indexOf(tone);
 export const isProblem = ({ tone }: Status): boolean => tone === "warning" || tone === "failed";
 
-/** A pod that is not ready after this time is reported as a problem. */
-const START_MS = 120_000;
 const FAILURE = /BackOff|Err|OOMKilled|Invalid|Failed|Evicted|ExitCode|Signal|OutOf|Unknown|DeadlineExceeded/;
 
 export function podStatus(pod: Pod, now: number): Status {
   const { status: label } = summarizePod(pod);
   if (label === "Terminating") return { tone: "ending", label };
-  if (pod.status?.phase === "Succeeded" || isPodCompleted(pod)) return { tone: "idle", label: "Completed" };
-  if (isPodReady(pod)) return { tone: "ok", label };
-  if (FAILURE.test(label)) return { tone: "failed", label };
-  const conditions = pod.status?.conditions ?? [];
-  if (conditions.some(({ reason }) => reason === "Unschedulable")) return { tone: "warning", label: "Unschedulable" };
-  // Between two crashes, a container runs for a moment.
-  const hasCrashed = pod.status?.containerStatuses?.some((one) => !one.ready && one.lastState?.terminated?.exitCode);
-  if (hasCrashed) return { tone: "failed", label: "Restarting" };
-  const since = findCondition(pod.status, "Ready")?.lastTransitionTime ?? pod.metadata.creationTimestamp;
-  const tone = now - Date.parse(since ?? "") > START_MS ? "warning" : "busy";
-  return { tone, label: label === "Running" ? "Not ready" : label };
+  const { state, reason } = classifyPod(pod, deadlinesAt(now));
+  if (state === "completed") return { tone: "idle", label: "Completed" };
+  if (state === "serving") return { tone: "ok", label };
+  if (reason === "Unschedulable") return { tone: "warning", label: reason };
+  const tone = state === "starting" ? "busy" : state === "unstable" ? "warning" : "failed";
+  return { tone, label: label !== "Running" ? label : reason === "CrashLoop" ? "Restarting" : "Not ready" };
 }
 
 /** Returns the status for a word in the Status column of any kind, if it is a known one. */
