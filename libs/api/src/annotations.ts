@@ -65,8 +65,8 @@ const IF_SHARED: Rules = { clone: "keeps if shared" };
 export const DEPENDS_ON = annotation("trireme.dev/depends-on", "Pod", "client", "list");
 /** With `true`, a node that loses the control plane kills the pod. `false` disables all fencing. */
 export const FENCING = annotation("trireme.dev/fencing", "Pod", "user", "boolean");
-/** With `false`, the health controller sends the pod no requests. */
-export const HEALTH_PROBE = annotation("trireme.dev/health-probe", "Pod", "user", "boolean");
+/** The check of the pod's site: a path, a status or both, as in `/login 401`. With `false`, the pod gets no requests. */
+export const HEALTH_PROBE = annotation("trireme.dev/health-probe", "Pod", "user", "text");
 /** A DNS label that containers get in place of `spec.hostname`, which a StatefulSet overwrites. */
 export const POD_HOSTNAME = annotation("trireme.dev/hostname", "Pod", "client", "name");
 /** The name with a domain that `hostname -f` prints. */

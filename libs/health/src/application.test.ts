@@ -1,4 +1,4 @@
-import type { Alert, Deployment, Pod } from "@trireme/api";
+import type { Alert, Pod } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import {
   BACKING_OFF,
@@ -13,6 +13,7 @@ import {
   project,
   route,
 } from "../testing/world.ts";
+import { GRADE } from "./site.ts";
 import { sentenceOf, verdictOf } from "./verdict.ts";
 
 const WEB = pod("web", "node2");
@@ -115,18 +116,16 @@ describe("responses", () => {
   });
 
   it.each([0, 500])("an outage with status %i lasts if release 0.3.0 has reported it, without a symptom", (status) => {
-    const web = deployment("web") as Deployment;
-    web.spec.template.spec!.containers[0]!.readinessProbe = { httpGet: { port: 80 } };
-    const world = new World().run(15, { workloads: [web], routes: [route([status])] });
+    const world = new World().run(15, { workloads: [deployment("web")], routes: [route([status])] });
     const report = structuredClone(world.report);
     delete world.report.applications![0]!.symptom;
-    const fresh = (statuses: number[]) => [route(statuses, undefined, { hasResponded: false, hasWorked: false })];
+    const fresh = (statuses: number[]) => [route(statuses, undefined, { required: GRADE.silent })];
     world.changeLeader().run(5, { routes: fresh([]) });
     expect(world.run(60, { routes: fresh([status]) }).report).toEqual(report);
   });
 
   it("a port with another protocol does not prolong an outage of the pods", () => {
-    const routes = [route([0], undefined, { hasResponded: false })];
+    const routes = [route([0], undefined, { required: GRADE.silent })];
     const world = new World().run(30, { routes, pods: [pod("web", "node2", BACKING_OFF), pod("db", "node1")] });
     expect(world.state).toMatch(/^Down/);
     expect(world.run(30, { pods: [WEB, pod("db", "node1")] }).state).toBe("Healthy");
@@ -135,7 +134,10 @@ describe("responses", () => {
   it.each([
     ["one pod of two fails", route([500, 200]), "Degraded"],
     ["it has stopped responding", route([0]), "Down"],
-    ["its port has another protocol", route([0], undefined, { hasResponded: false }), "Healthy"],
+    ["its port has another protocol", route([0], undefined, { required: GRADE.silent }), "Healthy"],
+    ["it has answered, and now refuses its visitors", route([400], traffic(100, 0)), "Down"],
+    ["it has always responded with 404", route([404], undefined, { required: GRADE.refusal }), "Healthy"],
+    ["its Service has no endpoints", { ...route([]), selector: { app: "typo" }, emptyIn: "blog" }, "Down"],
     ["visitors are served", route([500], traffic(100, 1)), "Healthy"],
     ["only visitors or a node report errors", route([200], traffic(1e6, 1e6)), "Degraded"],
     ["few requests fail", route([200], traffic(9, 9)), "Healthy"],
@@ -187,6 +189,23 @@ describe("releases", () => {
     ]);
     expect(world.run(10, { project: project("Succeeded") }).report.alerts).toEqual([]);
     expect(world.begun).toEqual(["release/blog"]);
+  });
+
+  it("a site that breaks soon after a good release has its rollback as the fix, also for a new leader", () => {
+    const revisions = [1, 2].map((revision) => ({ revision, digest: `${revision}`, time: at(0), outcome: "good" }));
+    const breaksAt = (seconds: number) =>
+      new World().run(seconds, { project: project("Succeeded", { revisions }) }).run(20, { routes: [route([404])] });
+    expect(
+      breaksAt(60)
+        .changeLeader()
+        .run(5, { routes: [route([])] }).report.alerts,
+    ).toMatchObject([
+      {
+        reason: "web responds to / with HTTP 404, soon after the release of revision 2",
+        fix: "tri rollback blog --to-revision 1",
+      },
+    ]);
+    expect(breaksAt(3600).report.alerts![0]!.fix).toMatch(/^tri logs/);
   });
 
   it("a release that stays has a rollback as its fix, if its status names a revision", () => {

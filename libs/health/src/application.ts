@@ -8,12 +8,11 @@ import {
 } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import { DEPENDS_ON, isStopped, parseDependencies } from "@trireme/extensions";
-import { hasHealthcheck } from "@trireme/release";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
 import type { Application } from "./grouping.ts";
 import { MAINTENANCE_MS } from "./pod.ts";
 import { explain, explainByMachine, isDatabase, subjectOf } from "./reason.ts";
-import { isReleasing, releaseCause } from "./release.ts";
+import { isReleasing, releaseCause, suspectRelease } from "./release.ts";
 import { symptomOf } from "./routes.ts";
 import { type Service, assessService } from "./service.ts";
 import { isProblem } from "./verdict.ts";
@@ -34,6 +33,8 @@ interface Assessment extends Explanation {
   readonly symptom?: string | undefined;
   /** Whether the state raises no alert. Set for a scheduled job, which has a separate alert. */
   readonly isQuiet?: boolean;
+  /** Whether it repeats the previous report. */
+  readonly isKept?: boolean;
 }
 
 /** Longer than the delay of a lost node, so that the cause is reported first. */
@@ -44,8 +45,9 @@ export function assessApplication(context: ApplicationContext, application: Appl
   const { now, previous } = context;
   const services = application.workloads.map((workload) => assessService(context, workload));
   const assessed = withMachineFault(context, services, excused(context, name, assess(context, name, services)));
-  const { state, reason, fix, service, symptom } = assessed;
+  const { state, service, symptom } = assessed;
   const since = previous?.state === state ? previous.since : formatTime(now);
+  const { reason, fix } = withSuspect(context, name, assessed, since);
   const shown = services.map((one) => {
     const isExcused = isProblem(one.state) && !isProblem(state) && one.desired > 0;
     const own = isExcused ? "Starting" : one === service && one.state === "Healthy" ? state : one.state;
@@ -73,6 +75,16 @@ export function assessApplication(context: ApplicationContext, application: Appl
     delayMs: alertDelayMs(service, services),
   };
   return { health, findings: [finding] };
+}
+
+/** Names a recent release, if the site has broken or one of its new pods has taken the application down. */
+function withSuspect(context: Context, name: string, assessed: Assessment, since: string): Explanation {
+  const { cause, isKept, reason, service, state, symptom } = assessed;
+  const suspect = isKept || cause || !reason ? undefined : suspectRelease(context, name, since);
+  if (suspect === undefined) return assessed;
+  const isNew = (service?.culprit?.metadata.creationTimestamp ?? "") >= suspect.time;
+  if (symptom === undefined && !(state === "Down" && isNew)) return assessed;
+  return { reason: `${reason}, soon after the release of revision ${suspect.revision}`, fix: suspect.fix };
 }
 
 function alertDelayMs(cause: Service | undefined, services: readonly Service[]): number {
@@ -108,7 +120,8 @@ function kept({ previous, raised }: ApplicationContext, name: string): Assessmen
   const { state, reason, fix } = previous!;
   const symptom = knownSymptom(previous);
   const alert = raised.get(`application/${name}`);
-  return { state, reason, fix, symptom, cause: alert?.cause, isQuiet: state === "Degraded" && alert === undefined };
+  const isQuiet = state === "Degraded" && alert === undefined;
+  return { state, reason, fix, symptom, cause: alert?.cause, isQuiet, isKept: true };
 }
 
 function assess(context: ApplicationContext, name: string, services: readonly Service[]): Assessment {
@@ -147,9 +160,15 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
         : sh`tri logs ${target} --tail 50 -n ${context.namespace}`;
     return { state, service, reason: `${subjectOf(service, services)} ${message}`, fix, symptom: symptom.id };
   }
+  const empty = context.routes.find(({ emptyIn }) => emptyIn === name)?.service;
+  if (empty !== undefined) {
+    const fix = sh`tri why ${`service/${empty}`} -n ${context.namespace}`;
+    const state = fronts.some(({ route }) => route.emptyIn === undefined) ? "Degraded" : "Down";
+    return { state, reason: `the Service ${empty} has no endpoints`, fix };
+  }
   // Replacements may still start, and a new leader has no responses yet.
   const isOpen =
-    fronts.some(({ route }) => route.probes.some(({ statuses }) => statuses.length === 0)) ||
+    fronts.some(({ route }) => route.probes.some(({ visits }) => visits.length === 0)) ||
     (!root && previous?.state === "Degraded" && lasting.some(({ ready, desired }) => ready < desired));
   if (isOpen && previous && isProblem(previous.state) && !timers.hasLasted(`open/${name}`, MAINTENANCE_MS))
     return kept(context, name);
@@ -170,11 +189,8 @@ function worstSymptom(context: ApplicationContext, fronts: readonly { route: Rou
   const known = knownSymptom(context.previous);
   const symptoms = fronts.flatMap(({ route, service }) => {
     const usualMs = context.usualMs.get(route.service);
-    const isKnown = (id: string): boolean => known === id || known === service.name;
-    const symptom = symptomOf(
-      { ...context, isKnown, hasHealthcheck: hasHealthcheck(service.workload.object), usualMs },
-      route,
-    );
+    const isKnown = (id: string): boolean => known === id || (known === service.name && !id.startsWith("refusal/"));
+    const symptom = symptomOf({ ...context, isKnown, usualMs }, route);
     return symptom ? { ...symptom, service } : [];
   });
   return symptoms.toSorted((a, b) => urgencyOf(b) - urgencyOf(a))[0];

@@ -15,6 +15,7 @@ import type {
 } from "@trireme/api";
 import type { ClusterStatus } from "@trireme/extensions";
 import type { MachineStatus } from "./monitor-protocol.ts";
+import type { Grade, Visit } from "./site.ts";
 import type { Timers } from "./timers.ts";
 
 /** The namespace whose report also has the alerts of the cluster. */
@@ -90,6 +91,8 @@ interface Disk {
 export interface Route {
   readonly service: string;
   readonly selector: Readonly<Record<string, string>>;
+  /** Set if no pod or workload belongs to it: the application that is missing its endpoints. */
+  readonly emptyIn?: string | undefined;
   /** The requests through the ingress proxies within about 30 s. */
   readonly traffic?: { readonly requests: number; readonly errors: number; readonly latencyMs: number } | undefined;
   readonly probes: readonly Probed[];
@@ -98,12 +101,10 @@ export interface Route {
 /** The latest requests of the controller for one path of a route. */
 export interface Probed {
   readonly path: string;
-  /** The HTTP status of each pod, up to the first below 500; 0 for no response. Empty until the first result. */
-  readonly statuses: readonly number[];
-  /** Whether the first pod has ever responded. Otherwise the port may have another protocol. */
-  readonly hasResponded: boolean;
-  /** Whether any pod has ever responded with a status below 500. */
-  readonly hasWorked: boolean;
+  /** The result for each pod, up to the first that has not failed. Empty until the first result. */
+  readonly visits: readonly Pick<Visit, "status" | "grade">[];
+  /** A lower grade is a failure. It is `silent` if the site has never responded, since it may have another protocol. */
+  readonly required: Grade;
 }
 
 /** An ACME certificate that is missing, or due for renewal. */

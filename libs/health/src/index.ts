@@ -19,9 +19,9 @@ export {
   PINGS,
   parseMonitorMessage,
 } from "./monitor-protocol.ts";
-export { isGoodStatus } from "./routes.ts";
 export { type Memory, decideReport } from "./report.ts";
 export { NO_CONTROLLERS, type Outage, isOfControlPlane, lostMajority, rejectedWrites, serverOf } from "./servers.ts";
+export * from "./site.ts";
 export {
   NO_LEADER,
   type Problem,

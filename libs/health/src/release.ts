@@ -1,10 +1,13 @@
 import { type Project, findCondition } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
+import { lastGoodRevision } from "@trireme/release";
 import type { Context, Finding } from "./facts.ts";
 import { quoted } from "./text.ts";
 
 /** An outage that begins this soon after a failed release is its result. */
 const AFTERMATH_MS = 60_000;
+/** A problem that begins this soon after the start of a good release may be its result. */
+const PROBATION_MS = 900_000;
 
 function isFinished({ metadata, status }: Project): boolean {
   return status?.observedGeneration === metadata.generation && findCondition(status, "Finished")?.status === "True";
@@ -22,6 +25,17 @@ export function releaseCause({ project, raised }: Context, application: string, 
   if (!isFinished(project)) return raised.get(`application/${application}`)?.cause === id ? id : undefined;
   const failedAt = Date.parse(findCondition(project.status, "Finished")?.lastTransitionTime ?? "");
   return project.status?.phase === "Failed" && Date.parse(since) <= failedAt + AFTERMATH_MS ? id : undefined;
+}
+
+/** Returns the good release that a problem has followed, and the command that undoes it. `since` is its beginning. */
+export function suspectRelease({ project }: Context, application: string, since: string) {
+  if (project?.metadata.name !== application || project.status?.phase !== "Succeeded") return undefined;
+  const { revisions = [] } = project.status;
+  const latest = revisions.at(-1);
+  const before = lastGoodRevision(revisions.filter(({ digest }) => digest !== latest?.digest));
+  const afterMs = Date.parse(since) - Date.parse(latest?.time ?? "");
+  if (before === undefined || !(afterMs >= 0 && afterMs <= PROBATION_MS)) return undefined;
+  return { ...latest!, fix: sh`tri rollback ${application} --to-revision ${before.revision}` };
 }
 
 /** A failed release is a problem until a release succeeds, or the project is removed. */

@@ -1,5 +1,6 @@
 /** What the responses of a route say about an application whose pods are ready. */
 import type { Context, Probed, Route } from "./facts.ts";
+import { GRADE } from "./site.ts";
 
 type Check = keyof typeof CONFIRM_MS;
 
@@ -16,7 +17,6 @@ export interface Symptom {
 export interface RouteContext extends Context {
   /** Whether the previous report has this symptom. It then needs no confirmation, and has a lower threshold. */
   readonly isKnown: (id: string) => boolean;
-  readonly hasHealthcheck: boolean;
   /** The usual latency of the route, in milliseconds. */
   readonly usualMs: number | undefined;
 }
@@ -25,7 +25,7 @@ export interface RouteContext extends Context {
 export const MIN_REQUESTS = 10;
 const ERROR_SHARE = { raise: 0.25, keep: 0.1 };
 /** How long a symptom must last. One burst of errors stays in the figures for 30 s. */
-const CONFIRM_MS = { status: 8_000, silence: 15_000, errors: 35_000, slow: 60_000 };
+const CONFIRM_MS = { status: 8_000, refusal: 8_000, silence: 15_000, errors: 35_000, slow: 60_000 };
 /** A route is slow above both this latency and this multiple of its usual one. */
 const SLOW = { ms: 2_000, factor: 5 };
 
@@ -37,9 +37,11 @@ export function symptomOf(context: RouteContext, route: Route): Symptom | undefi
     timers.hasLasted(symptomId(type, route), CONFIRM_MS[type]) || isKnown(symptom.id) ? symptom : undefined;
   const { requests = 0, errors = 0, latencyMs = 0 } = route.traffic ?? {};
   const isBusy = requests >= MIN_REQUESTS;
-  // Ignore the probes while real traffic succeeds: only their path, or the API's proxy, may be failing.
+  // While real traffic succeeds, only the probe's path or the API's proxy may be failing. Its figures omit refusals.
   const isServed = isBusy && errors / requests < ERROR_SHARE.keep;
-  const broken = isServed ? [] : route.probes.flatMap((probe) => probeSymptom(context, route, probe) ?? []);
+  const broken = route.probes
+    .flatMap((probe) => probeSymptom(context, route, probe) ?? [])
+    .filter(({ type }) => !isServed || type === "refusal");
   if (broken.length > 0) {
     const isTotal = broken.length === route.probes.length && broken.every((one) => one.isTotal);
     const { id, type, message } = broken[0]!;
@@ -65,17 +67,14 @@ export function symptomOf(context: RouteContext, route: Route): Symptom | undefi
   return confirmed("slow", { id: slow, state: "Slow", message: "responds much later than usual" });
 }
 
-function probeSymptom({ hasHealthcheck, isKnown }: RouteContext, route: Route, probe: Probed) {
-  const { path, statuses, hasResponded, hasWorked } = probe;
-  const [status] = statuses;
-  if (status === undefined || isGoodStatus(status)) return undefined;
-  const type = status === 0 ? ("silence" as const) : ("status" as const);
-  const message = status === 0 ? `does not respond at ${path}` : `responds to ${path} with HTTP ${status}`;
-  // As in a release, a service with a healthcheck may have a path that has always returned an error.
-  const isExpected = status === 0 ? !hasResponded : hasHealthcheck && !hasWorked;
+function probeSymptom({ isKnown }: RouteContext, route: Route, { path, required, visits }: Probed) {
+  const [first] = visits;
+  if (first === undefined || first.grade === GRADE.answer) return undefined;
+  const type = (["silence", "status", "refusal"] as const)[first.grade];
   const id = symptomId(type, route, path);
-  return isExpected && !isKnown(id) ? undefined : { id, type, message, isTotal: !statuses.some(isGoodStatus) };
+  // A new leader has not seen how the site responded before.
+  const needed = isKnown(id) ? Math.max(required, first.grade + 1) : required;
+  if (first.grade >= needed) return undefined;
+  const message = type === "silence" ? `does not respond at ${path}` : `responds to ${path} with HTTP ${first.status}`;
+  return { id, type, message, isTotal: visits.every(({ grade }) => grade < needed) };
 }
-
-/** A server that does not implement GET responds with 501. */
-export const isGoodStatus = (status: number): boolean => (status > 0 && status < 500) || status === 501;

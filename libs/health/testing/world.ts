@@ -3,6 +3,7 @@ import { type HealthReport, type KubeObject, type Node, type Pod, type Project, 
 import { DEPENDS_ON, PART_OF_LABEL } from "@trireme/extensions";
 import type { HealthFacts, Probed, Route } from "../src/facts.ts";
 import { type Memory, decideReport } from "../src/report.ts";
+import { GRADE, gradeOf } from "../src/site.ts";
 
 export const START = Date.parse("2026-01-01T14:02:00Z");
 /** Returns the time that is `seconds` after the start of a test. */
@@ -54,7 +55,8 @@ export const BACKING_OFF = {
 export const BETWEEN_CRASHES = { restartCount: 2, lastState: CRASH };
 
 export function route(statuses: number[], traffic?: Route["traffic"], probe: Partial<Probed> = {}): Route {
-  const probes = [{ path: "/", statuses, hasResponded: true, hasWorked: true, ...probe }];
+  const visits = statuses.map((status) => ({ status, grade: gradeOf(status) }));
+  const probes = [{ path: "/", visits, required: GRADE.answer, ...probe }];
   return { service: "web", selector: { app: "web" }, traffic, probes };
 }
 

@@ -1,5 +1,5 @@
 /** The terms of a compose file for objects and their fields. The first page of the web interface loads this module. */
-import { DEPENDS_ON, SECRET_VERSIONS } from "@trireme/api";
+import { DEPENDS_ON, HEALTH_PROBE, SECRET_VERSIONS } from "@trireme/api";
 
 const NOUNS: Readonly<Record<string, string>> = { PersistentVolumeClaim: "volume" };
 
@@ -30,6 +30,7 @@ export const KEYS: Readonly<Record<string, string>> = {
   imagePullPolicy: "pull_policy",
   annotations: "labels",
   [DEPENDS_ON]: "depends_on",
+  [HEALTH_PROBE]: "x-trireme.site_check",
   [SECRET_VERSIONS]: "secrets of `tri secret set`",
 };
 

@@ -10,18 +10,18 @@ import {
   findCondition,
   isConditionTrue,
   isPodReady,
-  podSpecOf,
   rolloutState,
   templatesEqual,
 } from "@trireme/api";
 import {
+  type PodReason,
+  classifyPod,
   creationFailure,
-  isPullFailure,
   runtimeFailure,
   schedulingFailure,
   withoutRuntimePrefix,
 } from "@trireme/diagnosis";
-import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted, stopsAfter } from "@trireme/extensions";
+import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted } from "@trireme/extensions";
 import { startsFirst, writtenBy } from "./deletions.ts";
 
 /** A service is `waiting` while its dependencies are not up. */
@@ -33,9 +33,9 @@ interface Diagnosis {
   readonly phase: Phase;
   readonly status: string;
   /** Set if the service is unlikely to start. It counts as failed once this state has lasted for `graceMs`. */
-  readonly failure?:
-    | { readonly id: ErrorId; readonly graceMs: number; readonly fix?: string; readonly isCrash?: boolean }
-    | undefined;
+  readonly failure?: { readonly id: ErrorId; readonly graceMs: number; readonly fix?: string } | undefined;
+  /** Replaces the usual advice after a failure. */
+  readonly fix?: string;
   /** Whether a container runs, but has not passed its probes. */
   readonly isProbing?: boolean;
   /** The container that is not ready. */
@@ -63,7 +63,6 @@ export interface Dependents {
 const PERSISTENT = { id: "not-ready", graceMs: 25_000 } as const;
 const NO_IMAGE = { id: "image-not-found", graceMs: 3_000 } as const;
 const FINAL = { id: "not-ready", graceMs: 0 } as const;
-const CRASHING = { ...PERSISTENT, isCrash: true } as const;
 /** The grace period covers a container that a probe has stopped, which is about to restart. */
 const ENDED = {
   id: "not-ready",
@@ -204,63 +203,47 @@ export function currentPods(workload: KubeObject, { pods, replicaSets }: Depende
   );
 }
 
-/** Returns why a pod is not ready, or undefined if it is ready or has succeeded. */
+/** Words the classification of a pod. It passes no deadlines, since a release measures them on a monotonic clock. */
 function diagnose(pod: Pod): Diagnosis | undefined {
-  const { initContainerStatuses = [], containerStatuses = [], phase } = pod.status ?? {};
-  if (phase === "Succeeded" || isPodReady(pod)) return undefined;
-  const { reason, message } = findCondition(pod.status, "PodScheduled") ?? {};
-  if ((pod.spec.schedulingGates ?? []).length > 0) return { phase: "waiting", status: message ?? "Waiting" };
+  const { reason, container } = classifyPod(pod);
+  if (reason === undefined) return undefined;
+  const { message } = findCondition(pod.status, "PodScheduled") ?? {};
+  if (reason === "Gated") return { phase: "waiting", status: message ?? "Waiting" };
   if (reason === "Unschedulable") {
-    const status = `${reason}: ${message}`;
     const cause = schedulingFailure(message);
-    if (cause === "NoNodes") return { phase: "failing", status, failure: NO_NODES };
     // A taint is not a failure: nodes are tainted while they start or recover.
-    const failure = cause === "Tainted" ? undefined : PERSISTENT;
-    return { phase: "failing", status, failure };
+    const failure = cause === "NoNodes" ? NO_NODES : cause === "Tainted" ? undefined : PERSISTENT;
+    return { phase: "failing", status: `${reason}: ${message}`, failure };
   }
-  const initializing = initContainerStatuses.filter(({ state }) => state?.terminated?.exitCode !== 0);
-  const found = [...initializing, ...containerStatuses]
-    .filter(({ ready }) => !ready)
-    .map((one) => {
-      const hasLog = one.state?.waiting === undefined || one.lastState?.terminated !== undefined;
-      return { ...diagnoseContainer(pod, one), container: { pod: pod.metadata.name, name: one.name, hasLog } };
-    });
-  const starting: Diagnosis = { phase: "starting", status: "Starting", ...found[0] };
-  const isInitializing = initializing.some(({ ready }) => !ready);
-  return (
-    found.find((one) => one.phase === "failing") ??
-    (isInitializing ? { ...starting, status: "Initializing", isProbing: false } : starting)
-  );
+  if (container === undefined) return { phase: "starting", status: "Starting" };
+  const { name, state, lastState } = container;
+  const hasLog = state?.waiting === undefined || lastState?.terminated !== undefined;
+  return { ...diagnoseContainer(pod, container, reason), container: { pod: pod.metadata.name, name, hasLog } };
 }
 
-function diagnoseContainer(pod: Pod, { name, state, lastState, restartCount }: ContainerStatus): Diagnosis {
-  if (state?.running !== undefined) {
-    const port = pod.spec.containers?.find((one) => one.name === name)?.startupProbe?.tcpSocket?.port;
-    const status = port === undefined ? "Started, not healthy yet" : `Started, not listening on port ${port} yet`;
-    return { phase: "starting", status, isProbing: true };
-  }
-  const { exitCode } = state?.terminated ?? {};
-  if (stopsAfter(pod, name, exitCode, restartCount))
-    return { phase: "failing", status: `Exited with code ${exitCode}`, failure: exitCode === 0 ? ENDED : FAILED };
-  const { reason = "", message = "" } = state?.waiting ?? {};
-  const status = `${reason}: ${withoutRuntimePrefix(message)}`;
+function diagnoseContainer(pod: Pod, { name, state, lastState }: ContainerStatus, reason: PodReason): Diagnosis {
+  const { reason: waiting = "", message = "" } = state?.waiting ?? {};
+  const status = `${waiting}: ${withoutRuntimePrefix(message)}`;
   const ofRuntime = runtimeFailure(message);
   if (ofRuntime === "UnknownUser")
     return { phase: "failing", status: "Its user is not in /etc/passwd of the image", failure: FINAL };
   if (ofRuntime === "WrongArchitecture")
     return { phase: "failing", status, failure: { ...FINAL, id: "wrong-architecture" } };
-  if (isPullFailure(reason)) return { phase: "failing", status, failure: NO_IMAGE };
-  if (reason.endsWith("Error")) return { phase: "failing", status, failure: PERSISTENT };
-  const exit = state?.terminated ?? (reason === "CrashLoopBackOff" ? lastState?.terminated : undefined);
-  if (exit === undefined) return { phase: "starting", status: message === "" ? "Starting" : `Starting: ${message}` };
+  if (reason === "NoImage" || reason === "CannotStart")
+    return { phase: "failing", status, failure: reason === "NoImage" ? NO_IMAGE : PERSISTENT };
+  if (reason === "Initializing") return { phase: "starting", status: reason };
+  if (reason === "Creating") return { phase: "starting", status: message === "" ? "Starting" : `Starting: ${message}` };
+  if (reason === "Probing" || reason === "Unhealthy") {
+    const port = pod.spec.containers?.find((one) => one.name === name)?.startupProbe?.tcpSocket?.port;
+    const missing = port === undefined ? "healthy" : `listening on port ${port}`;
+    return { phase: "starting", status: `Started, not ${missing} yet`, isProbing: true };
+  }
+  const exit = (state?.terminated ?? lastState?.terminated)!;
+  const exited = `Exited with code ${exit.exitCode}`;
+  if (reason === "Exited") return { phase: "failing", status: exited, failure: exit.exitCode === 0 ? ENDED : FAILED };
   const cause = exit.reason === "OOMKilled" ? "out of memory" : withoutRuntimePrefix(exit.message ?? "");
-  // Containers that were lost with their node have an unknown reason and do not indicate a crash loop.
-  const isLoop = restartCount > 0 && !exit.reason?.endsWith("Unknown");
-  return {
-    phase: "failing",
-    status: `Exited with code ${exit.exitCode}${cause ? `: ${cause}` : ""}`,
-    failure: isLoop ? CRASHING : undefined,
-  };
+  const failure = reason === "CrashLoop" ? PERSISTENT : undefined;
+  return { phase: "failing", status: cause ? `${exited}: ${cause}` : exited, failure };
 }
 
 function ownedBy<T extends KubeObject>(owner: KubeObject, objects: readonly T[]): T[] {
@@ -273,10 +256,4 @@ function ownedBy<T extends KubeObject>(owner: KubeObject, objects: readonly T[])
 
 function isObserved(workload: KubeObject): boolean {
   return ((workload as Deployment).status?.observedGeneration ?? 0) >= (workload.metadata.generation ?? 0);
-}
-
-/** Whether each container has a readiness probe that checks more than an open port. */
-export function hasHealthcheck(workload: KubeObject): boolean {
-  const { containers = [] } = podSpecOf(workload) ?? {};
-  return containers.every(({ readinessProbe }) => readinessProbe && !readinessProbe.tcpSocket);
 }

@@ -1,8 +1,8 @@
 import { DEPENDS_ON, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
-import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
+import { type Dependents, serviceState } from "./service-state.ts";
 import { isAwaited, runsAgain } from "./tasks.ts";
-import { type Watched, isSettled, unfinishedTask } from "./verdict.ts";
+import { type Watched, isSettled } from "./verdict.ts";
 
 const job = (claimName: string, type?: string) => ({
   kind: "Job",
@@ -35,14 +35,6 @@ describe("a running Job", () => {
 
   it("must otherwise stay up as long as other services", () => {
     expect([3_000, 6_000].map((now) => isSettled(running(""), now, 2_000))).toEqual([false, true]);
-  });
-
-  it("is not interrupted by a rollback, unless a service has failed", () => {
-    const task = running("migrate=completed");
-    const beside = (phase: ServiceState["phase"]) =>
-      unfinishedTask([{ ...task, state: { phase, status: "", ready: 0, desired: 1 }, isUpdate: true }, task]);
-    expect([beside("ready"), beside("waiting"), beside("failing")]).toEqual([task, task, undefined]);
-    expect(unfinishedTask([{ ...task, failingSince: 0 }])).toBeUndefined();
   });
 });
 

@@ -1,14 +1,24 @@
 /** Tasks that other services wait for with `service_completed_successfully`, such as migrations. Pure. */
 import { type KubeObject, claimsOf, isFailedJob, podSpecOf, podTemplateOf } from "@trireme/api";
-import { DEPENDS_ON, VOLUME_ANNOTATIONS, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, type Dependency, VOLUME_ANNOTATIONS, parseDependencies } from "@trireme/extensions";
 import { isFinished } from "./overrides.ts";
+
+export const dependenciesOf = (workload: KubeObject): Dependency[] =>
+  parseDependencies(podTemplateOf(workload)?.metadata?.annotations?.[DEPENDS_ON] ?? "") ?? [];
+
+/** Returns the names of the workloads among `all` that depend on one of the services `names`, directly or not. */
+export function dependentsOf(names: readonly string[], all: readonly KubeObject[]): string[] {
+  const edges = all.flatMap((one) => dependenciesOf(one).map(({ service }) => ({ service, name: one.metadata.name })));
+  const direct = Map.groupBy(edges, ({ service }) => service);
+  const found = new Set(names.flatMap((one) => direct.get(one) ?? []).map(({ name }) => name));
+  for (const one of found) for (const { name } of direct.get(one) ?? []) found.add(name);
+  return [...found];
+}
 
 /** Whether `object` is a Job whose completion one of `all` waits for. */
 export function isAwaited({ kind, metadata }: KubeObject, all: readonly KubeObject[]): boolean {
-  const waits = (other: KubeObject): boolean => {
-    const text = podTemplateOf(other)?.metadata?.annotations?.[DEPENDS_ON] ?? "";
-    return (parseDependencies(text) ?? []).some((it) => it.condition === "completed" && it.service === metadata.name);
-  };
+  const waits = (other: KubeObject): boolean =>
+    dependenciesOf(other).some((it) => it.condition === "completed" && it.service === metadata.name);
   return kind === "Job" && all.some((other) => other.metadata.namespace === metadata.namespace && waits(other));
 }
 

@@ -11,7 +11,7 @@ describe("the verdict", () => {
     ...probing,
     phase: "failing",
     isProbing: false,
-    failure: { id: "not-ready", graceMs: 25_000, isCrash: true },
+    failure: { id: "not-ready", graceMs: 25_000 },
   };
   const ready: ServiceState = { ...probing, phase: "ready", isProbing: false };
 
@@ -29,8 +29,7 @@ describe("the verdict", () => {
     ["a first start", { workload, state: probing, isUpdate: false }, 120],
     ["a start period", { workload, state: { ...probing, startMs: 400_000 }, isUpdate: true }, 400],
     ["a manifest", { workload, state: { ...probing, startMs: undefined }, isUpdate: true }, Infinity],
-    ["an update that crashes", { workload, state: crashing, isUpdate: true }, 0],
-    ["a first start that crashes", { workload, state: crashing, isUpdate: false }, 25],
+    ["an update that crashes", { workload, state: crashing, isUpdate: true }, 25],
   ])("%s", (_, service, second) => expect(failsAt(service)).toBe(second));
 
   it("gives a migration time while it logs, and its clients time after it", () => {
@@ -43,13 +42,29 @@ describe("the verdict", () => {
     expect(failsAt({ workload, state: probing, isUpdate: true }, [database], migrate)).toBe(259);
   });
 
-  it("waits for the other services before it reports one that was broken before", () => {
-    const web = { workload, state: probing, isUpdate: true };
-    const start = (second: number): void => void (web.state = second < 50 ? probing : ready);
-    const broken = (): Watched => ({ workload, state: crashing, isUpdate: true, wasBroken: true });
-    expect(failsAt(broken(), [web], start)).toBe(74);
-    expect(failsAt(broken(), [{ workload, state: { ...ready, phase: "waiting" }, isUpdate: true }])).toBe(25);
-    expect(failsAt(broken(), [{ workload, state: crashing, isUpdate: true }])).toBe(Infinity);
+  const service = (name: string, state: ServiceState, more: Partial<Watched> = {}, needs = ""): Watched => {
+    const spec = { template: { metadata: { annotations: { [DEPENDS_ON]: needs } } } };
+    return { workload: { metadata: { name }, ...{ spec } }, state, isUpdate: true, ...more };
+  };
+  const missing = { ...crashing, failure: { id: "image-not-found", graceMs: 0 } } as const;
+  const running = { ...ready, phase: "waiting", isRunningJob: true } as const;
+  const ran = service("migrate", ready, { hasRun: true });
+
+  it.each([
+    ["a service that starts", {}, [service("web", probing)], "failed"],
+    ["a service that starts, if it was broken before", { wasBroken: true }, [service("web", probing)], "wait"],
+    ["a service that starts after a task", {}, [ran, service("web", probing)], "wait"],
+    ["a service that is ready after a task", {}, [ran, service("web", ready)], "failed"],
+    ["a task that runs", {}, [service("migrate", running)], "wait"],
+    ["a task that depends on it", {}, [service("migrate", running, {}, "worker")], "failed"],
+  ])("on a failed worker beside %s", (_, more, others, type) => {
+    const wait = { elapsedMs: 0, timeoutMs: 300_000, settleMs: 0 };
+    expect(evaluate([service("worker", missing, more), ...others], 0, wait).verdict.type).toBe(type);
+  });
+
+  it("objects to a rollback that would interrupt a task after the timeout", () => {
+    const { verdict } = evaluate([service("migrate", running)], 0, { elapsedMs: 2, timeoutMs: 1, settleMs: 0 });
+    expect(verdict).toMatchObject({ objection: "migrate may still be migrating its data" });
   });
 
   it("extends the default timeout for a long start period, but not a shorter one", () => {

@@ -1,7 +1,7 @@
 /** Decides when the wait for a release has failed. Pure; times are monotonic milliseconds. */
-import { type KubeObject, podTemplateOf } from "@trireme/api";
-import { DEPENDS_ON, parseDependencies } from "@trireme/extensions";
+import type { KubeObject } from "@trireme/api";
 import type { ServiceState } from "./service-state.ts";
+import { dependentsOf } from "./tasks.ts";
 
 export const DEFAULT_TIMEOUT_MS = 300_000;
 /** How long a running container may stay unready, unless its health checks allow more. */
@@ -20,9 +20,11 @@ export interface Watched {
   readonly isUpdate: boolean;
   /** Whether it was not ready before the release, which does not change it. */
   readonly wasBroken?: boolean;
+  /** Whether it is a Job that the release has started, and that may have changed data. */
+  readonly hasRun?: boolean;
   /** When the service was last seen unready. */
   unreadyAt?: number;
-  failingSince?: number;
+  failingSince?: number | undefined;
   probingSince?: number | undefined;
   /** When new lines last appeared in the log. */
   loggedAt?: number;
@@ -54,17 +56,20 @@ export function evaluate<T extends Watched>(
   now: number,
   { elapsedMs, timeoutMs, settleMs }: Wait,
 ): { services: T[]; verdict: Verdict<T> } {
+  // The log lines of a service are no progress while its database fails.
+  const databases = observed.filter(({ state }) => state.writesAlone && state.failure !== undefined);
+  const blocked = dependentsAmong(observed, databases);
   const services = observed.map((one) => ({
     ...one,
-    state: waitsForDatabase(one, observed) ? { ...one.state, ...WAITING } : one.state,
+    state: one.state.phase === "starting" && blocked.includes(one) ? { ...one.state, ...WAITING } : one.state,
   }));
   const failing = failedServices(services, now);
   const unready = services.filter(({ state }) => state.phase !== "ready");
   if (unready.length === 0 && services.every((one) => isSettled(one, now, settleMs)))
     return { services, verdict: { type: "ready" } };
   const isLate = elapsedMs > timeoutOf(services, timeoutMs);
-  const busy = services.find((one) => isBusy(one, now)) ?? unfinishedTask(services);
-  const failed = isLate ? unready : busy === undefined ? failing : [];
+  const busy = services.find((one) => isBusy(one, now) || (isLate && isRunningTask(one)));
+  const failed = isLate ? unready : busy === undefined && !awaitsOthers(services, failing) ? failing : [];
   if (failed.length === 0) return { services, verdict: { type: "wait" } };
   const names = failed.map(({ workload }) => workload.metadata.name).join(", ");
   const unrelated = failed.every(({ wasBroken }) => wasBroken)
@@ -76,12 +81,26 @@ export function evaluate<T extends Watched>(
 
 const WAITING = { phase: "waiting", isProbing: false } as const;
 
-/** Whether a starting service depends on a failing service with a volume. Its log lines are then no progress. */
-function waitsForDatabase({ state, workload }: Watched, all: readonly Watched[]): boolean {
-  if (state.phase !== "starting") return false;
-  const dependencies = parseDependencies(podTemplateOf(workload)?.metadata?.annotations?.[DEPENDS_ON] ?? "") ?? [];
-  const failing = all.filter((one) => one.state.writesAlone && one.state.failure !== undefined);
-  return failing.some((one) => dependencies.some(({ service }) => service === one.workload.metadata.name));
+function dependentsAmong<T extends Watched>(all: readonly T[], some: readonly T[]): T[] {
+  const names = dependentsOf(
+    some.map(({ workload }) => workload.metadata.name),
+    all.map(({ workload }) => workload),
+  );
+  return all.filter(({ workload }) => names.includes(workload.metadata.name));
+}
+
+const isRunningTask = ({ state, failingSince }: Watched): boolean =>
+  state.phase === "waiting" && state.isRunningJob === true && failingSince === undefined;
+
+/**
+ * Whether a failure waits until each other service is ready, has failed, or depends on a failed service. Once a task has
+ * started, the new version may be the only one that works. An earlier failure says nothing about the release.
+ */
+function awaitsOthers(services: readonly Watched[], failed: readonly Watched[]): boolean {
+  if (!services.some((one) => one.hasRun || isRunningTask(one)) && failed.some(({ wasBroken }) => !wasBroken))
+    return false;
+  const decided = [...failed, ...dependentsAmong(services, failed)];
+  return services.some((one) => one.state.phase !== "ready" && !decided.includes(one));
 }
 
 /** Updates the times of the services from their states, and returns those that have failed. */
@@ -96,17 +115,13 @@ export function failedServices<T extends Watched>(services: readonly T[], now: n
   const othersAreStarting = services.some(
     (one) => one.state.phase === "starting" && one.failingSince === undefined && !overdue.includes(one),
   );
-  const failed = services.filter((service) => {
+  return services.filter((service) => {
     const { failure } = service.state;
     if (failure === undefined) return overdue.includes(service) && !othersAreStarting;
     if (service.failingSince === undefined || (othersAreStarting && failure.id === "not-ready"))
       service.failingSince = now;
-    const isAlone = services.every((other) => other === service || other.unreadyAt === undefined);
-    return (failure.isCrash && service.isUpdate && isAlone) || now - service.failingSince >= failure.graceMs;
+    return now - service.failingSince >= failure.graceMs;
   });
-  // A service that was broken before does not end the wait while others can still start or fail.
-  const isDecided = services.every(({ state, wasBroken }) => wasBroken || ["ready", "waiting"].includes(state.phase));
-  return failed.filter(({ wasBroken }) => !wasBroken || isDecided);
 }
 
 /** Returns when a start times out. New log lines extend a first start, and the start of a volume's only writer. */
@@ -123,14 +138,6 @@ export function isSettled({ state, unreadyAt = -Infinity }: Watched, now: number
   // The controller has already watched the pods of a compose service for its `minReadySeconds`.
   if (state.startMs !== undefined || settleMs === 0) return true;
   return now - unreadyAt >= (state.isRunningJob ? JOB_SETTLE_MS : settleMs);
-}
-
-/** Returns the task that a rollback would interrupt, if the release waits only for it and for its dependents. */
-export function unfinishedTask<T extends Watched>(services: readonly T[]): T | undefined {
-  const unready = services.filter(({ state }) => state.phase !== "ready");
-  if (unready.some(({ state, failingSince }) => state.phase !== "waiting" || failingSince !== undefined))
-    return undefined;
-  return unready.find(({ state }) => state.isRunningJob);
 }
 
 /** Whether a rollback might interrupt the initialization or the migration of a volume. */

@@ -72,7 +72,11 @@ export function serviceProblem(
   const slow = state.isRunningJob
     ? `follow it with \`${command} -f -n ${namespace}\`, or apply again with a longer --timeout`
     : undefined;
-  const fix = failure?.fix ?? slow ?? (state.isProbing && state.startMs !== undefined ? slowStartFix(isLate) : usual);
+  const fix =
+    state.fix ??
+    failure?.fix ??
+    slow ??
+    (state.isProbing && state.startMs !== undefined ? slowStartFix(isLate) : usual);
   return { id, message, kind, name, field: "metadata.name", fix };
 }
 

@@ -1,6 +1,6 @@
 /** Inputs for the pure steps of the project controller. */
-import type { KubeObject, Pod, ProjectRevision, ProjectSpec } from "@trireme/api";
-import { COMPOSE_MANAGER, NAME_LABEL, WARM_UP_SECONDS } from "@trireme/extensions";
+import type { Deployment, KubeObject, Pod, ProjectRevision, ProjectSpec } from "@trireme/api";
+import { COMPOSE_MANAGER, DEPENDS_ON, NAME_LABEL, WARM_UP_SECONDS } from "@trireme/extensions";
 import type { Baseline, Decision, InRelease, Release } from "../src/workloads/project/release.ts";
 import type { Live } from "../src/workloads/project/verify.ts";
 
@@ -29,6 +29,30 @@ export function workload(name: string, podSpec = {}, spec = {}): KubeObject {
     status: { replicas: 1, updatedReplicas: 1, readyReplicas: 1, availableReplicas: 1 },
   });
 }
+
+/** Returns a workload that waits for the completion of `task`. */
+export function after(task: string, object: KubeObject): KubeObject {
+  const copy = structuredClone(object) as Deployment;
+  Object.assign(copy.spec.template.metadata!.annotations!, { [DEPENDS_ON]: `${task}=completed` });
+  return copy;
+}
+
+export function job(name: string, isComplete: boolean): KubeObject {
+  const status = isComplete ? { succeeded: 1, conditions: [{ type: "Complete", status: "True" }] } : {};
+  return {
+    ...workload(name),
+    apiVersion: "batch/v1",
+    kind: "Job",
+    metadata: member("Job", name, ofService(name)).metadata,
+    ...{ status },
+  };
+}
+
+/** The published port of `web`, and its record in a baseline. */
+export const SERVICE = member("Service", "web", ofService("web"), {
+  spec: { type: "LoadBalancer", selector: ofService("web").labels, ports: [{ port: 80 }] },
+});
+export const ANSWERED = { service: "web", port: 80, host: "localhost:80", path: "/", grade: 3 } as const;
 
 export const READY = { conditions: ["Ready", "ContainersReady"].map((type) => ({ type, status: "True" })) };
 export const BROKEN = { containerStatuses: [{ name: "c", state: { waiting: { message: "exec format error" } } }] };

@@ -19,7 +19,7 @@ import { convertPlacement } from "./placement.ts";
 import { addPolicy } from "./policies.ts";
 import { type Binding, type Port, checkIngressPorts, publishPorts, targetOf, tcp } from "./ports.ts";
 import { findProxies, leaveOut, withoutServices } from "./proxies/detect.ts";
-import { convertHealthcheck, probePorts } from "./readiness.ts";
+import { convertHealthcheck, convertSiteCheck, probePorts } from "./readiness.ts";
 import { convertSecurity } from "./security.ts";
 import { isExternal, needsServerSideApply } from "./stored-files.ts";
 import { withStoredSecrets } from "./stored-secrets.ts";
@@ -137,6 +137,7 @@ function convertNetworking(context: Context, kinds: ReadonlyMap<Draft, WorkloadK
     // No policy can select the ingress controller of another cluster.
     if (context.isPortable) open.get(service.pod)!.push(...routed);
     open.get(service.pod)!.push(...own.map(({ protocol, target }) => ({ port: target, protocol })));
+    convertSiteCheck(service, routed.length + own.length > 0);
     if (kinds.get(service.pod) === "Job") continue;
     probePorts(context, service, [...routed, ...service.source.list("ports").map(targetOf)]);
     convertRestart(context, service, routed);

@@ -1,6 +1,6 @@
 /** Readiness comes from the file's healthcheck, else from the image's, else from the ports that clients connect to. */
-import type { Probe } from "@trireme/api";
-import { PROBE_PORTS, SERVE_UNREADY, START_SECONDS } from "@trireme/extensions";
+import { HEALTH_PROBE, type Probe } from "@trireme/api";
+import { PROBE_PORTS, SERVE_UNREADY, START_SECONDS, parseSiteCheck } from "@trireme/extensions";
 import { MAX_PORTS } from "../load/short-syntax.ts";
 import { type Context, type Service, assign } from "./context.ts";
 import { awaitedConditions } from "./dependencies.ts";
@@ -45,6 +45,15 @@ export function convertHealthcheck(context: Context, service: Service): void {
   // Docker neither restarts an unhealthy container nor withholds its traffic.
   if (!source.isTrue("x-trireme.restart_unhealthy")) pod.annotations[SERVE_UNREADY] = "true";
   else container.livenessProbe = assign<Probe>({ ...probe }, { initialDelaySeconds: startPeriod || undefined });
+}
+
+export function convertSiteCheck({ note, pod, source }: Service, hasSite: boolean): void {
+  const given = source.given("x-trireme.site_check");
+  if (given === undefined) return;
+  const text = given.text === "none" ? "false" : given.text;
+  if (parseSiteCheck(text) === undefined) given.invalid('a path, a status or both, such as "/login 401", or none');
+  if (hasSite) pod.annotations[HEALTH_PROBE] = text;
+  else note("x-trireme.site_check", "ignored", "the service has no published port and no host");
 }
 
 /** A worker that runs another command in a server's image would never pass that server's check. */

@@ -1,4 +1,4 @@
-import type { Deployment } from "@trireme/api";
+import { HEALTH_PROBE, type Deployment } from "@trireme/api";
 import { ON_SUCCESS, PROBE_PORTS, SERVE_UNREADY, START_SECONDS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
@@ -49,6 +49,12 @@ describe("readiness", () => {
   ])("{%s}", (keys, image, expected) => {
     const { exec, tcpSocket } = web(keys, image).startupProbe ?? {};
     expect(exec?.command?.[0] ?? tcpSocket?.port).toBe(expected);
+  });
+
+  it("records the check of a site, and rejects a path that could leave it", () => {
+    const check = (text: string) => web(`ports: [80], x-trireme: {site_check: ${text}}`).annotations[HEALTH_PROBE];
+    expect(["/up", "404", "/login 401", "none"].map(check)).toEqual(["/up", "404", "/login 401", "false"]);
+    expect(() => check("/../exec")).toThrow("invalid value");
   });
 
   it("accepts any of several ports", () => {

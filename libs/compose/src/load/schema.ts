@@ -210,6 +210,7 @@ export const SERVICE = object({
     ...all("port https", honoured("Ingress")),
     restart_unhealthy: honoured("a failing healthcheck restarts the container"),
     copy_files: honoured("read-only files are copies, which a rollback restores"),
+    site_check: honoured("the path and the status that show that its site answers"),
     ready_port: honoured("the port that shows readiness"),
     backup: honoured("commands around each backup, and for its verification", object(all("before after check", words))),
     host_access: honoured("false forbids access to the node"),

@@ -12,7 +12,19 @@ export function projectOfUser(user: string): string | undefined {
 export const SERVES_GATE = "trireme.dev/serves";
 
 /**
- * On a request to the proxy of a pod: the Host to send. The response is then 200 with the pod's status code as its body, so
- * that a client neither downloads the page nor takes the pod's error for that of the server.
+ * On a request to the proxy of a pod: the Host to send. The response is then 200 with the pod's status code as its body and
+ * the pod's Location, so that a client neither downloads the page nor takes the pod's error for that of the server.
  */
 export const PROBE_HEADER = "trireme-probe";
+
+/** Whether a path has no escapes and no segment that starts with a dot. It then cannot leave the proxy of a pod. */
+export const isPlainPath = (path: string): boolean => /^(?=\/)(?:\/[\w~-][\w.~-]*)*\/?$/.test(path);
+
+/** Parses the annotation `trireme.dev/health-probe`. Returns false for no check, and undefined if it is malformed. */
+export function parseSiteCheck(
+  text = "",
+): { path: string | undefined; status: number | undefined } | false | undefined {
+  if (text === "false") return false;
+  const [whole, path, status] = /^(\/\S{0,255})?(?:(?:^| )([2-5]\d\d))?$/.exec(text) ?? [];
+  return whole && isPlainPath(path ?? "/") ? { path, status: Number(status) || undefined } : undefined;
+}

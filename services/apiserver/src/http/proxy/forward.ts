@@ -40,7 +40,7 @@ export interface ProxyPath {
 export async function forwardRequest(exchange: Exchange, connection: Duplex, path: ProxyPath): Promise<void> {
   const { request, upgrade } = exchange;
   const host = upgrade === undefined ? headerOf(request, PROBE_HEADER) : undefined;
-  const probe = host === undefined ? {} : { host, "x-forwarded-host": host, accept: "*/*" };
+  const probe = host === undefined ? {} : { host, "x-forwarded-host": host, accept: "text/html,*/*;q=0.8" };
   const outgoing = send(exchange, connection, { ...path, headers: { ...path.headers, ...probe } });
   const answered = new Promise<Answer>((resolve, reject) => {
     outgoing.once("response", (response) => resolve({ response, head: undefined }));
@@ -59,7 +59,10 @@ export async function forwardRequest(exchange: Exchange, connection: Duplex, pat
     throw new TriremeError("BadGateway", `error trying to reach service: ${message}`, { cause: thrown });
   }
   const { response, head } = answer;
-  if (host !== undefined) return void exchange.response.end(String(response.statusCode));
+  if (host !== undefined) {
+    if (response.headers.location !== undefined) exchange.response.setHeader("location", response.headers.location);
+    return void exchange.response.end(String(response.statusCode));
+  }
   if (head === undefined) return sendResponse(exchange, response, path);
   if (upgrade === undefined)
     throw new TriremeError("BadGateway", "the service switched protocols without an upgrade request");

@@ -144,12 +144,16 @@ it("a probe has the given host, and returns the pod's status without reading its
   const closed = new Promise((resolve) => {
     respond = ({ headers }, response) =>
       response
-        .writeHead(503)
+        .writeHead(503, { location: "/login" })
         .once("close", () => resolve(headers))
         .write("endless");
   });
   const headers = { [PROBE_HEADER]: "shop.example" };
-  expect(await send("GET", `${PODS}/web/proxy/`, { headers })).toMatchObject({ code: 200, body: "503" });
+  expect(await send("GET", `${PODS}/web/proxy/`, { headers })).toMatchObject({
+    code: 200,
+    body: "503",
+    headers: { location: "/login" },
+  });
   expect(await closed).toMatchObject({ host: "shop.example", "x-forwarded-host": "shop.example" });
   expect(await send("GET", `${PODS}/waiting/proxy/`, { headers })).not.toMatchObject({ code: 200 });
 });

@@ -12,7 +12,7 @@ import { beforeEach, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { HealthController, type HealthSources } from "./controller.ts";
 
-const READY = { phase: "Running", conditions: [{ type: "Ready", status: "True" }] };
+const READY = { phase: "Running", conditions: ["Ready", "ContainersReady"].map((type) => ({ type, status: "True" })) };
 const labels = { app: "web" };
 const named = (name: string, rest: object = {}, metadata: object = {}) =>
   ({ metadata: { name, namespace: "blog", ...metadata }, ...rest }) as KubeObject;
@@ -44,7 +44,10 @@ async function run(seconds: number): Promise<HealthReport | undefined> {
 beforeEach(() => {
   cluster = new FakeCluster();
   [queued, probes, status] = [[], [], "200"];
-  const raw = async (_: string, path: string) => (probes.push(path), { status: 200, body: Buffer.from(status) });
+  const raw = async (_: string, path: string) => (
+    probes.push(path),
+    { status: 200, headers: {}, body: Buffer.from(status) }
+  );
   Object.assign(cluster.context.client, { raw });
   const usage = { node: () => undefined, traffic: () => undefined };
   const watchEvidence: HealthSources["watchEvidence"] = (listener) => ((report = listener), () => undefined);
@@ -82,6 +85,21 @@ it("finds server errors without visitors within 35 s", async () => {
   expect((await run(35))?.alerts).toMatchObject([
     { type: "ApplicationDown", reason: "it responds to / with HTTP 500" },
   ]);
+});
+
+it("remembers that a site has answered, also while it has no pod", async () => {
+  await run(1);
+  cluster.remove(PODS, "blog", "web-1");
+  await run(1);
+  status = "400";
+  putPod();
+  expect((await run(35))?.alerts).toMatchObject([{ reason: "it responds to / with HTTP 400" }]);
+});
+
+it("reports a published Service that selects no pod", async () => {
+  const spec = { type: "LoadBalancer", selector: { app: "typo" }, ports: [{ port: 80 }] };
+  cluster.put(SERVICES, named("web", { spec }));
+  expect((await run(20))?.alerts).toMatchObject([{ summary: "web is down", fix: "tri why service/web -n blog" }]);
 });
 
 it("backs off from a port that does not use HTTP, and spares a pod that opts out", async () => {

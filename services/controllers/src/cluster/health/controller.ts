@@ -138,7 +138,7 @@ export class HealthController implements ReconcilerSpec {
     const metadata = namespaces.get("", namespace)?.metadata;
     // The namespace controller deletes the report.
     if (metadata === undefined || metadata.deletionTimestamp !== undefined) {
-      this.prober.results(namespace, [], () => undefined);
+      this.prober.results(namespace, { sites: [], pods: [] }, () => undefined);
       return void this.memories.delete(namespace);
     }
     const sample = namespace === CLUSTER_NAMESPACE ? await this.servers.sample() : undefined;
@@ -219,7 +219,7 @@ export class HealthController implements ReconcilerSpec {
 }
 
 function recheckMs({ certificates, cluster, events, routes, volumes }: HealthFacts): number {
-  if (routes.some(({ probes }) => probes.some(({ statuses: [status = 0] }) => status >= 500)))
+  if (routes.some(({ probes }) => probes.some(({ required, visits }) => visits.some(({ grade }) => grade < required))))
     return RECHECK_MS.failing;
   if (cluster !== undefined || routes.length > 0 || certificates.length > 0) return RECHECK_MS.samples;
   return volumes.length + events.length > 0 ? RECHECK_MS.other : Infinity;

@@ -1,7 +1,21 @@
 /** The checks of a verification, once its copy is healthy. */
-import { type KubeObject, PODS, type Pod, type Status, claimsOf, containersOf, podTemplateOf } from "@trireme/api";
-import { type ApiClient, type StreamingClient, errorFromResponse, objectPath } from "@trireme/client";
+import {
+  INGRESSES,
+  type KubeObject,
+  PODS,
+  type Pod,
+  SERVICES,
+  type Status,
+  claimsOf,
+  containersOf,
+  isPodReady,
+  podTemplateOf,
+} from "@trireme/api";
+import { type Clock, pollUntil } from "@trireme/base";
+import { type ApiClient, type ResourceRef, type StreamingClient, errorFromResponse, objectPath } from "@trireme/client";
 import { BACKUP_HOOKS, NAME_LABEL, hookCommand } from "@trireme/extensions";
+import { GRADE, type Visit, sitesOf } from "@trireme/health";
+import { oldestProbes, sender, visitAll } from "../../shared/visits.ts";
 import type { Problem } from "./plan.ts";
 
 /** What initdb and the images of MySQL and MariaDB print when they find no database. */
@@ -11,6 +25,9 @@ const LOG_BYTES = 65_536;
 const TIMEOUT_MS = 600_000;
 const OUTPUT_LENGTH = 2000;
 const STATUS_CHANNEL = 3;
+/** A site may start later than its pods. */
+const SITE_WAIT = { intervalMs: 5_000, timeoutMs: 60_000 };
+const REQUEST_MS = 10_000;
 
 /** Returns why the pods of a copy do not prove its backups, or undefined if they do. */
 export async function checkCopy(
@@ -47,6 +64,42 @@ export async function checkCopy(
     return { message: [`the check of ${serviceOf(pod)} failed: ${status.message}`, ...lines].join("\n") };
   }
   return undefined;
+}
+
+/** Returns a problem if a site of the copy responds worse than that of its project. A copy publishes no site itself. */
+export async function checkSites(
+  { client, clock }: { readonly client: ApiClient; readonly clock: Clock },
+  project: string,
+  copy: string,
+  signal: AbortSignal,
+): Promise<Problem | undefined> {
+  const list = async (resource: ResourceRef, namespace: string) =>
+    (await client.resource<KubeObject>(resource, namespace).list()).items;
+  const entrances = [...(await list(INGRESSES, project)), ...(await list(SERVICES, project))];
+  const visitIn = async (namespace: string, prefix = ""): Promise<Visit[]> => {
+    const sites = sitesOf(entrances, await list(SERVICES, namespace)).map((one) => ({
+      ...one,
+      host: prefix + one.host,
+    }));
+    const pods = ((await list(PODS, namespace)) as Pod[]).filter(isPodReady);
+    return visitAll(oldestProbes(sites, pods), sites, pods, sender(client, REQUEST_MS));
+  };
+  const working = (await visitIn(project)).filter(({ grade }) => grade > GRADE.error);
+  const keyOf = ({ site }: Visit): string => [site.service, site.port, site.path].join();
+  let failed: Visit | undefined;
+  const passes = async (): Promise<boolean> => {
+    // A program of the copy accepts either the host of the project, or that of the copy.
+    const visits = Map.groupBy([...(await visitIn(copy)), ...(await visitIn(copy, `${copy}.`))], keyOf);
+    const worse = working.find((one) => visits.get(keyOf(one))?.every(({ grade }) => grade < one.grade));
+    failed = worse && visits.get(keyOf(worse))!.at(-1);
+    return failed === undefined;
+  };
+  if (working.length === 0 || (await pollUntil(passes, { ...SITE_WAIT, clock, signal }))) return undefined;
+  const { path, site, status } = failed!;
+  return {
+    message: `${site.service} ${status ? `responds with HTTP ${status}` : "does not respond"} at ${path} in the copy, but works in ${project}`,
+    fix: "if that path needs the internet, which a copy cannot reach, name another with `x-trireme: {site_check: PATH}`",
+  };
 }
 
 /** Returns the beginning of the log of each container, and of its previous run. */

@@ -21,7 +21,7 @@ import {
 } from "../../shared/context.ts";
 import { settingsIn } from "../../shared/settings.ts";
 import { REJECTIONS } from "../project/members.ts";
-import { checkCopy } from "./check.ts";
+import { checkCopy, checkSites } from "./check.ts";
 import { Copier, boundClaims } from "./copier.ts";
 import { type Action, decideClone, inPhase } from "./decide.ts";
 import type { Problem } from "./plan.ts";
@@ -162,6 +162,7 @@ export class CloneController implements ReconcilerSpec {
     const kinds = [caches.deployments, caches.statefulSets, caches.daemonSets, caches.cronJobs];
     const workloads = kinds.flatMap((informer): readonly KubeObject[] => informer.list(name));
     void checkCopy(client, name, workloads, check.stop.signal)
+      .then((problem) => problem ?? checkSites(this.context, clone.metadata.namespace!, name, check.stop.signal))
       .catch((thrown: unknown) => ({ message: `the copy could not be checked: ${errorFrom(thrown).message}` }))
       .then((problem) => {
         check.result = { problem };

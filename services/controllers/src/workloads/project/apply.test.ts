@@ -2,17 +2,20 @@ import type { KubeObject } from "@trireme/api";
 import { ON_SUCCESS } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import {
+  ANSWERED,
   BASELINE,
+  SERVICE,
+  after,
+  job,
   checkpoint,
   deleted,
   member,
-  ofService,
   pod,
   releasing,
   result,
   workload,
 } from "../../../testing/project-fixture.ts";
-import { type Attempt, decideApply, decideClear, decidePlan } from "./apply.ts";
+import { type Attempt, decideApply, decideClear, decidePlan, dueObjects } from "./apply.ts";
 
 const web = workload("web");
 const attempt = (object: KubeObject, outcome: Attempt["result"]): Attempt => ({
@@ -51,14 +54,32 @@ it.each([
 
 it.each([
   ["without a healthcheck", web, {}, ["web"]],
-  ["with one", workload("web", { containers: [{ readinessProbe: { exec: {} } }] }), {}, []],
+  ["with one", workload("web", { containers: [{ readinessProbe: { exec: {} } }] }), {}, ["web"]],
   ["that stops first", workload("web", {}, { strategy: { type: "Recreate" } }), {}, []],
-  ["in a rollback", web, { returnsTo: 1 }, []],
+  ["in a rollback", web, { returnsTo: 1 }, ["web"]],
 ])("the gate of a published service %s", (_, object, change, gated) => {
-  const service = member("Service", "web", {}, { spec: { selector: ofService("web").labels } });
-  const baseline = { ...BASELINE, endpoints: [{ service: "web", port: 80, host: "shop", path: "/" }] };
-  const state = releasing([object, service], { baseline, ...change });
+  const state = releasing([object, SERVICE], { baseline: { ...BASELINE, endpoints: [ANSWERED] }, ...change });
   expect(decidePlan({ ...state, attempts: [], members: [] }).status?.gatedServices).toEqual(gated);
+});
+
+it("applies nothing if a site would lose its endpoints", () => {
+  const mistyped = { ...SERVICE, spec: { type: "LoadBalancer", selector: { app: "typo" }, ports: [{ port: 80 }] } };
+  const { status } = decidePlan({ ...releasing([web, mistyped]), attempts: [], members: [web, SERVICE] });
+  expect(status).toMatchObject({ phase: "Failed", problems: [{ message: expect.stringContaining("no endpoints") }] });
+});
+
+it("holds a service that stops first until each task before it has completed", () => {
+  const stopping = workload("web", {}, { strategy: { type: "Recreate" } });
+  const objects = [job("schema", false), after("schema", job("seed", false)), after("seed", stopping), workload("db")];
+  let state = releasing(objects);
+  const passes = [1, 2, 3].map(() => {
+    const attempts = objects.map((one) => attempt(one, "changed"));
+    state = { ...state, release: checkpoint(decidePlan({ ...state, attempts, members: objects }))! };
+    const due = dueObjects(state).map((one) => attempt(one, "changed"));
+    state = { ...state, release: checkpoint(decideApply({ ...state, attempts: due, pods: [] }))! };
+    return due.map(({ object }) => object.metadata.name).join(" ");
+  });
+  expect(passes).toEqual(["schema db", "schema seed db", "schema seed web db"]);
 });
 
 it("clears only the planned objects, and applies nothing until they are gone", () => {

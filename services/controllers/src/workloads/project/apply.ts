@@ -1,20 +1,21 @@
 /** The steps that check a version against the API, make room for it and apply it. Pure. */
-import { type KubeObject, type Pod, type ProjectProblem, controllerOf } from "@trireme/api";
+import { type Job, type KubeObject, type Pod, type ProjectProblem, controllerOf, isConditionTrue } from "@trireme/api";
 import {
   asMember,
   conflicts,
+  dependentsOf,
   hasEnded,
   idOf,
+  isAwaited,
   isRolledOut,
   ownerOf,
   runsAgain,
   selectedObjects,
   serviceNames,
-  hasHealthcheck,
   startsFirst,
   undeclaredConflict,
 } from "@trireme/release";
-import { servedBy } from "./endpoints.ts";
+import { checkedSites, lostSites, servesAny } from "./endpoints.ts";
 import { fail } from "./failure.ts";
 import { notDeleted, removedMembers } from "./prune.ts";
 import {
@@ -47,6 +48,17 @@ const RETRY_MS = 200;
 export const appliedObjects = ({ version, release }: Pick<InRelease, "version" | "release">): KubeObject[] =>
   selectedObjects(version.objects, release.skipped);
 
+const isAmong = (names: readonly string[] | undefined, object: KubeObject): boolean =>
+  isRolledOut(object) && (names?.includes(object.metadata.name) ?? false);
+
+/** Returns the objects that are applied now. */
+export const dueObjects = (state: InRelease): KubeObject[] =>
+  appliedObjects(state).filter((one) => !isAmong(state.release.held, one));
+
+/** Whether this release has applied a workload before it came back to `Plan`. */
+const wasApplied = ({ release }: InRelease, workload: KubeObject): boolean =>
+  release.stamps?.[idOf(workload)] !== undefined && !isAmong(release.held, workload);
+
 interface Attempted extends InRelease {
   readonly attempts: readonly Attempt[];
 }
@@ -68,12 +80,43 @@ function orphanConflicts(state: InRelease, members: readonly KubeObject[]): Proj
   return [undeclaredConflict(members.map(asMember), { declared, objects }) ?? []].flat();
 }
 
+function membersAfter(state: InRelease, members: readonly KubeObject[]): KubeObject[] {
+  const objects = appliedObjects(state);
+  const gone = new Set([...objects, ...removedMembers(state, members)].map(idOf));
+  return [...objects, ...members.filter((one) => !gone.has(idOf(one)))];
+}
+
+/**
+ * Returns the workloads that wait for a task, if one of them stops first. The new pods of the others are held by their
+ * scheduling gate, but its old pod would be gone by then.
+ */
+function heldWorkloads(planned: Attempted, members: readonly KubeObject[], replaced: readonly KubeObject[]): string[] {
+  const objects = appliedObjects(planned);
+  const tasks = planned.attempts.flatMap(({ before, object, result }) => {
+    if (!isAwaited(object, objects) || wasApplied(planned, object)) return [];
+    const isDone = result === "unchanged" && isConditionTrue((before as Job).status, "Complete");
+    return isDone && !replaced.includes(before!) ? [] : object.metadata.name;
+  });
+  const waiting = dependentsOf(tasks, objects);
+  const stops = ({ object, result }: Attempt): boolean =>
+    result !== "unchanged" &&
+    object.kind !== "Job" &&
+    isAmong(waiting, object) &&
+    !startsFirst(object) &&
+    members.some((one) => isAmong([object.metadata.name], one));
+  // The dependencies of manifests can form a cycle.
+  return planned.attempts.some(stops) && tasks.some((name) => !waiting.includes(name)) ? waiting : [];
+}
+
 export function decidePlan(planned: Attempted & { readonly members: readonly KubeObject[] }): Decision {
   const { attempts, members, project, release } = planned;
   if (isRetried(planned)) return { recheckMs: RETRY_MS };
-  const obstacles = [...rejections(planned), ...orphanConflicts(planned, members)];
+  const rejected = rejections(planned);
+  const obstacles = [...rejected, ...orphanConflicts(planned, members)];
+  if (rejected.length === 0) obstacles.push(...lostSites(members, membersAfter(planned, members)));
   if (obstacles.length > 0) {
-    if (release.returnsTo !== undefined || release.hasSuperseded) return fail(planned, obstacles);
+    if (release.returnsTo !== undefined || release.hasSuperseded || release.stamps || release.stays)
+      return fail(planned, obstacles);
     const revisions = withOutcome(project.status?.revisions, "failed");
     return {
       status: finish(planned, "Failed", "nothing was applied", {
@@ -87,24 +130,25 @@ export function decidePlan(planned: Attempted & { readonly members: readonly Kub
   const replaced = attempts.flatMap(({ before, result }) => {
     // A claim is never replaced, since its data would be lost.
     if (before === undefined || before.kind === "PersistentVolumeClaim") return [];
+    if (result === "unchanged" && wasApplied(planned, before)) return [];
     const isRepeated = runsAgain(before, release.returnsTo === undefined ? objects : []);
     const isStale = result === "unchanged" && isRolledOut(before) && release.stale?.includes(before.metadata.name);
     return result === "replaced" || isRepeated || isStale || before.metadata.deletionTimestamp ? before : [];
   });
-  const inTheWay = removedMembers(planned, members).filter((one) => arriving.some((other) => conflicts(one, other)));
-  const obsolete = [...replaced, ...inTheWay].map(({ metadata }) => metadata.uid!);
+  const held = heldWorkloads(planned, members, replaced);
+  const inTheWay = removedMembers(planned, members).filter((one) =>
+    arriving.some((other) => !isAmong(held, other) && conflicts(one, other)),
+  );
+  const obsolete = [...replaced, ...inTheWay].flatMap((one) => (isAmong(held, one) ? [] : one.metadata.uid!));
   const changed = [
     ...new Set([...release.changed, ...arriving.filter(isRolledOut).map(({ metadata }) => metadata.name)]),
   ];
+  const sites = checkedSites(objects, release.baseline.endpoints);
   const isGated = (workload: KubeObject): boolean =>
-    release.returnsTo === undefined &&
-    changed.includes(workload.metadata.name) &&
-    startsFirst(workload) &&
-    !hasHealthcheck(workload) &&
-    servedBy(workload, release.baseline.endpoints, objects).length > 0;
+    changed.includes(workload.metadata.name) && startsFirst(workload) && servesAny(workload, sites);
   const gatedServices = objects.filter((one) => isRolledOut(one) && isGated(one)).flatMap((one) => ownerOf(one) ?? []);
   const step = obsolete.length > 0 ? "Clear" : "Apply";
-  return { status: advance(planned, { ...release, step, changed, obsolete }, { gatedServices }) };
+  return { status: advance(planned, { ...release, step, changed, obsolete, held }, { gatedServices }) };
 }
 
 /** A renamed database must stop before its successor opens the same volume. */
@@ -126,7 +170,11 @@ export function decideApply(applied: Attempted & { readonly pods: readonly Pod[]
   if (isRetried(applied)) return { recheckMs: RETRY_MS };
   if (rejections(applied).length > 0) return fail(applied, rejections(applied));
   const workloads = attempts.filter(({ object }) => isRolledOut(object));
-  const stamps = Object.fromEntries(workloads.map(({ after }) => [idOf(after!), stamp(after!)]));
+  // No workload has the stamp "held", so a leader of release 0.3.0 does not declare the version good.
+  const stamps = Object.fromEntries([
+    ...appliedObjects(applied).flatMap((one) => (isRolledOut(one) ? [[idOf(one), "held"]] : [])),
+    ...workloads.map(({ after }) => [idOf(after!), stamp(after!)]),
+  ]);
   // A changed workload replaces its pods by itself.
   const unchanged = workloads.flatMap(({ object, result }) => (result === "unchanged" ? object.metadata.name : []));
   const ended = pods.filter(

@@ -1,15 +1,20 @@
 import { SERVES_GATE } from "@trireme/extensions";
 import { expect, it } from "vitest";
-import { pod, releasing, workload } from "../../../testing/project-fixture.ts";
+import { READY, member, pod, releasing, workload } from "../../../testing/project-fixture.ts";
 import { type Effect, type Message, type Observation, PROJECT_BEHAVIOUR, type State } from "./behaviour.ts";
 
-const gated = pod("web", {}, { readinessGates: [{ conditionType: SERVES_GATE }] });
+const gated = pod("web", READY, { readinessGates: [{ conditionType: SERVES_GATE }] });
 const clearing = { type: "Clear", ...releasing([], { obsolete: ["Deployment/old"] }) } as const;
 const OBSERVATIONS: Record<string, Observation> = {
   complete: { ...clearing, members: [] },
   waiting: { ...clearing, members: [workload("old")] },
-  malformed: { type: "Plan", ...releasing([workload("web", { containers: null })]), attempts: [], members: [] },
-  done: { type: "Done", project: undefined, pods: [gated, pod("db")] },
+  malformed: {
+    type: "Plan",
+    ...releasing([member("Ingress", "web", {}, { spec: { rules: 1 } })]),
+    attempts: [],
+    members: [],
+  },
+  done: { type: "Done", project: undefined, pods: [gated, pod("db")], visits: [] },
 };
 
 /** Returns the effect of each message. */

@@ -1,10 +1,10 @@
 /** The actor of one project. It observes the present step, decides, acts, and starts over. Pure. */
 import type { Behaviour, Transition } from "@trireme/actor";
-import type { Pod, Project } from "@trireme/api";
+import type { Project } from "@trireme/api";
 import { backoffDelay, errorFrom } from "@trireme/base";
 import { decideAccept, decideSuspend } from "./accept.ts";
 import { decideApply, decideClear, decidePlan } from "./apply.ts";
-import { isGated } from "./endpoints.ts";
+import { decideGates } from "./endpoints.ts";
 import { decideReturn, decideUnreadable } from "./failure.ts";
 import { decidePrune } from "./prune.ts";
 import type { Decision } from "./release.ts";
@@ -20,9 +20,7 @@ const DECIDE = {
   Verify: decideVerify,
   Return: decideReturn,
   Prune: decidePrune,
-  Done: ({ pods }: { readonly project: Project | undefined; readonly pods: readonly Pod[] }): Decision => ({
-    admitted: pods.filter(isGated),
-  }),
+  Done: (done: Parameters<typeof decideGates>[0] & { readonly project: Project | undefined }) => decideGates(done),
 };
 
 export type Observation = {

@@ -1,106 +1,88 @@
-/** The HTTP endpoints of a project. Without a healthcheck, one that turns to 5xx fails a release. Pure. */
+/** The sites of a project during a release, and the gate that keeps visitors from a pod that does not answer. Pure. */
+import { type KubeObject, type Pod, type ProjectProblem, isConditionTrue, podTemplateOf } from "@trireme/api";
+import { SERVES_GATE } from "@trireme/extensions";
 import {
-  type Deployment,
-  type Ingress,
-  type KubeObject,
-  type Pod,
-  type Service,
-  isConditionTrue,
-  labelSelectorMatches,
-} from "@trireme/api";
-import { SERVES_GATE, schemeOf, urlsOf } from "@trireme/extensions";
+  type Address,
+  GRADE,
+  type Grade,
+  MAX_SITES,
+  type Probe,
+  type Site,
+  type Visit,
+  isUp,
+  keyOfSite,
+  portOf,
+  sitesOf,
+} from "@trireme/health";
 
-/** A port of a Service that is published, or that an Ingress routes to. */
-export interface Endpoint {
-  readonly service: string;
-  readonly port: number | string;
-  readonly host: string;
-  readonly path: string;
+/** A site that has responded without a server error. Release 0.3.0 records no grade. */
+export interface Endpoint extends Address {
+  readonly grade?: Grade;
 }
-
-/** A request to one pod. */
-export interface Probe {
-  readonly endpoint: Endpoint;
-  readonly pod: Pod;
-  /** The path of the API that proxies it. */
-  readonly path: string;
-}
-
-/** `status` is undefined if the pod did not respond in HTTP. */
-export interface Response extends Probe {
-  readonly status: number | undefined;
-}
-
-const MAX_ENDPOINTS = 32;
 
 export function distinctEndpoints(endpoints: readonly Endpoint[]): Endpoint[] {
-  const byKey = new Map(endpoints.map((one) => [[one.service, one.port, one.host, one.path].join(), one]));
-  return [...byKey.values()].slice(0, MAX_ENDPOINTS);
+  return [...new Map(endpoints.map((one) => [keyOfSite(one), one])).values()].slice(0, MAX_SITES);
 }
 
-export function publishedEndpoints(members: readonly KubeObject[]): Endpoint[] {
-  return distinctEndpoints(
-    members.flatMap((object): Endpoint[] => {
-      if (object.kind === "Ingress") return routedEndpoints(object as Ingress);
-      if (object.kind !== "Service" || urlsOf(object).length === 0) return [];
-      const { ports = [] } = (object as Service).spec;
-      return ports.map(({ port }) => ({ service: object.metadata.name, port, host: `localhost:${port}`, path: "/" }));
-    }),
+export function workingEndpoints(visits: readonly Visit[]): Endpoint[] {
+  return visits.flatMap(({ grade, site: { service, port, host, path } }) =>
+    grade > GRADE.error ? { service, port, host, path, grade } : [],
   );
 }
 
-function routedEndpoints({ spec }: Ingress): Endpoint[] {
-  return (spec?.rules ?? []).flatMap(({ host = "localhost", http }) =>
-    (http?.paths ?? []).flatMap(({ backend: { service }, path = "" }) => {
-      const port = service?.port?.number || service?.port?.name;
-      // The literal start of the path. Without dots, it cannot leave the proxy's part of the API.
-      const prefix = /^(?:\/[\w~-]+)*\/?/.exec(path)![0] || "/";
-      return service && port ? { service: service.name, port, host: host.replace("*", "www"), path: prefix } : [];
-    }),
+/** Returns the grade of a site before the release. Either its route or its host may have changed since. */
+function gradeBefore({ host, path, port, service }: Site, before: readonly Endpoint[]): Grade {
+  const same = before.filter((one) => one.path === path);
+  const found =
+    same.find((one) => one.host === host) ?? same.find((one) => one.service === service && one.port === port);
+  return found === undefined ? GRADE.silent : (found.grade ?? GRADE.refusal);
+}
+
+export const requiredGrade = ({ isDeclared, site }: Probe, before: readonly Endpoint[]): Grade =>
+  isDeclared ? GRADE.answer : gradeBefore(site, before);
+
+/** Returns the sites of a version that have responded before the release. */
+export const checkedSites = (objects: readonly KubeObject[], before: readonly Endpoint[]): Site[] =>
+  sitesOf(objects).filter((site) => gradeBefore(site, before) > GRADE.silent);
+
+export function servesAny(workload: KubeObject, sites: readonly Site[]): boolean {
+  const template = podTemplateOf(workload);
+  return template !== undefined && sites.some((site) => portOf(site, template) !== undefined);
+}
+
+/** Returns a problem for each site that leads to a workload among `before`, and to none among `after`. */
+export function lostSites(before: readonly KubeObject[], after: readonly KubeObject[]): ProjectProblem[] {
+  const isServed = (site: Site, objects: readonly KubeObject[]): boolean =>
+    objects.some((one) => servesAny(one, [site]));
+  const served = sitesOf(before).filter((site) => isServed(site, before));
+  const lost = sitesOf(after).filter(
+    (site) => !isServed(site, after) && served.some(({ host, path }) => host === site.host && path === site.path),
   );
+  return lost.map(({ host, path, port, service }) => ({
+    id: "invalid-request",
+    message: `${host}${path} would have no endpoints: port ${port} of the Service ${service} leads to no pod`,
+    fix: "correct the selector or the ports of the Service, or remove the route",
+  }));
 }
-
-function selectingService({ service }: Endpoint, labels: Pod["metadata"]["labels"], objects: readonly KubeObject[]) {
-  const found = objects.find(({ kind, metadata }) => kind === "Service" && metadata.name === service) as
-    | Service
-    | undefined;
-  const matchLabels = found?.spec.selector;
-  return matchLabels && labelSelectorMatches({ matchLabels }, labels) ? found : undefined;
-}
-
-export function servedBy(
-  workload: KubeObject,
-  endpoints: readonly Endpoint[],
-  objects: readonly KubeObject[],
-): Endpoint[] {
-  const labels = (workload as Deployment).spec.template.metadata?.labels;
-  return endpoints.filter((one) => selectingService(one, labels, objects));
-}
-
-/** Returns the requests for those endpoints that lead to an HTTP port of a pod. */
-export function probesFor(pod: Pod, endpoints: readonly Endpoint[], members: readonly KubeObject[]): Probe[] {
-  const { labels, name, namespace } = pod.metadata;
-  return endpoints.flatMap((endpoint) => {
-    const ports = selectingService(endpoint, labels, members)?.spec.ports ?? [];
-    const { targetPort, protocol } = ports.find((one) => [one.port, one.name].includes(endpoint.port)) ?? {};
-    const declared = pod.spec.containers.flatMap((container) => container.ports ?? []);
-    const port =
-      typeof targetPort === "string" ? declared.find((one) => one.name === targetPort)?.containerPort : targetPort;
-    const scheme = port === undefined ? "" : schemeOf(port, protocol);
-    if (!scheme.startsWith("http")) return [];
-    return {
-      endpoint,
-      pod,
-      path: `/api/v1/namespaces/${namespace}/pods/${scheme}:${name}:${port}/proxy${endpoint.path}`,
-    };
-  });
-}
-
-export const isUp = ({ metadata, status }: Pod): boolean =>
-  metadata.deletionTimestamp === undefined && isConditionTrue(status, "ContainersReady");
 
 /** Whether a pod receives no traffic until this controller admits it. */
 export function isGated({ metadata, spec, status }: Pod): boolean {
   const hasGate = spec.readinessGates?.some(({ conditionType }) => conditionType === SERVES_GATE) ?? false;
   return hasGate && metadata.deletionTimestamp === undefined && !isConditionTrue(status, SERVES_GATE);
+}
+
+export const awaitsAdmission = (pod: Pod): boolean => isGated(pod) && isUp(pod);
+
+/** How often a pod that a failed release has left behind its gate is checked again. */
+const GATED_RECHECK_MS = 10_000;
+
+/** Outside a release, admits a gated pod unless it responds with errors beside a serving pod, or worse than that. */
+export function decideGates({ pods, visits }: { readonly pods: readonly Pod[]; readonly visits: readonly Visit[] }) {
+  const isWorse = ({ grade, site }: Visit): boolean =>
+    visits.some(
+      (other) => other.site === site && !isGated(other.pod) && (other.grade > grade || grade === GRADE.error),
+    );
+  const waiting = pods.filter(awaitsAdmission);
+  const admitted = waiting.filter((pod) => !visits.some((one) => one.pod === pod && isWorse(one)));
+  return { admitted, ...(admitted.length < waiting.length && { recheckMs: GATED_RECHECK_MS }) };
 }

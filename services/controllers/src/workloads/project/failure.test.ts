@@ -50,6 +50,19 @@ it("a rollback does not separate a service from its data", () => {
   expect(status).toMatchObject({ phase: "Failed", problems: [{ id: "data-at-risk" }] });
 });
 
+it.each([
+  ["a service that had worked", [], "Plan failed"],
+  ["only what had failed before", ["web"], "Failed failed"],
+])("a rollback that fails in %s", (_, working, expected) => {
+  const remains = { source: source(2), revision: 2, working: ["web"], others: ["worker"], tasks: ["migrate"] };
+  const state = releasing([], { source: source(1), returnsTo: 1, remains });
+  const decision = fail(state, [], {}, { working, others: [], tasks: [], untried: [] });
+  expect(result(decision)).toBe(expected);
+  const { stays = decision.status?.message, ...next } = checkpoint(decision)!;
+  expect(stays).toMatch(/the task migrate .*`tri rollback --data shop`/);
+  if (next.step === "Plan") expect(next).toMatchObject({ source: source(2), skipped: ["worker"] });
+});
+
 it("a good revision stays good if its repetition fails", () => {
   const state = releasing([]);
   const project = { ...state.project, status: { revisions: [entry(2, "good")] } };

@@ -6,6 +6,7 @@ import {
   type InRelease,
   type Moment,
   type Release,
+  type Remains,
   advance,
   currentStep,
   finish,
@@ -25,34 +26,72 @@ export function fallback({ project, release }: Pick<Failing, "project" | "releas
 }
 
 export const rollsBack = (failing: Failing): boolean =>
-  failing.project.spec.onFailure !== "Keep" && fallback(failing) !== undefined;
+  failing.project.spec.onFailure !== "Keep" && !failing.release.stays && fallback(failing) !== undefined;
 
-/** Ends a release as failed, or starts its rollback. */
-export function fail(failing: Failing, found: readonly ProjectProblem[], change: ProjectStatus = {}): Decision {
+/** The state of the services when a release has failed. */
+export interface Aftermath extends Omit<Remains, "source" | "revision"> {
+  /** The working services that visitors need, and whose old version cannot be checked before it receives requests. */
+  readonly untried: readonly string[];
+}
+
+/** Ends a release as failed, starts its rollback, or undoes a rollback that works less than the release did. */
+export function fail(
+  failing: Failing,
+  found: readonly ProjectProblem[],
+  change: ProjectStatus = {},
+  { untried, ...seen }: Aftermath = { working: [], others: [], tasks: [], untried: [] },
+): Decision {
   const { project, release } = failing;
-  const failed = {
-    ...change,
-    revisions: withOutcome(project.status?.revisions, "failed"),
-    problems: withProblems(project, found),
+  const { changed, remains, source } = release;
+  const revisions = withOutcome(project.status?.revisions, "failed");
+  const failed = { ...change, revisions, problems: withProblems(project, found) };
+  if (rollsBack(failing)) {
+    const left = { ...seen, source, revision: revisions.at(-1)!.revision };
+    if (seen.tasks.length === 0 || untried.length === 0)
+      return { status: advance(failing, { ...release, step: "Return", remains: left }, failed) };
+    const why = `revision ${fallback(failing)!.revision} cannot be tried without interrupting ${untried.join(", ")}`;
+    return { status: finish(failing, "Failed", staying(failing, left, why), failed) };
+  }
+  // Only a rollback that has broken what worked is undone.
+  const working = release.returnsTo === undefined ? [] : (remains?.working ?? []);
+  const isWorse =
+    working.some((name) => changed.includes(name)) && working.some((name) => !seen.working.includes(name));
+  if (remains === undefined || !isWorse) return { status: leaveInPlace(failing, "the objects are applied", failed) };
+  const next: Release = {
+    step: "Plan",
+    startedAt: failing.now,
+    source: remains.source,
+    baseline: release.baseline,
+    changed,
+    skipped: remains.others,
+    stays: staying(failing, remains, `revision ${release.returnsTo} no longer works`),
   };
-  if (rollsBack(failing)) return { status: advance(failing, { ...release, step: "Return" }, failed) };
-  return { status: leaveInPlace(failing, "the objects are applied", failed) };
+  const entry = { ...remains.source, cause: `return to ${remains.revision}`, outcome: "failed" } as const;
+  return { status: advance(failing, next, { ...failed, revisions: withRevision(revisions, entry, failing) }) };
+}
+
+const staying = (failing: Failing, remains: Remains, why: string): string =>
+  `revision ${remains.revision} stays, because ${why}${dataAdvice(failing, remains)}`;
+
+function dataAdvice({ project }: Failing, { tasks }: Remains): string {
+  const cause = tasks.length === 0 ? "the release" : `the task ${tasks.join(", ")}`;
+  return `; ${cause} may have changed the data: apply a corrected version, or return code and data to a backup with \`tri rollback --data ${project.metadata.name}\``;
 }
 
 /** Returns the final status of a release that has failed and is not rolled back. */
 export function leaveInPlace(failing: Failing, state: string, change: ProjectStatus): ProjectStatus {
   const { name } = failing.project.metadata;
-  const { returnsTo } = failing.release;
-  if (returnsTo !== undefined)
-    return finish(
-      failing,
-      "Failed",
-      `the rollback to revision ${returnsTo} failed as well; see \`tri why -n ${name}\``,
-      change,
-    );
+  const { held = [], remains, returnsTo, stays } = failing.release;
+  if (stays !== undefined) return finish(failing, "Failed", stays, change);
+  if (returnsTo !== undefined) {
+    const advice = remains?.tasks.length ? dataAdvice(failing, remains) : `; see \`tri why -n ${name}\``;
+    return finish(failing, "Failed", `the rollback to revision ${returnsTo} failed as well${advice}`, change);
+  }
   const good = fallback(failing);
+  const waiting = held.length > 0 ? `; the next apply updates ${held.join(", ")}` : "";
   const advice = good ? `; \`tri rollback ${name} --to-revision ${good.revision}\` restores the last good version` : "";
-  return finish(failing, "Failed", state + advice, { ...change, ...(good && { rollbackRevision: good.revision }) });
+  const offered = good && { rollbackRevision: good.revision };
+  return finish(failing, "Failed", state + waiting + advice, { ...change, ...offered });
 }
 
 /** Ends a release whose version cannot be read, and rolls back an unfinished release that it supersedes. */
@@ -88,8 +127,17 @@ export function decideReturn(returning: Returning): Decision {
   // A service that was removed since that revision does not come back.
   const known = [...release.baseline.services, ...serviceNames(members)];
   const skipped = [...release.skipped, ...serviceNames(version.objects).filter((name) => !known.includes(name))];
-  const { baseline, changed } = release;
-  const next: Release = { step: "Plan", startedAt: now, source, baseline, skipped, changed, returnsTo: revision };
+  const { baseline, changed, remains } = release;
+  const next: Release = {
+    step: "Plan",
+    startedAt: now,
+    source,
+    baseline,
+    skipped,
+    changed,
+    returnsTo: revision,
+    ...(remains && { remains }),
+  };
   const revisions = withRevision(
     project.status?.revisions ?? [],
     { ...source, cause: `rollback to ${revision}` },

@@ -20,10 +20,11 @@ import {
   queryString,
 } from "@trireme/client";
 import { memberSelector } from "@trireme/compose";
-import { COMPOSE_MANAGER, PROBE_HEADER } from "@trireme/extensions";
+import { COMPOSE_MANAGER } from "@trireme/extensions";
+import type { Probe, Site, Visit } from "@trireme/health";
 import { desiredState, resumePatch, watchManagersOf } from "@trireme/release";
+import { NO_RESPONSE, sender, visitAll } from "../../shared/visits.ts";
 import type { Attempt } from "./apply.ts";
-import type { Probe, Response } from "./endpoints.ts";
 import type { Live } from "./verify.ts";
 
 /** The errors that a repeated request would get as well. */
@@ -31,9 +32,6 @@ export const REJECTIONS: readonly ErrorCode[] = ["BadRequest", "Forbidden", "Inv
 const MAX_MESSAGE_LENGTH = 2000;
 const UNUSED_NAME = "tri-dry-run-replacement";
 const PROBE_TIMEOUT_MS = 5_000;
-const PARALLEL_PROBES = 16;
-/** The errors of a request to a pod or its node, which say nothing about a release. */
-const NO_RESPONSE: readonly ErrorCode[] = ["Timeout", "ServiceUnavailable", "BadGateway", "Unknown"];
 
 const resourceFor = ({ apiVersion = "", kind = "" }: KubeObject): ResourceRef => resourceForKind(apiVersion, kind)!;
 
@@ -104,24 +102,13 @@ export class Members {
     await ignoring("NotFound", this.clientFor(object).delete(name, { preconditions: { uid }, propagationPolicy }));
   }
 
-  async probe(probes: readonly Probe[]): Promise<Response[]> {
-    const responses: Response[] = [];
-    while (responses.length < probes.length) {
-      const requests = probes.slice(responses.length, responses.length + PARALLEL_PROBES).map(async (probe) => ({
-        ...probe,
-        status: Number(await this.read(probe.path, { [PROBE_HEADER]: probe.endpoint.host })) || undefined,
-      }));
-      responses.push(...(await Promise.all(requests)));
-    }
-    return responses;
+  visit(probes: readonly Probe[], sites: readonly Site[], pods: readonly Pod[]): Promise<Visit[]> {
+    return visitAll(probes, sites, pods, sender(this.client, PROBE_TIMEOUT_MS));
   }
 
   /** Returns the body of a request that depends on a pod and its node, or undefined if it has failed. */
-  async read(path: string, headers: Record<string, string> = {}): Promise<string | undefined> {
-    const response = await ignoring(
-      NO_RESPONSE,
-      this.client.raw("GET", path, { headers, timeoutMs: PROBE_TIMEOUT_MS }),
-    );
+  async read(path: string): Promise<string | undefined> {
+    const response = await ignoring(NO_RESPONSE, this.client.raw("GET", path, { timeoutMs: PROBE_TIMEOUT_MS }));
     return response?.status === 200 ? response.body.toString() : undefined;
   }
 

@@ -1,15 +1,18 @@
 import {
   DAEMONSETS,
   DEPLOYMENTS,
+  INGRESSES,
   JOBS,
   type Project,
   type ProjectRevision,
   SERVICES,
   STATEFULSETS,
   type Secret,
+  isPodReady,
 } from "@trireme/api";
 import { type Clock, errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
+import { GRADE, type Visit, probesOf, sitesOf } from "@trireme/health";
 import {
   type ProjectStore,
   type Revision,
@@ -27,16 +30,17 @@ import {
   writeVersion,
 } from "@trireme/release";
 import type { Logger } from "@trireme/telemetry";
+import { oldestProbes } from "../../shared/visits.ts";
 import { hasVersion, inlineVersion, isProven, withSkippedServices } from "./accept.ts";
-import { appliedObjects } from "./apply.ts";
+import { appliedObjects, dueObjects } from "./apply.ts";
 import type { Memory, Observation } from "./behaviour.ts";
-import { type Response, isUp, probesFor, publishedEndpoints } from "./endpoints.ts";
+import { awaitsAdmission, requiredGrade, workingEndpoints } from "./endpoints.ts";
 import { fallback } from "./failure.ts";
 import { type Members, REJECTIONS } from "./members.ts";
 import { type InRelease, type Moment, type Release, currentStep, releaseIn, withOutcome } from "./release.ts";
-import { type Live, type Tracked, dueProbes, trackedServices, withResponses } from "./verify.ts";
+import { type Live, type Tracked, dueProbes, trackedServices, withVisits } from "./verify.ts";
 
-const VERIFIED_KINDS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, SERVICES];
+const VERIFIED_KINDS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS];
 
 /**
  * Sends the requests of a project's present step, and returns their results. It reads from the API, because a stale
@@ -70,7 +74,12 @@ export class Observer {
 
   private async done(project: Project | undefined): Promise<Observation> {
     this.cached = undefined;
-    return { type: "Done", project, pods: await this.members.pods() };
+    const { members } = this;
+    const pods = await members.pods();
+    const gated = pods.filter(awaitsAdmission);
+    const sites = gated.length === 0 ? [] : sitesOf(await members.list([INGRESSES, SERVICES]));
+    const probes = [...gated.flatMap((pod) => probesOf(pod, sites)), ...oldestProbes(sites, pods.filter(isPodReady))];
+    return { type: "Done", project, pods, visits: await members.visit(probes, sites, pods) };
   }
 
   private async request(moment: Moment): Promise<Observation> {
@@ -90,10 +99,9 @@ export class Observer {
 
     const live = await this.members.live();
     const isRepeated = stored.at(-1)?.outcome === "good" && stored.at(-1)?.digest === given?.digest;
-    const responses = isRepeated ? [] : await this.probeAll(live);
+    const visits = isRepeated ? [] : await this.visitAll(live);
     const latest = await this.revision(secrets, stored.at(-1));
-    const history =
-      latest && (await this.hasRun(project, latest, live, responses)) ? withOutcome(stored, "good") : stored;
+    const history = latest && (await this.hasRun(project, latest, live, visits)) ? withOutcome(stored, "good") : stored;
     const good = await this.revision(secrets, lastGoodRevision(history));
     const { version, skipped } = withSkippedServices(project, wanted, good?.version, live.members);
     const known = [latest, good, given && { ...given, version: wanted }].find(
@@ -101,32 +109,28 @@ export class Observer {
     );
     const source = known ? { secretName: known.secretName, digest: known.digest } : await this.write(version);
     if (typeof source === "string") return { type: "Unreadable", ...moment, reason: source };
-    const working = responses.flatMap(({ endpoint, status = 500 }) => (status < 500 ? endpoint : []));
+    const working = workingEndpoints(visits);
     return { type: "Accept", ...moment, history, good, version, source, skipped, secrets, live, working };
   }
 
   /** Whether the latest revision has no outcome, but runs well now. Its release was adopted, interrupted or slow. */
-  private async hasRun(
-    project: Project,
-    latest: Revision,
-    live: Live,
-    responses: readonly Response[],
-  ): Promise<boolean> {
+  private async hasRun(project: Project, latest: Revision, live: Live, visits: readonly Visit[]): Promise<boolean> {
     const isOpen = latest.outcome === undefined && (releaseIn(project)?.step ?? "Done") === "Done";
-    if (!isOpen || responses.some(({ status = 0 }) => status >= 500)) return false;
+    const before = releaseIn(project)?.baseline.endpoints ?? [];
+    const isFailure = (one: Visit): boolean => one.grade === GRADE.error || one.grade < requiredGrade(one, before);
+    if (!isOpen || visits.some(isFailure)) return false;
     return isProven(await this.members.apply(latest.version.objects, { dryRun: true }), live);
   }
 
-  /** An endpoint without a response is not checked in the release, so it gets a second request. */
-  private async probeAll({ members, pods }: Live): Promise<Response[]> {
-    const oldestFirst = pods
-      .filter(isUp)
-      .toSorted((a, b) => a.metadata.creationTimestamp!.localeCompare(b.metadata.creationTimestamp!));
-    const probes = publishedEndpoints(members).flatMap((one) =>
-      oldestFirst.flatMap((pod) => probesFor(pod, [one], members)).slice(0, 1),
-    );
-    const first = await this.members.probe(probes);
-    return [...first, ...(await this.members.probe(first.filter(({ status }) => status === undefined)))];
+  /** A site without a response is not checked in the release, so it gets a second request. */
+  private async visitAll({ members, pods }: Live): Promise<Visit[]> {
+    const sites = sitesOf(members);
+    const first = await this.members.visit(oldestProbes(sites, pods.filter(isPodReady)), sites, pods);
+    const isSilent = ({ grade }: Visit): boolean => grade === GRADE.silent;
+    return [
+      ...first.filter((one) => !isSilent(one)),
+      ...(await this.members.visit(first.filter(isSilent), sites, pods)),
+    ];
   }
 
   private async progress(moment: Moment, release: Release, tracked: readonly Tracked[]): Promise<Observation> {
@@ -152,7 +156,7 @@ export class Observer {
         return {
           type: "Apply",
           ...state,
-          attempts: await members.apply(appliedObjects(state)),
+          attempts: await members.apply(dueObjects(state)),
           pods: await members.pods(),
         };
       case "Verify":
@@ -169,12 +173,13 @@ export class Observer {
 
   private async verify(state: InRelease, tracked: readonly Tracked[]): Promise<Observation> {
     const verifying = { ...state, tracked, live: await this.members.live(VERIFIED_KINDS) };
-    const responses = await this.members.probe(dueProbes(verifying));
+    const sites = sitesOf(state.version.objects);
+    const visits = await this.members.visit(dueProbes(verifying), sites, verifying.live.pods);
     const logs = trackedServices(verifying).map(async (one) => {
-      const path = dueLogPath(withResponses(one, { ...verifying, responses }), state.stepMs);
+      const path = dueLogPath(withVisits(one, { ...verifying, visits }), state.stepMs);
       return [idOf(one.workload), path && (await this.members.read(path))] as const;
     });
-    return { type: "Verify", ...verifying, responses, logs: new Map(await Promise.all(logs)) };
+    return { type: "Verify", ...verifying, visits, logs: new Map(await Promise.all(logs)) };
   }
 
   private async target(entry: ProjectRevision, failed: ProjectVersion | string): Promise<Revision | string> {

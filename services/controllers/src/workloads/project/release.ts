@@ -14,8 +14,9 @@ import { DEFAULT_TIMEOUT_MS, type Holdings, type VersionSource, withoutExpired }
 import type { Endpoint } from "./endpoints.ts";
 
 /**
- * A release runs through these steps in order. After a failure, `Return` runs them again from `Plan` for the last good
- * revision. A new generation of the spec starts over at `Accept`. Every step can be repeated.
+ * A release runs through these steps in order, and repeats those from `Plan` for the workloads that it has held back.
+ * After a failure, `Return` runs them again from `Plan` for the last good revision. A new generation of the spec starts
+ * over at `Accept`. Every step can be repeated.
  */
 export type Step = "Accept" | "Plan" | "Clear" | "Apply" | "Verify" | "Prune" | "Return" | "Done";
 
@@ -29,6 +30,18 @@ export interface Baseline {
   /** Those that responded with a status below 500. */
   readonly endpoints: readonly Endpoint[];
   readonly holdings: Holdings;
+}
+
+/** What a failed release has left running, for the case that its rollback fails too. */
+export interface Remains {
+  readonly source: VersionSource;
+  readonly revision: number;
+  /** The workloads that were ready and answered. */
+  readonly working: readonly string[];
+  /** The services that had failed, or were not applied. */
+  readonly others: readonly string[];
+  /** The Jobs that it has started. */
+  readonly tasks: readonly string[];
 }
 
 /** The content of `status.release`, from which a new leader continues. It belongs to the latest revision. */
@@ -54,6 +67,11 @@ export interface Release {
   readonly stamps?: Readonly<Record<string, string>>;
   /** Set during a rollback: the number of its target. */
   readonly returnsTo?: number;
+  /** The workloads that are not applied until the tasks that run now have completed. */
+  readonly held?: readonly string[];
+  readonly remains?: Remains;
+  /** Set while a failed rollback is undone: the final message. */
+  readonly stays?: string;
 }
 
 export interface Decision {
@@ -129,12 +147,12 @@ export function advance(moment: Moment, release: Release, change: ProjectStatus 
 
 type FinalPhase = "Succeeded" | "RolledBack" | "Failed" | "Interrupted" | "Suspended";
 
-/** Returns the final status. After a failure, the next release inherits the baseline. */
+/** Returns the final status. After a failure, new pods stay gated and the next release inherits the baseline. */
 export function finish(moment: Moment, phase: FinalPhase, message: string, change: ProjectStatus = {}): ProjectStatus {
   const { rollbackRevision: _stale, ...before } = moment.project.status ?? {};
-  const { release: _release, gatedServices: _gated, ...status } = { ...before, ...change };
+  const { release: _release, gatedServices, ...status } = { ...before, ...change };
   const unsettled = phase === "Failed" || phase === "Interrupted" ? releaseIn(moment.project) : undefined;
-  const kept = unsettled && { release: { ...unsettled, step: "Done" } };
+  const kept = unsettled && { release: { ...unsettled, step: "Done" }, ...(gatedServices && { gatedServices }) };
   return withConditions(moment, true, { ...status, phase, message, ...kept });
 }
 

@@ -1,10 +1,15 @@
-import type { Pod } from "@trireme/api";
+import { HEALTH_PROBE, type KubeObject, type Pod } from "@trireme/api";
 import { SERVES_GATE } from "@trireme/extensions";
+import { GRADE, type Probe, gradeOf, probesOf, sitesOf } from "@trireme/health";
 import { expect, it } from "vitest";
 import {
+  ANSWERED,
   BASELINE,
   BROKEN,
   READY,
+  SERVICE,
+  after,
+  job,
   live,
   member,
   ofService,
@@ -13,20 +18,18 @@ import {
   result,
   workload,
 } from "../../../testing/project-fixture.ts";
+import { type Endpoint, decideGates } from "./endpoints.ts";
 import type { Release } from "./release.ts";
 import { type Probed, decideVerify, dueProbes, stamp } from "./verify.ts";
 
 const web = workload("web");
-const service = member(
-  "Service",
-  "web",
-  {},
-  { spec: { selector: ofService("web").labels, ports: [{ port: 80, targetPort: 80 }] } },
-);
+const GATE = { readinessGates: [{ conditionType: SERVES_GATE }] };
+const gated = pod("web", { conditions: READY.conditions.slice(1) }, GATE);
+const visited = (probe: Probe, status: number) => ({ ...probe, status, grade: gradeOf(status, probe.expected) });
 
 function observed(own: Pod, change: Partial<Release> = {}, current = web): Probed {
-  const state = releasing([web], { stamps: { "Deployment/web": stamp(web) }, ...change });
-  return { ...state, live: live([current, service], own), tracked: [], responses: [], logs: new Map() };
+  const state = releasing([web, SERVICE], { stamps: { "Deployment/web": stamp(web) }, ...change });
+  return { ...state, live: live([current], own), tracked: [], visits: [], logs: new Map() };
 }
 
 it.each([
@@ -65,15 +68,14 @@ it("a new leader watches before it applies a timeout that has passed", () => {
 });
 
 /** Probes a pod once a second until something follows. The last of `codes` repeats. */
-function probe(own: Pod, codes: readonly (number | undefined)[]): string {
-  const endpoints = [{ service: "web", port: 80, host: "shop", path: "/" }];
-  let state = observed(own, { baseline: { ...BASELINE, endpoints } });
+function probe(own: Pod, codes: readonly number[], before: Endpoint = ANSWERED, objects = [web, SERVICE]): string {
+  let state = observed(own, { baseline: { ...BASELINE, endpoints: [before] } });
   const old = { ...own, spec: { containers: [] }, metadata: { ...ofService("web"), name: "old" } };
-  state = { ...state, live: { ...state.live, pods: [old, own] } };
+  state = { ...state, version: { ...state.version, objects }, live: { ...state.live, pods: [old, own] } };
   for (let second = 0; second < 100; second++) {
-    const status = codes[Math.min(second, codes.length - 1)];
-    const responses = dueProbes(state).map((one) => ({ ...one, status: one.pod === old ? 200 : status }));
-    const decision = decideVerify({ ...state, responses, stepMs: second * 1000 });
+    const status = codes[Math.min(second, codes.length - 1)]!;
+    const visits = dueProbes(state).map((one) => visited(one, one.pod === old ? 200 : status));
+    const decision = decideVerify({ ...state, visits, stepMs: second * 1000 });
     if (decision.admitted?.includes(own)) return `admitted at ${second}`;
     if (result(decision) !== "Verify") return `${result(decision)} at ${second}`;
     state = { ...state, tracked: decision.tracked };
@@ -82,20 +84,73 @@ function probe(own: Pod, codes: readonly (number | undefined)[]): string {
 }
 
 it.each([
-  ["responds", [404], "good at 0"],
-  ["fails, unlike the old one", [500], "failed at 10"],
-  ["fails before it stops responding", [500, undefined], "failed at 10"],
-  ["fails only while it starts", [502, 502, 200], "good at 2"],
-  ["stays unavailable", [503], "failed at 60"],
-  ["has another protocol now", [undefined], "good at 20"],
-])("a new pod that %s", (_, codes, expected) => {
-  expect(probe(pod("web"), codes)).toContain(expected);
-  const gated = pod(
-    "web",
-    { conditions: READY.conditions.slice(1) },
-    { readinessGates: [{ conditionType: SERVES_GATE }] },
-  );
-  expect(probe(gated, codes)).toContain(expected.replace("good", "admitted"));
+  ["answers", [200], GRADE.answer, "good at 0"],
+  ["responds with 404, like the old one", [404], GRADE.refusal, "good at 0"],
+  ["responds with 400, unlike the old one", [400], GRADE.answer, "failed at 10"],
+  ["responds with 500 instead of 404", [500], GRADE.refusal, "failed at 10"],
+  ["fails only while it starts", [0, 502, 200], GRADE.answer, "good at 2"],
+  ["stays unavailable", [503], GRADE.answer, "failed at 60"],
+  ["listens only on localhost", [0], GRADE.answer, "failed at 60"],
+])("a new pod that %s", (_, codes, grade, expected) => {
+  const healthy = pod("web", READY, { containers: [{ name: "c", readinessProbe: { exec: {} } }] });
+  expect(probe(healthy, codes, { ...ANSWERED, grade })).toContain(expected);
+  expect(probe(gated, codes, { ...ANSWERED, grade })).toContain(expected.replace("good", "admitted"));
+});
+
+it("follows a host to the closed port that it is now routed to", () => {
+  const backend = { service: { name: "web", port: { number: 80 } } };
+  const ingress = member("Ingress", "web", {}, { spec: { rules: [{ host: "shop", http: { paths: [{ backend }] } }] } });
+  const before = { ...ANSWERED, host: "shop", port: 8080 };
+  expect(probe(pod("web"), [0], before, [web, SERVICE, ingress])).toContain("failed at 60");
+});
+
+it.each([
+  ["401", 401, "good"],
+  ["401", 200, "failed"],
+  ["false", 500, "good"],
+])("the check %s of a pod that responds with %i", (check, status, outcome) => {
+  expect(probe(pod("web", READY, {}, { annotations: { [HEALTH_PROBE]: check } }), [status])).toContain(outcome);
+});
+
+it.each([
+  [500, [200], false],
+  [404, [200], false],
+  [200, [200], true],
+  [500, [], true],
+])("after a release, a gated pod with %i beside serving pods with %j", (status, others, isAdmitted) => {
+  const sites = sitesOf([SERVICE]);
+  const visits = [status, ...others].map((one, i) => visited(probesOf(i ? pod("web") : gated, sites)[0]!, one));
+  expect(decideGates({ pods: [gated], visits }).admitted).toEqual(isAdmitted ? [gated] : []);
+});
+
+/** Returns the first observation of a release that changes all of `all`. Their sites respond with `status`. */
+function releaseOf(all: readonly KubeObject[], pods: readonly Pod[], status: number, change: Partial<Release> = {}) {
+  const stamps = Object.fromEntries(all.map((one) => [one.metadata.uid!, stamp(one)]));
+  const changed = all.map(({ metadata }) => metadata.name);
+  const release = { stamps, changed, baseline: { ...BASELINE, endpoints: [ANSWERED] }, ...change };
+  const state = { ...releasing([...all, SERVICE], release), live: live(all, ...pods), tracked: [], logs: new Map() };
+  return { ...state, visits: dueProbes(state).map((one) => visited(one, status)) };
+}
+
+it.each([
+  ["starts first", "RollingUpdate", "Return failed"],
+  ["stops first", "Recreate", "Failed failed"],
+])("a worker fails after a migration, beside a working site that %s", (_, type, expected) => {
+  const all = [job("migrate", true), workload("web", {}, { strategy: { type } }), workload("worker")];
+  const decision = decideVerify(releaseOf(all, [pod("web"), pod("worker", BROKEN)], 200));
+  expect(result(decision)).toBe(expected);
+  if (type === "Recreate")
+    expect(decision.status?.message).toMatch(/^revision 2 stays.* interrupting web; the task migrate .*--data/);
+  else expect(decision.status?.release).toMatchObject({ remains: { working: ["web"], others: ["worker"] } });
+});
+
+it("plans the held services once their task has completed", () => {
+  const step = (isComplete: boolean): string => {
+    const state = releaseOf([job("migrate", isComplete)], [], 200, { held: ["web"] });
+    const objects = [...state.version.objects, after("migrate", web)];
+    return result(decideVerify({ ...state, version: { ...state.version, objects } }));
+  };
+  expect([step(false), step(true)]).toEqual(["Verify", "Plan"]);
 });
 
 it.each([
@@ -109,13 +164,8 @@ it.each([
   };
   const names = ["web", "app", "db"];
   const all = names.map((name) => workload(name, name === writer ? storage : {}, { strategy: { type: "Recreate" } }));
-  const stamps = Object.fromEntries(all.map((one) => [one.metadata.uid!, stamp(one)]));
-  const baseline = { ...BASELINE, endpoints: [{ service: "web", port: 80, host: "shop", path: "/" }] };
-  const state = {
-    ...observed(pod("web"), { stamps, baseline, changed: ["web", "app"] }),
-    live: live([...all, service], ...names.map((name) => pod(name))),
-  };
-  const responses = dueProbes(state).map((one) => ({ ...one, status: 503 }));
-  const { tracked } = decideVerify({ ...state, responses });
-  expect(result(decideVerify({ ...state, responses, tracked, stepMs: 60_000 }))).toBe(expected);
+  const pods = names.map((name) => pod(name));
+  const state = releaseOf(all, pods, 503, { changed: ["web", "app"] });
+  const { tracked } = decideVerify(state);
+  expect(result(decideVerify({ ...state, tracked, stepMs: 60_000 }))).toBe(expected);
 });

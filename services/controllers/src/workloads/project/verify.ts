@@ -1,26 +1,30 @@
 /** The step that evaluates an applied version. Pure. */
-import { type Deployment, type KubeObject, type Pod, RESTARTED_AT, podSpecOf } from "@trireme/api";
+import { type Deployment, type KubeObject, RESTARTED_AT, podSpecOf } from "@trireme/api";
 import { fnv1a } from "@trireme/base";
 import { isStopped } from "@trireme/extensions";
+import { GRADE, type Probe, type Visit, isUp, probesOf, sitesOf } from "@trireme/health";
 import {
   type Dependents,
   type ServiceState,
   type Verdict,
   type Watched,
   currentPods,
-  hasHealthcheck,
+  dependentsOf,
   idOf,
   isAwaited,
   isRolledOut,
   evaluate,
+  runsAgain,
+  serviceNames,
   serviceProblem,
   serviceState,
   serviceStatus,
+  startsFirst,
   withLog,
 } from "@trireme/release";
 import { canonical } from "../../shared/canonical.ts";
-import { type Endpoint, type Probe, type Response, isGated, isUp, probesFor, servedBy } from "./endpoints.ts";
-import { fail, fallback, leaveInPlace, rollsBack } from "./failure.ts";
+import { awaitsAdmission, checkedSites, requiredGrade, servesAny } from "./endpoints.ts";
+import { type Aftermath, fail, fallback, leaveInPlace, rollsBack } from "./failure.ts";
 import {
   type Decision,
   type InRelease,
@@ -39,10 +43,8 @@ export interface Live extends Dependents {
 
 /** The times are those of {@link InRelease.stepMs}. A new leader starts without them, which only delays a verdict. */
 export interface Tracked extends Watched {
-  /** Since when one of its pods has not responded to a probe. */
-  readonly silentSince?: number | undefined;
-  /** The last server error. Only a response clears it. */
-  readonly error?: Response | undefined;
+  /** The visit that shows that its site has failed. */
+  readonly error?: Visit | undefined;
 }
 
 export interface Verifying extends InRelease {
@@ -52,17 +54,18 @@ export interface Verifying extends InRelease {
 }
 
 export interface Probed extends Verifying {
-  readonly responses: readonly Response[];
+  readonly visits: readonly Visit[];
   /** By kind and name of the workload. */
   readonly logs: ReadonlyMap<string, string | undefined>;
 }
 
 /** How long services must stay ready. Most misconfigured programs exit within this time, and old pods are drained. */
 const SETTLE_MS = 2_000;
-/** How long a server error must last. A proxy responds with 502 to 504 while the program behind it starts. */
+/** How long a wrong response must last. A proxy responds with 502 to 504 while the program behind it starts. */
 const GRACE_MS = { error: 10_000, unavailable: 60_000 };
-/** After this time without a response, a port is assumed to have another protocol now. */
-const SILENCE_MS = 20_000;
+const SILENCE_FIX =
+  "make the program listen on this port of 0.0.0.0, or correct the port; if it only needs more time, raise healthcheck.start_period.\n" +
+  "If the port no longer serves HTTP, set `x-trireme: {site_check: none}`";
 
 /** Identifies a workload with its pod template, and whether it is stopped. A restart or a scaling does not count. */
 export function stamp(workload: KubeObject): string {
@@ -75,20 +78,13 @@ export function stamp(workload: KubeObject): string {
 const isApplied = ({ release }: InRelease, workload: KubeObject): boolean =>
   release.stamps?.[idOf(workload)] === stamp(workload) && workload.metadata.deletionTimestamp === undefined;
 
-/** Returns the changed workloads that no healthcheck covers. */
-function unchecked({ live, release }: Verifying): KubeObject[] {
-  const applied = live.members.filter((one) => release.stamps?.[idOf(one)] !== undefined);
-  return applied.filter((one) => release.changed.includes(one.metadata.name) && !hasHealthcheck(one));
-}
-
-const checkedEndpoints = (verifying: Verifying): readonly Endpoint[] =>
-  unchecked(verifying).length > 0 ? verifying.release.baseline.endpoints : [];
+const sitesIn = ({ release, version }: InRelease) => checkedSites(version.objects, release.baseline.endpoints);
 
 /** Returns the workloads that still have their stamp, and the skipped workloads that may show their errors. */
 export function trackedServices(verifying: Verifying): Tracked[] {
   const { live, release, version } = verifying;
   const { baseline, changed, returnsTo, skipped } = release;
-  const endpoints = checkedEndpoints(verifying);
+  const sites = sitesIn(verifying);
   const order = new Map(version.objects.map((one, i) => [idOf(one), i]));
   const rank = (workload: KubeObject): number => order.get(idOf(workload)) ?? order.size;
   const workloads = live.members.filter(isRolledOut).toSorted((a, b) => rank(a) - rank(b));
@@ -97,91 +93,105 @@ export function trackedServices(verifying: Verifying): Tracked[] {
     // A rollback may return to a version in which the service was a task.
     const isServer = returnsTo === undefined && changed.includes(name) && baseline.running.includes(name);
     const state = serviceState(workload, live, { isServer, isAwaited: isAwaited(workload, version.objects) });
-    const isFront =
-      skipped.includes(name) && state.phase === "ready" && servedBy(workload, endpoints, live.members).length > 0;
+    const isFront = skipped.includes(name) && state.phase === "ready" && servesAny(workload, sites);
     if (!isApplied(verifying, workload) && !isFront) return [];
     const wasBroken = fallback(verifying) !== undefined && baseline.unready.includes(name) && !changed.includes(name);
     const earlier = verifying.tracked.find((one) => one.workload.metadata.uid === workload.metadata.uid);
+    const isRun = workload.kind === "Job" && (changed.includes(name) || runsAgain(workload, version.objects));
     return {
       ...earlier,
       workload,
       state,
       wasBroken,
+      hasRun: isRun && (state.ready > 0 || state.container?.hasLog === true),
       isUpdate: workload.kind !== "Job" && baseline.services.includes(name),
     };
   });
 }
 
-/** Returns the probes of each gated pod, and of one pod of each service. */
+/** Returns the probes of each gated pod, and of one pod of each service. Before its tasks, a site may be half updated. */
 export function dueProbes(verifying: Verifying): Probe[] {
-  const { live } = verifying;
-  const samples = trackedServices(verifying).flatMap(({ workload }) => currentPods(workload, live).find(isUp) ?? []);
-  const pods = new Set([...live.pods.filter((pod) => isGated(pod) && isUp(pod)), ...samples]);
-  // The gated pods of a release that is rolled back stay gated, even if its target has a healthcheck.
-  const endpoints = (pod: Pod) => (isGated(pod) ? verifying.release.baseline.endpoints : checkedEndpoints(verifying));
-  return [...pods].flatMap((pod) => probesFor(pod, endpoints(pod), live.members));
+  const { live, release, version } = verifying;
+  const sampled = release.held?.length ? [] : trackedServices(verifying);
+  const samples = sampled.flatMap(({ workload }) => currentPods(workload, live).find(isUp) ?? []);
+  const sites = sitesOf(version.objects);
+  return [...new Set([...live.pods.filter(awaitsAdmission), ...samples])]
+    .flatMap((pod) => probesOf(pod, sites))
+    .filter((probe) => requiredGrade(probe, release.baseline.endpoints) > GRADE.silent);
 }
 
-/** A server error makes a service fail, and a missing response keeps it starting. */
-export function withResponses(service: Tracked, { live, responses, stepMs }: Omit<Probed, "logs">): Tracked {
-  const pods = currentPods(service.workload, live);
-  const own = responses.filter(({ pod }) => pods.includes(pod));
-  const isSilent = own.some(({ status }) => status === undefined);
-  const error = own.find(({ status = 0 }) => status >= 500) ?? (isSilent ? service.error : undefined);
-  const silentSince = isSilent && !error ? (service.silentSince ?? stepMs) : undefined;
-  const isAwaitedYet = silentSince !== undefined && stepMs - silentSince < SILENCE_MS;
-  if (service.state.phase === "failing" || (error === undefined && !isAwaitedYet))
-    return { ...service, error, silentSince };
-  const state: Partial<ServiceState> = error
-    ? errorState(error)
-    : { phase: "starting", status: "Started, no HTTP response yet" };
-  return { ...service, error, silentSince, state: { ...service.state, ...state } };
+function failedVisits({ release, visits }: Omit<Probed, "logs">): Visit[] {
+  return visits.filter((one) => one.grade < requiredGrade(one, release.baseline.endpoints));
 }
 
-function errorState({ endpoint, pod, status = 500 }: Response): Partial<ServiceState> {
-  const fix = "correct the file and apply it again; if this response is expected, give the service a healthcheck";
+/** A wrong response makes a service fail. Without a response, it is not ready yet. */
+export function withVisits(service: Tracked, probed: Omit<Probed, "logs">): Tracked {
+  const pods = currentPods(service.workload, probed.live);
+  const own = failedVisits(probed).filter(({ pod }) => pods.includes(pod));
+  const error = own.find(({ status }) => status > 0) ?? own[0];
+  if (service.state.phase === "failing") return { ...service, error };
+  if (error !== undefined) return { ...service, error, state: { ...service.state, ...errorState(error) } };
+  return { ...service, error, ...(service.error && { failingSince: undefined }) };
+}
+
+function errorState({ path, pod, port, site, status }: Visit): Partial<ServiceState> {
+  const container = { pod: pod.metadata.name, name: podSpecOf(pod)!.containers[0]!.name, hasLog: true };
+  const url = site.host + (site.rewrite ? site.path : path);
+  if (status === 0)
+    return {
+      phase: "starting",
+      status: `No response at ${url} from port ${port}`,
+      isProbing: true,
+      container,
+      fix: SILENCE_FIX,
+    };
+  const graceMs = status >= 502 && status <= 504 ? GRACE_MS.unavailable : GRACE_MS.error;
+  const check = status < 500 ? status : "PATH";
+  const fix = `correct the file and apply it again; if this response is expected, set \`x-trireme: {site_check: ${check}}\``;
   return {
     phase: "failing",
-    status: `HTTP ${status} at ${endpoint.host}${endpoint.path}, which had no server error before`,
-    failure: { id: "not-ready", graceMs: status < 502 ? GRACE_MS.error : GRACE_MS.unavailable, fix },
-    container: { pod: pod.metadata.name, name: podSpecOf(pod)!.containers[0]!.name, hasLog: true },
+    status: `HTTP ${status} at ${url}`,
+    failure: { id: "not-ready", graceMs },
+    container,
+    fix,
   };
 }
 
-function admittedPods({ live, responses, stepMs }: Probed, services: readonly Tracked[]): Pod[] {
-  const mute = services.flatMap(({ silentSince = stepMs, workload }) =>
-    stepMs - silentSince >= SILENCE_MS ? currentPods(workload, live) : [],
-  );
-  const passes = ({ pod, status }: Response): boolean => (status === undefined ? mute.includes(pod) : status < 500);
-  return live.pods.filter(
-    (pod) => isGated(pod) && isUp(pod) && responses.every((one) => one.pod !== pod || passes(one)),
-  );
-}
-
 export function decideVerify(probed: Probed): Decision & { readonly tracked: readonly Tracked[] } {
-  const { logs, project, stepMs } = probed;
+  const { live, logs, project, release, stepMs, version } = probed;
+  const { held = [] } = release;
   const observed = trackedServices(probed).map((one) =>
-    withLog(withResponses(one, probed), logs.get(idOf(one.workload)), stepMs),
+    withLog(withVisits(one, probed), logs.get(idOf(one.workload)), stepMs),
   );
   const { services: tracked, verdict } = evaluate(observed, stepMs, { ...timeBudget(probed), settleMs: SETTLE_MS });
+  const tasks = tracked.filter(({ workload }) => isAwaited(workload, version.objects));
+  if (held.length > 0 && tasks.every(({ state }) => state.phase === "ready"))
+    return { tracked, status: advance(probed, { ...release, step: "Plan" }) };
   if (verdict.type === "failed") return { tracked, ...decideFailed(probed, tracked, verdict) };
   if (verdict.type === "ready" && !isDraining(probed, tracked)) return { tracked, ...decideReady(probed, tracked) };
-  const status = { ...project.status, services: tracked.map(serviceStatus) };
-  return { tracked, status, admitted: admittedPods(probed, tracked), recheckMs: RECHECK_MS };
+  const failed = failedVisits(probed).map(({ pod }) => pod);
+  const admitted = live.pods.filter((pod) => awaitsAdmission(pod) && !failed.includes(pod));
+  return {
+    tracked,
+    admitted,
+    status: { ...project.status, services: tracked.map(serviceStatus) },
+    recheckMs: RECHECK_MS,
+  };
 }
 
 /** Whether a good response may still have come from the old pod of a backend. */
 function isDraining(probed: Probed, tracked: readonly Tracked[]): boolean {
-  const endpoints = checkedEndpoints(probed);
-  const hasBackend = unchecked(probed).some((one) => servedBy(one, endpoints, probed.live.members).length === 0);
-  return (
-    endpoints.length > 0 && hasBackend && tracked.some(({ unreadyAt = 0 }) => probed.stepMs - unreadyAt < SETTLE_MS)
+  const sites = sitesIn(probed);
+  const hasBackend = tracked.some(
+    ({ workload }) => probed.release.changed.includes(workload.metadata.name) && !servesAny(workload, sites),
   );
+  return sites.length > 0 && hasBackend && tracked.some(({ unreadyAt = 0 }) => probed.stepMs - unreadyAt < SETTLE_MS);
 }
 
 function decideReady(probed: Probed, tracked: readonly Tracked[]): Decision {
   const { project, release, version } = probed;
   const services = tracked.map(serviceStatus);
+  if (release.stays !== undefined) return { status: finish(probed, "Failed", release.stays, { services }) };
   const hasRun = (object: KubeObject): boolean => {
     const found = tracked.find(({ workload }) => idOf(workload) === idOf(object));
     if (found === undefined) return false;
@@ -222,8 +232,35 @@ function decideFailed(
       error?.status === 503 && state.container?.pod === error.pod.metadata.name && (state.writesAlone || hasWriter),
   );
   const objection = isInMaintenance ? "a service that responds with 503 may be migrating its data" : verdict.objection;
-  const found = verdict.failed.map((one) => serviceProblem(one, verdict.isLate, !objection && rollsBack(probed)));
-  if (objection === undefined) return fail(probed, found, { services });
+  const found = verdict.failed
+    .map((one) => serviceProblem(one, verdict.isLate, !objection && rollsBack(probed)))
+    // The place and the fix refer to the file, which is not that of an earlier revision.
+    .map((one) =>
+      release.returnsTo ? { id: one.id, message: `in revision ${release.returnsTo}, ${one.message}` } : one,
+    );
+  if (objection === undefined) return fail(probed, found, { services }, aftermath(probed, tracked));
   const change = { services, problems: withProblems(project, found) };
   return { status: leaveInPlace(probed, `nothing was rolled back, because ${objection}`, change) };
+}
+
+function aftermath(probed: Probed, tracked: readonly Tracked[]): Aftermath {
+  const { release, version } = probed;
+  const namesOf = (some: readonly Tracked[]): string[] => some.map(({ workload }) => workload.metadata.name);
+  const ready = tracked.filter(({ state }) => state.phase === "ready");
+  const working = ready.filter(({ workload }) => workload.kind !== "Job");
+  const sites = sitesIn(probed);
+  const fronts = namesOf(working.filter(({ workload }) => servesAny(workload, sites)));
+  const untried = working.filter(({ workload }) => {
+    const { name } = workload.metadata;
+    if (!release.changed.includes(name)) return false;
+    if (fronts.includes(name)) return !startsFirst(workload);
+    return dependentsOf([name], version.objects).some((one) => fronts.includes(one));
+  });
+  const kept = serviceNames(ready.flatMap(({ workload }) => (isApplied(probed, workload) ? workload : [])));
+  return {
+    working: namesOf(working),
+    others: [...new Set([...release.skipped, ...serviceNames(version.objects)])].filter((name) => !kept.includes(name)),
+    tasks: namesOf(tracked.filter(({ hasRun }) => hasRun)),
+    untried: namesOf(untried),
+  };
 }

@@ -1,0 +1,67 @@
+import { HEALTH_PROBE, type KubeObject, type Pod } from "@trireme/api";
+import { NGINX_PREFIX } from "@trireme/extensions";
+import { expect, it } from "vitest";
+import { GRADE, type Send, probesOf, sitesOf, visit } from "./site.ts";
+
+const service = (name: string, spec = {}) => ({
+  kind: "Service",
+  metadata: { name },
+  spec: { selector: { app: name }, ports: [{ port: 80, targetPort: 8080 }], ...spec },
+});
+function ingress(host: string, path: string, name: string, annotations = {}) {
+  const paths = [{ path, backend: { service: { name, port: { number: 80 } } } }];
+  return { kind: "Ingress", metadata: { name, annotations }, spec: { rules: [{ host, http: { paths } }] } };
+}
+const pod = (name: string, annotations = {}): Pod => ({
+  metadata: { name, labels: { app: name }, annotations },
+  spec: { containers: [] },
+  status: { conditions: [{ type: "ContainersReady", status: "True" }] },
+});
+
+const SITES = sitesOf([
+  ingress("shop.test", "/", "web"),
+  ingress("shop.test", "/api(/|$)(.*)", "api", { [`${NGINX_PREFIX}rewrite-target`]: "/v1/$2" }),
+  service("web"),
+  service("api"),
+]);
+
+/** Opens a site whose first response is a redirect, and whose second is 500. Returns the requests and the grade. */
+async function follow(location: string): Promise<[string, number]> {
+  const requests: string[] = [];
+  const send: Send = async ({ path, pod: { metadata } }) =>
+    requests.push(metadata.name + path) === 1 ? { status: 302, location } : { status: 500 };
+  const { grade } = await visit(probesOf(pod("web"), SITES)[0]!, SITES, [pod("api"), pod("other")], send);
+  return [requests.join(" "), grade];
+}
+
+it.each([
+  ["login?next=/", "web/login?next=/"],
+  ["https://shop.test/apis", "web/apis"],
+  ["//shop.test/api/users", "api/v1/users"],
+  ["/%2e%2e/%2e%2e/exec", "web/exec"],
+])("follows a redirect to %s", async (location, request) => {
+  expect(await follow(location)).toEqual([`web/ ${request}`, GRADE.error]);
+});
+
+it.each([
+  "http://169.254.169.254/",
+  "http://shop.test@other.test/",
+  "http://shop.test:6443/",
+  "file://shop.test/etc",
+  "/..%2f..%2fexec",
+  "http://[",
+])("takes a redirect to %s for an answer, and sends nothing there", async (location) => {
+  expect(await follow(location)).toEqual(["web/", GRADE.answer]);
+});
+
+it("does not take endless redirects for an answer", async () => {
+  const looping = visit(probesOf(pod("web"), SITES)[0]!, SITES, [], async () => ({ status: 301, location: "/" }));
+  expect((await looping).grade).toBe(GRADE.refusal);
+});
+
+it("applies the check of a pod only to its first port, and ignores one that leaves the proxy", () => {
+  const objects: KubeObject[] = [service("web", { type: "LoadBalancer", ports: [{ port: 80 }, { port: 9100 }] })];
+  const paths = (check: string) =>
+    probesOf(pod("web", { [HEALTH_PROBE]: check }), sitesOf(objects)).map(({ path }) => path);
+  expect(["/up 204", "/../exec", "false"].map(paths)).toEqual([["/up", "/"], ["/", "/"], []]);
+});

@@ -1,0 +1,164 @@
+/** The one check of a site. Releases, the health controller and the verification of backups use it. */
+import {
+  HEALTH_PROBE,
+  type Ingress,
+  type KubeObject,
+  type Pod,
+  type PodTemplateSpec,
+  type Service,
+  isConditionTrue,
+} from "@trireme/api";
+import { NGINX_PREFIX, TARGET_PORT, isPlainPath, parseSiteCheck, schemeOf, urlsOf } from "@trireme/extensions";
+
+/** An address that visitors open: a published port, or a host and path of an Ingress. */
+export interface Address {
+  readonly service: string;
+  /** The number or name of the Service's port. */
+  readonly port: number | string;
+  readonly host: string;
+  readonly path: string;
+}
+
+export interface Site extends Address {
+  /** The Service that it leads to, if that exists. */
+  readonly backend?: Service | undefined;
+  /** The `rewrite-target` of its Ingress. */
+  readonly rewrite?: string | undefined;
+}
+
+/** How well a site responds. A site has failed if its grade is lower than before. */
+export const GRADE = { silent: 0, error: 1, refusal: 2, answer: 3 } as const;
+export type Grade = (typeof GRADE)[keyof typeof GRADE];
+
+/** A request for a site, addressed to one of its pods. */
+export interface Probe {
+  readonly site: Site;
+  readonly pod: Pod;
+  /** The port and the path of the container. */
+  readonly port: number;
+  readonly path: string;
+  /** Whether the pod's annotation defines the check, which must then be answered. */
+  readonly isDeclared?: boolean;
+  /** The only status that is an answer, if the annotation names one. */
+  readonly expected?: number | undefined;
+}
+
+export interface Visit extends Probe {
+  /** The HTTP status after redirects; 0 without a response. */
+  readonly status: number;
+  readonly grade: Grade;
+}
+
+/** Sends one request. It resolves to the status 0 if there is no response. */
+export type Send = (probe: Probe) => Promise<{ readonly status: number; readonly location?: string | undefined }>;
+
+export const MAX_SITES = 32;
+const MAX_REDIRECTS = 5;
+
+export const keyOfSite = ({ service, port, host, path }: Address): string => [service, port, host, path].join();
+
+/** Returns the sites of the Ingresses and Services among `objects`, with hosts first. They lead to `backends`. */
+export function sitesOf(objects: readonly KubeObject[], backends = objects): Site[] {
+  const services = new Map(backends.flatMap((one) => (one.kind === "Service" ? [[one.metadata.name, one]] : [])));
+  const sites = [
+    ...objects.flatMap((one) => (one.kind === "Ingress" ? routedSites(one as Ingress) : [])),
+    ...objects.flatMap((one) => (one.kind === "Service" ? publishedSites(one as Service) : [])),
+  ];
+  return [...new Map(sites.map((one) => [keyOfSite(one), one])).values()]
+    .slice(0, MAX_SITES)
+    .map((site) => ({ ...site, backend: services.get(site.service) as Service | undefined }));
+}
+
+function publishedSites(service: Service): Site[] {
+  // A Service that is not applied yet has no node ports.
+  if (service.spec?.type !== "NodePort" && urlsOf(service).length === 0) return [];
+  const { ports = [] } = service.spec;
+  return ports.flatMap(({ port, protocol = "TCP" }) =>
+    protocol === "TCP" ? { service: service.metadata.name, port, host: `localhost:${port}`, path: "/" } : [],
+  );
+}
+
+function routedSites({ metadata: { annotations = {} }, spec }: Ingress): Site[] {
+  // The proxy responds to these itself.
+  if (["permanent", "temporal"].some((type) => `${NGINX_PREFIX}${type}-redirect` in annotations)) return [];
+  const rewrite = annotations[`${NGINX_PREFIX}rewrite-target`];
+  return (spec?.rules ?? []).flatMap(({ host = "localhost", http }) =>
+    (http?.paths ?? []).flatMap(({ backend: { service }, path: pattern = "" }) => {
+      const port = service?.port?.number || service?.port?.name;
+      const path = /^(?:\/[\w~-]+)*\/?/.exec(pattern)![0] || "/";
+      return service && port ? { service: service.name, port, host: host.replace("*", "www"), path, rewrite } : [];
+    }),
+  );
+}
+
+/** Returns the port of a pod, or of a template, that a site leads to. Undefined if the site does not lead there. */
+export function portOf({ backend, port }: Site, { metadata, spec }: PodTemplateSpec): number | undefined {
+  const { selector = {}, ports = [] } = backend?.spec ?? {};
+  const keys = Object.keys(selector);
+  if (keys.length === 0 || keys.some((key) => metadata?.labels?.[key] !== selector[key])) return undefined;
+  const found = ports.find((one) => one.port === port || one.name === port);
+  const target = Number(metadata?.annotations?.[TARGET_PORT + found?.name]) || found?.targetPort || found?.port;
+  if (typeof target !== "string") return target;
+  return spec?.containers.flatMap((one) => one.ports ?? []).find(({ name }) => name === target)?.containerPort;
+}
+
+/** Whether the containers of a pod are ready. It may still await its readiness gate. */
+export const isUp = ({ metadata, status }: Pod): boolean =>
+  metadata.deletionTimestamp === undefined && isConditionTrue(status, "ContainersReady");
+
+/** Returns the request that a pod receives if a visitor opens `path` of a site. */
+function probeOf(site: Site, pod: Pod, path: string): Probe | undefined {
+  const port = portOf(site, pod);
+  if (port === undefined || !schemeOf(port).startsWith("http")) return undefined;
+  const rest = path.slice(site.path.length).replace(/^\//, "");
+  const own = site.rewrite?.replace(/\$\d/, () => rest) ?? path;
+  return isPlainPath(own) ? { site, pod, port, path: own } : undefined;
+}
+
+/** Returns the first request for each site that leads to a pod. Its own check applies to the port of the first site. */
+export function probesOf(pod: Pod, sites: readonly Site[]): Probe[] {
+  const check = parseSiteCheck(pod.metadata.annotations?.[HEALTH_PROBE]);
+  if (check === false) return [];
+  const probes = sites.flatMap((site) => probeOf(site, pod, site.path) ?? []);
+  return probes.map((one) =>
+    check && one.port === probes[0]!.port
+      ? { ...one, path: check.path ?? one.path, expected: check.status, isDeclared: true }
+      : one,
+  );
+}
+
+/**
+ * Opens a site as a browser does. It follows a redirect only to one of `sites`, and sends it to one of `pods`, so that a
+ * response cannot aim a request at anything else. Any other redirect is an answer.
+ */
+export async function visit(first: Probe, sites: readonly Site[], pods: readonly Pod[], send: Send): Promise<Visit> {
+  let probe = first;
+  for (let redirects = 0; ; redirects++) {
+    const { status, location } = await send(probe);
+    const isRedirect = location !== undefined && status >= 300 && status < 400 && status !== first.expected;
+    const next = isRedirect ? redirected(probe, location, sites, pods) : undefined;
+    if (next === undefined) return { ...first, status, grade: gradeOf(status, first.expected) };
+    if (redirects === MAX_REDIRECTS) return { ...first, status, grade: GRADE.refusal };
+    probe = next;
+  }
+}
+
+function redirected(from: Probe, location: string, sites: readonly Site[], pods: readonly Pod[]): Probe | undefined {
+  const url = URL.parse(location, `http://${from.site.host}${from.site.rewrite ? from.site.path : from.path}`);
+  if (url === null || !/^https?:$/.test(url.protocol)) return undefined;
+  const [site] = sites
+    .filter(({ host }) => URL.parse(`${url.protocol}//${host}`)?.host === url.host)
+    .filter(({ path }) => `${url.pathname}/`.startsWith(path.replace(/\/?$/, "/")))
+    .toSorted((a, b) => b.path.length - a.path.length);
+  const [next] = site
+    ? [from.pod, ...pods].flatMap((pod) => (isUp(pod) && probeOf(site, pod, url.pathname)) || [])
+    : [];
+  return next && { ...next, path: next.path + url.search };
+}
+
+/** Grades an HTTP status. A server that does not implement GET responds with 501. */
+export function gradeOf(status: number, expected?: number): Grade {
+  if (status === 0) return GRADE.silent;
+  if (expected === undefined ? status < 400 : status === expected) return GRADE.answer;
+  return status < 500 || status === 501 ? GRADE.refusal : GRADE.error;
+}
