@@ -11,6 +11,15 @@ export const BUGS: readonly Bug<string>[] = [
   bug("leave a kept orphan out of the revision", "accept.ts", "!removeOrphans &&", "false &&"),
   bug("evaluate a workload that was changed by hand", "verify.ts", "=== stamp(workload)", "!== undefined"),
   bug(
+    "gate no pod in a rollback",
+    "apply.ts",
+    "&& servesAny(workload, sites)",
+    "&& servesAny(workload, sites) && !release.returnsTo",
+  ),
+  bug("open every gate after a failed release", "endpoints.ts", "one.pod === pod && isWorse(one)", "false"),
+  bug("roll back a service that stops first after a task", "failure.ts", "untried.length === 0", "true"),
+  bug("stop a service before its task has completed", "apply.ts", "planned.attempts.some(stops)", "false"),
+  bug(
     "continue a release under a new spec",
     "release.ts",
     "!== project.metadata.generation)",

@@ -6,7 +6,7 @@ import { NAME_LABEL, SERVES_GATE } from "@trireme/extensions";
 import type { ObjectChange, SimulatedCluster } from "@trireme/simulator";
 import { isDeletion } from "../invariants.ts";
 import { imageOf, isActive, isServing, objectsOf } from "../state.ts";
-import { flawOf } from "./files.ts";
+import { PORTS, flawOf, schemaOf } from "./files.ts";
 
 /** The images of a version, by service. */
 type Images = ReadonlyMap<string, string>;
@@ -32,6 +32,8 @@ function check(holds: boolean, invariant: string, detail: string): void {
 
 export class Oracle {
   project: Project | undefined;
+  /** Set in the rounds with migrations, which have one user: the phase in which the release must end. */
+  expected: string | undefined;
   private readonly cluster: SimulatedCluster;
   private readonly count: (what: string) => void;
   /** By generation. */
@@ -45,8 +47,8 @@ export class Oracle {
   private isDirty = false;
   /** The services that have had a good revision since they were created. */
   private readonly proven = new Set<string>();
-  /** Whether a failed release has been left in place, which opens its gates. */
-  private hasFailed = false;
+  /** The highest schema of a completed migration. */
+  private schema = 0;
   /** The services that were changed by hand since the last request. */
   private readonly edited = new Set<string>();
 
@@ -95,7 +97,7 @@ export class Oracle {
     else if (object.kind === "Pod") {
       const pod = object as api.Pod;
       if (isServing(pod)) this.ran.add(imageOf(pod)!);
-      if (isServing(pod) && flawOf(imageOf(pod))) check(this.hasFailed, "server errors reach no visitor", name);
+      this.onPod(pod, before as api.Pod | undefined, after !== undefined && isServing(pod));
       if (before === undefined && pod.spec.readinessGates) this.count("pods gated");
     } else if (object.kind === "PersistentVolumeClaim" && isDeletion(change)) {
       const { spec, wanted } = this.accepted;
@@ -108,6 +110,33 @@ export class Oracle {
       else if (isDeletion(change)) this.onServiceDeleted(name);
       else if (after && before?.metadata.generation !== after.metadata.generation) this.isDirty = true;
     }
+  }
+
+  /** Whether a pod responds without an error. */
+  answers(pod: api.PodTemplateSpec): boolean {
+    return flawOf(imageOf(pod)) !== "errors" && schemaOf(imageOf(pod)) >= this.schema;
+  }
+
+  private isAnswered(name: string): boolean {
+    const pods = this.objects(api.PODS).filter(({ metadata }) => metadata.labels?.[NAME_LABEL] === name);
+    return pods.some((pod) => isServing(pod) && this.answers(pod));
+  }
+
+  private onPod(pod: api.Pod, before: api.Pod | undefined, serves: boolean): void {
+    const name = pod.metadata.labels?.[NAME_LABEL] ?? "";
+    if (pod.status?.phase === "Succeeded") this.schema = Math.max(this.schema, schemaOf(imageOf(pod)));
+    if (!(name in PORTS) || serves === (before !== undefined && isServing(before))) return;
+    const invariant = "what serves is not replaced by what does not";
+    if (serves) return check(this.answers(pod) || !this.isAnswered(name), invariant, `${imageOf(pod)} became ready`);
+    const next = this.objects(api.DEPLOYMENTS).find(({ metadata }) => metadata.name === name)?.spec.template;
+    if (this.expected === undefined || next === undefined || name !== "site") return;
+    check(this.answers(next), invariant, `${imageOf(pod)} was stopped for ${imageOf(next)}`);
+    const [task] = this.objects(api.JOBS);
+    const isMigrated =
+      api.isConditionTrue(task?.status, "Complete") &&
+      imageOf(task!.spec.template)?.split(":")[1] === imageOf(next)?.split(":")[1];
+    check(isMigrated, "old pods serve until the tasks are done", imageOf(pod)!);
+    this.count("stopped after a task");
   }
 
   private onServiceDeleted(name: string): void {
@@ -139,7 +168,7 @@ export class Oracle {
         check(this.ran.has(image) && !flawOf(image), "a good revision has run", `${image} of ${entry.revision}`);
     }
     if (api.isConditionTrue(status, "Finished")) this.count(status!.phase!);
-    this.hasFailed ||= status?.phase === "Failed";
+    if (status?.revisions?.at(-1)?.cause.startsWith("return to")) this.count("rollbacks undone");
     // A request that supersedes a release without a verdict also answers for the changes of that release.
     const wasSettled =
       before?.status === undefined ||
@@ -179,7 +208,12 @@ export class Oracle {
     const isSkipped = (name: string): boolean => spec.skipServices?.includes(name) === true;
     const found = this.objects(api.PODS)
       .filter((pod) => isActive(pod) && pod.spec.readinessGates && !api.isConditionTrue(pod.status, SERVES_GATE))
-      .map(({ metadata }) => `${metadata.name} is still gated`);
+      .flatMap((pod) => (this.answers(pod) && !flawOf(imageOf(pod)) ? `${pod.metadata.name} is still gated` : []));
+    if (this.expected !== undefined) {
+      const silent = [...wanted.keys()].filter((name) => name in PORTS && !this.isAnswered(name));
+      const others = phase === this.expected ? [] : [`the phase is ${phase}: ${message}`];
+      return [...found, ...others, ...silent.map((name) => `${name} does not answer`)];
+    }
     if (!this.allowedPhases().includes(phase)) found.push(`the phase is ${phase}: ${message}`);
     if (phase !== "Succeeded" && phase !== "RolledBack") return found;
     const { settled } = this;

@@ -23,5 +23,6 @@ export const COUNTED = [
   ...[...WRITES, ...STEPS].map((step) => `clients killed at ${step}`),
   ...STEPS.map((step) => `superseded at ${step}`),
   ...["Succeeded", "RolledBack", "Failed", "Interrupted", "Suspended"],
+  ...["rollbacks undone", "stopped after a task"],
   ...["volumes deleted", "services deleted", "pods gated", "crashes", "pauses", "writes fenced", "responses lost"],
 ];

@@ -48,7 +48,7 @@ async function play(seed: number, time: VirtualTime, recorder: Recorder): Promis
       return response;
     },
   };
-  const cluster = await SimulatedCluster.create({
+  const cluster: SimulatedCluster = await SimulatedCluster.create({
     time,
     prng,
     objects,
@@ -59,10 +59,10 @@ async function play(seed: number, time: VirtualTime, recorder: Recorder): Promis
       const flaw = flawOf(imageOf(pod));
       return {
         startMs: flaw === "hangs" ? Infinity : prng.int(50, 400),
-        runMs: Infinity,
+        runMs: pod.spec.restartPolicy === "Never" ? prng.int(200, 3000) : Infinity,
         stopMs: prng.int(10, 400),
         waiting: flaw === "missing" ? "ErrImagePull" : undefined,
-        httpStatus: flaw === "errors" ? 500 : 200,
+        httpStatus: oracle.answers(pod) ? 200 : 500,
       };
     },
   });
@@ -83,12 +83,13 @@ async function play(seed: number, time: VirtualTime, recorder: Recorder): Promis
   const users = new Users({ cluster, time, prng, oracle, count, note });
   faults.start(cluster, profile.pause > 0 ? 2 : 1);
 
-  for (let round = 0; round <= ROUNDS; round++) {
+  const edits = Array.from({ length: ROUNDS }, () => () => users.round());
+  for (const [round, run] of [() => users.begin(), ...edits, ...users.migrations()].entries()) {
     note(`round ${round}`);
     const start = time.monotonic();
     faults.profile = { ...profile, crash: 0, pause: 0 };
     let isDone = false;
-    (round === 0 ? users.begin() : users.round()).then(() => (isDone = true), time.fail);
+    run().then(() => (isDone = true), time.fail);
     const hasEnded = (): boolean => isDone && oracle.hasEnded;
     while (!hasEnded()) {
       await sleepOn(time, 250);

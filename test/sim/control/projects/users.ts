@@ -92,6 +92,26 @@ export class Users {
     await client;
   }
 
+  /** Returns the rounds of a project with a migration: a good release, one that may fail, and the first file again. */
+  migrations(): (() => Promise<void>)[] {
+    const { oracle, prng } = this.options;
+    const front = pick(prng, ["web", "web", "site"]);
+    const flawed = pick(prng, ["worker", "worker", "worker", "migrate", undefined]);
+    const isBreaking = this.chance(0.7);
+    const fileOf = (tag: string): File => ({ migrate: tag, [front]: tag, worker: tag });
+    const [first, tag] = [fileOf(`${++this.serial}`), `${++this.serial}.${Number(isBreaking)}`];
+    const second = { ...fileOf(tag), ...(flawed && { [flawed]: `${tag}-missing` }) };
+    const stays = flawed === "worker" && (isBreaking || front === "site");
+    const round = (file: File, phase: string) => (): Promise<void> => {
+      oracle.expected = phase;
+      return this.apply({ ...this.command(file), isInline: true, spec: { removeOrphans: true } });
+    };
+    const rounds = [round(first, "Succeeded"), round(second, stays ? "Failed" : flawed ? "RolledBack" : "Succeeded")];
+    // A service that stops first cannot be tried, so it would be the user who takes it down.
+    if (!isBreaking || flawed === "migrate" || front === "site") return rounds;
+    return [...rounds, round(first, flawed ? "Failed" : "RolledBack")];
+  }
+
   /** Updates, adds, drops or renames a service. The flaw does not stay in the file. */
   private edit(flaw: Flaw | undefined, renames: boolean): Command {
     const { prng } = this.options;
