@@ -65,7 +65,7 @@ const IF_SHARED: Rules = { clone: "keeps if shared" };
 export const DEPENDS_ON = annotation("trireme.dev/depends-on", "Pod", "client", "list");
 /** With `true`, a node that loses the control plane kills the pod. `false` disables all fencing. */
 export const FENCING = annotation("trireme.dev/fencing", "Pod", "user", "boolean");
-/** The check of the pod's site: a path, a status or both, as in `/login 401`. With `false`, the pod gets no requests. */
+/** The check of the pod's site: a path, a status or both, as in `/login 401`. `false` turns it off. */
 export const HEALTH_PROBE = annotation("trireme.dev/health-probe", "Pod", "user", "text");
 /** A DNS label that containers get in place of `spec.hostname`, which a StatefulSet overwrites. */
 export const POD_HOSTNAME = annotation("trireme.dev/hostname", "Pod", "client", "name");

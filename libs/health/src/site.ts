@@ -128,8 +128,8 @@ export function probesOf(pod: Pod, sites: readonly Site[]): Probe[] {
 }
 
 /**
- * Opens a site as a browser does. It follows a redirect only to one of `sites`, and sends it to one of `pods`, so that a
- * response cannot aim a request at anything else. Any other redirect is an answer.
+ * Opens a site as a browser does. It follows a redirect only to one of `sites`, and sends it to one of `pods`, so that
+ * a response cannot aim a request at anything else. Any other redirect is an answer.
  */
 export async function visit(first: Probe, sites: readonly Site[], pods: readonly Pod[], send: Send): Promise<Visit> {
   let probe = first;

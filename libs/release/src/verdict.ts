@@ -93,8 +93,8 @@ const isRunningTask = ({ state, failingSince }: Watched): boolean =>
   state.phase === "waiting" && state.isRunningJob === true && failingSince === undefined;
 
 /**
- * Whether a failure waits until each other service is ready, has failed, or depends on a failed service. Once a task has
- * started, the new version may be the only one that works. An earlier failure says nothing about the release.
+ * Whether a failure waits until each other service is ready, has failed, or depends on a failed service. Once a task
+ * has started, only the new version may work. A service that was broken before says nothing about the release.
  */
 function awaitsOthers(services: readonly Watched[], failed: readonly Watched[]): boolean {
   if (!services.some((one) => one.hasRun || isRunningTask(one)) && failed.some(({ wasBroken }) => !wasBroken))

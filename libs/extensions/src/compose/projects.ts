@@ -12,8 +12,8 @@ export function projectOfUser(user: string): string | undefined {
 export const SERVES_GATE = "trireme.dev/serves";
 
 /**
- * On a request to the proxy of a pod: the Host to send. The response is then 200 with the pod's status code as its body and
- * the pod's Location, so that a client neither downloads the page nor takes the pod's error for that of the server.
+ * On a request to the proxy of a pod: the Host to send. The response is then 200 with the pod's status code as its
+ * body and the pod's Location, so that a client neither downloads the page nor takes the pod's error for the server's.
  */
 export const PROBE_HEADER = "trireme-probe";
 

@@ -8,7 +8,7 @@ export type Flaw = "missing" | "hangs" | "invalid" | "errors";
 
 export const flawOf = (image = ""): Flaw | undefined => image.split("-")[1] as Flaw | undefined;
 
-/** A tag such as `7.1` names a schema. The task `migrate` raises the data to it, and older code then responds with 500. */
+/** A tag such as `7.1` names a schema. The task `migrate` raises the data to it, and older code then fails. */
 export const schemaOf = (image = ""): number => Number(/\.(\d+)/.exec(image)?.[1] ?? 0);
 
 /** The services that publish a port. `site` writes a volume, and stops first. */

@@ -109,7 +109,7 @@ export function trackedServices(verifying: Verifying): Tracked[] {
   });
 }
 
-/** Returns the probes of each gated pod, and of one pod of each service. Before its tasks, a site may be half updated. */
+/** Returns the probes of each gated pod, and of one pod of each service once no workload is held back. */
 export function dueProbes(verifying: Verifying): Probe[] {
   const { live, release, version } = verifying;
   const sampled = release.held?.length ? [] : trackedServices(verifying);
