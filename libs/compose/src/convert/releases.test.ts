@@ -78,6 +78,32 @@ it.each([
   ["the writer of its image's volume", "volumes: [data:/d]", { volumes: ["/d"] }, "volumes: [data:/d]", "StatefulSet"],
 ])("%s", (_, keys, image, other, kind) => expect(web(keys, image, other).kind).toBe(kind));
 
+describe("the only writer of a volume", () => {
+  const FIRST = "deploy: {update_config: {order: start-first}}";
+  const MANY = "x-trireme: {writers: many}";
+
+  it.each([FIRST, MANY])("starts first with %s", (key) => {
+    expect(web(`volumes: [data:/d], ${key}`)).toMatchObject({
+      kind: "Deployment",
+      spec: { strategy: { rollingUpdate: { maxUnavailable: 0 } } },
+    });
+  });
+
+  it("stops first if it is a database, with a warning, unless it has both keys", () => {
+    const [warned, shared, both] = [FIRST, MANY, `${FIRST}, ${MANY}`].map((keys) =>
+      convert(projectOf(`services: {db: {image: postgres, volumes: [data:/d], ${keys}}}\nvolumes: {data: {}}`), {
+        target: "trireme",
+      }),
+    );
+    expect([warned, shared, both].map((one) => one!.services[0]!.kind)).toEqual([
+      "StatefulSet",
+      "StatefulSet",
+      "Deployment",
+    ]);
+    expect(warned!.warnings).toEqual([expect.stringContaining("db stops first despite start-first")]);
+  });
+});
+
 it("removes no pod before its replacement is available", () => {
   expect(web("scale: 8").spec).toMatchObject({
     minReadySeconds: 6,

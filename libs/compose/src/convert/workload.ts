@@ -62,13 +62,23 @@ function isServer(context: Context, service: Service): boolean {
 /** Chooses the kind of workload; `Job` includes scheduled ones. The volumes of all services must have been converted. */
 export function kindOf(context: Context, service: Service): WorkloadKind {
   const { pod, source } = service;
-  const isStateful = writesAlone(context, service) || isDatabase(source);
+  const isStateful = writesAlone(context, service) || (isDatabase(source) && !mayOverlap(service));
   // Use a Deployment if a host name is set, because a StatefulSet of Kubernetes would override it.
   return declaredKind(context, service) ?? (isStateful && !pod.spec.hostname ? "StatefulSet" : "Deployment");
 }
 
+/** Whether the file lets a new pod write the volumes beside the old one. A database needs both keys. */
+function mayOverlap({ pod, source }: Service): boolean {
+  const order = source.given("deploy.update_config.order")?.text;
+  const writers = source.given("x-trireme.writers")?.text;
+  if (order === "stop-first" || writers === "one" || ownsNode(pod)) return false;
+  const keys = [order === "start-first", writers === "many"];
+  return isDatabase(source) ? keys.every(Boolean) : keys.some(Boolean);
+}
+
 /** Whether the service is the only long-running writer of one of its volumes. */
 export function writesAlone(context: Context, service: Service): boolean {
+  if (mayOverlap(service)) return false;
   const peers = context.owners.filter(
     (one) => declaredKind(context, one) !== "Job" && !prepares(context, one, service),
   );
@@ -145,6 +155,14 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
   for (const [key, kinds] of Object.entries(SUPPORTED)) {
     if (source.get(key) && !kinds.includes(kind)) note(key, "ignored", `it does not apply to a ${kind}`);
   }
+  if (
+    kind === "StatefulSet" &&
+    isDatabase(source) &&
+    source.given("deploy.update_config.order")?.text === "start-first"
+  )
+    context.warnings.add(
+      `${service.key} stops first despite start-first: two servers on one volume corrupt a database`,
+    );
   const autoscale = kind === "Job" || kind === "DaemonSet" ? undefined : source.get("x-trireme.autoscale");
   const autoscaler = autoscale && autoscalerSpec(context, service, kind, autoscale);
   const writers = writersOf(context, service, kind);
