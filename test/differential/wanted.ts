@@ -6,6 +6,7 @@ import {
   type Deployed,
   type State,
   type Step,
+  advance,
   deployedAs,
   hasFlag,
   orphansOf,
@@ -86,6 +87,16 @@ const RULES: Readonly<Record<keyof typeof DIFFERENCES, Rule>> = {
       aspect.startsWith("reaches:alias") &&
       !/\w/.test(docker ?? "") &&
       [...deployed, ...file].some((one) => one.name === service && has(one, "back") && !has(one, "alias")),
+  },
+  copies: {
+    // A restart that finds an edit is a release of the file.
+    excludes: ({ content, deployed, file }, step) =>
+      step.do === "restart" &&
+      deployed.some((one) => has(one, "secret") && (one.from.content !== content || one.from.file !== file)),
+    explains(mismatch, state, step) {
+      const next = advance(state, step) ?? state;
+      return mismatch.aspect === "secret" && named(next, mismatch)?.from.content !== next.content;
+    },
   },
   owner: { explains: ({ aspect, trireme }) => aspect.startsWith("owner:") && trireme?.includes("1000") === true },
   updates: {

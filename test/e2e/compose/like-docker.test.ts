@@ -136,7 +136,7 @@ describe.concurrent("as a container", { timeout: 400_000 }, () => {
       await eventually(url, async () => expect(await (await fetch(url)).text()).toContain("web-run-"));
   });
 
-  it("mounted files are current at once, and copies after a restart", async () => {
+  it("bind mounts are current at once, and copies after a restart", async () => {
     const keys = { volumes: ["./cert:/cert:ro"], secrets: ["token"], environment: { A: "${A:-1}" } };
     const services = {
       here: service(SERVE, keys),
@@ -145,7 +145,7 @@ describe.concurrent("as a container", { timeout: 400_000 }, () => {
     const { sh } = project("like-files", services, { secrets: { token: { file: "token" } } });
     const seen = () => sh("for s in here copy; do tri exec $s cat /cert /run/secrets/token; done");
     await sh("printf 1 | tee cert token; tri apply; printf 2 | tee cert token");
-    expect(await seen()).toBe("2211");
+    expect(await seen()).toBe("2111");
     await expect(sh("A=2 tri restart")).rejects.toThrow("environment A");
     await sh("sed -i s/2/3/ cert token; tri restart; tri rollout status here");
     expect(await seen()).toBe("3333");

@@ -22,6 +22,6 @@ it("equals the list of the manual", () => {
 
 it("reports as adapted the differences that can affect a project", () => {
   expect(reported("web: {image: app, restart: always}")).toEqual(["files", "releases", "deployed"]);
-  const db = "db: {image: app, user: '1', volumes: [/data, './a.conf:/a.conf:ro']}";
+  const db = "db: {image: app, user: '1', configs: [], volumes: [/data, './a.conf:/a.conf:ro']}";
   expect(reported(`${db}, web: {image: app, ports: ['127.0.0.1:81:80']}`)).toEqual(Object.keys(DIFFERENCES));
 });

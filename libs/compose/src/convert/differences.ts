@@ -17,6 +17,7 @@ export const DIFFERENCES = {
   tasks: "a service without ports or a healthcheck that exits with 0 has completed, and up does not repeat it",
   updates:
     "up also restarts a service for its mounted configuration, dependencies or shared volumes, but not for ports or networks",
+  copies: "the file of a config or secret is copied, so an edit shows after up or restart",
   owner: "a new volume belongs to the user of its service",
   writers: "the only writer of a volume gets no second pod, from scale or under a new name",
   data: "up and run stop if a mount would no longer show its data, and an anonymous volume lasts until down",
@@ -36,6 +37,7 @@ export function reportDifferences(context: Context): void {
     signals: ({ name, pod }) => ON_FAILURE + name in pod.annotations,
     tasks: ({ name, pod }) => pod.annotations[ON_SUCCESS + name] === "complete" || pod.spec.restartPolicy !== undefined,
     updates: (service) => has(service, "configs", "secrets", "depends_on", "ports", "networks", "volumes"),
+    copies: (service) => has(service, "configs", "secrets"),
     owner: (service) => has(service, "user") && hasClaim(service),
     writers: (service) => writesAlone(context, service),
     data: hasClaim,

@@ -49,13 +49,13 @@ export function bindMount(context: Context, service: Service, mount: Value, hasN
   return { volume: addVolume(service.pod, `${baseName(path) || "project"}-${checksum(path)}`, { hostPath: { path } }) };
 }
 
-/** Returns the file of a config or secret itself, or undefined if the service gets a copy. */
+/** Returns the file of a config or secret itself if it cannot be copied. A copy is part of the revision. */
 export function sharedFile(context: Context, service: Service, source: Value, target: string): Mounted | undefined {
   return new BindMount(
     context,
     service,
     source.withFields({ type: "bind", source, target, read_only: "true" }),
-  ).sharedFile();
+  ).uncopiedFile();
 }
 
 /** One mount of a bind in one service. */
@@ -106,8 +106,15 @@ class BindMount {
     return this.claim();
   }
 
+  uncopiedFile(): Mounted | undefined {
+    const { bind, context } = this;
+    // The file of another machine may differ from the one that is mounted.
+    const isElsewhere = bind.existing?.folder !== undefined && !isHere(context, bind.existing.folder);
+    return bind.content === undefined || isElsewhere || this.isData(bind) ? this.sharedFile() : undefined;
+  }
+
   /** Returns a read-only file itself if the node has it, unless the service has or needs a copy. */
-  sharedFile(): Mounted | undefined {
+  private sharedFile(): Mounted | undefined {
     const { bind, context, mount, service } = this;
     const { kept = [], machine, switched = [], workloads = [] } = context.storage ?? {};
     const { existing, info } = bind;

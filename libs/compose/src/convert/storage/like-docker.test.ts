@@ -22,8 +22,8 @@ describe("read-only files", () => {
 services: {web: {image: a, secrets: [token], volumes: [./app.conf:/a:ro, ./tls.key:/b:ro], ${keys}}}`;
 
   it.each([
-    ["", ["app.conf", "tls.key", "token"]],
-    ["user: '7'", ["app.conf", "token"]],
+    ["", ["app.conf", "tls.key"]],
+    ["user: '7'", ["app.conf"]],
     ["x-trireme: {copy_files: true}", []],
   ])("with {%s}, the node's own are %j", (keys, names) => {
     expect(paths(applied(web(keys), { machine }))).toEqual(names.map((name) => `/shop/${name}`));
@@ -33,7 +33,13 @@ services: {web: {image: a, secrets: [token], volumes: [./app.conf:/a:ro, ./tls.k
     const [copied, shared] = [applied(web()), applied(web(), { machine })];
     expect(templates(applied(web(), { machine }, copied))).toEqual(templates(copied));
     for (const from of [{}, { machine }]) expect(templates(applied(web(), from, shared))).toEqual(templates(shared));
-    expect(paths(applied(web(), { machine, switched: ["web"] }, copied))).toHaveLength(3);
+    expect(paths(applied(web(), { machine, switched: ["web"] }, copied))).toHaveLength(2);
+  });
+
+  it("of secrets that release 0.3.0 has mounted become copies, unless another machine applies", () => {
+    const mounted = applied("services: {web: {image: a, volumes: [./token:/run/secrets/token:ro]}}", { machine });
+    const next = "services: {web: {image: a, secrets: [token]}}\nsecrets: {token: {file: token}}";
+    expect([{ machine }, {}].map((from) => paths(applied(next, from, mounted)))).toEqual([[], ["/shop/token"]]);
   });
 });
 
